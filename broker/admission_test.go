@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +33,7 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 	held := func() int64 { _, held := inspect.Broker(b).Panics(); return held }
 	first, second := dial(t, b), dial(t, b)
 	first.send(large(1000))
-	eventually(t, func() bool { return held() > 200_000 })
+	testkit.Eventually(t, "the fetch to hold memory", func() bool { return held() > 200_000 })
 	time.Sleep(300 * time.Millisecond)
 	if held() < 200_000 {
 		t.Fatal("it has not waited")
@@ -44,7 +45,7 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 	if _, _, err := first.receive(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return held() == 0 })
+	testkit.Eventually(t, "the memory to be released", func() bool { return held() == 0 })
 }
 
 // While a request waits for memory, the responses to earlier requests on its connection are sent.
@@ -113,7 +114,7 @@ func TestRequestsWithOwnDecodersAreLimited(t *testing.T) {
 			}
 		}
 	}
-	eventually(t, func() bool { _, held := inspect.Broker(b).Panics(); return held == 0 })
+	testkit.Eventually(t, "the memory to be released", func() bool { _, held := inspect.Broker(b).Panics(); return held == 0 })
 }
 
 func TestNodesDoNotWaitForTheMemoryOfClients(t *testing.T) {

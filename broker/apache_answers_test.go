@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,8 +17,7 @@ func TestARejectedJoinNamesNoProtocol(t *testing.T) {
 	w := dial(t, b)
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKey = "rejected"
-	for w.call(find).(*kmsg.FindCoordinatorResponse).ErrorCode != 0 { // makes the topic of offsets
-	}
+	testkit.Eventually(t, "the offsets topic to be created", func() bool { return w.call(find).(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
 	for version := range int16(10) {
 		req := kmsg.NewPtrJoinGroupRequest()
 		req.SetVersion(version)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -84,7 +85,7 @@ func TestDeleteGroupsOfVersion3HasNoMessages(t *testing.T) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKey = "none"
 	var resp *kmsg.DeleteGroupsResponse
-	eventually(t, func() bool { // the coordinator has loaded the group's partition
+	testkit.Eventually(t, "the group coordinator", func() bool { // the coordinator has loaded the group's partition
 		w.call(find)
 		resp = w.call(req).(*kmsg.DeleteGroupsResponse)
 		return len(resp.Groups) != 1 || !protocol.ErrorCode(resp.Groups[0].ErrorCode).Retriable()

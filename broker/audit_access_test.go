@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -108,7 +110,7 @@ func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return inspect.Broker(r.broker).Audit.Record(audit.Event{}) != nil })
+	testkit.Eventually(t, "the audit log to fail", func() bool { return inspect.Broker(r.broker).Audit.Record(audit.Event{}) != nil }, testkit.Every(20*time.Millisecond))
 	fetch := func() kmsg.FetchResponseTopicPartition {
 		return r.call(fetchOf("jobs", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	}
@@ -124,7 +126,7 @@ func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	epoch := int32(0)
-	eventually(t, func() bool { epoch++; return len(r.fetch(epoch)) > 0 })
+	testkit.Eventually(t, "records", func() bool { epoch++; return len(r.fetch(epoch)) > 0 }, testkit.Every(20*time.Millisecond))
 	if p := fetch(); p.HighWatermark != 1 {
 		t.Errorf("records were written without an entry: %+v", p)
 	}
@@ -152,7 +154,7 @@ func TestAuditHeadIsNoSetting(t *testing.T) {
 		{Resource: cluster, Changes: []metadata.ConfigChange{{Name: key, Value: new("new")}}}}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return store.Image().Config(cluster.Type, "")[metadata.AuditHeadKey(1)] != "" })
+	testkit.Eventually(t, "the head of the audit log in the metadata", func() bool { return store.Image().Config(cluster.Type, "")[metadata.AuditHeadKey(1)] != "" })
 	if inspect.Broker(b).Config() != before || len(events(t, path)) > 0 {
 		t.Error("a head causes a reload or an entry")
 	}

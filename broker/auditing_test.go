@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -251,9 +252,13 @@ func TestTopicsOfStreamsGroupsAreRecorded(t *testing.T) {
 	w.call(find)
 	before := len(events(t, path))
 	join := joinStreams("app", "words", "app-counts-changelog")
-	for inspect.Broker(b).Store().Image().Topic("app-counts-changelog") == nil { // until the coordinator has loaded
+	testkit.Eventually(t, "the coordinator to create the internal topic", func() bool {
+		if inspect.Broker(b).Store().Image().Topic("app-counts-changelog") != nil {
+			return true
+		}
 		w.call(join)
-	}
+		return false
+	})
 	found := events(t, path)[before:]
 	if len(found) != 2 || found[0].Outcome != audit.Begun || found[1].Outcome != audit.Succeeded || found[1].API != "StreamsGroupHeartbeat" ||
 		len(found[1].Changes) != 1 || found[1].Changes[0].Resource != "Topic:app-counts-changelog" {

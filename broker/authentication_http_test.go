@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func TestAccessTokenIsALoginByHTTP(t *testing.T) {
@@ -53,9 +54,5 @@ func TestAccessTokenIsALoginByHTTP(t *testing.T) {
 		}
 	}
 	short := "Bearer " + i.token("alice", "kafka", 2*time.Second)
-	for deadline := time.Now().Add(time.Minute); status(short) != 401; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a token is still accepted on its connection after it has expired")
-		}
-	}
+	testkit.Eventually(t, "the expired token to be rejected on its connection", func() bool { return status(short) == 401 }, testkit.Every(100*time.Millisecond))
 }

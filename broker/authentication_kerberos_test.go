@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
@@ -74,13 +74,13 @@ func TestAKerberosTicketIsAPrincipal(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { kdc.Process.Kill(); kdc.Wait() })
-	for range 200 {
-		if c, err := net.Dial("tcp", address); err == nil {
-			c.Close()
-			break
+	testkit.Eventually(t, "the KDC to listen", func() error {
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
 		}
-		time.Sleep(25 * time.Millisecond)
-	}
+		return c.Close()
+	})
 	keytab := filepath.Join(dir, "keytab")
 	must("", "kadmin.local", "-r", "TEST.BARNABAS", "addprinc", "-randkey", "kafka/localhost")
 	must("", "kadmin.local", "-r", "TEST.BARNABAS", "addprinc", "-pw", "secret", "alice")

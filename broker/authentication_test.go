@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -405,9 +406,7 @@ func TestConnectionsThatSayNothingAreNoFailedLogins(t *testing.T) {
 			}
 			w.call(kmsg.NewPtrApiVersionsRequest())
 			w.conn.Close()
-			for inspect.Broker(b).Server().Connections() > 0 {
-				time.Sleep(time.Millisecond)
-			}
+			testkit.Eventually(t, "the connection to close", func() bool { return inspect.Broker(b).Server().Connections() == 0 })
 			if n := inspect.Broker(b).FailedAuthentications(); n != 0 {
 				t.Errorf("%d count as failed logins", n)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -197,7 +198,7 @@ func TestSecretIsWithheldIfAuditFails(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return len(describeTokens(t, alice, nil)[token.TokenID].HMAC) == 0 })
+	testkit.Eventually(t, "the HMAC to be hidden", func() bool { return len(describeTokens(t, alice, nil)[token.TokenID].HMAC) == 0 })
 }
 
 // A principal that may do everything with groups and transactional ids, but nothing with topics, cannot find out which
@@ -256,7 +257,7 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 	next.Topics = again.Topics
 	before := inspect.Broker(b).RequestsOf(protocol.KeyFetch)
 	waits.send(next)
-	eventually(t, func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
+	testkit.Eventually(t, "the fetch to arrive", func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
 	name := "t"
 	gone, err := store.DeleteACLs(t.Context(), []acl.Filter{{ResourceType: topicACL, ResourceName: &name, PatternType: 3, Operation: readACL, Permission: 3}})
 	if err != nil || len(gone[0].Deleted) != 1 {

@@ -2,11 +2,11 @@ package broker_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // Most members ask for no assignor and get the first one of group.consumer.assignors. An application that joins two topics
@@ -23,9 +23,9 @@ func TestConfiguredAssignorIsTheDefault(t *testing.T) {
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.Version, join.Group, join.MemberID, join.RebalanceTimeoutMillis = 1, "joiners", "a", 60_000
 	join.SubscribedTopicNames, join.Topics = []string{"orders", "payments"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	for w.call(join).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode != 0 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the member to join", func() bool {
+		return w.call(join).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode == 0
+	})
 	describe := kmsg.NewPtrConsumerGroupDescribeRequest()
 	describe.Groups = []string{"joiners"}
 	if g := w.call(describe).(*kmsg.ConsumerGroupDescribeResponse).Groups[0]; g.AssignorName != "range" {

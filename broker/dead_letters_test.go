@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -203,7 +204,7 @@ func TestCreatedDeadLetterQueueIsRecorded(t *testing.T) {
 	if err := member.FlushAcks(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the audit event of the dead letter queue", func() bool {
 		text, _ := os.ReadFile(path)
 		return strings.Contains(string(text), "as a dead letter queue")
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -122,14 +123,11 @@ func (s *tokenSession) createTokens() {
 		req.OwnerPrincipalType, req.OwnerPrincipalName = ptr("Group"), ptr("carol")
 	})
 
-	for range 60 { // Apache Kafka needs a moment until it knows a new token everywhere
+	testkit.Eventually(s.t, "the new token to reach the broker", func() bool {
 		renew := kmsg.NewPtrRenewDelegationTokenRequest()
 		renew.HMAC = s.carols.HMAC
-		if s.request(s.alice, 2, renew).(*kmsg.RenewDelegationTokenResponse).ErrorCode != int16(protocol.ErrDelegationTokenNotFound) {
-			break
-		}
-		time.Sleep(500 * time.Millisecond)
-	}
+		return s.request(s.alice, 2, renew).(*kmsg.RenewDelegationTokenResponse).ErrorCode != int16(protocol.ErrDelegationTokenNotFound)
+	}, testkit.Every(500*time.Millisecond))
 }
 
 func (s *tokenSession) renewAndExpireTokens() {

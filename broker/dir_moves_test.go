@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -131,13 +132,7 @@ func produceKB(t *testing.T, b *brokertest.Broker, word string, batches, perBatc
 
 func waitForDir(t *testing.T, b *brokertest.Broker, dir string) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for dirOf(t, b, "moving") != dir {
-		if time.Now().After(deadline) {
-			t.Fatal("the replica is still where it was")
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the replica to move", func() bool { return dirOf(t, b, "moving") == dir })
 }
 
 func isMoving(t *testing.T, b *brokertest.Broker) bool {
@@ -241,11 +236,7 @@ func TestAMoveFollowsItsThrottle(t *testing.T) {
 		}
 		return 0
 	}
-	for deadline := time.Now().Add(time.Minute); copied() == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("nothing is copied")
-		}
-	}
+	testkit.Eventually(t, "the first bytes to be copied", func() bool { return copied() != 0 })
 	setThrottle(t, adm, 1<<30)
 	waitForDir(t, b, to)
 }
@@ -271,7 +262,7 @@ func TestOnlySoManyLogsMoveAtOnce(t *testing.T) {
 		}
 		return n
 	}
-	eventually(t, func() bool { return begun() > 0 })
+	testkit.Eventually(t, "the move to begin", func() bool { return begun() > 0 })
 	time.Sleep(200 * time.Millisecond) // a second one would begin at once
 	if n := begun(); n != 1 {
 		t.Errorf("%d logs are being copied", n)
@@ -351,11 +342,7 @@ func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
 	if errs := b.FollowController(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(1)); errors.Join(errs...) != nil {
 		t.Fatal(errs)
 	}
-	for deadline := time.Now().Add(time.Minute); logs.Get(tp).DataDir() != to; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the log is still where it was")
-		}
-	}
+	testkit.Eventually(t, "the log to move", func() bool { return logs.Get(tp).DataDir() == to })
 }
 
 // When a topic is deleted, the unfinished copy of its log is deleted too, because a new topic of the same name has other

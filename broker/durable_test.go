@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -68,13 +69,7 @@ func TestAReplicaMovesBetweenDataDirectoriesUnderLoad(t *testing.T) {
 	}()
 	moveTo(t, b, "moving", to)
 	<-done
-	deadline := time.Now().Add(time.Minute)
-	for dirOf(t, b, "moving", first, second) != to {
-		if time.Now().After(deadline) {
-			t.Fatal("the replica is still where it was")
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the replica to move", func() bool { return dirOf(t, b, "moving", first, second) == to })
 	if got := consumeN(t, b, "moving", 6000); got != 6000 {
 		t.Fatalf("%d records", got)
 	}
@@ -128,7 +123,7 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 
 	// The power cut is a copy of the directory, in which logs that were never synced are empty. The copy is repeated if
 	// the broker renames a file during it.
-	eventually(t, func() bool { return os.RemoveAll(afterCut) == nil && os.CopyFS(afterCut, os.DirFS(dir)) == nil })
+	testkit.Eventually(t, "a copy of the data directory", func() bool { return os.RemoveAll(afterCut) == nil && os.CopyFS(afterCut, os.DirFS(dir)) == nil }, testkit.Every(20*time.Millisecond))
 	os.Remove(filepath.Join(afterCut, ".barnabas-progress"))
 	for l := range inspect.Broker(b).Parts().Logs.Logs() {
 		if l.DurableOffset() == 0 && l.LogEndOffset() > 0 {
@@ -143,7 +138,7 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "payments"})
-	eventually(t, func() bool { return l.LastStableOffset() == 4 }) // two records and two markers
+	testkit.Eventually(t, "the last stable offset to advance", func() bool { return l.LastStableOffset() == 4 }) // two records and two markers
 }
 
 // The transaction log is synced because of another topic. It must not say that a transaction is complete while a marker
@@ -155,7 +150,7 @@ func TestMarkerIsAsDurableAsTheTransactionLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "clicks"})
-	eventually(t, func() bool { return l.DurableOffset() == 2 })
+	testkit.Eventually(t, "the records to be durable", func() bool { return l.DurableOffset() == 2 })
 }
 
 func TestInternalTopicsAreAsDurableAsTheMostDurableTopic(t *testing.T) {

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,15 +30,13 @@ func createMoving(t *testing.T, b *brokertest.Broker, brokers ...int32) {
 // waitForMoving waits until the metadata of one broker shows the expected state of the partition.
 func waitForMoving(t *testing.T, b *brokertest.Broker, what string, holds func(*metadata.Partition) bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	testkit.Eventually(t, "the state of the partition", func() error {
 		p := inspect.Store(b).Image().Topic("moving").Partitions[0]
-		if holds(p) {
-			return
+		if !holds(p) {
+			return fmt.Errorf("%s: %+v", what, p)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %+v", what, p)
-		}
-	}
+		return nil
+	})
 }
 
 // The leader's log fails, then a follower's, for a reason that does not affect the whole disk. The other replicas continue
@@ -49,8 +49,8 @@ func TestReplicaWhoseLogFailedIsReplaced(t *testing.T) {
 	fail := func(b *brokertest.Broker) {
 		t.Helper()
 		dir := filepath.Join(dirOf(t, b, "moving"), "moving-0")
-		eventually(t, func() bool { return os.RemoveAll(dir) == nil }) // the broker may make a file there at that moment
-		produceKB(t, brokers[1], "after", 10, 1)                       // the next segment cannot be made
+		testkit.Eventually(t, "the directory to be removed", func() bool { return os.RemoveAll(dir) == nil }) // the broker may make a file there at that moment
+		produceKB(t, brokers[1], "after", 10, 1)                                                              // the next segment cannot be made
 	}
 	fail(brokers[0])
 	waitForMoving(t, brokers[1], "the leader's log has failed", func(p *metadata.Partition) bool {

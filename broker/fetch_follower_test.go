@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -233,9 +234,9 @@ func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.epoch = epoch
-	for deadline := time.Now().Add(time.Minute); !store.Image().Topic("replicated").Partitions[0].InISR(2); {
-		if time.Now().After(deadline) {
-			t.Fatal("the follower has everything and is not in sync")
+	testkit.Eventually(t, "the follower to join the ISR", func() bool {
+		if store.Image().Topic("replicated").Partitions[0].InISR(2) {
+			return true
 		}
 		r := f.request(0, 0)
 		r.Topics, r.MaxWaitMillis = nil, 10
@@ -244,7 +245,8 @@ func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 			t.Fatal("fetch: error", resp.ErrorCode)
 		}
 		f.next++
-	}
+		return false
+	}, testkit.Every(time.Millisecond))
 }
 
 // A follower may learn of a leader epoch before the leader does. Its fetch waits until the leader knows the epoch, and is
@@ -464,15 +466,12 @@ func TestFollowerOfAPartitionThatCameBack(t *testing.T) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	defer func() { <-produced }()
-	for deadline := time.Now().Add(time.Minute); ; {
+	hasRecords := func() bool {
 		resp := fetch()
-		if len(resp.Topics) > 0 && len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Error("the follower gets no records")
-			break
-		}
+		return len(resp.Topics) > 0 && len(resp.Topics[0].Partitions[0].RecordBatches) > 0
+	}
+	if err := testkit.Poll(t.Context(), "the follower to get records", hasRecords); err != nil {
+		t.Error(err)
 	}
 	r := f.request(1, state().LeaderEpoch)
 	r.MaxWaitMillis = 10

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,7 +50,7 @@ func TestWaitingFetchesOfAConnectionTakeBoundedMemory(t *testing.T) {
 			frames := bytes.Repeat(w.frame(fetch), c.fetches)
 			before, metrics := liveBytes(), &inspect.Broker(b).Metrics
 			go w.conn.Write(frames) // the broker may stop reading
-			eventually(t, func() bool {
+			testkit.Eventually(t, "the fetches to start", func() bool {
 				return metrics.Fetches.Load() >= int64(c.partitions) // later fetches do not start while the first one waits
 			})
 			if grown := liveBytes() - before; grown > 20<<20 {
@@ -118,7 +119,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 			t.Errorf("v%d: %d bytes, want some messages of %d bytes", version, size, message)
 		}
 	}
-	eventually(t, func() bool { return converted() <= int64(unread) })
+	testkit.Eventually(t, "the memory of read responses to be released", func() bool { return converted() <= int64(unread) })
 	for i := range 40 {
 		stall(fmt.Sprint(i))
 	}
@@ -135,7 +136,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	for _, w := range stalled {
 		w.conn.Close()
 	}
-	eventually(t, func() bool { return converted() == 0 })
+	testkit.Eventually(t, "the conversion memory to be released", func() bool { return converted() == 0 })
 	if size := records(w, fetchFrom(3, batches-2, 0)); size < 2*valueSize {
 		t.Errorf("%d bytes after the memory was released", size)
 	}
@@ -144,7 +145,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	waiting, before := fetchFrom(3, batches-2, 1<<30), inspect.Broker(b).Metrics.FetchConversion.Load()
 	waiting.MinBytes = 1 << 20
 	w.send(waiting)
-	eventually(t, func() bool { return inspect.Broker(b).Metrics.FetchConversion.Load() > before && converted() == 0 })
+	testkit.Eventually(t, "a conversion that releases its memory", func() bool { return inspect.Broker(b).Metrics.FetchConversion.Load() > before && converted() == 0 })
 }
 
 // A record without key and value takes about 8 bytes in a batch, and 34 as a message.
@@ -176,7 +177,7 @@ func TestRecordsThatGrowByConversionStayWithinTheirMemory(t *testing.T) {
 				}
 				offset++
 			}
-			eventually(t, func() bool { return inspect.Broker(b).Server().Converted() == 0 })
+			testkit.Eventually(t, "the conversion memory to be released", func() bool { return inspect.Broker(b).Server().Converted() == 0 })
 		}
 	}
 }

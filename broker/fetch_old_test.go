@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -79,7 +80,7 @@ func TestOldFetchWaitsBehindBatchesWithoutRecords(t *testing.T) {
 			req.ReplicaID, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, 1, 1<<20, 1<<30
 			consumer, before := dial(t, b), reads.Load()
 			consumer.send(req)
-			eventually(t, func() bool { return reads.Load() >= before+2 })
+			testkit.Eventually(t, "two more reads", func() bool { return reads.Load() >= before+2 })
 			w.produceTo(busy, 1)
 
 			_, body, err := consumer.receive()

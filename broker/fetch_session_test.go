@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -86,7 +87,7 @@ func (c *sessionClient) wait(minBytes int) {
 	r.MaxWaitMillis, r.MinBytes = 3_600_000, int32(minBytes)
 	before := inspect.Broker(c.broker).RequestsOf(protocol.KeyFetch)
 	c.send(r)
-	eventually(c.t, func() bool { return inspect.Broker(c.broker).RequestsOf(protocol.KeyFetch) > before })
+	testkit.Eventually(c.t, "the fetch to arrive", func() bool { return inspect.Broker(c.broker).RequestsOf(protocol.KeyFetch) > before })
 }
 
 func newWideTopic(t *testing.T, b *brokertest.Broker, name string, partitions int32) (all []kmsg.FetchRequestTopicPartition) {
@@ -198,7 +199,7 @@ func TestLaterFetchOfASessionEndsTheWaitOfTheEarlierOne(t *testing.T) {
 	waiting, before := c.request(all...), inspect.Broker(b).PartitionsFetched()
 	waiting.MaxWaitMillis = 3_600_000
 	c.send(waiting)
-	eventually(t, func() bool { return inspect.Broker(b).PartitionsFetched() > before })
+	testkit.Eventually(t, "the fetch to read a partition", func() bool { return inspect.Broker(b).PartitionsFetched() > before })
 	earlier := *c
 	c.wire = dial(t, b) // on the same connection, the later fetch would not start
 	c.wait(1)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -106,7 +107,7 @@ func TestAFetchWaitsForATopicThatWasUnknownWhenItsSessionBegan(t *testing.T) {
 	next.SessionID, next.SessionEpoch, next.Topics, next.MaxWaitMillis = session, 1, nil, 3_600_000
 	before := inspect.Broker(b).RequestsOf(protocol.KeyFetch)
 	reads.send(next)
-	eventually(t, func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
+	testkit.Eventually(t, "the fetch to arrive", func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
 	writes.produceTo("late", 1)
 	if _, _, err := reads.receive(); err != nil {
 		t.Errorf("no response though there is a record: %v", err)

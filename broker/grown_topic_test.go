@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -52,7 +53,7 @@ func TestInternalTopicsGetNoMorePartitions(t *testing.T) {
 func TestAWriterThatHasNotBegunIsNotStalled(t *testing.T) {
 	b := brokertest.Start(t, "connections.max.idle.ms=-1")
 	dial(t, b)
-	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 1 })
+	testkit.Eventually(t, "only one connection to remain", func() bool { return inspect.Broker(b).Server().Connections() == 1 })
 	inspect.Broker(b).Server().BeginWriting(11 * time.Minute)
 	inspect.Broker(b).Server().Sweep(0)
 	if _, responses := inspect.Broker(b).SlowClosed(); responses != 0 {

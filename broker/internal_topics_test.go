@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -90,7 +91,7 @@ func TestInternalTopicsLeaveOutDrainedBrokers(t *testing.T) {
 	}
 	drain(metadata.ConfigSubtract)
 	for _, name := range coordinatorTopics[:2] {
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the internal topic with three replicas", func() bool {
 			topic := inspect.Store(brokers[0]).Image().Topic(name)
 			return topic != nil && len(topic.Partitions[0].Replicas) == 3
 		})

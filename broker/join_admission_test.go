@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // JoinGroup waits for the other members. Their requests must get memory, or it never ends.
@@ -25,7 +27,7 @@ func TestWaitingJoinDoesNotBlockOtherRequests(t *testing.T) {
 		// It gets no response yet, and holds no memory.
 		describe := kmsg.NewPtrDescribeGroupsRequest()
 		describe.Groups = []string{"g"}
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the join to release its memory", func() bool {
 			_, held := b.Broker().Panics()
 			groups := other.call(describe).(*kmsg.DescribeGroupsResponse).Groups
 			return held == 0 && groups[0].State == "PreparingRebalance" && len(groups[0].Members) == n+1

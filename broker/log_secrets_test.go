@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -108,7 +109,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	p.sendMalformedRequests(t, b)
 	p.useDelegationTokens(t, b, alice)
 	p.alterSecretSettings(t, alice)
-	eventually(t, func() bool { // the expired token goes
+	testkit.Eventually(t, "the token to be removed", func() bool { // the expired token goes
 		for range b.Broker().Store().Image().DelegationTokens() {
 			return false
 		}

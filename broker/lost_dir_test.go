@@ -6,9 +6,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -39,14 +39,6 @@ func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T)
 		t.FailNow()
 	}
 	partition := func() *metadata.Partition { return inspect.Store(other).Image().Topic("moving").Partitions[0] }
-	wait := func(what string, done func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: %+v", what, partition())
-			}
-		}
-	}
 	_, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "moving", Partitions: -1, ReplicationFactor: -1,
 		Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{2}}}}}})
 	if err != nil {
@@ -58,9 +50,9 @@ func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T)
 	if failed == left {
 		left = dirs[1]
 	}
-	wait("the directory is not known", func() bool { return !partition().Directory(2).IsZero() })
+	testkit.Eventually(t, "the directory to be known", func() bool { return !partition().Directory(2).IsZero() })
 	inspect.Broker(b).FailDir(failed, syscall.EIO)
-	wait("the partition has a leader", func() bool { return partition().Leader < 0 })
+	testkit.Eventually(t, "the partition to lose its leader", func() bool { return partition().Leader < 0 })
 	b.Stop()
 	b = start(1, left)
 	if b == nil {

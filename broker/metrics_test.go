@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -128,7 +129,7 @@ func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 func TestBytesForFollowersAreCountedApart(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Replicas: 3, Records: []brokertest.Record{{Value: []byte("one")}}})
-	eventually(t, func() bool {
+	testkit.Eventually(t, "replicated bytes to be counted", func() bool {
 		return slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool { return inspect.Broker(b).Metrics.ReplicationBytesOut.Load() > 0 })
 	})
 	for _, b := range brokers {
@@ -157,7 +158,7 @@ func TestFollowersCountTheBytesThatTheyReceive(t *testing.T) {
 			fmt.Sprintln(`barnabas_replication_received_bytes_total{topic="orders"}`, received),
 			fmt.Sprintln(`barnabas_replication_sent_bytes_total{topic="orders"}`, sent),
 		} {
-			eventually(t, func() bool {
+			testkit.Eventually(t, "the size in the metrics", func() bool {
 				var out exposition.Writer
 				inspect.Node(b).WriteMetrics(&out, true)
 				return size > 0 && strings.Contains(string(out.Bytes()), want)

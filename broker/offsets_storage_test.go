@@ -4,9 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,16 +68,8 @@ func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
 		}
 		return resp.Topics[0].Partitions[0].Offset, 0
 	}
-	until := func(done func() bool) {
-		t.Helper()
-		for end := time.Now().Add(time.Minute); !done(); {
-			if time.Now().After(end) {
-				t.Fatal("the coordinator does not serve")
-			}
-		}
-	}
 	for _, group := range []string{"first", "second", "third"} {
-		until(func() bool { return commit(w, group) == 0 })
+		testkit.Eventually(t, "a successful commit", func() bool { return commit(w, group) == 0 })
 	}
 	b.Stop()
 	path := filepath.Join(dir, "__consumer_offsets-0", "00000000000000000000.log")
@@ -96,7 +88,7 @@ func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
 	b.Restart()
 	w = dial(t, b)
 	for group, want := range map[string]int64{"first": 7, "second": -1, "third": 7} {
-		until(func() bool { _, code := fetch(w, group); return code == 0 })
+		testkit.Eventually(t, "the coordinator to load", func() bool { _, code := fetch(w, group); return code == 0 })
 		if offset, _ := fetch(w, group); offset != want {
 			t.Errorf("group %s: offset %d, want %d", group, offset, want)
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -14,7 +15,7 @@ func TestARequestThatComesTooSlowlyClosesItsConnection(t *testing.T) {
 	slow, other := dial(t, b), dial(t, b)
 	other.call(kmsg.NewPtrApiVersionsRequest())
 	slow.conn.Write(slow.frame(largeMetadataRequest())[:1000])
-	eventually(t, func() bool { requests, _ := inspect.Broker(b).Server().Waiting(); return requests == 1 })
+	testkit.Eventually(t, "a partly received request", func() bool { requests, _ := inspect.Broker(b).Server().Waiting(); return requests == 1 })
 	inspect.Broker(b).Server().Sweep(time.Minute)
 	other.call(kmsg.NewPtrApiVersionsRequest())
 	if requests, _ := inspect.Broker(b).SlowClosed(); requests != 0 {
@@ -66,7 +67,7 @@ func TestAClientThatReadsNoResponseIsClosed(t *testing.T) {
 		other.call(produceOf("unread", 1, batch))
 	}
 	other.conn.Close() // its last response may seem to be under way still when minutes are skipped
-	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 0 })
+	testkit.Eventually(t, "the connections to close", func() bool { return inspect.Broker(b).Server().Connections() == 0 })
 	w := dial(t, b)
 	// More than fits into the socket buffers.
 	for range 200 {
@@ -74,7 +75,7 @@ func TestAClientThatReadsNoResponseIsClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { _, responses := inspect.Broker(b).Server().Waiting(); return responses == 1 })
+	testkit.Eventually(t, "a blocked response", func() bool { _, responses := inspect.Broker(b).Server().Waiting(); return responses == 1 })
 	inspect.Broker(b).Server().Sweep(9 * time.Minute)
 	if _, responses := inspect.Broker(b).SlowClosed(); responses != 0 {
 		t.Fatal("closed too early")
@@ -83,6 +84,6 @@ func TestAClientThatReadsNoResponseIsClosed(t *testing.T) {
 	if _, responses := inspect.Broker(b).SlowClosed(); responses != 1 {
 		t.Fatal("it is still there")
 	}
-	eventually(t, func() bool { _, err := w.conn.Write([]byte{0}); return err != nil })
+	testkit.Eventually(t, "the connection to close", func() bool { _, err := w.conn.Write([]byte{0}); return err != nil }, testkit.Every(20*time.Millisecond))
 	dial(t, b).call(kmsg.NewPtrApiVersionsRequest())
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -41,7 +42,7 @@ func TestAPanicInAnAuthenticationEndsItsConnectionAndNoOther(t *testing.T) {
 		}
 		other.call(kmsg.NewPtrMetadataRequest())
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the panic to be counted", func() bool {
 		ended, _ := b.Broker().Panics()
 		cost := b.Broker().Unauthenticated()
 		return ended == 5 && cost.Connections == 0 && cost.Bytes == 0 && b.Broker().Server().CPUSlots() == 0

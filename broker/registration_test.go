@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -25,22 +26,20 @@ func TestBrokerRegistersAgainAfterALateRegistration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	testkit.Eventually(t, "the broker to register again", func() error {
 		now := store.Image().Broker(2)
 		if now.Incarnation == before.Incarnation && now.Epoch > epoch && !now.Fenced {
-			return
+			return nil
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%+v", now)
-		}
-	}
+		return fmt.Errorf("its registration is %+v", now)
+	})
 }
 
 // As in Apache Kafka, an interval of 0 is valid and means no pause.
 func TestBrokersHeartbeatWithoutAnInterval(t *testing.T) {
 	brokers := startTwo(t, "broker.heartbeat.interval.ms=0", "broker.session.timeout.ms=1000")
 	time.Sleep(1500 * time.Millisecond)
-	eventually(t, func() bool { // a broker that sends no heartbeats stays fenced; on a busy machine one may be late
+	testkit.Eventually(t, "both brokers to be alive", func() bool { // a broker that sends no heartbeats stays fenced; on a busy machine one may be late
 		image := inspect.Broker(brokers[0]).Store().Image()
 		return image.IsAlive(1) && image.IsAlive(2)
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -103,7 +104,7 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 	if _, _, err := w.receive(); err == nil {
 		t.Fatal("2,100,000 were served")
 	}
-	eventually(t, func() bool { return strings.Contains(b.log.String(), "2100001 elements would take") })
+	testkit.Eventually(t, "the rejection to be logged", func() bool { return strings.Contains(b.log.String(), "2100001 elements would take") })
 	if resp := dialAddress(t, b.address).call(naming(1)).(*kmsg.OffsetFetchResponse); resp.ErrorCode != 0 {
 		t.Error(protocol.ErrorCode(resp.ErrorCode))
 	}
@@ -123,7 +124,7 @@ func TestATransactionNamedAgainAndAgainDoesNotListItsPartitionsEachTime(t *testi
 	begin.TransactionalID, begin.TransactionTimeoutMillis = kmsg.StringPtr("x"), 60_000
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
 	add.SetVersion(3)
-	eventually(t, func() bool {
+	testkit.Eventually(t, "a producer id", func() bool {
 		producer := w.call(begin).(*kmsg.InitProducerIDResponse)
 		add.TransactionalID, add.ProducerID, add.ProducerEpoch = "x", producer.ProducerID, producer.ProducerEpoch
 		return producer.ErrorCode == 0

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -182,13 +183,13 @@ func TestClusterReplicatesByStreams(t *testing.T) {
 	const partitions = 12
 	brokers := brokertest.StartCluster(t, 3, "num.replica.fetchers=2")
 	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Partitions: partitions, Replicas: 3})
-	eventually(t, func() bool {
+	testkit.Eventually(t, "all partitions to be streamed", func() bool {
 		return !slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool {
 			return inspect.Broker(b).Replicas.StreamedPartitions() != partitions*2/3
 		})
 	})
 	brokers[0].CreateTopics(brokertest.Topic{Name: "later", Replicas: 3, Records: []brokertest.Record{{Value: []byte("one")}}})
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the new topic to be replicated", func() bool {
 		return !slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool {
 			p := inspect.Broker(b).Replicas.Get("later", 0)
 			if p == nil {

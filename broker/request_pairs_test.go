@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -123,7 +124,7 @@ func startPairClient(t *testing.T, isTogether bool) *pairClient {
 	c.beginSubject("start")
 	for _, req := range []kmsg.Request{c.request(kmsg.OffsetFetch, 7, nil), c.request(kmsg.InitProducerID, 4, nil),
 		c.request(kmsg.ListTransactions, 0, nil), c.request(kmsg.InitializeShareGroupState, 0, nil)} {
-		eventually(t, func() bool { return hasNoErrors(c.call(req)) }) // the coordinators load
+		testkit.Eventually(t, "the coordinators to load", func() bool { return hasNoErrors(c.call(req)) }) // the coordinators load
 	}
 	return c
 }
@@ -144,7 +145,7 @@ func (c *pairClient) beginSubject(name string) {
 	c.authenticate("alice", "secret")
 	c.name, c.responses = name, nil
 	c.known = fieldValues{"TopicID": c.createTopic(name), "TimeoutMillis": 60_000}
-	eventually(c.t, func() bool { return hasNoErrors(c.call(c.produce(protocol.BatchOptions{}))) })
+	testkit.Eventually(c.t, "a successful produce", func() bool { return hasNoErrors(c.call(c.produce(protocol.BatchOptions{}))) })
 }
 
 // request returns a request that has the subject's name in every string and one item in every list, apart from the values.
@@ -238,7 +239,7 @@ func sendTransactionPairs(c *pairClient) {
 		// The markers are written after the response, so the later request must not depend on them.
 		c.pair(c.request(kmsg.EndTxn, 3, fieldValues{"Commit": true}),
 			c.request(kmsg.ListTransactions, 0, fieldValues{"StateFilters": []string{"Ongoing"}, "ProducerIDFilters": nil}))
-		eventually(c.t, func() bool {
+		testkit.Eventually(c.t, "the commit to complete", func() bool {
 			return c.call(describe).(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == "CompleteCommit"
 		})
 	}

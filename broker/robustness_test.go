@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,11 +44,11 @@ func openDescriptors() (names []string) {
 // check waits until there are no more goroutines and descriptors than at the start.
 func (l leaks) check(t *testing.T) {
 	t.Helper()
-	for range 6000 {
-		if runtime.NumGoroutine() <= l.goroutines && len(openDescriptors()) <= len(l.descriptors) {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
+	err := testkit.Poll(context.Background(), "goroutines and descriptors to be released", func() bool {
+		return runtime.NumGoroutine() <= l.goroutines && len(openDescriptors()) <= len(l.descriptors)
+	})
+	if err == nil {
+		return
 	}
 	stacks := make([]byte, 1<<20)
 	t.Fatalf("%d goroutines became %d, descriptors %q %q\n%s", l.goroutines, runtime.NumGoroutine(), l.descriptors, openDescriptors(),
@@ -186,12 +188,7 @@ func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	for _, w := range deaf {
 		w.conn.Close()
 	}
-	for waited := 0; inspect.Broker(b).Server().BuffersLeft() != slabs; waited++ {
-		if waited > 6000 {
-			t.Fatalf("%d of %d slabs are free although none is in use", inspect.Broker(b).Server().BuffersLeft(), slabs)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "all slabs to be free", func() bool { return inspect.Broker(b).Server().BuffersLeft() == slabs })
 }
 
 // The memory for a frame grows with the bytes that have arrived, not with its declared size.
@@ -245,20 +242,18 @@ func joinRequest(group, member string) *kmsg.JoinGroupRequest {
 // findGroup waits until the group coordinator serves requests.
 func findGroup(w *wire, group string) {
 	w.t.Helper()
-	for range 6000 {
+	testkit.Eventually(w.t, "the group coordinator", func() bool {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(1)
 		req.CoordinatorKey = group
-		if w.call(req).(*kmsg.FindCoordinatorResponse).ErrorCode == 0 {
-			hb := kmsg.NewPtrHeartbeatRequest()
-			hb.Group = group
-			if code := protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode); code != protocol.ErrCoordinatorLoadInProgress && code != protocol.ErrNotCoordinator && code != protocol.ErrCoordinatorNotAvailable {
-				return
-			}
+		if w.call(req).(*kmsg.FindCoordinatorResponse).ErrorCode != 0 {
+			return false
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	w.t.Fatal("no coordinator")
+		hb := kmsg.NewPtrHeartbeatRequest()
+		hb.Group = group
+		code := protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode)
+		return code != protocol.ErrCoordinatorLoadInProgress && code != protocol.ErrNotCoordinator && code != protocol.ErrCoordinatorNotAvailable
+	})
 }
 
 // joined makes the client of w the only member, and so the leader, of the group.
@@ -310,15 +305,12 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 			second := dial(t, b)
 			resp := second.call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
 			second.send(joinRequest(group, resp.MemberID))
-			for { // until the second has joined
+			testkit.Eventually(t, "the second member to join", func() bool {
 				hb := kmsg.NewPtrHeartbeatRequest()
 				hb.SetVersion(3)
 				hb.Group, hb.MemberID, hb.Generation = group, member, generation
-				if protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode) == protocol.ErrRebalanceInProgress {
-					break
-				}
-				time.Sleep(time.Millisecond)
-			}
+				return protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode) == protocol.ErrRebalanceInProgress
+			})
 			again := w.call(joinRequest(group, member)).(*kmsg.JoinGroupResponse)
 			if again.Generation != generation+1 {
 				t.Errorf("generation %d after %d", again.Generation, generation)

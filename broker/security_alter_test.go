@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -47,7 +48,7 @@ func TestPasswordsChangeWithoutARestart(t *testing.T) {
 	if code, message := alterBroker(t, alice, key, strings.Replace(plainLogin, "secret", "sesame", 1)); code != protocol.None {
 		t.Fatal(code, message)
 	}
-	eventually(t, func() bool { return creates(t, plainClient(t, b, "alice", "sesame"), "new-password") == nil })
+	testkit.Eventually(t, "the new password to work", func() bool { return creates(t, plainClient(t, b, "alice", "sesame"), "new-password") == nil }, testkit.Every(20*time.Millisecond))
 	if err := creates(t, plainClient(t, b, "alice", "secret"), "old-password"); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		t.Errorf("the old password: %v", err)
 	}
@@ -86,7 +87,7 @@ func TestBrokersUseTheirChangedPasswordToo(t *testing.T) {
 		t.Fatal(responses, err)
 	}
 	for _, b := range brokers {
-		eventually(t, func() bool { return plainClient(t, b, "node", "sesame").Ping(t.Context()) == nil })
+		testkit.Eventually(t, "the new password to work", func() bool { return plainClient(t, b, "node", "sesame").Ping(t.Context()) == nil }, testkit.Every(20*time.Millisecond))
 	}
 	brokers[1].Restart()
 	producer := saslClient(t, brokers[0], plain.Auth{User: "node", Pass: "sesame"}.AsMechanism(), kgo.AllowAutoTopicCreation(), kgo.RecordDeliveryTimeout(time.Minute), kgo.RequestRetries(100))
@@ -152,16 +153,6 @@ func TestUnsignedTokensNeedTheirKey(t *testing.T) {
 			if err := creates(t, saslClient(t, b, oauth.Auth{Token: token(bad)}.AsMechanism()), "bad"); err == nil {
 				t.Errorf("%s got in", bad)
 			}
-		}
-	}
-}
-
-// eventually waits until a condition holds.
-func eventually(t *testing.T, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("it does not come to hold")
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -243,16 +244,16 @@ func TestConsumerGroupDescribeHidesTopics(t *testing.T) {
 		join.SetVersion(1)
 		join.Group, join.MemberID, join.RebalanceTimeoutMillis = group, "m", 60_000
 		join.SubscribedTopicNames, join.Topics = topics, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		for { // until the coordinator has loaded
+		testkit.Eventually(t, "the coordinator to load", func() bool {
 			code := protocol.ErrorCode(member.call(join).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
 			if code == protocol.None {
-				break
+				return true
 			}
 			if code != protocol.ErrCoordinatorNotAvailable && code != protocol.ErrCoordinatorLoadInProgress && code != protocol.ErrNotCoordinator {
 				t.Fatalf("join %s: %v", group, code)
 			}
-			time.Sleep(5 * time.Millisecond)
-		}
+			return false
+		})
 	}
 	describe := kmsg.NewPtrConsumerGroupDescribeRequest()
 	describe.SetVersion(1)
@@ -284,16 +285,16 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis, join.ProcessID = "app", "m", 60_000, new(string)
 	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"hidden"}}}}
 	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
-	for { // until the coordinator has loaded
+	testkit.Eventually(t, "the coordinator to load", func() bool {
 		code := protocol.ErrorCode(member.call(join).(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode)
 		if code == protocol.None {
-			break
+			return true
 		}
 		if code != protocol.ErrCoordinatorNotAvailable && code != protocol.ErrCoordinatorLoadInProgress && code != protocol.ErrNotCoordinator {
 			t.Fatalf("join: %v", code)
 		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return false
+	})
 	update := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateRequest()
 	update.Group, update.MemberID = "app", "m"
 	update.TopologyDescription.Subtopologies = []kmsg.TopologyDescriptionSubtopology{{SubtopologyID: "0",

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -87,9 +88,9 @@ func TestARejectedLoginWaitsForItsResponseWithoutAGoroutine(t *testing.T) {
 		w.call(handshake("PLAIN", 1))
 		w.send(token("alice", "wrong"))
 	}
-	for inspect.Broker(b).FailedAuthentications() < 100 || runtime.NumGoroutine() > before+10 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the logins to fail and their goroutines to exit", func() bool {
+		return inspect.Broker(b).FailedAuthentications() >= 100 && runtime.NumGoroutine() <= before+10
+	})
 }
 
 func TestARejectedClientSeesTheResponseWhateverElseItHasSent(t *testing.T) {
@@ -144,9 +145,7 @@ func TestUnauthenticatedConnectionsShareAMemoryLimit(t *testing.T) {
 			<-closed
 		}
 	}
-	for inspect.Broker(b).Unauthenticated().Bytes != 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the memory to be released", func() bool { return inspect.Broker(b).Unauthenticated().Bytes == 0 })
 	if resp := dial(t, b).authenticate("alice", "secret"); resp.ErrorCode != 0 {
 		t.Fatal(resp)
 	}
@@ -174,7 +173,7 @@ func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
 			conn.Read(make([]byte, 1))
 			close(closed)
 		}()
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the broker to buffer the bytes or close the connection", func() bool {
 			select {
 			case <-closed:
 				return true
@@ -202,17 +201,19 @@ func TestUnauthenticatedConnectionsPerAddressAreLimited(t *testing.T) {
 		w.call(kmsg.NewPtrApiVersionsRequest())
 	}
 	// One more takes the place of the oldest, once that is stalled.
-	for turned := 0; ; turned++ {
+	isFirst := true
+	testkit.Eventually(t, "a new connection to be served", func() bool {
 		w := dial(t, b)
 		w.send(kmsg.NewPtrApiVersionsRequest())
 		if _, _, err := w.receive(); err == nil {
-			break
+			return true
 		}
-		if turned == 0 {
+		if isFirst {
 			idle[0].call(handshake("PLAIN", 1)) // still there
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		isFirst = false
+		return false
+	}, testkit.Every(50*time.Millisecond))
 	if _, _, err := idle[0].receive(); err == nil {
 		t.Fatal("the oldest is still there")
 	}

@@ -2,8 +2,10 @@ package broker_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,10 +27,10 @@ func TestShareGroupGetsFirstRecordsOfAnAddedPartition(t *testing.T) {
 	join := kmsg.NewPtrShareGroupHeartbeatRequest()
 	join.Version, join.GroupID, join.MemberID, join.SubscribedTopicNames = 1, group, member, []string{"jobs"}
 	waitForPartitions := func(count int) {
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the partitions to be assigned", func() bool {
 			a := w.call(join).(*kmsg.ShareGroupHeartbeatResponse).Assignment
 			return a != nil && len(a.TopicPartitions) == 1 && len(a.TopicPartitions[0].Partitions) == count
-		})
+		}, testkit.Every(20*time.Millisecond))
 	}
 	waitForPartitions(1)
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,7 +43,7 @@ func startShareWorker(t *testing.T, partitions int32) *shareWorker {
 	for n := range partitions {
 		set.Topics[0].Partitions = append(set.Topics[0].Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: n})
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 		resp := w.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
 		if resp.ErrorCode != 0 {
 			return false
@@ -214,7 +215,7 @@ func TestShareFetchWaitsForMinBytes(t *testing.T) {
 	req.MinBytes, req.MaxWaitMillis = 5000, 3_600_000
 	before := inspect.Broker(w.broker).RequestsOf(protocol.KeyShareFetch)
 	w.send(req)
-	eventually(t, func() bool { return inspect.Broker(w.broker).RequestsOf(protocol.KeyShareFetch) > before })
+	testkit.Eventually(t, "the share fetch to arrive", func() bool { return inspect.Broker(w.broker).RequestsOf(protocol.KeyShareFetch) > before })
 	w.fill(1, 3000) // only both partitions together have enough
 	_, body, err := w.receive()
 	if err != nil || len(body) < 6000 {

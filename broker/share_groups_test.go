@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,10 +17,10 @@ import (
 )
 
 // waitForShareMembers waits until count members of a share group have partitions.
-func waitForShareMembers(ctx context.Context, t *testing.T, b *brokertest.Broker, group string, count int) {
+func waitForShareMembers(t *testing.T, b *brokertest.Broker, group string, count int) {
 	t.Helper()
 	w := dial(t, b)
-	for {
+	testkit.Eventually(t, "all members to get partitions", func() bool {
 		req := kmsg.NewPtrShareGroupDescribeRequest()
 		req.Version, req.GroupIDs = 1, []string{group}
 		ready := 0
@@ -28,15 +29,8 @@ func waitForShareMembers(ctx context.Context, t *testing.T, b *brokertest.Broker
 				ready++
 			}
 		}
-		if ready == count {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%d members do not get partitions", count)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+		return ready == count
+	})
 }
 
 // Members of a share group get each record once. They miss no record that is written after they have subscribed, although
@@ -63,7 +57,7 @@ func TestShareGroupOfARealClient(t *testing.T) {
 			}
 		}()
 	}
-	waitForShareMembers(ctx, t, b, "workers", 2)
+	waitForShareMembers(t, b, "workers", 2)
 	write(5, 100)
 	got := map[string]int{}
 	for len(got) < 95 {
@@ -96,11 +90,11 @@ func TestFirstShareFetchHasRecordsOfOnePartition(t *testing.T) {
 	w.call(find)
 	join := kmsg.NewPtrShareGroupHeartbeatRequest()
 	join.Version, join.GroupID, join.MemberID, join.SubscribedTopicNames = 1, group, member, []string{"jobs"}
-	for w.call(join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode != 0 { // until the coordinator has loaded
-		time.Sleep(5 * time.Millisecond)
-	}
-	waitForShareMembers(t.Context(), t, b, group, 1) // from here on the group has its offsets
-	for i := int32(1); i < partitions; i++ {         // partition 0 stays empty
+	testkit.Eventually(t, "the coordinator to load", func() bool {
+		return w.call(join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 0
+	})
+	waitForShareMembers(t, b, group, 1)      // from here on the group has its offsets
+	for i := int32(1); i < partitions; i++ { // partition 0 stays empty
 		produce := produceRequestOf("jobs", oneRecord(t, "k", "v"))
 		produce.Topics[0].Partitions[0].Partition = i
 		if code := w.call(produce).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
@@ -167,10 +161,10 @@ func TestAcknowledgementOfAnUnreadPartitionLeavesNothing(t *testing.T) {
 	w.call(find)
 	join := kmsg.NewPtrShareGroupHeartbeatRequest()
 	join.Version, join.GroupID, join.MemberID, join.SubscribedTopicNames = 1, group, member, []string{"jobs"}
-	for w.call(join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode != 0 { // until the coordinator has loaded
-		time.Sleep(5 * time.Millisecond)
-	}
-	waitForShareMembers(t.Context(), t, b, group, 1)
+	testkit.Eventually(t, "the coordinator to load", func() bool {
+		return w.call(join).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 0
+	})
+	waitForShareMembers(t, b, group, 1)
 	open := kmsg.NewPtrShareFetchRequest()
 	open.Version, open.GroupID, open.MemberID = 1, &group, &member
 	if code := w.call(open).(*kmsg.ShareFetchResponse).ErrorCode; code != 0 {
@@ -208,7 +202,7 @@ func TestShareOffsetsOfWhatIsNamedAgainAndAgain(t *testing.T) {
 	for i := range int32(partitions) {
 		set.Topics[0].Partitions = append(set.Topics[0].Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: i})
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 		resp := w.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
 		return resp.ErrorCode == 0 && resp.Topics[0].Partitions[partitions-1].ErrorCode == 0
 	})
@@ -265,7 +259,7 @@ func TestSharePartitionNamedManyTimesIsOneCall(t *testing.T) {
 	find.CoordinatorKey = "g"
 	dial(t, brokers[0]).call(find)
 	var coordinator *brokertest.Broker
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the coordinator to set the offsets", func() bool {
 		for _, b := range brokers {
 			if set(b, 2) {
 				coordinator = b
@@ -318,7 +312,7 @@ func startShareReader(t *testing.T, records int, startOffset int64, options ...s
 	r.call(find)
 	set := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	set.GroupID, set.Topics = r.group, []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "jobs", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: startOffset}}}}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 		resp := r.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
 		return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
 	})
@@ -399,7 +393,7 @@ func TestShareOffsetsAreSetWhileASessionIsOpen(t *testing.T) {
 	for n := range int32(partitions) {
 		produce := produceRequestOf("jobs", oneRecord(t, "k", "v"))
 		produce.Topics[0].Partitions[0].Partition = n
-		eventually(t, func() bool {
+		testkit.Eventually(t, "a successful produce", func() bool {
 			return slices.ContainsFunc(wires, func(w *wire) bool {
 				return w.call(produce).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode == 0
 			})
@@ -415,7 +409,7 @@ func TestShareOffsetsAreSetWhileASessionIsOpen(t *testing.T) {
 		for n := range int32(partitions) {
 			set.Topics[0].Partitions = append(set.Topics[0].Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: n, StartOffset: offset})
 		}
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 			return slices.ContainsFunc(wires, func(w *wire) bool {
 				resp := w.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
 				return resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.AlterShareGroupOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })

@@ -3,8 +3,10 @@ package broker_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -24,7 +26,7 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 	wires := []*wire{dial(t, brokers[0]), dial(t, brokers[1])}
 	atAny := func(f func(w *wire) bool) {
 		t.Helper()
-		eventually(t, func() bool { return slices.ContainsFunc(wires, f) })
+		testkit.Eventually(t, "a broker to accept the request", func() bool { return slices.ContainsFunc(wires, f) }, testkit.Every(20*time.Millisecond))
 	}
 	for n := range int32(10) {
 		produce := produceRequestOf("jobs", oneRecord(t, "k", "v"))
@@ -57,7 +59,7 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 		begin(3)
 		brokertest.AwaitMetadata(t, brokers...)
 		for n := range int32(2) {
-			eventually(t, func() bool { return fetch(n, "former", 0) >= 3 })
+			testkit.Eventually(t, "records of the former topic", func() bool { return fetch(n, "former", 0) >= 3 }, testkit.Every(20*time.Millisecond))
 		}
 		atAny(func(w *wire) bool {
 			return w.call(&kmsg.DeleteGroupsRequest{Groups: []string{group}}).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode == int16(protocol.None)
@@ -67,10 +69,10 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 			if group == "released" {
 				before := inspect.Broker(brokers[n]).SharedPartitions()
 				fetch(n, "former", -1)
-				eventually(t, func() bool { return inspect.Broker(brokers[n]).SharedPartitions() < before })
+				testkit.Eventually(t, "the share partition to be dropped", func() bool { return inspect.Broker(brokers[n]).SharedPartitions() < before })
 			}
 			offset := int64(-1)
-			eventually(t, func() bool { offset = fetch(n, "next", 0); return offset >= 0 })
+			testkit.Eventually(t, "records of the new topic", func() bool { offset = fetch(n, "next", 0); return offset >= 0 }, testkit.Every(20*time.Millisecond))
 			if offset != 1 {
 				t.Errorf("group %s begins to read partition %d at offset %d, want 1", group, n, offset)
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -65,15 +66,13 @@ func TestMetricsOfARealClientReachTheReceiver(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for { // until it has pushed
+	testkit.Eventually(t, "the client to push its metrics", func() bool {
 		if err := cl.ProduceSync(ctx, kgo.StringRecord("r")).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if info, err := os.Stat(path); err == nil && info.Size() > 0 {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		info, err := os.Stat(path)
+		return err == nil && info.Size() > 0
+	}, testkit.Every(10*time.Millisecond))
 	cl.Close()
 	all, err := os.ReadFile(path)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -237,7 +238,7 @@ func TestStreamsGroupCannotCreateTopicsPastARule(t *testing.T) {
 	w := dial(t, b)
 	w.call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "app"})
 	var resp *kmsg.StreamsGroupHeartbeatResponse
-	eventually(t, func() bool {
+	testkit.Eventually(t, "the member to join", func() bool {
 		resp = w.call(joinStreams("app", "source", "changelog")).(*kmsg.StreamsGroupHeartbeatResponse)
 		return resp.ErrorCode == 0
 	})

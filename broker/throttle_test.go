@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -183,15 +184,14 @@ func TestTopicsMadeOnTheWayCountInTheMutationQuota(t *testing.T) {
 		t.Errorf("%d topics are made, want 1; throttle_time_ms is %d", made, resp.ThrottleMillis)
 	}
 	join := joinStreams("app", "words", "app-counts-changelog")
-	told := false
-	for deadline := time.Now().Add(time.Minute); !told && time.Now().Before(deadline); { // the coordinator loads at first
+	testkit.Eventually(t, "the group to report why its internal topic is missing", func() bool {
 		for _, status := range w.call(join).(*kmsg.StreamsGroupHeartbeatResponse).Status {
-			told = told || strings.Contains(status.StatusDetail, "quota has been exceeded")
+			if strings.Contains(status.StatusDetail, "quota has been exceeded") {
+				return true
+			}
 		}
-	}
-	if !told {
-		t.Error("the group does not tell why its internal topic is missing")
-	}
+		return false
+	}, testkit.Every(time.Millisecond))
 	if inspect.Broker(b).Store().Image().Topic("app-counts-changelog") != nil {
 		t.Error("an internal topic is made past the quota")
 	}

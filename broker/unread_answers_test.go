@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,7 +82,7 @@ func TestUnreadResponsesLeaveMemoryToOtherPrincipals(t *testing.T) {
 			ofIdle := server.Converted()
 			for topic, want := range map[string]int{"small": c.want, "large": 1_500_000} {
 				// The broker frees the memory of a response a moment after its client has read it.
-				eventually(t, func() bool { return server.Converted() <= ofIdle })
+				testkit.Eventually(t, "the memory of the response to be released", func() bool { return server.Converted() <= ofIdle })
 				w := attachFrom(t, b, "reader of "+topic, 100)
 				got := w.call(fetchOfBytes(topic, 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 				if got.ErrorCode != 0 || len(got.RecordBatches) < want {
@@ -107,11 +108,11 @@ func TestUnreadResponsesAreClosedOnlyWhenMemoryIsShort(t *testing.T) {
 		defer w.conn.Close()
 		return len(w.call(fetchOfBytes("small", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "a large response after a sweep", func() bool {
 		size := fetchAsIdle()
 		server.Sweep(time.Minute)
 		return size > 200_000
-	})
+	}, testkit.Every(20*time.Millisecond))
 	if _, err := io.CopyN(io.Discard, paused.conn, rest); err != nil {
 		t.Errorf("the reader that holds little was closed: %v", err)
 	}
@@ -137,7 +138,7 @@ func TestManyConsumersOfOnePrincipalAllGetRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { return inspect.Broker(b).Server().Converted() == 0 })
+	testkit.Eventually(t, "all response memory to be released", func() bool { return inspect.Broker(b).Server().Converted() == 0 })
 }
 
 func TestFirstBatchesOfUnreadFetchesStayWithinTheLimit(t *testing.T) {
@@ -153,8 +154,8 @@ func TestFirstBatchesOfUnreadFetchesStayWithinTheLimit(t *testing.T) {
 func TestShareFetchAcquiresNothingWithoutMemory(t *testing.T) {
 	r := startShareReader(t, 5, 0)
 	server := inspect.Broker(r.broker).Server()
-	eventually(t, func() bool { return len(r.fetch(0)) > 0 })
-	eventually(t, func() bool { return server.Converted() == 0 })
+	testkit.Eventually(t, "records", func() bool { return len(r.fetch(0)) > 0 }, testkit.Every(20*time.Millisecond))
+	testkit.Eventually(t, "all response memory to be released", func() bool { return server.Converted() == 0 })
 	r.produce(5)
 	server.UseUpConverted()
 	if got := r.fetch(1); len(got) > 0 {

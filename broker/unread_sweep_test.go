@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -81,7 +82,7 @@ func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Reque
 			ended.Add(1)
 		}()
 	}
-	eventually(t, func() bool { return int(ended.Load())+sockets.ResponseUsage().Waiting == connections })
+	testkit.Eventually(t, "each request to end or wait for memory", func() bool { return int(ended.Load())+sockets.ResponseUsage().Waiting == connections })
 
 	most := unreadBudget + size // one response may be outside the limit
 	if size <= largeResponse || sockets.Testing().Converted() > 0 {
@@ -99,7 +100,7 @@ func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Reque
 	for _, w := range idle {
 		w.conn.Close()
 	}
-	eventually(t, func() bool {
+	testkit.Eventually(t, "all response memory to be released", func() bool {
 		return sockets.ResponseUsage() == network.ResponseUsage{LimitBytes: unreadBudget} && sockets.Testing().Converted() == 0
 	})
 	return size > largeResponse
@@ -171,7 +172,7 @@ func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 		name := fmt.Sprintf("%04000d", p)
 		commitWithMetadata(t, b.Brokers(), name, 1, 0)
 		acls = append(acls, metadata.ACL{ResourceType: 3, ResourceName: name, PatternType: 3, Principal: "User:x", Host: "*", Operation: 3, Permission: 3})
-		eventually(t, func() bool {
+		testkit.Eventually(t, "the transaction coordinator", func() bool {
 			w.call(&kmsg.FindCoordinatorRequest{Version: 1, CoordinatorKey: name, CoordinatorType: 1})
 			resp := w.call(&kmsg.InitProducerIDRequest{TransactionalID: &name, TransactionTimeoutMillis: 60_000})
 			return resp.(*kmsg.InitProducerIDResponse).ErrorCode == 0

@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // The test is in this package because only here can the brokers of a cluster have different racks.
@@ -37,15 +40,13 @@ func TestConsumersGetPartitionsOfTheirRacksAfterTheInterval(t *testing.T) {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		req.Group, req.MemberID, req.RackID, req.RebalanceTimeoutMillis = "g", rack, &rack, 3_600_000
 		req.SubscribedTopicNames, req.Topics = []string{"orders"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		for deadline := time.Now().Add(awaitTimeout); ; time.Sleep(10 * time.Millisecond) {
+		testkit.Eventually(t, "a successful heartbeat", func() error {
 			resp, err := req.RequestWith(t.Context(), client)
-			if err == nil && resp.ErrorCode == 0 {
-				return
+			if err != nil {
+				return err
 			}
-			if time.Now().After(deadline) {
-				t.Fatal(resp, err)
-			}
-		}
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}, testkit.Within(awaitTimeout))
 	}
 	describe := func() kmsg.ConsumerGroupDescribeResponseGroup {
 		resp, err := (&kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}).RequestWith(t.Context(), client)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
@@ -139,9 +140,7 @@ func TestClockEndsLocksOfShareGroups(t *testing.T) {
 		"group.share.heartbeat.interval.ms=100", "group.share.min.heartbeat.interval.ms=100")
 	poll(t, shareConsumer(t, b), 1)                                                  // and never acknowledges
 	b.AddRule(brokertest.Rule{API: "ShareFetch", ClientID: "kgo", NoResponse: true}) // or it would get the record again itself
-	for ctx := limited(t); b.Rules()[0].Applied == 0 && ctx.Err() == nil; {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the rule to apply", func() bool { return b.Rules()[0].Applied != 0 }, testkit.Within(2*time.Minute))
 	b.Advance(31 * time.Second)
 	fetches := consumer(t, b, kgo.ShareGroup("billing"), kgo.ClientID("second")).PollFetches(limited(t))
 	if records := fetches.Records(); len(records) != 1 || records[0].DeliveryCount() < 2 {

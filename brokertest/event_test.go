@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -95,11 +96,9 @@ func responded(b *brokertest.Broker, broker int32, api string, err *kerr.Error) 
 
 func awaitErrorResponse(t *testing.T, b *brokertest.Broker, broker int32, api string, err *kerr.Error) {
 	t.Helper()
-	for ctx := limited(t); !responded(b, broker, api, err); time.Sleep(20 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("broker %d has not answered %s with %s", broker, api, err.Message)
-		}
-	}
+	description := fmt.Sprintf("broker %d to respond to %s with %s", broker, api, err.Message)
+	testkit.Eventually(t, description, func() bool { return responded(b, broker, api, err) },
+		testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 }
 
 func partition(b *brokertest.Broker) *metadata.Partition {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -124,11 +125,7 @@ func TestResetEndsFailures(t *testing.T) {
 			defer cl.Close()
 			cl.PollFetches(ctx)
 		}()
-		for deadline := time.Now().Add(time.Minute); b.Rules()[0].Applied == 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%+v has not applied", rule)
-			}
-		}
+		testkit.Eventually(t, "the rule to apply", func() bool { return b.Rules()[0].Applied != 0 })
 		b.Reset()
 		cancel()
 		<-ended

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -106,11 +107,7 @@ func TestDelayedRequestIsHandledAfterItsRepetition(t *testing.T) {
 	if err := client(t, b, kgo.DisableIdempotentWrite()).ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); written(t, b, "orders") < 2; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the delayed request is lost")
-		}
-	}
+	testkit.Eventually(t, "the delayed request to be executed", func() bool { return written(t, b, "orders") >= 2 }, testkit.Every(10*time.Millisecond))
 }
 
 // Fetch requests of a session do not name their topics. A rule for a topic applies to them all the same.

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // largeFrame is a request of key 0 with a body of so many bytes.
@@ -39,9 +41,7 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	}
 	pool := s.arrivals.pools[largeLane]
 	awaitWaiting := func() {
-		for pool.waiting.Load() == 0 {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Eventually(t, "a request that waits for memory", func() bool { return pool.waiting.Load() != 0 })
 	}
 	pool.acquire(pool.limit)
 	large, small := dial(), dial()
@@ -68,7 +68,7 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	awaitWaiting()
 	large.Close()
 	pool.Release(pool.limit)
-	for s.Testing().Connections() > 1 || pool.Held() > 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the connection to close and release its memory", func() bool {
+		return s.Testing().Connections() <= 1 && pool.Held() <= 0
+	})
 }

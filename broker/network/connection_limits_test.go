@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func limitsOf(settings Settings, listeners ...testListener) *connectionLimits {
@@ -184,20 +186,20 @@ func TestConnectionsPerAddressAreRefusedAtOnce(t *testing.T) {
 
 func TestHostNamesOfOverridesAreResolved(t *testing.T) {
 	l := limitsOf(Settings{MaxConnectionsPerIP: 100, MaxConnectionsPerIPOverrides: map[string]int{"localhost": 1, "10.0.0.1": 2}}, oneListener("A"))
-	for range 1000 {
+	var n, other int
+	err := testkit.Poll(t.Context(), "localhost to be resolved", func() (found bool) {
 		l.mu.Lock()
-		n, found := l.overrides[netip.MustParseAddr("127.0.0.1")]
-		other := l.overrides[here]
-		l.mu.Unlock()
-		if found {
-			if n != 1 || other != 2 {
-				t.Error(n, other)
-			}
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
+		defer l.mu.Unlock()
+		n, found = l.overrides[netip.MustParseAddr("127.0.0.1")]
+		other = l.overrides[here]
+		return found
+	}, testkit.Within(10*time.Second))
+	if err != nil {
+		t.Skip("localhost does not resolve to 127.0.0.1 here")
 	}
-	t.Skip("localhost does not resolve to 127.0.0.1 here")
+	if n != 1 || other != 2 {
+		t.Error(n, other)
+	}
 }
 
 // After the burst that Kafka's rate allows, connections are accepted at the configured rate.

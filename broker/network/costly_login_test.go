@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // logIn returns the error code of the response to a login by PLAIN.
@@ -64,11 +65,7 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 		defer conn.Close()
 		conn.Write(loginFrames("nobody", "wrong"))
 	}
-	for deadline := time.Now().Add(time.Minute); hashing.Waiting() < waiting; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d logins wait for a hash, want %d", hashing.Waiting(), waiting)
-		}
-	}
+	testkit.Eventually(t, "the logins to queue for a hash", func() bool { return hashing.Waiting() >= waiting })
 	for _, tt := range []struct{ what, address, user, password string }{
 		{"another listener", addresses[1], "a", "right"},
 		{"a user whose password is not hashed", addresses[0], "a", "right"},

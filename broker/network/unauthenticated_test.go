@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // waiting puts a connection of an address into the lists.
@@ -98,15 +100,11 @@ func TestAClosedSocketWithUnreadBytesLosesNoResponse(t *testing.T) {
 		t.Fatal("our side stays open")
 	}
 	client.Close()
-	for {
+	testkit.Eventually(t, "the connection to close", func() bool {
 		c.mu.Lock()
-		closed := c.closed
-		c.mu.Unlock()
-		if closed {
-			return
-		}
-		time.Sleep(time.Millisecond)
-	}
+		defer c.mu.Unlock()
+		return c.closed
+	})
 }
 
 func TestAddressesOfOneNetworkShareTheirConnections(t *testing.T) {
