@@ -289,7 +289,7 @@ func (b *Broker) applyBrokerConfig(d *metadata.Delta, image *metadata.Image) {
 	}
 	next, notes := b.opts.Config.WithDynamic(image.Config(metadata.BrokerResource, b.nodeName()), image.Config(metadata.BrokerResource, ""))
 	for _, n := range notes {
-		b.Logger.Warn("problem with a dynamic setting", "key", n.Setting.Name, "reason", n.Message)
+		b.Logger.Warn("ignored a dynamic setting", "key", n.Setting.Name, "reason", n.Message)
 	}
 	b.live.Store(next)
 	b.logs.Cordon(next.CordonedDirs())

@@ -59,7 +59,7 @@ func (t Testing) Connections() int {
 	return len(t.s.conns)
 }
 
-// Waiting returns how many connections wait for the rest of a request, and how many wait for their client to read an
+// Waiting returns how many connections wait for the rest of a request, and how many wait for their client to read a
 // response.
 func (t Testing) Waiting() (requests, responses int) {
 	t.s.mu.Lock()
