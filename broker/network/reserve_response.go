@@ -125,7 +125,7 @@ func (r *Request) dropResponse(size int) {
 		r.ReplyNothing()
 		return
 	}
-	r.Conn.reportUnread("closing a connection: unread responses leave no memory for its next response", int64(size))
+	r.Conn.reportUnread("unread responses leave no memory for its next response", int64(size))
 	r.Conn.closeAfterEarlierResponses(r)
 }
 

@@ -33,17 +33,19 @@ func (s *Server) closeUnread(now int64) {
 		return
 	}
 	for _, u := range pickUnread(s.findUnread(now), use) {
-		u.conn.reportUnread(u.size)
+		u.conn.reportUnread(reasonMemoryNeeded, u.size)
 		u.conn.close()
 	}
 }
+
+const reasonMemoryNeeded = "its unread responses hold memory that other requests need"
 
 // closeBlockingResponses closes connections that do not read, if other requests need their [responseMemory]. It runs every
 // second.
 func (s *Server) closeBlockingResponses(now int64) {
 	for v, size := range s.responses.blocking() {
 		if v.conn != nil && v.unreadFor(now) > int64(maxUnreadWhenShort/time.Second) {
-			v.conn.reportUnread(size)
+			v.conn.reportUnread(reasonMemoryNeeded, size)
 			v.conn.close()
 		}
 	}
@@ -61,14 +63,14 @@ func (v *responseReservation) unreadFor(now int64) int64 {
 }
 
 // reportUnread counts and logs a connection that is closed because of the memory of unread responses.
-func (c *Conn) reportUnread(size int64) {
+func (c *Conn) reportUnread(reason string, size int64) {
 	s, session := c.server, c.session.Load()
 	s.lastUnread.Store(session)
 	s.closedUnread.Add(1)
 	s.Metrics.StalledResponses.Add(1)
 	principal := session.Principal.String()
 	if skipped, ok := s.options.Repeats.Allow(principal, "unread responses", c.listener.name, time.Now()); ok {
-		c.logger().Info("closing a connection: its unread responses hold memory that other requests need",
+		c.logger().Info("closing a connection with unread responses", "reason", reason,
 			"principal", principal, "bytes", size, "repeated", skipped)
 	}
 }

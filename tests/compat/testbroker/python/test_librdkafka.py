@@ -119,7 +119,7 @@ def requests(broker, api):
 
 
 def has_error_response(broker, api, code):
-    return any(f"ErrorCode:{code}" in (r.answer or "") for r in requests(broker, api))
+    return any(f"ErrorCode:{code}" in (r.response or "") for r in requests(broker, api))
 
 
 # The failures of rules.
@@ -147,7 +147,7 @@ def test_cut_before_the_effect_writes_once(broker, app):
     assert app.written() == ["one"]
 
 
-@pytest.mark.parametrize("failure", [{"cut": True, "after": True}, {"half_answer": True}], ids=["cut", "half answer"])
+@pytest.mark.parametrize("failure", [{"cut": True, "after": True}, {"half_response": True}], ids=["cut", "half response"])
 @pytest.mark.parametrize("config, written", [(IDEMPOTENT, ["one"]), ({}, ["one", "one"])], ids=["idempotent", "plain"])
 def test_lost_response_duplicates_unless_idempotent(broker, app, failure, config, written):
     broker.add_rule(api="Produce", count=1, **failure)
@@ -157,9 +157,9 @@ def test_lost_response_duplicates_unless_idempotent(broker, app, failure, config
 
 
 def test_no_response_is_retried_after_the_timeout(broker, app):
-    broker.add_rule(api="Produce", no_answer=True, count=1)
+    broker.add_rule(api="Produce", no_response=True, count=1)
     send(app.producer({**IDEMPOTENT, "socket.timeout.ms": 1000}), "one")
-    assert requests(broker, "Produce")[0].answer is None
+    assert requests(broker, "Produce")[0].response is None
     assert app.written() == ["one"]
 
 

@@ -112,7 +112,7 @@ abstract class App {
     }
 
     void awaitResponse(String api, Errors error) throws InterruptedException {
-        while (requests(api).stream().noneMatch(r -> r.answer().contains("ErrorCode:" + error.code()))) {
+        while (requests(api).stream().noneMatch(r -> r.response().contains("ErrorCode:" + error.code()))) {
             Thread.sleep(10);
         }
     }

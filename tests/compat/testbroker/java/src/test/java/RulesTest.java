@@ -60,9 +60,9 @@ class RulesTest extends App {
     }
 
     @ParameterizedTest
-    @CsvSource({"cut, true, 1", "cut, false, 2", "halfAnswer, true, 1", "halfAnswer, false, 2"})
+    @CsvSource({"cut, true, 1", "cut, false, 2", "halfResponse, true, 1", "halfResponse, false, 2"})
     void lostResponseDuplicatesUnlessIdempotent(String failure, boolean idempotent, int copies) throws Exception {
-        broker.addRule((failure.equals("cut") ? produce().cut().after() : produce().halfAnswer()).count(1));
+        broker.addRule((failure.equals("cut") ? produce().cut().after() : produce().halfResponse()).count(1));
         send(producer(Map.of("enable.idempotence", idempotent)), "one").get();
         assertEquals(2, requests("Produce").size());
         assertEquals(Collections.nCopies(copies, "one"), written());
@@ -70,9 +70,9 @@ class RulesTest extends App {
 
     @Test
     void noResponseIsRetriedAfterTheTimeout() throws Exception {
-        broker.addRule(produce().noAnswer().count(1));
+        broker.addRule(produce().noResponse().count(1));
         send(producer(Map.of("request.timeout.ms", 1000)), "one").get();
-        assertEquals("", requests("Produce").get(0).answer());
+        assertEquals("", requests("Produce").get(0).response());
         assertEquals(List.of("one"), written());
     }
 
