@@ -47,7 +47,7 @@ func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.R
 // log. Handlers use it in two cases:
 //
 //   - A response leaves out what the principal may not see. Handlers then check Allowed.
-//   - One of several permissions is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
+//   - One of several permissions is enough. Handlers then check !Denied(), which is also false if only an ACL dry run
 //     lets the request pass, and call Authorize for the last permission.
 func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
 	if !c.isPermissionListed(r, op, resource.Type) {
