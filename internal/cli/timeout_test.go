@@ -163,7 +163,7 @@ func TestTimeoutEndsEveryCommandAtEveryRequest(t *testing.T) {
 				if responses > 0 {
 					b.AddRule(brokertest.Rule{ClientID: id, Count: responses, Delay: time.Nanosecond})
 				}
-				silence := b.AddRule(brokertest.Rule{ClientID: id, NoAnswer: true})
+				silence := b.AddRule(brokertest.Rule{ClientID: id, NoResponse: true})
 				code, stderr := runToEnd(t, strings.ReplaceAll(expand(line), "$NEW", id)+" --timeout 200ms", strings.NewReader("a long enough password\n"))
 				if code == session.ExitUsage {
 					t.Errorf("%s: needs other timeoutArguments: %s", line, stderr)
@@ -205,7 +205,7 @@ func TestTimeoutEndsWritesWithoutResponse(t *testing.T) {
 			t.Fatalf("%s: %s", line, stderr)
 		}
 	}
-	b.AddRule(brokertest.Rule{API: "Produce", NoAnswer: true})
+	b.AddRule(brokertest.Rule{API: "Produce", NoResponse: true})
 	for _, line := range []string{"produce t v", "restore " + backup + " t --as restored --execute"} {
 		code, stderr := runToEnd(t, line+" --timeout 2s -b "+b.Address(), nil)
 		t.Log(stderr)
