@@ -91,7 +91,7 @@ func checkImageServes(t *testing.T, image v1.Image) string {
 			content, _ := os.ReadFile(log.Name())
 			t.Errorf("the container ended with %v\n%s", err, content)
 		}
-		if content, err := os.ReadFile(log.Name()); err != nil || !strings.Contains(string(content), "Applying the memory limit of the cgroup bytes=134217728 ") {
+		if content, err := os.ReadFile(log.Name()); err != nil || !strings.Contains(string(content), "applying the memory limit of the cgroup bytes=134217728 ") {
 			t.Errorf("the memory limit is not respected: %v\n%s", err, content)
 		}
 	}

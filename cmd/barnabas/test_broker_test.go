@@ -107,13 +107,13 @@ func TestTestBrokerRunsACluster(t *testing.T) {
 		t.Errorf("%+v", printed)
 	}
 	for _, request := range [][2]string{{"/topics", `{"topics":[{"name":"orders","records":[{"value":"one"}]}]}`}, {"/events", `{"event":"newLeader","topic":"orders"}`}} {
-		answer, err := http.Post(printed.Control+request[0], "application/json", strings.NewReader(request[1]))
+		resp, err := http.Post(printed.Control+request[0], "application/json", strings.NewReader(request[1]))
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, _ := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if answer.StatusCode >= http.StatusMultipleChoices {
+		text, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if resp.StatusCode >= http.StatusMultipleChoices {
 			t.Errorf("%s: %s", request[0], text)
 		}
 	}
@@ -131,7 +131,7 @@ func TestTestBrokerEndsWithItsParent(t *testing.T) {
 	awaitEmpty(t, dir)
 }
 
-func TestTestBrokerRefusesOtherDirectories(t *testing.T) {
+func TestTestBrokerRejectsOtherDirectories(t *testing.T) {
 	for _, key := range []string{"log.dirs", "log.dir", "metadata.log.dir", "zookeeper.connect", "process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		var errors strings.Builder
 		if code := run([]string{"test-broker", "--override", key + "=/var/lib/barnabas"}, io.Discard, &errors); code != 2 || !strings.Contains(errors.String(), key) {

@@ -27,7 +27,7 @@ func aclExplainCommand() *command {
 		detail: `
 PRINCIPAL has the form User:alice. RESOURCE is topic:NAME, group:NAME, transactional-id:ID, delegation-token:ID,
 user:PRINCIPAL or cluster; the form in the broker's log, Topic:LITERAL:NAME, works too. Without --host, ACLs for
-specific hosts do not apply. The answer is computed from the ACLs; no request is sent as the principal. Brokers do not
+specific hosts do not apply. The result is computed from the ACLs; no request is sent as the principal. Brokers do not
 reveal super.users and allow.everyone.if.no.acl.found, so pass --config to take them into account.
 For example:
   barnabas acl explain User:alice Read topic:orders --host 10.0.0.1`,

@@ -110,7 +110,7 @@ func unusedACLs(ctx context.Context, address string) ([]acl.Binding, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("it answered %s", resp.Status)
+		return nil, fmt.Errorf("it responded with %s", resp.Status)
 	}
 	var list []aclRow
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 64<<20)).Decode(&list); err != nil {

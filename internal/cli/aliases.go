@@ -49,7 +49,7 @@ func expandCommand(args []string) []string {
 	return args
 }
 
-// acceptFlagAliases makes the flags of a command answer to their aliases.
+// acceptFlagAliases makes a command accept the aliases of its flags.
 func acceptFlagAliases(flags *pflag.FlagSet) {
 	aliases := map[string]string{}
 	for alias, name := range flagAliases {

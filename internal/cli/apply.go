@@ -42,7 +42,7 @@ any Kafka cluster. docs/guides/apply.md describes the files.
 			f.Bool(&o.execute, "execute", 0, "make the changes")
 			f.Bool(&o.check, "check", 0, "exit with code 4 if the cluster differs from the files")
 			f.Bool(&o.prune, "prune", 0, "also delete what the files do not have, within --prefix")
-			f.Bool(&o.confine, "confine", 0, "refuse files that have a name outside --prefix")
+			f.Bool(&o.confine, "confine", 0, "reject files that have a name outside --prefix")
 			f.Strings(&o.prefixes, "prefix", 0, "PREFIX", "with --prune or --confine: the beginning of the names that the files own; may be repeated")
 			f.NotEmpty()
 			f.Strings(&o.confirmed, "confirm", 0, "NAME,...", "allow the changes for which the plan asks a confirmation by these names; may be repeated")
@@ -178,8 +178,8 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 		fmt.Fprintln(w, "Note:", session.EscapeControls(note))
 	}
 	switch {
-	case plan.Agrees() && plan.HasUnknownRights:
-		fmt.Fprintln(w, "No changes, but the declared users may have rights that the files lack.")
+	case plan.Agrees() && plan.HasUnknownPermissions:
+		fmt.Fprintln(w, "No changes, but the declared users may have permissions that the files lack.")
 	case plan.Agrees():
 		fmt.Fprintln(w, "No changes: the cluster agrees with the files.")
 	case len(plan.Changes) == 0:

@@ -152,7 +152,7 @@ Each FILE is the barnabas.audit.log.file of a node, or a copy; its rotated files
 the key nor the cluster, and does not verify the entries. With -o json it prints one object per line.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&s.principal, "principal", 0, "PRINCIPAL", "such as User:alice")
-			f.String(&s.topic, "topic", 0, "TOPIC", "reads, writes, refusals and changes of this topic")
+			f.String(&s.topic, "topic", 0, "TOPIC", "reads, writes, denials and changes of this topic")
 			f.String(&s.peer, "peer", 0, "ADDRESS", "the client's IP address, as the entries have it")
 			f.String(&s.token, "token", 0, "ID", "what was done with this delegation token, or to it")
 			f.String(&s.serial, "serial", 0, "HEX", "the serial number of the client's certificate")

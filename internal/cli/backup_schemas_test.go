@@ -108,7 +108,7 @@ func TestRestoreKeepsAllRulesOfASchema(t *testing.T) {
 	plain.expect("other metadata or rules", plain.run(1, "restore", dir, "--execute"))
 }
 
-func TestRecordsAreRefusedWhereTheirSchemaIDIsTaken(t *testing.T) {
+func TestRecordsAreRejectedWhereTheirSchemaIDIsTaken(t *testing.T) {
 	from, taken, without := withPayment(t), withRegistry(t), oneBroker(t)
 	taken.register("logins-value", loginSchema)
 	dir := from.backup("payments")

@@ -114,7 +114,7 @@ func TestOldRecordsAreRestoredAndCopied(t *testing.T) {
 }
 
 // A record can have passed the limits of its topic because it was new then, or because it was compressed.
-func TestLimitsOfATopicDoNotRefuseItsBackup(t *testing.T) {
+func TestLimitsOfATopicDoNotRejectItsBackup(t *testing.T) {
 	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t)})
 	o.run(0, "topic", "create", "large", "-c", "max.message.bytes=2000")
 	o.run(0, "produce", "large", "-z", "gzip", strings.Repeat("x", 10_000))

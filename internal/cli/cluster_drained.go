@@ -50,7 +50,7 @@ func (a *admin) updateDrainedForTask(ctx context.Context, s *ops.State, task *re
 	}
 	var back []int32
 	for _, id := range s.Drained {
-		if !slices.Contains(task.drains, id) && (task.returns || slices.ContainsFunc(moves, func(m ops.Move) bool { return slices.Contains(m.Added(), id) })) {
+		if !slices.Contains(task.drains, id) && (task.undrainAll || slices.ContainsFunc(moves, func(m ops.Move) bool { return slices.Contains(m.Added(), id) })) {
 			back = append(back, id)
 		}
 	}

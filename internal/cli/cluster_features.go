@@ -72,7 +72,7 @@ Without arguments, it lists the current levels.`,
 				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
 				raisesLevel := slices.ContainsFunc(changes, func(c featureChange) bool { return c.Name == metadata.LevelFeature })
 				if err == nil && raisesLevel {
-					fmt.Fprintf(e.Stderr, "raising %s ends the way back: versions of Barnabas without the new level "+
+					fmt.Fprintf(e.Stderr, "raising %s prevents a rollback: versions of Barnabas without the new level "+
 						"cannot start in this cluster\n", metadata.LevelFeature)
 				}
 				if err == nil && !execute && len(changes) > 0 {
@@ -107,35 +107,35 @@ type commonFeature struct {
 	max int16
 }
 
-// versionsOfNodes returns the answer to ApiVersions of every broker or, with --bootstrap-controller, of the active controller.
-func (a *admin) versionsOfNodes(ctx context.Context) (answers []*kmsg.ApiVersionsResponse, err error) {
+// versionsOfNodes returns the ApiVersions response of every broker or, with --bootstrap-controller, of the active controller.
+func (a *admin) versionsOfNodes(ctx context.Context) (responses []*kmsg.ApiVersionsResponse, err error) {
 	if a.env.Controllers != "" {
 		resp, err := ops.Request[*kmsg.ApiVersionsResponse](ctx, a.Admin, ops.APIVersionsRequest())
-		return append(answers, resp), session.WrapFailure(err, "cannot read the features of the controller")
+		return append(responses, resp), session.WrapFailure(err, "cannot read the features of the controller")
 	}
 	brokers, err := a.ListBrokers(ctx)
 	if err != nil {
 		return nil, session.WrapFailure(err, "cannot list brokers")
 	}
 	for _, b := range brokers {
-		answer, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
+		resp, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, session.WrapFailure(err, "cannot read the features of broker %d", b.NodeID)
 		}
-		answers = append(answers, answer.(*kmsg.ApiVersionsResponse))
+		responses = append(responses, resp.(*kmsg.ApiVersionsResponse))
 	}
-	return answers, nil
+	return responses, nil
 }
 
 // commonFeatures asks the nodes for their features.
 func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
-	answers, err := a.versionsOfNodes(ctx)
+	responses, err := a.versionsOfNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var common []commonFeature
 	counts := map[string]int{}
-	for _, resp := range answers {
+	for _, resp := range responses {
 		for _, f := range resp.SupportedFeatures {
 			counts[f.Name]++
 			if i := slices.IndexFunc(common, func(c commonFeature) bool { return c.Name == f.Name }); i >= 0 {
@@ -152,7 +152,7 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 		}
 	}
 	for i, c := range common {
-		if counts[c.Name] < len(answers) {
+		if counts[c.Name] < len(responses) {
 			common[i].max = 0
 		}
 	}
@@ -161,7 +161,7 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 }
 
 // effectiveFeatureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
-// Controllers refuse to lower kraft.version and our own feature. They also refuse to lower metadata.version past a level that changed the
+// Controllers reject a downgrade of kraft.version and of our own feature. They also reject a downgrade of metadata.version past a level that changed the
 // metadata records, and nearly every level did.
 func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) []featureChange {
 	changes := []featureChange{}

@@ -191,7 +191,7 @@ func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	if err != nil || len(m.Brokers) == 0 {
 		return &session.Failure{What: cannotCheckTransactions, Why: "the brokers are not known", RequestErr: err}
 	}
-	// Any broker will do, because it checks the right before it looks for the coordinator.
+	// Any broker will do, because it checks the permission before it looks for the coordinator.
 	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
 	resp, err := a.broker(int(m.Brokers[0].NodeID)).RetriableRequest(ctx, req)
 	if err != nil {
@@ -259,7 +259,7 @@ func (a *admin) endHangingTransaction(ctx context.Context, t hanging.Transaction
 		return session.WrapFailure(err, "%s", what)
 	}
 	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
-		return &session.Failure{What: what, Why: "the broker's answer is not about this partition"}
+		return &session.Failure{What: what, Why: "the broker's response is not about this partition"}
 	}
 	return ops.Refused(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
 }

@@ -53,8 +53,8 @@ type replicaTask struct {
 	elects func(*ops.Partition) bool
 	// drains lists the brokers that get no new replicas from now on.
 	drains []int32
-	// The returns field is true if all drained brokers are to get replicas again.
-	returns bool
+	// undrainAll is true if all drained brokers are to get replicas again.
+	undrainAll bool
 	// byLoad is true if the function plan needs each partition's load: the bytes recently written to it.
 	byLoad bool
 }
@@ -93,12 +93,12 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 			return err
 		}
 		if !s.DrainedKnown {
-			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
+			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot determine which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
 		warnOfUncopyablePartitions(s, e.Stderr, moves)
-		refusal := checkDiskSpace(s, moves, room)
-		if m.execute && refusal != nil {
-			return refusal
+		rejection := checkDiskSpace(s, moves, room)
+		if m.execute && rejection != nil {
+			return rejection
 		}
 		if m.rate != nil {
 			if err := a.setReassignmentRateLimit(ctx, *m.rate); err != nil {
@@ -130,7 +130,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 				return err
 			}
 		}
-		return errors.Join(e.showPlan(s, moves, elections, len(waited)), refusal)
+		return errors.Join(e.showPlan(s, moves, elections, len(waited)), rejection)
 	})
 	if err != nil {
 		return err
@@ -287,7 +287,7 @@ func warnOfUncopyablePartitions(s *ops.State, w io.Writer, moves []ops.Move) {
 	}
 }
 
-// checkDiskSpace refuses moves that would fill a broker's disks.
+// checkDiskSpace rejects moves that would fill a broker's disks.
 func checkDiskSpace(s *ops.State, moves []ops.Move, room map[int32]int64) error {
 	incoming := map[int32]int64{}
 	for i := range moves {

@@ -82,8 +82,8 @@ ones unchanged. To correct a plan, delete its directory first.`,
 				err = w.addNodes(nodes, givenLogDirs)
 			}
 			if err != nil {
-				var told *session.Failure
-				if errors.As(err, &told) {
+				var failure *session.Failure
+				if errors.As(err, &failure) {
 					return err
 				}
 				return &session.Failure{What: "cannot write the plan", Cause: err}
@@ -256,10 +256,10 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	return nil
 }
 
-// checkNoCorrection refuses a command line that seems to correct the existing plan. The files of a planned node never
+// checkNoCorrection rejects a command line that seems to correct the existing plan. The files of a planned node never
 // change, because the node may be running, so the mistake would stay in the plan.
 func (w *planWriter) checkNoCorrection(listed, before []plannedNode, givenLogDirs string) error {
-	refuse := func(why, otherwise string) error {
+	reject := func(why, otherwise string) error {
 		return &session.Failure{What: "the plan in " + w.shown + " cannot be corrected", Why: why,
 			Advice: "If no node has started yet, delete " + w.shown + " and plan again. " + otherwise}
 	}
@@ -271,15 +271,15 @@ func (w *planWriter) checkNoCorrection(listed, before []plannedNode, givenLogDir
 		case i < 0:
 			leftOut = append(leftOut, old.Host)
 		case listed[i].hasPort && listed[i].Port != old.Port:
-			return refuse(fmt.Sprintf("%s has port %d there", old.Host, old.Port), edit)
+			return reject(fmt.Sprintf("%s has port %d there", old.Host, old.Port), edit)
 		case listed[i].Rack != "" && listed[i].Rack != old.Rack:
-			return refuse(fmt.Sprintf("%s has rack %q there", old.Host, old.Rack), edit)
+			return reject(fmt.Sprintf("%s has rack %q there", old.Host, old.Rack), edit)
 		case givenLogDirs != "" && givenLogDirs != old.logDirs:
-			return refuse(fmt.Sprintf("%s has log.dirs=%s there", old.Host, old.logDirs), edit)
+			return reject(fmt.Sprintf("%s has log.dirs=%s there", old.Host, old.logDirs), edit)
 		}
 	}
 	if len(leftOut) > 0 && len(w.kept) > 0 && len(w.added) > 0 {
-		return refuse("it has "+strings.Join(leftOut, ",")+", which --hosts leaves out", "To add nodes, list only the new hosts, or all hosts.")
+		return reject("it has "+strings.Join(leftOut, ",")+", which --hosts leaves out", "To add nodes, list only the new hosts, or all hosts.")
 	}
 	return nil
 }

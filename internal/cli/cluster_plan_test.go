@@ -171,7 +171,7 @@ func TestRenewedCertificateHasTheNamesOfThePlan(t *testing.T) {
 	}
 }
 
-func TestPlanRefusals(t *testing.T) {
+func TestPlanRejections(t *testing.T) {
 	dir := t.TempDir()
 	for _, tt := range []struct {
 		code      int
@@ -237,7 +237,7 @@ func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 	}
 }
 
-func TestPlanRefusesACorrection(t *testing.T) {
+func TestPlanRejectsACorrection(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
 	plan(t, 0, "--out", dir, "--hosts", "a,b,typo", "--racks", "x,y,z")
 	before := contents(t, dir)
@@ -252,6 +252,6 @@ func TestPlanRefusesACorrection(t *testing.T) {
 		}
 	}
 	if !maps.Equal(before, contents(t, dir)) {
-		t.Error("a refused command has changed files")
+		t.Error("a rejected command has changed files")
 	}
 }

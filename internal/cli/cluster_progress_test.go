@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestProgressTellsTheTimeLeft(t *testing.T) {
+func TestProgressShowsTheTimeLeft(t *testing.T) {
 	var p progressEstimator
 	began := time.Now()
 	p.line(began, 3, 300<<20)

@@ -332,10 +332,10 @@ func clusterBalanceCommand() *command {
 					}
 					return p.Moves(), nil
 				},
-				pending: func(p *ops.Partition) bool { return !leaders && p.Moving },
-				elects:  func(*ops.Partition) bool { return true },
-				returns: drained,
-				byLoad:  true,
+				pending:    func(p *ops.Partition) bool { return !leaders && p.Moving },
+				elects:     func(*ops.Partition) bool { return true },
+				undrainAll: drained,
+				byLoad:     true,
 			})
 		},
 	}

@@ -18,7 +18,7 @@ type brokerStatus struct {
 	ID       int32  `json:"id"`
 	Address  string `json:"address,omitempty"`
 	Rack     string `json:"rack,omitempty"`
-	State    string `json:"state"`    // serving, away or unknown
+	State    string `json:"state"`    // serving, offline or unknown
 	Metadata string `json:"metadata"` // role in the quorum: leader, voter, behind, or "" for a non-voter
 	Leads    int    `json:"leads"`
 	Replicas int    `json:"replicas"`
@@ -44,8 +44,9 @@ type clusterStatus struct {
 	lasting int // number of Problems that waiting will not resolve
 }
 
-// summarizeCluster summarizes the state of the cluster and lists its problems. thin is the result of admin.underReplicatedInternalTopics.
-func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
+// summarizeCluster summarizes the state of the cluster and lists its problems.
+// internalTopicProblems is the result of admin.underReplicatedInternalTopics.
+func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	for i := range s.Partitions {
@@ -68,7 +69,7 @@ func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
 	for _, b := range s.Brokers {
 		state := "serving"
 		if !b.Live {
-			state = "away"
+			state = "offline"
 		}
 		if b.Address == "" {
 			state = "unknown"
@@ -96,8 +97,8 @@ func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
 		out.Notices = append(out.Notices, fmt.Sprintf("In reassignments each broker copies at most %s per second. `barnabas config delete cluster %s` removes the limit",
 			formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
 	}
-	out.Problems = append(out.Problems, thin...)
-	out.lasting += len(thin)
+	out.Problems = append(out.Problems, internalTopicProblems...)
+	out.lasting += len(internalTopicProblems)
 	out.Healthy = len(out.Problems) == 0
 	return out
 }

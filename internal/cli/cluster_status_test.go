@@ -16,14 +16,14 @@ func TestStatusShowsAnIncidentOfSeveralBrokersOnce(t *testing.T) {
 	status := summarizeCluster(&ops.State{Incidents: []incident.Incident{
 		on(1, "full /a", "The disk of /a is full: 1 MiB is free"), on(2, "full /a", "The disk of /a is full: 1 MiB is free"),
 		on(2, "full /b", "The disk of /b is full: 2 MiB are free"),
-		on(1, "remote", "It fails: no answer"), on(2, "remote", "It fails: no right"), on(3, "remote", "It fails: no answer"),
+		on(1, "remote", "It fails: no response"), on(2, "remote", "It fails: no permission"), on(3, "remote", "It fails: no response"),
 		on(4, "settings 4", "Settings of broker 4 differ: log.retention.ms"),
 		on(1, "space /c", "The disk of /c is 85 % full"), on(3, "space /c", "The disk of /c is 85 % full"),
 	}})
 	problems := []string{
 		"Brokers 1 and 2: The disk of /a is full: 1 MiB is free. To do: look",
 		"Broker 2: The disk of /b is full: 2 MiB are free. To do: look",
-		"Brokers 1, 2 and 3: It fails: no answer (brokers 1 and 3); no right (broker 2). To do: look",
+		"Brokers 1, 2 and 3: It fails: no response (brokers 1 and 3); no permission (broker 2). To do: look",
 		"Settings of broker 4 differ: log.retention.ms. To do: look",
 	}
 	if !slices.Equal(status.Problems, problems) {

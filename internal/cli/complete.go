@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionWait bounds how long a shell hangs on a cluster that does not answer.
+// completionWait bounds how long a shell hangs on a cluster that does not respond.
 const completionWait = time.Second
 
 func completionCommand() *cobra.Command {

@@ -70,7 +70,7 @@ func (c *consumeFlags) addFlags(f *cmdline.FlagSet) {
 	f.Bool(new(bool), "quiet", 'q', "accepted as in kcat; this command prints no notes about its progress")
 }
 
-// setPosition takes the value of --offset or -o. It refuses a value that startAt cannot read.
+// setPosition takes the value of --offset or -o. It rejects a value that startAt cannot read.
 func (c *consumeFlags) setPosition(position string) error {
 	c.position = position
 	return startAt(&recordio.ConsumeOptions{}, position)

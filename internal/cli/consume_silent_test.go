@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 )
 
-// A broker that answers late may have more records. --exit once took it for the end, printed nothing and exited with 0.
-func TestConsumeWaitsForALateAnswer(t *testing.T) {
+// A broker that responds late may have more records. --exit once took it for the end, printed nothing and exited with 0.
+func TestConsumeWaitsForALateResponse(t *testing.T) {
 	front, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

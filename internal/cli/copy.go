@@ -34,7 +34,7 @@ func copyCommand() *command {
 Each TOPIC is a name or a pattern such as 'orders*'. Topics are created with the same partitions and settings, each
 record keeps its partition, key, headers and timestamp, and schemas keep their ids. Only committed records are copied.
 All of them are read and checked before the first is written. Offsets start at 0 in the copy; with --groups, consumer
-groups resume there at the same records. A target topic that already has records is refused, unless --append is given.
+groups resume there at the same records. A target topic that already has records is rejected, unless --append is given.
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip records in the copy.
 A PART is value, key, value.FIELD.FIELD, key.FIELD or header.NAME; fields require JSON or a schema. TOPIC:PART is for
 some topics only. --mask replaces a part with meaningless data, and --keep replaces all but the named parts.

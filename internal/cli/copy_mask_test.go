@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A copy either masks all addresses, or refuses before it has created the topic.
+// A copy either masks all addresses, or fails before it has created the topic.
 func TestCopyLeavesNoMaskedFieldInClear(t *testing.T) {
 	from, to := oneBroker(t), oneBroker(t)
 	for i, tt := range []struct {

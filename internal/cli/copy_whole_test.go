@@ -39,7 +39,7 @@ func withRecords(t *testing.T, texts ...string) (*brokertest.Broker, *kgo.Client
 	return b, cl
 }
 
-// A leader that answers with errors for some seconds has not shown that the partition is at its end.
+// A leader that responds with errors for some seconds has not shown that the partition is at its end.
 func TestCopyWaitsForAPartitionWithErrors(t *testing.T) {
 	prod, _ := withRecords(t, "a", "b", "c")
 	prod.AddRule(brokertest.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR", Count: 12, Delay: 200 * time.Millisecond})
@@ -121,7 +121,7 @@ func TestFieldInsideOfAStringIsNotCopied(t *testing.T) {
 	}
 }
 
-// Old releases have message sets, no topic ids, and no settings in the answer to CreateTopics.
+// Old releases have message sets, no topic ids, and no settings in the response to CreateTopics.
 func TestCopyWorksWithOldReleases(t *testing.T) {
 	from, to := oneBroker(t, "as=0.11"), oneBroker(t, "as=2.3")
 	from.run(0, "produce", "orders", "a", "b")

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// onListing is called for each answer with offsets, before the client gets it.
+// onListing is called for each response with offsets, before the client gets it.
 type onListing func()
 
 func (f onListing) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {

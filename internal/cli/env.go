@@ -33,6 +33,6 @@ func (e *env) withAdmin(fn func(ctx context.Context, a *admin) error) error {
 }
 
 // pollWithAdmin is [session.Env.PollWithAdmin] for an admin of this package.
-func (e *env) pollWithAdmin(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
-	return e.PollWithAdmin(interval, patience, func(ctx context.Context, a *ops.Admin) (bool, error) { return fn(ctx, &admin{a, e}) })
+func (e *env) pollWithAdmin(interval, timeout time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
+	return e.PollWithAdmin(interval, timeout, func(ctx context.Context, a *ops.Admin) (bool, error) { return fn(ctx, &admin{a, e}) })
 }

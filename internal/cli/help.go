@@ -66,7 +66,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	for _, name := range rest {
 		writeSummary(w, cmd, name)
 	}
-	fmt.Fprintf(w, "\n%s COMMAND --help tells more.\n", path)
+	fmt.Fprintf(w, "\n%s COMMAND --help shows the details.\n", path)
 }
 
 // helpGroups has the headings in the help of the commands that have many subcommands. A subcommand that is in no group

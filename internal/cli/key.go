@@ -55,7 +55,7 @@ func keyStatusCommand() *command {
 		name: "status", summary: "show which key the cluster uses, and which keys each node has",
 		detail: `
 Every node reads its key file again, or runs its key command. The command fails if a node could not start with what it
-has now, or does not answer, or if the cluster has not yet taken the key of its nodes. It also fails until the newest
+has now, or does not respond, or if the cluster has not yet taken the key of its nodes. It also fails until the newest
 checkpoint in the object store has the key in use. It needs Alter and DescribeConfigs on the cluster.`,
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {

@@ -35,13 +35,13 @@ func newKeyFile(t *testing.T) string {
 	return file
 }
 
-func TestNodeKeepsItsRecordsThroughRotationAndRefusesAnotherKey(t *testing.T) {
+func TestNodeKeepsItsRecordsThroughRotationAndRejectsAnotherKey(t *testing.T) {
 	data, key := t.TempDir(), newKeyFile(t)
 	start := func(options ...string) (*brokertest.Broker, *operator) {
 		b := brokertest.Start(t, append(options, "log.dirs="+data)...)
 		return b, newOperator(t, []*brokertest.Broker{b})
 	}
-	refusesToStart := func(want string, options ...string) {
+	failsToStart := func(want string, options ...string) {
 		t.Helper()
 		if b, err := brokertest.Open(append(options, "log.dirs="+data)...); err == nil {
 			b.Close()
@@ -57,7 +57,7 @@ func TestNodeKeepsItsRecordsThroughRotationAndRefusesAnotherKey(t *testing.T) {
 	o.expect("needs a key", o.run(1, "config", "set", "cluster", "barnabas.encryption=true"))
 	o.expect("it exists", o.run(1, "key", "create", key))
 	b.Stop()
-	refusesToStart("needs a key", "barnabas.encryption=true")
+	failsToStart("needs a key", "barnabas.encryption=true")
 
 	b, o = start("barnabas.encryption.key.file="+key, "barnabas.encryption=true")
 	o.run(0, "produce", "orders", secretText+"1")
@@ -80,8 +80,8 @@ func TestNodeKeepsItsRecordsThroughRotationAndRefusesAnotherKey(t *testing.T) {
 	b.Stop()
 
 	before := filesUnder(t, filepath.Join(data, "orders-0"))
-	refusesToStart("this node has no key")
-	refusesToStart("this node has only", "barnabas.encryption.key.file="+key)
+	failsToStart("this node has no key")
+	failsToStart("this node has only", "barnabas.encryption.key.file="+key)
 	if !maps.EqualFunc(before, filesUnder(t, filepath.Join(data, "orders-0")), bytes.Equal) {
 		t.Error("a start without the key has changed a partition")
 	}

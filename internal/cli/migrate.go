@@ -28,7 +28,7 @@ func migratePlanCommand(supported []metadata.FeatureRange) *command {
 	return &command{
 		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "say what a move of a running cluster to Barnabas does, and what will not work",
 		detail: `
-The command changes nothing. Brokers tell their settings, but controllers do not: name the controllers' files to
+The command changes nothing. Brokers report their settings, but controllers do not: name the controllers' files to
 have them checked too. The exit code is 0 if there is no obstacle and the next step can be taken now, and 4 if not.
 With one server.properties that sets zookeeper.connect, it shows the progress of that cluster's migration, and the
 next step; see 'barnabas migrate --help'.`,
@@ -58,7 +58,7 @@ func migrateCheckCommand(supported []metadata.FeatureRange) *command {
 	return &command{
 		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "say whether a broker, or the controllers, can be replaced now",
 		detail: `
-Run it before a broker of Apache Kafka is replaced by Barnabas, before the way back, and before the controllers
+Run it before a broker of Apache Kafka is replaced by Barnabas, before a rollback, and before the controllers
 are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")

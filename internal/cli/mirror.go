@@ -115,7 +115,7 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			f.String(&c.rate, "rate", 0, "SIZE", "bytes that each broker may fetch in a second, such as 50MB; 0 is no limit")
 			f.Duration(&c.refresh, "refresh", 0, "DURATION", "how often the source is asked for new topics and for offsets of groups")
 			f.Bool(&c.command.Replace, "replace", 0, "give an existing mirror these addresses, this login and these options")
-			f.Bool(&c.command.Reverse, "reverse", 0, "the way back: topics that the source has taken over from this cluster become its copies")
+			f.Bool(&c.command.Reverse, "reverse", 0, "fail back: topics that the source has taken over from this cluster become its copies")
 			addSaveFlags(f, &c.save)
 			c.addTo(f)
 		},
@@ -171,11 +171,11 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 		return err
 	}
 	if len(r.Skipped) > 0 {
-		err = errors.New("some topics cannot be copied: mend that, or leave them out with --exclude")
+		err = errors.New("some topics cannot be copied: fix that, or leave them out with --exclude")
 	} else if c.execute && c.command.Reverse {
 		var cut mirrorapi.Report
 		if cut, err = client.Recopy(e.Ctx, nil, c.save); err != nil {
-			err = fmt.Errorf("it exists, and the same command with --replace finishes the way back: %w", err)
+			err = fmt.Errorf("it exists, and the same command with --replace finishes the failback: %w", err)
 		}
 		r.Notes = append(r.Notes, cut.Notes...)
 	}

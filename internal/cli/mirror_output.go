@@ -125,7 +125,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 	t.writeTo(w)
 }
 
-// formatLagRecords marks a lag that is only the least, because the source has not answered lately.
+// formatLagRecords marks a lag that is only a lower bound, because the source has not responded lately.
 func formatLagRecords(lag int64, isExact bool) string {
 	if isExact {
 		return formatNumber(lag)
@@ -242,7 +242,7 @@ func remarkOn(g mirrorapi.Group) string {
 	return remark
 }
 
-// writeFences lists the rights to write that the mirror has taken away, with one line for each principal, host and remedy.
+// writeFences lists the write permissions that the mirror has revoked, with one line for each principal, host and remedy.
 func writeFences(w io.Writer, r mirrorapi.Report) {
 	type line struct{ principal, remedy string }
 	nowMs := time.Now().UnixMilli()
@@ -261,7 +261,7 @@ func writeFences(w io.Writer, r mirrorapi.Report) {
 		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.remedy, b.remedy))
 	}
 	for _, l := range slices.SortedFunc(maps.Keys(topics), inOrder) {
-		sayf(w, "warning: as the source did, the mirror has taken the right to write from %s, last at %s, on %s: %s",
+		sayf(w, "warning: as the source did, the mirror has revoked the write permission from %s, last at %s, on %s: %s",
 			l.principal, formatTimestamp(latestMs[l]), someNames(slices.Compact(topics[l])), l.remedy)
 	}
 }
@@ -380,7 +380,7 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		if copiedMs > 0 {
 			last = fmt.Sprintf(", and its last record came %v ago", max(0, time.Since(time.UnixMilli(copiedMs))).Round(time.Second))
 		}
-		sayf(w, "warning: the source still answers%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
+		sayf(w, "warning: the source still responds%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
 	}
 	var unread int64
 	var notCopied []string
@@ -415,7 +415,7 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	writeLeftOut(w, r)
 }
 
-func writeWayBack(w io.Writer, r mirrorapi.Report) {
+func writeFailback(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITION", "GIVES UP", "THEN")
 	var givenUp, toSave int64
 	var waiting []string
@@ -437,7 +437,7 @@ func writeWayBack(w io.Writer, r mirrorapi.Report) {
 				then = "is deleted with its committed offsets, and copied anew"
 			}
 			if p.Cut.Refusal != "" {
-				then = "is refused: " + p.Cut.Refusal
+				then = "is rejected: " + p.Cut.Refusal
 			}
 			t.addRow(topic.Name, formatNumber(p.Partition), lost, then)
 		}

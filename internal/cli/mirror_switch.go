@@ -13,7 +13,7 @@ const mirrorSwitched = "the topics are writable; transactional applications need
 
 func addRestoreFlag(f *cmdline.FlagSet, o *mirrorctl.SwitchOptions) {
 	f.Strings(&o.RestoreWrites, "restore-writes", 0, "PRINCIPAL",
-		"give a principal back the rights to write that the mirror has taken away, as the plan lists them; may be repeated")
+		"restore a principal's write permissions that the mirror has revoked, as the plan lists them; may be repeated")
 }
 
 func mirrorPromoteCommand() *command {
@@ -75,7 +75,7 @@ again. Later it shows what the failover has lost.`,
 }
 
 func mirrorUndoCommand() *command {
-	c := wayBackCommand("undo", (*mirrorctl.Client).PlanUndo, (*mirrorctl.Client).Undo)
+	c := failbackCommand("undo", (*mirrorctl.Client).PlanUndo, (*mirrorctl.Client).Undo)
 	c.summary = "take a promotion or a failover back, and let the topics follow the source again"
 	c.detail = `
 The topics become read-only, and give up what was written here. If that is more than the markers of a failover, it is
@@ -85,7 +85,7 @@ the source's offsets again. After an interruption, run it again.`
 }
 
 func mirrorRecopyCommand() *command {
-	c := wayBackCommand("recopy", (*mirrorctl.Client).PlanRecopy, (*mirrorctl.Client).Recopy)
+	c := failbackCommand("recopy", (*mirrorctl.Client).PlanRecopy, (*mirrorctl.Client).Recopy)
 	c.summary = "save what failed topics must give up, and let them follow the source again"
 	c.detail = `
 A partition is truncated where its log parts from the source's. Where that is not enough, the topic is deleted and copied
@@ -95,8 +95,8 @@ interruption, run the command again.`
 	return c
 }
 
-// wayBackCommand returns a command that makes topics follow the source again.
-func wayBackCommand(name string,
+// failbackCommand returns a command that makes topics follow the source again.
+func failbackCommand(name string,
 	plan func(*mirrorctl.Client, context.Context, mirrorctl.Selection) (mirrorapi.Report, error),
 	execute func(*mirrorctl.Client, context.Context, mirrorctl.Selection, mirrorctl.SaveOptions) (mirrorapi.Report, error),
 ) *command {
@@ -112,14 +112,14 @@ func wayBackCommand(name string,
 			return e.withMirror(name, args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
 				if !m.execute {
 					r, err := plan(c, e.Ctx, m.selection(args[1:]))
-					return e.showMirrorResult(r, writeWayBack, false, "", err)
+					return e.showMirrorResult(r, writeFailback, false, "", err)
 				}
 				r, err := execute(c, e.Ctx, m.selection(args[1:]), save)
 				done := "the topics follow the source again"
 				if len(r.TopicStates) == 0 {
 					done = "there was nothing to do"
 				}
-				return e.showMirrorResult(r, writeWayBack, true, done, err)
+				return e.showMirrorResult(r, writeFailback, true, done, err)
 			})
 		},
 	}

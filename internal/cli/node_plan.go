@@ -167,7 +167,7 @@ func (p *nodePlan) properties(n *plannedNode) string {
 	line("barnabas.console.listener=%s", listener(p.consoleScheme(), bind, consolePort))
 	if p.secure {
 		b.WriteString(`
-# The broker refuses to start with a setting that is not safe.
+# The broker does not start with a setting that is not safe.
 security.profile=strict
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:` + adminName + `;User:` + nodeName + `

@@ -152,7 +152,7 @@ func TestFromOneNodeToThree(t *testing.T) {
 	single.Stop()
 
 	brokers := []*brokertest.Broker{brokertest.Start(t, configuration(0)...)}
-	o.run(0, "produce", "orders", "while the others are away")
+	o.run(0, "produce", "orders", "while the others are offline")
 	for node := 1; node < 3; node++ {
 		brokers = append(brokers, brokertest.Start(t, configuration(node)...))
 	}
@@ -166,7 +166,7 @@ func TestFromOneNodeToThree(t *testing.T) {
 		t.Errorf("not three nodes that vote:\n%s", status)
 	}
 	brokers[0].Stop()
-	o.expect("while the others are away", o.run(0, "consume", "orders", "--from-beginning", "--exit"))
+	o.expect("while the others are offline", o.run(0, "consume", "orders", "--from-beginning", "--exit"))
 }
 
 // Replicas go where the operator wants them, with their records.

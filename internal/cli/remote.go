@@ -163,7 +163,7 @@ func remoteLeaveCommand() *command {
 	return &command{
 		name: "leave", summary: "end the cluster's use of its object store",
 		detail: `
-No topic may be tiered. The store need not answer, and nothing in it is deleted. Afterwards, remove
+No topic may be tiered. The store need not respond, and nothing in it is deleted. Afterwards, remove
 barnabas.remote.storage.url from the nodes, or set it to an empty store, which the cluster then claims. It needs Alter,
 AlterConfigs and DescribeConfigs on the cluster.`,
 		flags: func(f *cmdline.FlagSet) { f.Bool(&execute, "execute", 'x', executeUsage) },

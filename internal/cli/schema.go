@@ -87,8 +87,8 @@ func schemaListCommand() *command {
 
 // newestSchemas returns the newest version of each subject, in the order of their names.
 //
-// One request gets them all. Another registry may refuse that request or cut its answer short, so each subject that the
-// answer lacks is read on its own.
+// One request gets them all. Another registry may reject that request or truncate its response, so each subject that the
+// response lacks is read on its own.
 func newestSchemas(ctx context.Context, registry *sr.Client) ([]sr.SubjectSchema, error) {
 	names, err := registry.Subjects(ctx)
 	if err != nil {
@@ -169,23 +169,23 @@ func schemaCheckCommand() *command {
 				return err
 			}
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
-				answer, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
+				resp, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
 				if err != nil {
 					return session.WrapFailure(err, "cannot check the schema")
 				}
 				result := struct {
 					Compatible bool     `json:"compatible"`
 					Messages   []string `json:"messages"`
-				}{answer.Is, append([]string{}, answer.Messages...)}
+				}{resp.Is, append([]string{}, resp.Messages...)}
 				err = e.show(result, func(w io.Writer) error {
-					if answer.Is {
+					if resp.Is {
 						_, err := fmt.Fprintln(w, "compatible")
 						return err
 					}
-					_, err := fmt.Fprintln(w, strings.Join(append([]string{"not compatible"}, answer.Messages...), "\n  "))
+					_, err := fmt.Fprintln(w, strings.Join(append([]string{"not compatible"}, resp.Messages...), "\n  "))
 					return err
 				})
-				if err == nil && !answer.Is {
+				if err == nil && !resp.Is {
 					err = session.ErrFound
 				}
 				return err
@@ -237,7 +237,7 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	case err != nil:
 	case len(text) > maxSchemaBytes:
 		err = fmt.Errorf("%s has more than %d bytes", path, maxSchemaBytes)
-	case strings.TrimSpace(string(text)) == "": // a registry would answer with the latest version
+	case strings.TrimSpace(string(text)) == "": // a registry would respond with the latest version
 		err = fmt.Errorf("%s is empty", path)
 	}
 	if err != nil {

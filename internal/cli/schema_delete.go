@@ -74,8 +74,8 @@ func deleteSchemas(ctx context.Context, registry *sr.Client, subject string, ver
 		return err
 	}
 	err := remove(sr.SoftDelete)
-	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
-	wasDeleted := isRefusal && slices.Contains([]int{sr.ErrSubjectSoftDeleted.Code, sr.ErrSchemaVersionSoftDeleted.Code}, refusal.ErrorCode)
+	rejection, isRejection := errors.AsType[*sr.ResponseError](err)
+	wasDeleted := isRejection && slices.Contains([]int{sr.ErrSubjectSoftDeleted.Code, sr.ErrSchemaVersionSoftDeleted.Code}, rejection.ErrorCode)
 	if permanent && (err == nil || wasDeleted) {
 		return remove(sr.HardDelete)
 	}

@@ -53,8 +53,8 @@ func (s *schemaDecoder) decode(r *kgo.Record, part serde.Part) (text json.RawMes
 	if err == nil {
 		return text, part.Schema, nil
 	}
-	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
-	isUnusable := isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500)
+	rejection, isRejection := errors.AsType[*sr.ResponseError](err)
+	isUnusable := isRejection && (rejection.StatusCode == http.StatusUnauthorized || rejection.StatusCode >= 500)
 	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isUnusable {
 		if s.url != "" {
 			return nil, name, session.WrapFailure(err, "cannot read schema %s", part.Schema)

@@ -18,7 +18,7 @@ func securityCommand() *command {
 func securityReportCommand() *command {
 	limits := securityreport.Limits{PasswordDays: 365, CertificateDays: 30, UnusedDays: 7}
 	return &command{
-		name: "report", summary: "Show listeners, rights, passwords, certificates and encryption, and what to mend", html: true,
+		name: "report", summary: "Show listeners, permissions, passwords, certificates and encryption, and what to fix", html: true,
 		detail: `
 It prints one page as text, or with -o json or -o html. It needs Describe and DescribeConfigs on the cluster and on all
 topics, and names the parts that it could not see. The exit code is 4 if there is such a part, or a finding of

@@ -69,7 +69,7 @@ func tenantAddCommand() *command {
 	return &command{
 		name: "add", destroys: true, args: "PREFIX RULE...", minArgs: 2, maxArgs: -1, summary: "Add rules to a prefix",
 		detail: `
-A rule that the prefix has already is refused: 'barnabas config set cluster' changes and removes rules.
+A rule that the prefix has already is rejected: 'barnabas config set cluster' changes and removes rules.
 docs/guides/tenants.md describes the rules.
   barnabas tenant add shop. max.topics=20 max.stored.bytes=500GB`,
 		run: func(e *env, args []string) error {

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// If a broker accepts connections but does not answer, every command fails after --timeout, and
+// If a broker accepts connections but does not respond, every command fails after --timeout, and
 // not after the library's own ten seconds.
 func TestBrokerThatSaysNothing(t *testing.T) {
 	for _, command := range []string{"topic list", "group list", "produce t v", "consume t"} {
@@ -45,7 +45,7 @@ func TestBrokerThatSaysNothing(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			args := append(strings.Fields(command), "-b", l.Addr().String(), "--timeout", "200ms")
 			code := cli.Run(args, cli.Streams{Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }})
-			if code != 1 || late.Load() || !strings.Contains(stderr.String(), "no answer from "+l.Addr().String()+" within 200ms") {
+			if code != 1 || late.Load() || !strings.Contains(stderr.String(), "no response from "+l.Addr().String()+" within 200ms") {
 				t.Errorf("exit code %d, %s%s", code, stdout.String(), stderr.String())
 			}
 		})

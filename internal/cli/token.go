@@ -122,7 +122,7 @@ func (h *tokenHMACSource) find(ctx context.Context, e *env, a *admin, args []str
 	}
 	text := ""
 	if h.stdin {
-		text = strings.TrimSpace(e.ReadAnswer())
+		text = strings.TrimSpace(e.ReadLine())
 	} else {
 		list, err := a.DescribeTokens(ctx, nil)
 		if err != nil {

@@ -180,7 +180,7 @@ func (a *admin) addGroupsToSample(ctx context.Context, s, before *topSample) err
 	}
 	listed = slices.CompactFunc(listed, func(a, b ops.Group) bool { return a.ID == b.ID })
 	groups := ops.FetchOffsets(ctx, a.AsClient(), listed...)
-	_ = ops.ReadLag(ctx, a.AsClient(), groups...) // the status names the brokers that do not answer
+	_ = ops.ReadLag(ctx, a.AsClient(), groups...) // the status names the brokers that do not respond
 	old := map[string]int64{}
 	if before != nil {
 		for _, g := range before.Groups {

@@ -47,7 +47,7 @@ func topicListCommand() *command {
 				if err != nil {
 					return err
 				}
-				// A question about any other topic would be refused, and the broker would log that.
+				// A request for any other topic would be denied, and the broker would log that.
 				permitted := slices.DeleteFunc(m.Topics.Names(), func(name string) bool {
 					return !slices.Contains(m.Topics[name].AuthorizedOperations, kadm.OpDescribeConfigs)
 				})

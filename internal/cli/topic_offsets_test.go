@@ -28,6 +28,6 @@ func TestListingOffsetsWithoutOneLeader(t *testing.T) {
 		t.Errorf("partition 3: %+v", o)
 	}
 	if _, err := ops.WithErrors(nil, &kadm.ShardErrors{AllFailed: true}); err == nil {
-		t.Error("an answer without any partition is no error")
+		t.Error("a response without any partition is no error")
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 const keepOldDetail = `
 With --keep-old, both passwords are valid for that time, so clients can change one by one. Repeating the command changes
-nothing. Running it with the old password makes that the new one again. A third password is refused while two are valid.`
+nothing. Running it with the old password makes that the new one again. A third password is rejected while two are valid.`
 
-// addOldPasswordFlag declares a flag for the time for which an old password stays valid. It refuses 0, so that 0 means that the
+// addOldPasswordFlag declares a flag for the time for which an old password stays valid. It rejects 0, so that 0 means that the
 // flag was not given.
 func addOldPasswordFlag(f *cmdline.FlagSet, p *time.Duration, name, usage string) {
 	f.Add(name, 0, "DURATION", usage, func(s string) (err error) {
@@ -27,7 +27,7 @@ func addOldPasswordFlag(f *cmdline.FlagSet, p *time.Duration, name, usage string
 	})
 }
 
-// checkKeepOld refuses the flags that do not go with --keep-old.
+// checkKeepOld rejects the flags that do not go with --keep-old.
 func (s *scramFlags) checkKeepOld() error {
 	if s.iterations != 0 {
 		return cmdline.Usagef("--keep-old cannot be combined with --iterations: both passwords have the same salt and iterations")

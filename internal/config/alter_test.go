@@ -12,16 +12,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// alterDeviations are alterations to which Barnabas answers differently from Apache 3.9.2, with the reasons.
+// alterDeviations are alterations to which Barnabas responds differently from Apache 3.9.2, with the reasons.
 var alterDeviations = map[string]string{
 	"1 =log.cleaner.threads=0":                                                    "Apache fails with / by zero; same code",
 	"1 =listeners=PLAINTEXT://:1":                                                 "another sentence, same code",
 	"1 =advertised.listeners=PLAINTEXT://foo:1":                                   "another sentence, same code",
 	"1 =max.connections.per.ip.overrides=foo":                                     "a sentence instead of an index, same code",
 	"1 =max.connections.per.ip.overrides=127.0.0.1:x":                             "a sentence instead of a parser's, same code",
-	"1 =log.cleaner.min.compaction.lag.ms=5 =log.cleaner.max.compaction.lag.ms=4": "Apache takes it, and then refuses every alteration of every topic",
+	"1 =log.cleaner.min.compaction.lag.ms=5 =log.cleaner.max.compaction.lag.ms=4": "Apache takes it, and then rejects every alteration of every topic",
 	"1 =metric.reporters=foo.Bar":                                                 "Java classes are kept and shown here, never loaded",
-	"s =interval.ms=x":                                                            "Apache answers UNKNOWN_SERVER_ERROR",
+	"s =interval.ms=x":                                                            "Apache returns UNKNOWN_SERVER_ERROR",
 	"g =consumer.session.timeout.ms=50000":                                        "3.9 has no GROUP resource",
 	"1 =node.id=5 =broker.rack=x":                                                 "the first key by name, same code",
 	"own =segment.bytes=1048576 =message.format.version=2.8":                      "follows from Apache's taking of the compaction lags before",

@@ -230,7 +230,7 @@ type Metadata struct {
 	// NoBroker is set on a node that is only a controller, and NoController on a node that is only a broker. Both come from
 	// process.roles.
 	NoBroker, NoController bool
-	// ControllerListener and ControllerProtocol tell how to connect to controllers. The listener is the first of
+	// ControllerListener and ControllerProtocol specify how to connect to controllers. The listener is the first of
 	// controller.listener.names. A node that is not a controller does not have it among its own listeners.
 	ControllerListener string
 	ControllerProtocol SecurityProtocol

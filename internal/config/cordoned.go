@@ -36,7 +36,7 @@ func (c *Config) parseStaticCordonedDirs() (cordoned, unknown []string) {
 	return metadata.CordonedDirs(strings.Join(items, ","), c.logDirs())
 }
 
-// checkCordonedDirs refuses a directory that a broker does not have. As in Apache Kafka, a node that is only a controller
+// checkCordonedDirs rejects a directory that a broker does not have. As in Apache Kafka, a node that is only a controller
 // ignores the key.
 func (l *loader) checkCordonedDirs() {
 	if !l.c.hasBrokerRole() {

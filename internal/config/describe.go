@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Entry is one key in the answer of DescribeConfigs.
+// Entry is one key in a DescribeConfigs response.
 type Entry = kmsg.DescribeConfigsResponseResourceConfig
 
 // Synonym is one place from which an entry could take its value. The first one is in effect, unless its value had to be
@@ -266,7 +266,7 @@ func (c *Config) GroupDefault(name string) string {
 	return ""
 }
 
-// DescribeClientMetrics returns the entries of a client metrics subscription: all keys, as Apache answers since 4.0.
+// DescribeClientMetrics returns the entries of a client metrics subscription: all keys, as Apache does since 4.0.
 func DescribeClientMetrics(own map[string]string, names []string) []Entry {
 	var entries []Entry
 	for _, k := range Keys(ScopeClientMetrics) {

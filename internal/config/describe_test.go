@@ -44,7 +44,7 @@ func line(e Entry) string {
 		e.IsSensitive, e.ReadOnly, e.ConfigType, strings.Join(synonyms, "; "))
 }
 
-// compareGolden compares entries with the answer of Apache 3.9.2. Keys that only Barnabas or 4.x has may be there in
+// compareGolden compares entries with the response of Apache 3.9.2. Keys that only Barnabas or 4.x has may be there in
 // addition.
 func compareGolden(t *testing.T, file string, entries []Entry, ownDefault ...string) {
 	t.Helper()
@@ -66,7 +66,7 @@ func compareGolden(t *testing.T, file string, entries []Entry, ownDefault ...str
 			if isNewer(LookupBroker(e.Name)) || isNewer(Lookup(ScopeTopic, e.Name)) {
 				continue
 			}
-			t.Errorf("%s: not in Apache's answer", e.Name)
+			t.Errorf("%s: not in Apache's response", e.Name)
 			continue
 		}
 		if !slices.Contains(ownDefault, e.Name) && line(e) != w {

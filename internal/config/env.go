@@ -53,7 +53,7 @@ func (v keyVariable) isOfOtherImage(variables []keyVariable) bool {
 		!slices.ContainsFunc(variables, func(o keyVariable) bool { return o.key == v.key && o.value == v.value && o.name != v.name })
 }
 
-// grantsAccess reports whether v may let in a client that would be refused without it.
+// grantsAccess reports whether v may let in a client that would be rejected without it.
 func (v keyVariable) grantsAccess() bool {
 	key := v.key
 	if _, rest, ok := cutListenerPrefix(key); ok {

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
-// checkFIPS refuses the values that FIPS 140-3 mode forbids. Stores and mechanisms are checked where they are read.
+// checkFIPS rejects the values that FIPS 140-3 mode forbids. Stores and mechanisms are checked where they are read.
 func (l *loader) checkFIPS() {
 	check := func(key string, err error) {
 		if err != nil {

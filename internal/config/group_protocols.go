@@ -7,7 +7,7 @@ import (
 
 const groupProtocolsKey = "group.coordinator.rebalance.protocols"
 
-// RefusedGroupProtocols returns those of "consumer" and "streams" that the operator has left out of
+// RejectedGroupProtocols returns those of "consumer" and "streams" that the operator has left out of
 // group.coordinator.rebalance.protocols. The default that is shown is that of 3.9, and disables nothing.
 func (c *Config) RefusedGroupProtocols() []string {
 	if !c.IsSet(groupProtocolsKey) {
@@ -17,10 +17,10 @@ func (c *Config) RefusedGroupProtocols() []string {
 	return slices.DeleteFunc([]string{"consumer", "streams"}, isListed)
 }
 
-// noteRefusedGroupProtocols adds a warning, because a list that was written for 3.9 leaves out protocols that came later.
-func (l *loader) noteRefusedGroupProtocols() {
-	if refused := l.c.RefusedGroupProtocols(); len(refused) > 0 && l.c.hasBrokerRole() {
+// noteRejectedGroupProtocols adds a warning, because a list that was written for 3.9 leaves out protocols that came later.
+func (l *loader) noteRejectedGroupProtocols() {
+	if rejected := l.c.RefusedGroupProtocols(); len(rejected) > 0 && l.c.hasBrokerRole() {
 		s, _ := l.c.lookup(groupProtocolsKey)
-		l.addNote(NoteOther, s, "members of %s groups are refused; remove this key to serve all protocols", strings.Join(refused, " and "))
+		l.addNote(NoteOther, s, "members of %s groups are rejected; remove this key to serve all protocols", strings.Join(rejected, " and "))
 	}
 }

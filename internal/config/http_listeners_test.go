@@ -47,7 +47,7 @@ func TestHTTPLoginsComeFromAnUnrestrictedListener(t *testing.T) {
 	}
 }
 
-func TestInvalidHTTPSettingsAreRefused(t *testing.T) {
+func TestInvalidHTTPSettingsAreRejected(t *testing.T) {
 	for _, settings := range [][]string{
 		{"barnabas.http.trusted.proxies=proxy.example.com"},
 		{"barnabas.http.trusted.proxies=10.0.0.1,0.0.0.0/0"},

@@ -37,11 +37,11 @@ func (l *loader) setFromVariables() {
 		if !isOwn {
 			var err error
 			if value, err = v.propertyValue(); err != nil {
-				l.refuseVariable(v.name, err.Error())
+				l.rejectVariable(v.name, err.Error())
 			}
 		}
 		if v.grantsAccess() && v.isOfOtherImage(variables) {
-			l.refuseVariable(v.name, "most variables have the other prefix, so the image that they were written for ignores this one, which decides who has access. "+
+			l.rejectVariable(v.name, "most variables have the other prefix, so the image that they were written for ignores this one, which decides who has access. "+
 				"Write all with KAFKA_CFG_, or all without")
 		}
 		l.set(Setting{Name: v.key, Value: value, File: FromEnvironment})
@@ -56,9 +56,9 @@ func (l *loader) noteUnknownVariable(subject Setting, key string) {
 	l.addNote(NoteUnknownKey, subject, "%s", message)
 }
 
-// refuseVariable reports a problem with a variable, without its value.
-func (l *loader) refuseVariable(name, reason string) {
-	l.refuse(Setting{File: FromEnvironment}, name+": "+reason)
+// rejectVariable reports a problem with a variable, without its value.
+func (l *loader) rejectVariable(name, reason string) {
+	l.reject(Setting{File: FromEnvironment}, name+": "+reason)
 }
 
 // applyStartScripts adds what the start scripts of other images derive. It runs after the config providers, so that it sees
@@ -85,8 +85,8 @@ func (l *loader) applyStartScripts() {
 		}
 		l.c.initialTopics = append(l.c.initialTopics, topic)
 	}
-	for _, f := range l.container.Refusals {
-		l.refuseVariable(f.Subject, f.Text)
+	for _, f := range l.container.Rejections {
+		l.rejectVariable(f.Subject, f.Text)
 	}
 	for _, f := range l.container.Warnings {
 		l.addNote(NoteOther, Setting{Name: f.Subject, File: FromEnvironment}, "%s", f.Text)
@@ -145,11 +145,11 @@ func (l *loader) containerListeners() (list []imageenv.Listener) {
 	return list
 }
 
-// checkContainerTrustStores refuses a listener that asks for client certificates and has no trust store. The other images
+// checkContainerTrustStores rejects a listener that asks for client certificates and has no trust store. The other images
 // look for one at a path of their own, and do not start without it.
 func (l *loader) checkContainerTrustStores() {
 	if name := l.listenerWithoutTrustStore(); name != "" {
-		l.refuse(Setting{File: FromEnvironment}, "listener "+name+" asks for client certificates (ssl.client.auth) and has no trust store, so it would accept those of every CA that "+
+		l.reject(Setting{File: FromEnvironment}, "listener "+name+" asks for client certificates (ssl.client.auth) and has no trust store, so it would accept those of every CA that "+
 			"this machine trusts. Set ssl.truststore.location, KAFKA_SSL_TRUSTSTORE_FILENAME or KAFKA_TLS_TRUSTSTORE_FILE")
 	}
 }

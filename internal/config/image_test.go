@@ -40,12 +40,12 @@ func (f containerFiles) load(environ ...string) (*Config, error) {
 
 // composeShape is the service of a compose file, and what a start makes of it.
 type composeShape struct {
-	name    string
-	environ string // one variable on a line; "CFG_" stands for "KAFKA_CFG_", and "_" for "KAFKA_"
-	files   containerFiles
-	want    string // lines of key=value. The key "jaas" is the JAAS file, and "topics" the initial topics
-	warning string // a part of a warning; if empty, there must be none
-	refusal string // a part of the error
+	name      string
+	environ   string // one variable on a line; "CFG_" stands for "KAFKA_CFG_", and "_" for "KAFKA_"
+	files     containerFiles
+	want      string // lines of key=value. The key "jaas" is the JAAS file, and "topics" the initial topics
+	warning   string // a part of a warning; if empty, there must be none
+	rejection string // a part of the error
 }
 
 // check loads the shape. All its secrets contain "s3cret", which must not appear in anything that is logged.
@@ -59,9 +59,9 @@ func (s composeShape) check(t *testing.T) {
 		environ = append(environ, line)
 	}
 	c, err := s.files.load(environ...)
-	if s.refusal != "" || err != nil {
-		if err == nil || s.refusal == "" || !strings.Contains(err.Error(), s.refusal) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("the error is %v, want %q", err, s.refusal)
+	if s.rejection != "" || err != nil {
+		if err == nil || s.rejection == "" || !strings.Contains(err.Error(), s.rejection) || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("the error is %v, want %q", err, s.rejection)
 		}
 		return
 	}
@@ -159,7 +159,7 @@ var composeShapes = []composeShape{
 		environ: confluentSASL + `_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG=` + plainEntry + ` \<newline>  user_a="s3cret";<newline>`,
 		want:    `listener.name.sasl_plaintext.plain.sasl.jaas.config=` + plainEntry + ` user_a="s3cret";`},
 	{name: "Confluent, old authorizer", environ: "_AUTHORIZER_CLASS_NAME=kafka.security.auth.SimpleAclAuthorizer"},
-	{name: "Confluent, authorizer of a plug-in", environ: "_AUTHORIZER_CLASS_NAME=com.example.Authorizer", refusal: "cannot run the class"},
+	{name: "Confluent, authorizer of a plug-in", environ: "_AUTHORIZER_CLASS_NAME=com.example.Authorizer", rejection: "cannot run the class"},
 	{name: "Confluent, its own variables", environ: "CONFLUENT_METRICS_ENABLE=true", warning: "CONFLUENT_METRICS_ENABLE: unknown variable"},
 	{name: "misspelt key", environ: "_SSL_KEYSTORE_PASWORD=s3cret", warning: "KAFKA_SSL_KEYSTORE_PASWORD: unknown variable; it has no effect. Did you mean the key ssl.keystore.password?"},
 	{name: "Apache, one of three combined nodes", environ: apacheQuorum + `_PROCESS_ROLES=broker,controller
@@ -211,7 +211,7 @@ var composeShapes = []composeShape{
 		want: "advertised.listeners=\noffsets.topic.replication.factor=1\ntopics=a:2:1:0;b:1:3:1;", warning: `"c" is not created`},
 	{name: "a directory of declarations", environ: "_BARNABAS_APPLY_FILES=/more.yaml", files: containerFiles{"/etc/barnabas/apply.d/a.yaml": ""},
 		want: "barnabas.apply.files=/more.yaml,/etc/barnabas/apply.d"},
-	{name: "wurstmeister, host name from a command", environ: confluentZooKeeper + "HOSTNAME_COMMAND=hostname", refusal: "HOSTNAME_COMMAND: Barnabas runs no commands"},
+	{name: "wurstmeister, host name from a command", environ: confluentZooKeeper + "HOSTNAME_COMMAND=hostname", rejection: "HOSTNAME_COMMAND: Barnabas runs no commands"},
 }
 
 func TestShapesOfComposeFiles(t *testing.T) {
@@ -222,22 +222,22 @@ func TestShapesOfComposeFiles(t *testing.T) {
 
 // closedShapes would let in more clients than the other image does, if they were taken at face value or ignored.
 var closedShapes = []composeShape{
-	{name: "no password for clients", environ: bitnamiSASL, refusal: "KAFKA_CLIENT_PASSWORDS: must be set"},
-	{name: "users without passwords", environ: bitnamiSASL + "_CLIENT_USERS=a", refusal: "KAFKA_CLIENT_PASSWORDS: must be set"},
-	{name: "fewer passwords than users", environ: bitnamiSASL + "_CLIENT_USERS=a,b\n_CLIENT_PASSWORDS=s3cret", refusal: "1 passwords for 2 users"},
-	{name: "no password for brokers", environ: bitnamiAllSASL + "_CONTROLLER_PASSWORD=s3cret", refusal: "KAFKA_INTER_BROKER_PASSWORD: must be set"},
-	{name: "no password for controllers", environ: bitnamiAllSASL + "_INTER_BROKER_PASSWORD=s3cret", refusal: "KAFKA_CONTROLLER_PASSWORD: must be set"},
+	{name: "no password for clients", environ: bitnamiSASL, rejection: "KAFKA_CLIENT_PASSWORDS: must be set"},
+	{name: "users without passwords", environ: bitnamiSASL + "_CLIENT_USERS=a", rejection: "KAFKA_CLIENT_PASSWORDS: must be set"},
+	{name: "fewer passwords than users", environ: bitnamiSASL + "_CLIENT_USERS=a,b\n_CLIENT_PASSWORDS=s3cret", rejection: "1 passwords for 2 users"},
+	{name: "no password for brokers", environ: bitnamiAllSASL + "_CONTROLLER_PASSWORD=s3cret", rejection: "KAFKA_INTER_BROKER_PASSWORD: must be set"},
+	{name: "no password for controllers", environ: bitnamiAllSASL + "_INTER_BROKER_PASSWORD=s3cret", rejection: "KAFKA_CONTROLLER_PASSWORD: must be set"},
 	{name: "published password", environ: bitnamiSASL + "_CLIENT_PASSWORDS=bitnami", warning: "published default"},
-	{name: "quote in a password", environ: bitnamiSASL + `_CLIENT_PASSWORDS=s3cret"`, refusal: "double quote"},
-	{name: "password in place of a path", environ: bitnamiSASL + "_CLIENT_PASSWORDS_FILE=s3cret", refusal: "KAFKA_CLIENT_PASSWORDS_FILE: cannot read"},
+	{name: "quote in a password", environ: bitnamiSASL + `_CLIENT_PASSWORDS=s3cret"`, rejection: "double quote"},
+	{name: "password in place of a path", environ: bitnamiSASL + "_CLIENT_PASSWORDS_FILE=s3cret", rejection: "KAFKA_CLIENT_PASSWORDS_FILE: cannot read"},
 	{name: "Bitnami's users for another image", environ: confluentSASL + "_OPTS=-Djava.security.auth.login.config=/jaas.conf\n_CLIENT_PASSWORDS=s3cret",
 		want: "barnabas.scram.users=\nlistener.name.sasl_plaintext.plain.sasl.jaas.config=", warning: "KAFKA_CLIENT_PASSWORDS: has no effect"},
 	{name: "Bitnami's users and one key with its prefix for another image",
 		environ: confluentSASL + "_OPTS=-Djava.security.auth.login.config=/jaas.conf\n_CLIENT_PASSWORDS=s3cret\nCFG_NUM_PARTITIONS=2",
 		want:    "barnabas.scram.users=\nlistener.name.sasl_plaintext.plain.sasl.jaas.config=", warning: "KAFKA_CLIENT_PASSWORDS: has no effect"},
-	{name: "grant that Bitnami ignores", environ: bitnamiPlaintext + "_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true", refusal: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: most variables"},
-	{name: "grant that Confluent ignores", environ: confluentSASL + "CFG_SUPER_USERS=User:ANONYMOUS", refusal: "KAFKA_CFG_SUPER_USERS: most variables"},
-	{name: "listener that Confluent ignores", environ: confluentSASL + "CFG_LISTENERS=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", refusal: "KAFKA_CFG_LISTENERS: most variables"},
+	{name: "grant that Bitnami ignores", environ: bitnamiPlaintext + "_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true", rejection: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: most variables"},
+	{name: "grant that Confluent ignores", environ: confluentSASL + "CFG_SUPER_USERS=User:ANONYMOUS", rejection: "KAFKA_CFG_SUPER_USERS: most variables"},
+	{name: "listener that Confluent ignores", environ: confluentSASL + "CFG_LISTENERS=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", rejection: "KAFKA_CFG_LISTENERS: most variables"},
 	{name: "exemption that Confluent ignores", environ: confluentTLS + "_SSL_TRUSTSTORE_FILENAME=ca.jks\n_TLS_SSL_CLIENT_AUTH=none", files: secretFiles,
 		want: "listener.name.ssl.ssl.client.auth=", warning: "KAFKA_TLS_SSL_CLIENT_AUTH: has no effect"},
 	{name: "grant in both forms", environ: bitnamiPlaintext + "CFG_SUPER_USERS=User:a\n_SUPER_USERS=User:a"},
@@ -245,13 +245,13 @@ var closedShapes = []composeShape{
 		files: containerFiles{"/bitnami/kafka/config/server.properties": "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"},
 		want:  "authorizer.class.name=kafka.security.authorizer.AclAuthorizer", warning: "KAFKA_CFG_AUTHORIZER_CLASS_NAME: has no effect"},
 	{name: "file in a directory of choice", environ: "_MOUNTED_CONF_DIR=/config", files: containerFiles{"/config/server.properties": "broker.rack=a"}, want: "broker.rack=a"},
-	{name: "file that cannot be read", files: containerFiles{"/mnt/shared/config/server.properties": unreadable}, refusal: "permission denied"},
-	{name: "file that wurstmeister edits", environ: confluentZooKeeper, files: containerFiles{"/opt/kafka/config/server.properties": ""}, refusal: "/opt/kafka/config/server.properties"},
-	{name: "file that Bitnami edits", files: containerFiles{"/opt/bitnami/kafka/config/server.properties": ""}, refusal: "/opt/bitnami/kafka/config/server.properties"},
-	{name: "script", files: containerFiles{"/docker-entrypoint-initdb.d/acls.sh": ""}, refusal: "acls.sh: Barnabas runs no scripts"},
-	{name: "second key in a value", environ: "_BROKER_RACK=a<newline>ssl.key.password=s3cret", refusal: "KAFKA_BROKER_RACK: the value has several lines"},
-	{name: "client certificates and no trust store", environ: confluentTLS, files: secretFiles, refusal: "has no trust store"},
-	{name: "JVM property from a file", environ: "_OPTS_FILE=/opts", files: containerFiles{"/opts": "-Docsp.enable=true"}, refusal: "ocsp.enable"},
+	{name: "file that cannot be read", files: containerFiles{"/mnt/shared/config/server.properties": unreadable}, rejection: "permission denied"},
+	{name: "file that wurstmeister edits", environ: confluentZooKeeper, files: containerFiles{"/opt/kafka/config/server.properties": ""}, rejection: "/opt/kafka/config/server.properties"},
+	{name: "file that Bitnami edits", files: containerFiles{"/opt/bitnami/kafka/config/server.properties": ""}, rejection: "/opt/bitnami/kafka/config/server.properties"},
+	{name: "script", files: containerFiles{"/docker-entrypoint-initdb.d/acls.sh": ""}, rejection: "acls.sh: Barnabas runs no scripts"},
+	{name: "second key in a value", environ: "_BROKER_RACK=a<newline>ssl.key.password=s3cret", rejection: "KAFKA_BROKER_RACK: the value has several lines"},
+	{name: "client certificates and no trust store", environ: confluentTLS, files: secretFiles, rejection: "has no trust store"},
+	{name: "JVM property from a file", environ: "_OPTS_FILE=/opts", files: containerFiles{"/opts": "-Docsp.enable=true"}, rejection: "ocsp.enable"},
 	{name: "Bitnami's stores and only aliases", environ: "_LISTENERS=SSL://:9093\n_INTER_BROKER_LISTENER_NAME=SSL",
 		files: containerFiles{"/bitnami/kafka/config/certs/kafka.keystore.jks": "", "/bitnami/kafka/config/certs/kafka.truststore.jks": ""}, want: "ssl.client.auth=required"},
 }

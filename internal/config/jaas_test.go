@@ -82,7 +82,7 @@ func TestJAASIsReadAsJavaReadsIt(t *testing.T) {
 			got = "OK" + showJAAS([]JAASEntry{e})
 		}
 		if strings.Count(want, " [") > 1 {
-			want = "ERR" // Kafka refuses a second module later on
+			want = "ERR" // Kafka rejects a second module later on
 		}
 		if got != want {
 			t.Errorf("%q:\n got %s %v\nwant %s", in, got, err, want)
@@ -109,7 +109,7 @@ func TestJAASIsReadAsJavaReadsIt(t *testing.T) {
 	}
 }
 
-func TestDisallowedLoginModuleIsRefused(t *testing.T) {
+func TestDisallowedLoginModuleIsRejected(t *testing.T) {
 	if _, err := ParseJAASConfig(disallowedModule + " required;"); err == nil {
 		t.Error("accepted")
 	}

@@ -23,8 +23,8 @@ func jvmProperties(getenv func(string) string) map[string]Setting {
 	return properties
 }
 
-// jvmPropertyRefusalReason returns why Barnabas refuses a JVM property that restricts access, or "" for any other property.
-func jvmPropertyRefusalReason(name, value string) string {
+// jvmPropertyRejectionReason returns why Barnabas rejects a JVM property that restricts access, or "" for any other property.
+func jvmPropertyRejectionReason(name, value string) string {
 	isOn := strings.EqualFold(value, "true")
 	switch name {
 	case "com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP", "ocsp.enable":
@@ -56,24 +56,24 @@ func jvmPropertyRefusalReason(name, value string) string {
 	return ""
 }
 
-// checkJVMProperties refuses the JVM properties that restrict access on Apache Kafka and would have no effect here.
+// checkJVMProperties rejects the JVM properties that restrict access on Apache Kafka and would have no effect here.
 func (l *loader) checkJVMProperties() {
 	for _, name := range slices.Sorted(maps.Keys(l.c.jvm)) {
 		s := l.c.jvm[name]
-		if reason := jvmPropertyRefusalReason(name, s.Value); reason != "" {
-			l.refuse(s, reason+". Remove the property to start without this restriction")
+		if reason := jvmPropertyRejectionReason(name, s.Value); reason != "" {
+			l.reject(s, reason+". Remove the property to start without this restriction")
 		}
 	}
 	if s, ok := l.c.jvm["javax.net.ssl.trustStore"]; ok {
 		if name := l.listenerWithoutTrustStore(); name != "" {
-			l.refuse(s, "Barnabas does not read this trust store, so listener "+name+
+			l.reject(s, "Barnabas does not read this trust store, so listener "+name+
 				" would accept client certificates from every CA that this machine trusts. Set ssl.truststore.location")
 		}
 	}
 }
 
-// refuse reports a problem with something that is no key and has no secret value, such as a variable.
-func (l *loader) refuse(s Setting, reason string) {
+// reject reports a problem with something that is no key and has no secret value, such as a variable.
+func (l *loader) reject(s Setting, reason string) {
 	l.problems = append(l.problems, &Problem{Setting: s, Reason: reason})
 }
 

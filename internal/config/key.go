@@ -29,7 +29,7 @@ type Tier int8
 const (
 	TierHonoured  Tier = iota // takes effect
 	TierNoEffect              // accepted and shown; it concerns something that only Apache's broker has
-	TierRefused               // an unsupported value prevents startup; see Key.RefuseSet
+	TierRejected              // an unsupported value prevents startup; see Key.RejectSet
 	TierAbandoned             // removed from Kafka before 3.9; accepted with a warning
 	TierIgnored               // accepted with a warning, because a user can notice that it has no effect; Key.Note says what happens
 )
@@ -37,7 +37,7 @@ const (
 // String returns one word for the tier.
 func (t Tier) String() string { return tierNames[t] }
 
-var tierNames = []string{"honoured", "no effect", "refused", "removed", "ignored"}
+var tierNames = []string{"honoured", "no effect", "rejected", "removed", "ignored"}
 
 // Release says which Kafka releases have a key.
 type Release int8
@@ -67,11 +67,11 @@ type Key struct {
 	Release    Release
 
 	Tier Tier
-	// Known lists the supported values of a key whose other values are refused, for example the class names that have a
+	// Known lists the supported values of a key whose other values are rejected, for example the class names that have a
 	// built-in equivalent.
 	Known []string
-	// RefuseSet refuses any value that is neither empty nor in Known; RefuseTrue refuses true.
-	RefuseSet, RefuseTrue bool
+	// RejectSet rejects any value that is neither empty nor in Known; RejectTrue rejects true.
+	RejectSet, RejectTrue bool
 
 	Section string // heading in docs/reference/config.md
 	Doc     string // our own description of the key, in one or two sentences

@@ -37,7 +37,7 @@ type declaration struct {
 	Kafka   string   // the Kafka releases that have the key; empty: 3.9 and 4.x
 	Broker  []string // for a topic key: the broker keys that apply if a topic does not set it
 	Here    string   // what Barnabas does with the key (see Tier); empty: honoured
-	Refuse  string   // the values that prevent startup: "set" means any not in Known, "true" only true
+	Reject  string   // the values that prevent startup: "set" means any not in Known, "true" only true
 	Known   []string
 	Section string
 	Doc     string
@@ -132,8 +132,8 @@ func (d *declaration) key() (*Key, error) {
 		Type:    kmsg.ConfigType(word("type", kmsg.ConfigTypeStrings(), d.Type) + 1),
 		Release: Release(word("kafka", releaseNames, d.Kafka)),
 	}
-	refuse := word("refuse", []string{"", "set", "true"}, d.Refuse)
-	k.RefuseSet, k.RefuseTrue = refuse == 1, refuse == 2
+	reject := word("reject", []string{"", "set", "true"}, d.Reject)
+	k.RejectSet, k.RejectTrue = reject == 1, reject == 2
 	if d.Dynamic != "" {
 		k.Dynamic = Dynamic(word("dynamic", dynamicNames, d.Dynamic))
 	}

@@ -417,7 +417,7 @@ func (r *listenerRules) pickInterBroker(list Listeners) {
 	}
 	l := list.Find(name)
 	if l == nil || !l.Advertised {
-		// Like Apache Kafka, this refuses the value even if it is only the default, although a broker needs the listener
+		// Like Apache Kafka, this rejects the value even if it is only the default, although a broker needs the listener
 		// only when there is a second broker.
 		r.fail(key, "inter-broker listener %s must be among the advertised listeners", name)
 		return

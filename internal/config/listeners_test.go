@@ -10,9 +10,9 @@ import (
 // kraft is what every KRaft case below has.
 const kraft = "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@h:9093\ncontroller.listener.names=CONTROLLER\n"
 
-// TestSettingsThatApacheRefusesAtStart has one case for each start-up rule of Kafka's on
+// TestSettingsThatApacheRejectsAtStart has one case for each start-up rule of Kafka's on
 // listeners, identity and limits; the text must name the key at fault first.
-func TestSettingsThatApacheRefusesAtStart(t *testing.T) {
+func TestSettingsThatApacheRejectsAtStart(t *testing.T) {
 	for _, tt := range []struct{ name, text, key, says string }{
 		{"unparseable entry", "listeners=PLAINTEXT:9092", "listeners", "unable to parse"},
 		{"text behind the port", "listeners=PLAINTEXT://h:9092/x", "listeners", "unable to parse"},
@@ -54,7 +54,7 @@ func TestSettingsThatApacheRefusesAtStart(t *testing.T) {
 		{"fetch wait past lag", "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms", "replica.lag.time.max.ms"},
 		{"no classic groups", "group.coordinator.rebalance.protocols=consumer", "group.coordinator.rebalance.protocols", "classic"},
 		{"TLS, for now", "listeners=SSL://:9093\nsecurity.inter.broker.protocol=SSL", "listeners", "so it cannot be opened"},
-		{"somebody's authorizer", "authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer", "authorizer.class.name", "cannot run the class"},
+		{"a third-party authorizer", "authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer", "authorizer.class.name", "cannot run the class"},
 		{"tiered storage", "remote.log.storage.system.enable=true", "remote.log.storage.system.enable", "needs barnabas.remote.storage.url"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -25,7 +25,7 @@ type Options struct {
 	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user and on Environ.
 	DefaultDataDir string
 
-	// SecureListeners allows listeners with TLS or SASL. Without it they are refused: a listener must never be opened
+	// SecureListeners allows listeners with TLS or SASL. Without it they are rejected: a listener must never be opened
 	// with less protection than configured.
 	SecureListeners bool
 	ReadFile        func(string) ([]byte, error)        // default: os.ReadFile
@@ -298,9 +298,9 @@ func (k *Key) isUnsetByEmpty(value string) bool {
 // "".
 func (k *Key) unsupportedReason(value string) string {
 	switch {
-	case k.RefuseTrue && strings.EqualFold(value, "true"):
+	case k.RejectTrue && strings.EqualFold(value, "true"):
 		return "Barnabas cannot do this yet, and ignoring the setting would be misleading"
-	case k.RefuseSet && value != "":
+	case k.RejectSet && value != "":
 		for _, v := range SplitCSV(value) {
 			if !slices.Contains(k.Known, v) {
 				if strings.HasSuffix(k.Name, ".policy.class.name") {
@@ -347,8 +347,8 @@ const minKeyLineLength = 32
 // reportUnknownKey reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a
 // variable, which setFromVariables has reported.
 func (l *loader) reportUnknownKey(s Setting) {
-	if reason := l.c.pluginKeyRefusalReason(s); reason != "" {
-		l.refuse(s, reason)
+	if reason := l.c.pluginKeyRejectionReason(s); reason != "" {
+		l.reject(s, reason)
 		return
 	}
 	if isPluginKey(s.Name) || s.Name == "enable.fips" || s.File == FromEnvironment {
@@ -371,8 +371,8 @@ func (l *loader) reportUnknownKey(s Setting) {
 	l.notes = append(l.notes, n)
 }
 
-// pluginKeyRefusalReason returns why Barnabas refuses a key outside the table that restricts access, or "" for any other key.
-func (c *Config) pluginKeyRefusalReason(s Setting) string {
+// pluginKeyRejectionReason returns why Barnabas rejects a key outside the table that restricts access, or "" for any other key.
+func (c *Config) pluginKeyRejectionReason(s Setting) string {
 	switch {
 	case s.Name == "authorizer.zookeeper.url" && s.Value != c.static["zookeeper.connect"].Value:
 		return "Barnabas reads ACLs from the cluster's own metadata, so the ACLs in this ZooKeeper would not apply"

@@ -153,7 +153,7 @@ func TestOnlyBrokersCheckCordonedDirs(t *testing.T) {
 	}
 }
 
-func TestRefusedGroupProtocolsAreNamedInOneWarning(t *testing.T) {
+func TestRejectedGroupProtocolsAreNamedInOneWarning(t *testing.T) {
 	for protocols, want := range map[string]string{"classic": "consumer and streams", "classic,consumer": "streams", "classic,consumer,streams": ""} {
 		notes := Collapse(mustLoad(t, "group.coordinator.rebalance.protocols="+protocols).Notes())
 		isNamed := len(notes) == 1 && notes[0].Warn() && strings.Contains(notes[0].Message, "members of "+want+" groups")

@@ -45,12 +45,12 @@ The column "here" says what Barnabas does with a key:
 | yes | takes effect |
 | no effect | accepted and shown; it configures something that only Apache's broker has |
 | ignored | accepted and shown, but a value other than the default causes a warning at start; the description says what happens instead |
-| refused | a value that Barnabas cannot honor stops the start; the description says which |
+| rejected | a value that Barnabas cannot honor stops the start; the description says which |
 | removed | not a key of Kafka any more; accepted with a warning |
 
 `
 
-var tierWords = [...]string{"yes", "no effect", "refused", "removed", "ignored"}
+var tierWords = [...]string{"yes", "no effect", "rejected", "removed", "ignored"}
 
 // writeTables writes one table per section, in the order of sectionOrder. The keys in a table are sorted by name.
 func writeTables(b *strings.Builder, scope Scope) {

@@ -19,7 +19,7 @@ func (c *Config) NodePrincipals() (principals []string) {
 	return principals
 }
 
-// checkNodePrincipals refuses the forms of the setting that would restrict no login.
+// checkNodePrincipals rejects the forms of the setting that would restrict no login.
 func (c *Config) checkNodePrincipals(fail func(key, format string, args ...any)) {
 	for _, entry := range c.NodePrincipals() {
 		name, isUser := strings.CutPrefix(entry, "User:")

@@ -20,7 +20,7 @@ type Weakness struct {
 	Advice string
 }
 
-// strictProfile is the value of security.profile that refuses weaknesses.
+// strictProfile is the value of security.profile that rejects weaknesses.
 const strictProfile = "strict"
 
 // IsStrict reports whether security.profile is strict.
@@ -213,7 +213,7 @@ func (c *Config) reportListenerWeaknesses(l *Listener, add func(key, format stri
 // with modes that have known attacks.
 var weakCiphers = []string{"_RC4_", "_3DES_", "_CBC_", "TLS_RSA_", "SSL_RSA_"}
 
-// IsWeakCipher reports whether the strict profile refuses a cipher suite.
+// IsWeakCipher reports whether the strict profile rejects a cipher suite.
 func IsWeakCipher(suite string) bool {
 	return slices.ContainsFunc(weakCiphers, func(part string) bool { return strings.Contains(suite, part) })
 }

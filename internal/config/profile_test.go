@@ -22,12 +22,12 @@ func weaknesses(t *testing.T, overrides ...string) []Weakness {
 	return c.Weaknesses()
 }
 
-func TestEachWeaknessNamesItsKeyAndStrictRefusesIt(t *testing.T) {
+func TestEachWeaknessNamesItsKeyAndStrictRejectsIt(t *testing.T) {
 	if w := weaknesses(t); len(w) > 0 {
 		t.Errorf("a safe configuration has %+v", w)
 	}
 	if _, err := Load(Options{Overrides: append(slices.Clone(safe), "security.profile=strict"), SecureListeners: true}); err != nil {
-		t.Errorf("strict refuses a safe configuration: %v", err)
+		t.Errorf("strict rejects a safe configuration: %v", err)
 	}
 	for _, tt := range []struct {
 		override, key, text string

@@ -8,7 +8,7 @@ const quorumName = "CONTROLLER"
 // implicitControllerListener returns the name and the port of the controller listener if neither process.roles nor
 // controller.listener.names is set. The port is then the one in this node's entry of controller.quorum.voters, where the
 // other nodes connect. port is 0 if there is no such listener. In that case the node is standalone or a non-voting broker
-// (see isImplicitNonVoter), or checkControllersReachable refuses the configuration.
+// (see isImplicitNonVoter), or checkControllersReachable rejects the configuration.
 func (c *Config) implicitControllerListener(bound []endpoint) (name string, port int) {
 	if !c.isClusteredByQuorumOnly() || c.text("barnabas.cluster.secret") == "" {
 		return "", 0
@@ -45,7 +45,7 @@ func (c *Config) isImplicitNonVoter() bool {
 	})
 }
 
-// checkControllersReachable refuses settings that name other controllers but give this node no way to reach them. Such a node would
+// checkControllersReachable rejects settings that name other controllers but give this node no way to reach them. Such a node would
 // form a cluster of its own, and clients that know several nodes would write to several clusters.
 func (l *loader) checkControllersReachable() {
 	c := l.c

@@ -46,7 +46,7 @@ func TestNodeThatIsNoVoterFollows(t *testing.T) {
 	}
 }
 
-func TestVotersWithoutAWayToReachThemAreRefused(t *testing.T) {
+func TestVotersWithoutAWayToReachThemAreRejected(t *testing.T) {
 	for _, tt := range []struct{ text, says string }{
 		{threeVoters + withSecret, "node.id must say"},
 		{"node.id=1\n" + threeVoters, "barnabas.cluster.secret is not set"},

@@ -41,7 +41,7 @@ func (l *loader) crossCheckAndBuild(complete bool) {
 	}
 	c.broker = c.buildTypedSettings(nil)
 	c.parseDefaults()
-	l.noteRefusedGroupProtocols()
+	l.noteRejectedGroupProtocols()
 	l.checkFIPS()
 	l.enforceStrictProfile()
 }

@@ -139,7 +139,7 @@ func TestEveryKeyIsSortedDocumentedAndDefaultsAreValid(t *testing.T) {
 				t.Errorf("%s: default %q: %v", k.Name, k.Default, k.Check(k.Default))
 			}
 			if !k.NoDefault && k.unsupportedReason(k.Default) != "" {
-				t.Errorf("%s: default %q is refused", k.Name, k.Default)
+				t.Errorf("%s: default %q is rejected", k.Name, k.Default)
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func TestMistakesInKeysFileAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, change := range [][2]string{{`"INT"`, `"INTEGER"`}, {`"read-only"`, `"never"`}, {`"[1,...]"`, `"one or more"`}, {`"[1,...]"`, `"[one,...]"`},
-		{`"section"`, `"sections"`}, {`"doc"`, `"kafka":"5.x","doc"`}, {`"doc"`, `"here":"no","doc"`}, {`"doc"`, `"refuse":"all","doc"`}, {`]}`, `]`}} {
+		{`"section"`, `"sections"`}, {`"doc"`, `"kafka":"5.x","doc"`}, {`"doc"`, `"here":"no","doc"`}, {`"doc"`, `"reject":"all","doc"`}, {`]}`, `]`}} {
 		text := strings.Replace(good, change[0], change[1], 1)
 		if _, err := parseKeys([]byte(text)); err == nil || text == good {
 			t.Errorf("%s in place of %s was accepted", change[1], change[0])

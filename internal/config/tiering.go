@@ -201,7 +201,7 @@ func (c *Config) WithTieringDefault(t metadata.NewTopic) metadata.NewTopic {
 		return t
 	}
 	t.Configs = append(slices.Clip(t.Configs), metadata.ConfigEntry{Name: RemoteTopicKey, Value: new("true")})
-	// A tiered topic is refused if its retention is below the broker's local retention. This client has asked for no tiering.
+	// A tiered topic is rejected if its retention is below the broker's local retention. This client has asked for no tiering.
 	for _, unit := range []string{"ms", "bytes"} {
 		key := "local.retention." + unit
 		if _, isSet := overrides[key]; !isSet && view.localRetentionProblem("", unit) != "" {

@@ -77,7 +77,7 @@ func TestStoredListenersOfAnEarlierFile(t *testing.T) {
 	stored := map[string]string{"listeners": "PLAINTEXT://:1", "log.retention.ms": "5"}
 	was, notes := mustLoad(t, "listeners=PLAINTEXT://:1\n").WithDynamic(stored, nil)
 	if len(notes) != 0 || was.ValidateBroker(stored, true) != nil {
-		t.Errorf("what is open already is refused: %v %v", notes, was.ValidateBroker(stored, true))
+		t.Errorf("what is open already is rejected: %v %v", notes, was.ValidateBroker(stored, true))
 	}
 	c, notes := mustLoad(t, "listeners=PLAINTEXT://:2\n").WithDynamic(stored, nil)
 	if v, _ := c.Value("listeners"); v != "PLAINTEXT://:2" || c.Broker().Listeners[0].Port != 2 || len(notes) != 1 {

@@ -235,7 +235,7 @@ func raiseLevel(r *run, n *cluster.Node) (heal func() error, err error) {
 		return nil, err
 	}
 	said, err := r.changeFeatures("--latest")
-	if err != nil || !strings.Contains(said, "ends the way back") {
+	if err != nil || !strings.Contains(said, "prevents a rollback") {
 		return nil, fmt.Errorf("the command fails, or does not warn (%v): %s", err, said)
 	}
 	fmt.Println(said)

@@ -144,7 +144,7 @@ func TestCompactionDuringAReadLosesNoKey(t *testing.T) {
 	}
 }
 
-// The target refuses batches, and loses answers to batches that it has written. The restore is run until it succeeds.
+// The target rejects batches, and loses responses to batches that it has written. The restore is run until it succeeds.
 func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

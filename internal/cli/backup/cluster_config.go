@@ -34,7 +34,7 @@ type ACL struct {
 	Host         string `json:"host"`
 }
 
-// Binding returns the ACL as a restore creates it. Names that do not exist become values that Validate refuses.
+// Binding returns the ACL as a restore creates it. Names that do not exist become values that Validate rejects.
 func (a ACL) Binding() *acl.Binding {
 	return &acl.Binding{
 		ResourceType: acl.ParseResourceType(a.ResourceType),
@@ -165,7 +165,7 @@ func (c *Cluster) missingACLs(ctx context.Context, wanted []ACL) (missing []ACL,
 }
 
 // checkMayAlter returns an error if the cluster says that the client lacks Alter on the cluster. Creating ACLs and importing
-// schemas need that right, and have no dry run of their own.
+// schemas need that permission, and have no dry run of their own.
 func (c *Cluster) checkMayAlter(ctx context.Context, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()

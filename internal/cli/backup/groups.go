@@ -57,11 +57,11 @@ func (c *Cluster) groupsByTopic(ctx context.Context) (map[string][]string, error
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	byTopic := map[string][]string{}
-	for group, answer := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
-		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
-			return nil, wrapError(answer.Err, "cannot read the offsets of group %s", group)
+	for group, resp := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
+		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
+			return nil, wrapError(resp.Err, "cannot read the offsets of group %s", group)
 		}
-		for topic := range answer.Fetched {
+		for topic := range resp.Fetched {
 			byTopic[topic] = append(byTopic[topic], group)
 		}
 	}
@@ -84,11 +84,11 @@ func (c *Cluster) committedOffsets(ctx context.Context, topic string, groups ...
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	for group, answer := range c.admin().FetchManyOffsets(ctx, groups...) {
-		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
-			return nil, wrapError(answer.Err, "cannot read the offsets of group %s", group)
+	for group, resp := range c.admin().FetchManyOffsets(ctx, groups...) {
+		if resp.Err != nil && !errors.Is(resp.Err, kerr.GroupIDNotFound) {
+			return nil, wrapError(resp.Err, "cannot read the offsets of group %s", group)
 		}
-		for _, o := range answer.Fetched[topic] {
+		for _, o := range resp.Fetched[topic] {
 			if o.Err != nil {
 				return nil, wrapError(o.Err, "cannot read the offset of group %s in %s-%d", group, topic, o.Partition)
 			}

@@ -15,7 +15,7 @@ import (
 
 const maxMessageBytes = "max.message.bytes"
 
-// topicLimit is a setting of a topic that can refuse records which the source accepted: they are older now, and they may have
+// topicLimit is a setting of a topic that can reject records which the source accepted: they are older now, and they may have
 // been compressed then.
 type topicLimit struct {
 	key        string

@@ -237,7 +237,7 @@ func (m *masker) maskPart(ctx context.Context, part string, content serde.Part) 
 	return data, nil
 }
 
-// toJSON decodes data that has a schema, and returns the codec for the way back. It returns other data unchanged.
+// toJSON decodes data that has a schema, and returns the codec that encodes it again. It returns other data unchanged.
 func (m *masker) toJSON(ctx context.Context, part serde.Part) ([]byte, *serde.Codec, error) {
 	if !part.HasSchema() {
 		return part.Data, nil, nil

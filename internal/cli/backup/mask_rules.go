@@ -85,7 +85,7 @@ func (r *maskRule) covers(field, folded string) bool {
 }
 
 func (r *maskRule) appliesTo(topic string) bool {
-	matches, _ := path.Match(r.topics, topic) // checkTopics refuses a pattern that is not valid
+	matches, _ := path.Match(r.topics, topic) // checkTopics rejects a pattern that is not valid
 	return matches
 }
 

@@ -116,7 +116,7 @@ func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
 // Execute changes the target cluster, and may be called once. The report says what it has done, also with an error, and has
 // only the warnings that are new.
 //
-// Schemas come first, because the registry can refuse an id that no check could see. ACLs come before the records, so that
+// Schemas come first, because the registry can reject an id that no check could see. ACLs come before the records, so that
 // these are never unprotected.
 //
 // Records of other producers between those of a topic are an error, unless the plan appends. Execute still writes the rest,

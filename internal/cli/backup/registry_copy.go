@@ -25,8 +25,8 @@ func (c *Cluster) CopySchemas(ctx context.Context, from *sr.Client, wants func(s
 		return nil, wrapError(err, "cannot read the schemas of the source")
 	}
 	missing, err := c.schemasToImport(ctx, &Topic{Name: "the source", Schemas: e.schemas}, nil)
-	if refusal, ok := errors.AsType[*Error](err); ok {
-		refusal.Advice = "" // it names flags of other commands
+	if rejection, ok := errors.AsType[*Error](err); ok {
+		rejection.Advice = "" // it names flags of other commands
 	}
 	if err != nil || !execute {
 		return missing, err

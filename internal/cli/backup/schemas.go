@@ -118,8 +118,8 @@ func lackingSchemaWarning(topic string, id serde.Name) string {
 }
 
 func hasStatus(err error, statuses ...int) bool {
-	refusal, ok := errors.AsType[*sr.ResponseError](err)
-	return ok && slices.Contains(statuses, refusal.StatusCode)
+	rejection, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && slices.Contains(statuses, rejection.StatusCode)
 }
 
 // exportSchemas returns the schemas of a topic whose records have the given ids: all versions of its two subjects, a version
@@ -247,7 +247,7 @@ func (e *schemaExporter) add(ctx context.Context, v sr.SubjectVersion) error {
 	return nil
 }
 
-// renameSubjects returns the schemas for a topic that gets another name. Its subjects follow the name, because rights and
+// renameSubjects returns the schemas for a topic that gets another name. Its subjects follow the name, because permissions and
 // validation do. A version that another schema refers to also stays under its old subject.
 func renameSubjects(schemas []Schema, from, to string) (renamed []Schema) {
 	referenced := map[sr.SubjectVersion]bool{}
@@ -296,7 +296,7 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []serde.Name
 		cancel()
 		if err == nil {
 			why := fmt.Sprintf("its records seem to have the id %s, whose schema is not known, and the target's registry has a schema with that id", id)
-			return nil, &Error{What: what, Why: why, Advice: "If it is the right schema, or the data has none, add --no-schemas."}
+			return nil, &Error{What: what, Why: why, Advice: "If it is the correct schema, or the data has none, add --no-schemas."}
 		}
 		if !hasStatus(err, http.StatusNotFound) {
 			return nil, &Error{What: what, Err: err, Advice: schemaConflictAdvice}
@@ -382,7 +382,7 @@ func isAlreadyImported(ctx context.Context, registry *sr.Client, s *Schema) (exi
 	return false, mode.Err
 }
 
-// importSchemas registers schemas with their ids and versions. The registry refuses an id that has been taken since the check.
+// importSchemas registers schemas with their ids and versions. The registry rejects an id that has been taken since the check.
 func (c *Cluster) importSchemas(ctx context.Context, schemas []Schema) error {
 	if len(schemas) == 0 {
 		return nil
@@ -426,10 +426,10 @@ func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Sche
 	if err := registry.SetMode(sr.WithParams(ctx, sr.Force), sr.ModeImport, s.Subject)[0].Err; err != nil {
 		return err
 	}
-	var answer registered
-	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{s.Content, s.ID, s.Version}, &answer)
-	if err == nil && answer.ID != s.ID {
-		err = fmt.Errorf("the registry has given it the id %d", answer.ID)
+	var resp registered
+	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{s.Content, s.ID, s.Version}, &resp)
+	if err == nil && resp.ID != s.ID {
+		err = fmt.Errorf("the registry has given it the id %d", resp.ID)
 	}
 	if err == nil {
 		err = checkGUID(ctx, registry, s)

@@ -19,9 +19,9 @@ import (
 type existingRecordsPolicy int
 
 const (
-	refuseExisting existingRecordsPolicy = iota
+	rejectExisting existingRecordsPolicy = iota
 	appendToExisting
-	resumeExisting // go on if they are the first records of the source, and refuse otherwise
+	resumeExisting // go on if they are the first records of the source, and fail otherwise
 )
 
 // transfer writes one topic to the target: scanSource reads the source, check asks the target, and execute writes.
@@ -99,7 +99,7 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 		}
 	}
 	if t.summary.hasNullKey && t.isCompacted() {
-		return &Error{What: "cannot write to " + t.Name, Why: "some records have no key, which a compacted topic refuses",
+		return &Error{What: "cannot write to " + t.Name, Why: "some records have no key, which a compacted topic rejects",
 			Advice: "Create the topic in the target first, with cleanup.policy=delete."}
 	}
 	if err := t.raiseLimits(defaults); err != nil {
@@ -121,7 +121,7 @@ func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) er
 		return t.findResumePoint(ctx, target, ends)
 	case t.Name == metadata.SchemasTopic:
 		return &Error{What: "cannot write to " + t.Name, Why: "the target's registry has schemas", Advice: "Name the other topics; they bring their own schemas."}
-	case t.onExisting == refuseExisting:
+	case t.onExisting == rejectExisting:
 		return t.cannotWriteError("records have been written to it in the target cluster")
 	}
 	return nil
@@ -231,7 +231,7 @@ func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetTranslat
 }
 
 // createTopic creates a topic with some of its settings replaced, or with validateOnly asks whether the cluster would. It
-// returns the settings in force; brokers before 2.4 do not tell their defaults.
+// returns the settings in force; brokers before 2.4 do not report their defaults.
 func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string]string, validateOnly bool) (map[string]string, error) {
 	settings := map[string]string{}
 	maps.Copy(settings, t.Settings)

@@ -26,8 +26,8 @@ const (
 // writer produces records to one topic.
 //
 // Invariant: whenever it stops, each partition has a prefix of the records that it was given, which a restore needs to
-// resume. The client library fails all buffered records of a partition with a refused batch, but would write later ones. So
-// the library sees answers only in flush, and the writer is not used after an error.
+// resume. The client library fails all buffered records of a partition with a rejected batch, but would write later ones. So
+// the library sees responses only in flush, and the writer is not used after an error.
 type writer struct {
 	client     *kgo.Client
 	topic      string
@@ -35,22 +35,22 @@ type writer struct {
 	timeout    time.Duration
 
 	bufferedBytes, bufferedRecords int
-	unanswered                     sync.WaitGroup
-	answers                        *answerGate
+	unacknowledged                 sync.WaitGroup
+	responses                      *responseGate
 
-	// Written by the client's callbacks, which run one at a time. Read only while no record is unanswered.
-	err           error           // the first refusal
+	// Written by the client's callbacks, which run one at a time. Read only while no record is in flight.
+	err           error           // the first rejection
 	acknowledged  int64           // number of records
 	contiguousEnd map[int32]int64 // by partition: the first offset that another producer has written, or that is unwritten
 	isInterleaved bool            // another producer has written before or between the records
 }
 
-// answerGate keeps the answers to Produce requests from the client library while it is locked. Manual flushing is not enough:
+// responseGate keeps the responses to Produce requests from the client library while it is locked. Manual flushing is not enough:
 // just after a flush, the library may send the next record at once.
-type answerGate struct{ sync.RWMutex }
+type responseGate struct{ sync.RWMutex }
 
-// OnBrokerRead implements [kgo.HookBrokerRead]. The library calls it before it looks at an answer.
-func (g *answerGate) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+// OnBrokerRead implements [kgo.HookBrokerRead]. The library calls it before it looks at a response.
+func (g *responseGate) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	if key == protocol.KeyProduce {
 		g.RLock()
 		defer g.RUnlock()
@@ -58,13 +58,13 @@ func (g *answerGate) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ t
 }
 
 func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error) {
-	answers := new(answerGate)
-	answers.Lock()
+	responses := new(responseGate)
+	responses.Lock()
 	client, err := kgo.NewClient(append(slices.Clone(target.Client.Opts()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(batchLimit),
 		kgo.ManualFlushing(),
-		kgo.WithHooks(answers),
+		kgo.WithHooks(responses),
 		kgo.MaxBufferedRecords(flushRecords+1),
 		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
 	)...)
@@ -72,7 +72,7 @@ func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error)
 		return nil, wrapError(err, "cannot write to %s", topic)
 	}
 	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
-		answers: answers, contiguousEnd: map[int32]int64{}}, nil
+		responses: responses, contiguousEnd: map[int32]int64{}}, nil
 }
 
 // write buffers a record, and flushes if the buffer is full.
@@ -81,7 +81,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	if size > w.batchLimit { // the library would fail this record alone
 		return w.wrapWriteError(fmt.Errorf("a record needs %d bytes: %w", size, kerr.MessageTooLarge))
 	}
-	w.unanswered.Add(1)
+	w.unacknowledged.Add(1)
 	// A record has no context of its own that could end before that of a later record.
 	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
 	w.bufferedBytes += size
@@ -95,7 +95,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 }
 
 func (w *writer) onAcknowledged(r *kgo.Record, err error) {
-	defer w.unanswered.Done()
+	defer w.unacknowledged.Done()
 	if err != nil {
 		w.err = cmp.Or(w.err, err)
 		return
@@ -115,12 +115,12 @@ func (w *writer) onAcknowledged(r *kgo.Record, err error) {
 func (w *writer) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	w.answers.Unlock()
-	defer w.answers.Lock()
+	w.responses.Unlock()
+	defer w.responses.Lock()
 	if err := w.client.Flush(ctx); err != nil {
 		return w.wrapWriteError(err)
 	}
-	w.unanswered.Wait()
+	w.unacknowledged.Wait()
 	w.bufferedBytes = 0
 	w.bufferedRecords = 0
 	return w.wrapWriteError(w.err)
@@ -130,10 +130,10 @@ func (w *writer) wrapWriteError(err error) error {
 	return wrapError(err, "cannot write to %s in the target", w.topic)
 }
 
-// close drops the records that are not sent yet. No record is unanswered afterwards.
+// close drops the records that are not sent yet. No record is in flight afterwards.
 func (w *writer) close() {
-	w.answers.Unlock()
-	defer w.answers.Lock()
+	w.responses.Unlock()
+	defer w.responses.Lock()
 	w.client.Close()
-	w.unanswered.Wait()
+	w.unacknowledged.Wait()
 }

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	patience    = 30 * time.Second // time limit for reading each part
+	timeout     = 30 * time.Second // time limit for reading each part
 	maxPart     = 32 << 20         // maximum bytes per part; a longer log is cut to its newest lines
 	journalSize = "50000"          // the number of lines to read from the systemd journal
 )
@@ -165,12 +165,12 @@ func fetchPage(url string) func(context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		answer, err := http.DefaultClient.Do(r)
+		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			return nil, err
 		}
-		defer answer.Body.Close()
-		return io.ReadAll(io.LimitReader(answer.Body, maxPart))
+		defer resp.Body.Close()
+		return io.ReadAll(io.LimitReader(resp.Body, maxPart))
 	}
 }
 
@@ -195,7 +195,7 @@ func fileTailReader(path string) func(context.Context) ([]byte, error) {
 func writeArchive(ctx context.Context, w io.Writer, parts []archiveFile) (missing []string, err error) {
 	z := gzip.NewWriter(w)
 	archive := tar.NewWriter(z)
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	type result struct {
 		data []byte

@@ -188,7 +188,7 @@ func Unescape(s string) string {
 	})
 }
 
-// DecodeJSON decodes one JSON value and refuses fields that it does not know.
+// DecodeJSON decodes one JSON value and rejects fields that it does not know.
 func DecodeJSON(b []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()

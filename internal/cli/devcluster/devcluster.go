@@ -167,7 +167,7 @@ func (c *cluster) startBroker(ctx context.Context, id int) (*exec.Cmd, error) {
 	return node, node.Start()
 }
 
-// waitUntilServing returns when every broker answers.
+// waitUntilServing returns when every broker responds.
 func (c *cluster) waitUntilServing(ctx context.Context, ended <-chan int) error {
 	for id := 1; id <= c.nodes; id++ {
 		for !acceptsConnections(ctx, c.address(id)) {

@@ -12,7 +12,7 @@ import (
 
 // The default directory has a fixed name where all users may write. The user who makes it first could choose the secret
 // and the settings of the brokers, and have any file of this user overwritten through a link.
-func TestDirectoryOfAnotherUserIsRefused(t *testing.T) {
+func TestDirectoryOfAnotherUserIsRejected(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	dir := defaultDir()
 	if err := os.MkdirAll(filepath.Join(dir, "broker-1.log"), 0o700); err != nil { // so that no broker starts in any case

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// connectTimeout is how long a controller has to answer.
+// connectTimeout is how long a controller has to respond.
 const connectTimeout = 3 * time.Second
 
 // checkControllers checks what the connections between this node and the controllers need: names, ports and the secret.
@@ -108,11 +108,11 @@ func (x *examination) checkControllerReachable(ctx context.Context, dialer *inte
 	var name *net.OpError
 	switch {
 	case err == nil:
-		x.add("controllers", OK, "", "controller %s answers", at)
+		x.add("controllers", OK, "", "controller %s responds", at)
 	case errors.Is(err, platform.ErrConnectionRefused), errors.As(err, &name) && name.Op == "dial", errors.Is(err, context.DeadlineExceeded):
 		x.add("controllers", Warning, "A new cluster needs all controllers to start, and a majority afterwards.", "controller %s cannot be reached: %v", at, err)
 	default:
-		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.", "controller %s refuses this node: %v", at, err)
+		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.", "controller %s rejects this node: %v", at, err)
 	}
 }
 

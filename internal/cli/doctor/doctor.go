@@ -49,7 +49,7 @@ func Examine(ctx context.Context, o Options) *Report {
 	x.reportStartDecisions(ctx)
 	for _, w := range x.c.Weaknesses() {
 		if !w.Local {
-			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict refuses to start with it.", "%s: %s", w.Key, w.Text)
+			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict rejects it at startup.", "%s: %s", w.Key, w.Text)
 		}
 	}
 	if o.Offline {
@@ -124,7 +124,7 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 		x.add("controllers", OK, "", "the controllers are Apache Kafka's: this broker joins their cluster, and converts nothing")
 	case x.start.Undecided == nil:
 	case x.o.Offline:
-		x.add("controllers", Skipped, "", "only the controllers can tell whether they are Apache Kafka's or Barnabas nodes")
+		x.add("controllers", Skipped, "", "only the controllers know whether they are Apache Kafka's or Barnabas nodes")
 	default:
 		x.add("controllers", Warning, "Start the controllers, or correct their addresses and this node's credentials.",
 			"a start would wait: %s", strings.ReplaceAll(x.start.Undecided.Error(), "\n", "; "))
@@ -140,7 +140,7 @@ func (x *examination) checkKeyFiles() {
 		}
 	}
 	if b.Encryption.KeyFile != "" || x.c.IsSet("barnabas.encryption.key.command") {
-		x.add("encryption", Skipped, "", "only `barnabas key status` can tell whether this node has the key that the cluster uses")
+		x.add("encryption", Skipped, "", "only `barnabas key status` can show whether this node has the key that the cluster uses")
 	}
 }
 
@@ -309,7 +309,7 @@ func (x *examination) checkLimits() {
 // bindAddress is where a listener binds.
 func bindAddress(l config.Listener) string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
 
-// advertisedAddress returns the address that the listener tells clients.
+// advertisedAddress returns the address that the listener advertises to clients.
 func (x *examination) advertisedAddress(l config.Listener) (host, port string) {
 	host = cmp.Or(l.AdvertisedHost, x.hostName)
 	return host, strconv.Itoa(cmp.Or(l.AdvertisedPort, l.Port))

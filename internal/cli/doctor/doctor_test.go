@@ -27,10 +27,12 @@ func healthy() System {
 	s.Resolve = func(context.Context, string) ([]netip.Addr, error) {
 		return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, nil
 	}
-	s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{}, errors.New("refused") }
+	s.Probe = func(context.Context, string) (probe.Result, error) {
+		return probe.Result{}, errors.New("connection refused")
+	}
 	s.Connect = func(context.Context, *interbroker.Dialer, string) error { return nil }
 	s.ConnectBroker = func(context.Context, *interbroker.Dialer, string) (*interbroker.Conn, error) {
-		return nil, errors.New("refused")
+		return nil, errors.New("connection refused")
 	}
 	s.Free = func(string) (uint64, uint64, error) { return 1 << 40, 1 << 41, nil }
 	s.MaxFiles = func() (uint64, error) { return 1 << 20, nil }
@@ -38,15 +40,15 @@ func healthy() System {
 	return s
 }
 
-// patient is a good configuration, as overrides.
-type patient struct {
+// testNode is a good configuration, as overrides.
+type testNode struct {
 	dir       string
 	overrides []string
 }
 
-func newPatient(t *testing.T, hosts ...string) *patient {
+func newTestNode(t *testing.T, hosts ...string) *testNode {
 	t.Helper()
-	p := &patient{dir: t.TempDir()}
+	p := &testNode{dir: t.TempDir()}
 	ca, err := tlsconf.NewDevCA("CA", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +77,7 @@ func newPatient(t *testing.T, hosts ...string) *patient {
 	return p
 }
 
-func (p *patient) examine(t *testing.T, s System, more ...string) *Report {
+func (p *testNode) examine(t *testing.T, s System, more ...string) *Report {
 	t.Helper()
 	return Examine(t.Context(), Options{System: s, Load: config.Options{SecureListeners: true, Overrides: append(p.overrides, more...)}})
 }
@@ -90,7 +92,7 @@ func (r *Report) find(status Status, text string) bool {
 }
 
 func TestAHealthyBrokerHasNeitherProblemsNorWarnings(t *testing.T) {
-	p := newPatient(t)
+	p := newTestNode(t)
 	r := p.examine(t, healthy(), "security.profile=strict")
 	if r.Count(Problem)+r.Count(Warning) > 0 {
 		t.Errorf("%+v", r.Checks)
@@ -129,7 +131,7 @@ type ailment struct {
 	text   string
 	more   []string
 	system func(*System)
-	do     func(*testing.T, *patient)
+	do     func(*testing.T, *testNode)
 }
 
 var ailments = []ailment{
@@ -154,7 +156,7 @@ var ailments = []ailment{
 	}},
 	{name: "console without users", status: Problem, text: "no client could log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
 	{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
-	{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *patient) {
+	{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *testNode) {
 		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -163,7 +165,7 @@ var ailments = []ailment{
 			t.Fatal(err)
 		}
 	}},
-	{name: "directory of Apache Kafka", status: Problem, text: "--import", do: func(t *testing.T, p *patient) {
+	{name: "directory of Apache Kafka", status: Problem, text: "--import", do: func(t *testing.T, p *testNode) {
 		dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
 		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
 			t.Fatal(err)
@@ -202,7 +204,7 @@ var ailments = []ailment{
 		s.Now = func() time.Time { return time.Now().AddDate(0, 0, -2) }
 	}},
 	{name: "missing store", status: Problem, text: "nowhere.pem", more: []string{"ssl.keystore.location=/nowhere.pem"}},
-	{name: "unreadable authority", status: Warning, text: `certificate "kafka1" (no subject) cannot be read`, do: func(t *testing.T, p *patient) {
+	{name: "unreadable authority", status: Warning, text: `certificate "kafka1" (no subject) cannot be read`, do: func(t *testing.T, p *testNode) {
 		f, err := os.OpenFile(filepath.Join(p.dir, "ca.pem"), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -212,7 +214,7 @@ var ailments = []ailment{
 			t.Fatal(err)
 		}
 	}},
-	{name: "key of another certificate", status: Problem, text: "does not belong to its certificate", do: func(t *testing.T, p *patient) {
+	{name: "key of another certificate", status: Problem, text: "does not belong to its certificate", do: func(t *testing.T, p *testNode) {
 		other, _ := tlsconf.NewDevCA("other", nil)
 		pair, _ := other.Issue(tlsconf.DevCertificate{CommonName: "x", Server: true})
 		mine, err := os.ReadFile(filepath.Join(p.dir, "broker.pem"))
@@ -238,7 +240,7 @@ var ailments = []ailment{
 		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.allow.unverified.audience=true",
 		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
 	{name: "an address that is none", status: Problem, text: "barnabas.address.principals", more: []string{"barnabas.address.principals=10.1.2.3/8=User:a"}},
-	{name: "nobody's name", status: Problem, text: "barnabas.anonymous.principal", more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
+	{name: "invalid anonymous principal", status: Problem, text: "barnabas.anonymous.principal", more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
 	{name: "a certificate that may be left out", status: Problem, text: "barnabas.tls.optional.enable", more: []string{"listener.name.ssl.barnabas.tls.optional.enable=true", "ssl.client.auth=required"}},
 	{name: "no revocation list", status: Problem, text: "barnabas.tls.crl.files /nowhere", more: []string{"barnabas.tls.crl.files=/nowhere"}},
 	{name: "post-quantum with optional TLS", status: Problem, text: "barnabas.tls.post.quantum.required", more: []string{"listener.name.sasl_ssl.barnabas.tls.optional.enable=true", "barnabas.tls.post.quantum.required=true"}},
@@ -255,7 +257,7 @@ var ailments = []ailment{
 		s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
 	}},
 	{name: "few files", status: Warning, text: "at most 1024", system: func(s *System) { s.MaxFiles = func() (uint64, error) { return 1024, nil } }},
-	{name: "another node's directory", status: Problem, text: "broker 7 according to its meta.properties, not to 1. Check node.id and log.dirs. If this node was first started alone", more: []string{"node.id=1"}, do: func(t *testing.T, p *patient) {
+	{name: "another node's directory", status: Problem, text: "broker 7 according to its meta.properties, not to 1. Check node.id and log.dirs. If this node was first started alone", more: []string{"node.id=1"}, do: func(t *testing.T, p *testNode) {
 		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -269,7 +271,7 @@ var ailments = []ailment{
 func TestEachAilmentIsFound(t *testing.T) {
 	for _, tt := range ailments {
 		t.Run(tt.name, func(t *testing.T) {
-			p, s := newPatient(t), healthy()
+			p, s := newTestNode(t), healthy()
 			if tt.system != nil {
 				tt.system(&s)
 			}
@@ -289,7 +291,7 @@ func TestOfflineContactsNoServer(t *testing.T) {
 		t.Error("a name server is asked")
 		return nil, nil
 	}
-	p := newPatient(t)
+	p := newTestNode(t)
 	r := Examine(t.Context(), Options{System: s, Offline: true, Load: config.Options{SecureListeners: true, Overrides: append(p.overrides, "sasl.enabled.mechanisms=OAUTHBEARER,PLAIN",
 		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.expected.audience=b",
 		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`)}})
@@ -299,7 +301,7 @@ func TestOfflineContactsNoServer(t *testing.T) {
 }
 
 func TestAFileWithSecretsThatOthersMayReadIsNamed(t *testing.T) {
-	p := newPatient(t)
+	p := newTestNode(t)
 	path := filepath.Join(p.dir, "server.properties")
 	for _, key := range []string{"ssl.key.password", "barnabas.cluster.secret", "password.encoder.secret"} {
 		if err := os.WriteFile(path, []byte(key+"=hush-hush\n"), 0o644); err != nil {
@@ -331,7 +333,7 @@ func TestControllersAreLookedFor(t *testing.T) {
 		status Status
 		says   string
 	}{
-		{"as it should be", "", nil, OK, "controller kafka-2:9095 answers"},
+		{"as it should be", "", nil, OK, "controller kafka-2:9095 responds"},
 		{"no such name", "", func(s *System) {
 			s.Resolve = func(_ context.Context, host string) ([]netip.Addr, error) {
 				if host == "kafka-2" {
@@ -341,7 +343,7 @@ func TestControllersAreLookedFor(t *testing.T) {
 			}
 		}, Problem, "controller kafka-2:9095: the name cannot be resolved"},
 		{"not started yet", "", fails(syscall.ECONNREFUSED), Warning, "controller kafka-2:9095 cannot be reached"},
-		{"another secret", "", fails(errors.New("another secret")), Problem, "controller kafka-2:9095 refuses this node: another secret"},
+		{"another secret", "", fails(errors.New("another secret")), Problem, "controller kafka-2:9095 rejects this node: another secret"},
 		{"a short secret", "barnabas.cluster.secret=short", nil, Problem, "32 characters"},
 		{"clients are sent to the controller", "advertised.listeners=SSL://broker.example.com:9095,SASL_SSL://:9094", nil, Problem, "which is a controller's address"},
 		{"another port in the voters", strings.Replace(voters, "9095", "9096", 1), nil, Warning, "other nodes connect to this controller at broker.example.com:9096"},
@@ -354,7 +356,7 @@ func TestControllersAreLookedFor(t *testing.T) {
 			if tt.more != "" {
 				more = append(more[:len(more):len(more)], tt.more)
 			}
-			if r := newPatient(t).examine(t, s, more...); !r.find(tt.status, tt.says) || (tt.status == OK && r.Count(Problem)+r.Count(Warning) > 0) {
+			if r := newTestNode(t).examine(t, s, more...); !r.find(tt.status, tt.says) || (tt.status == OK && r.Count(Problem)+r.Count(Warning) > 0) {
 				t.Errorf("%+v", r.Checks)
 			}
 		})

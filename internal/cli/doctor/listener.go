@@ -107,10 +107,10 @@ func localAddress(l config.Listener) string {
 // checkAdvertisedAddress checks whether clients can connect to the address that the listener advertises.
 func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Listener, running bool) {
 	host, port := x.advertisedAddress(l)
-	told := net.JoinHostPort(host, port)
+	advertised := net.JoinHostPort(host, port)
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.IsLoopback() && !isLoopback(l.Host) {
-			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s advertises %s, a loopback address: clients on other machines cannot connect", l.Name, told)
+			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s advertises %s, a loopback address: clients on other machines cannot connect", l.Name, advertised)
 		}
 		return
 	}
@@ -124,19 +124,19 @@ func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Liste
 		if l.AdvertisedHost == "" {
 			do = "It is this machine's own name. " + do
 		}
-		x.add("listener", status, do, "listener %s advertises %s, but the name cannot be resolved here: %v", l.Name, told, err)
+		x.add("listener", status, do, "listener %s advertises %s, but the name cannot be resolved here: %v", l.Name, advertised, err)
 		return
 	case len(addresses) > 0 && addresses[0].Unmap().IsLoopback() && host != "localhost" && !isLoopback(l.Host):
-		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.", "listener %s advertises %s, which resolves to %v here", l.Name, told, addresses[0].Unmap())
+		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.", "listener %s advertises %s, which resolves to %v here", l.Name, advertised, addresses[0].Unmap())
 		return
 	}
 	if running {
-		if _, err := x.s.Probe(ctx, told); err != nil {
-			x.add("listener", Problem, "Check for a firewall, or a wrong port in advertised.listeners.", "listener %s advertises %s, but nothing answers there: %v", l.Name, told, err)
+		if _, err := x.s.Probe(ctx, advertised); err != nil {
+			x.add("listener", Problem, "Check for a firewall, or a wrong port in advertised.listeners.", "listener %s advertises %s, but nothing responds there: %v", l.Name, advertised, err)
 			return
 		}
 	}
-	x.add("listener", OK, "", "listener %s advertises %s", l.Name, told)
+	x.add("listener", OK, "", "listener %s advertises %s", l.Name, advertised)
 }
 
 func isLoopback(host string) bool {
@@ -158,9 +158,9 @@ func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 		what := fmt.Sprintf("listener %s: the %s certificate %s", l.Name, e.Role, e.Subject)
 		switch {
 		case left < 0 && e.Role == "trusted":
-			x.add("certificate", Warning, "", "%s expired on %s: clients with its certificates are refused", what, e.NotAfter.Format(time.DateOnly))
+			x.add("certificate", Warning, "", "%s expired on %s: clients with its certificates are rejected", what, e.NotAfter.Format(time.DateOnly))
 		case left < 0:
-			x.add("certificate", Problem, "", "%s expired on %s: clients refuse it", what, e.NotAfter.Format(time.DateOnly))
+			x.add("certificate", Problem, "", "%s expired on %s: clients reject it", what, e.NotAfter.Format(time.DateOnly))
 		case left < soon:
 			x.add("certificate", Warning, "", "%s expires on %s", what, e.NotAfter.Format(time.DateOnly))
 		}
@@ -203,7 +203,7 @@ func (x *examination) checkRevocationLists(l config.Listener, s *tlsconf.Server)
 		}
 	}
 	if err := s.CheckOwnCertificates(); err != nil {
-		x.add("certificate", Problem, "Get a new certificate: other nodes refuse this one.", "listener %s: %v", l.Name, err)
+		x.add("certificate", Problem, "Get a new certificate: other nodes reject this one.", "listener %s: %v", l.Name, err)
 	}
 }
 

@@ -3,7 +3,7 @@ package doctor
 import "testing"
 
 func TestObjectStoreIsTried(t *testing.T) {
-	p, url := newPatient(t), "barnabas.remote.storage.url=file://"+t.TempDir()
+	p, url := newTestNode(t), "barnabas.remote.storage.url=file://"+t.TempDir()
 	for _, tt := range []struct {
 		settings []string
 		status   Status

@@ -41,7 +41,7 @@ func (x *examination) checkSettingsDrift(ctx context.Context) {
 		}
 	}
 	if err != nil {
-		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.", "no broker answers, so the settings are not compared with those of others: %v", err)
+		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.", "no broker responds, so the settings are not compared with those of others: %v", err)
 		return
 	}
 	all := x.fetchPeerSettings(ctx, dialer, brokers)
@@ -114,7 +114,7 @@ func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *inter
 	return resp.Brokers, cluster, err
 }
 
-// fetchPeerSettings returns the settings of the other brokers, by id. It reports those that do not answer.
+// fetchPeerSettings returns the settings of the other brokers, by id. It reports those that do not respond.
 func (x *examination) fetchPeerSettings(ctx context.Context, dialer *interbroker.Dialer, brokers []kmsg.MetadataResponseBroker) map[int32]drift.Settings {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -15,14 +15,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node"
 )
 
-// listenAsApacheController answers the first request of each connection with the APIs of a controller of Apache Kafka.
+// listenAsApacheController responds to the first request of each connection with the APIs of a controller of Apache Kafka.
 func listenAsApacheController(t *testing.T) net.Listener {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	answer := func(conn net.Conn) {
+	resp := func(conn net.Conn) {
 		defer conn.Close()
 		var head [12]byte // size, key, version, correlation id
 		if _, err := io.ReadFull(conn, head[:]); err != nil {
@@ -41,14 +41,14 @@ func listenAsApacheController(t *testing.T) net.Listener {
 			if err != nil {
 				return
 			}
-			go answer(conn)
+			go resp(conn)
 		}
 	}()
 	return l
 }
 
 func TestBrokerUnderApacheControllersNeedsNoImport(t *testing.T) {
-	p, controller := newPatient(t), listenAsApacheController(t)
+	p, controller := newTestNode(t), listenAsApacheController(t)
 	dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
 		t.Fatal(err)
@@ -64,8 +64,8 @@ func TestBrokerUnderApacheControllersNeedsNoImport(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfKRaftIsRefusedWithZooKeeper(t *testing.T) {
-	p := newPatient(t)
+func TestDirectoryOfKRaftIsRejectedWithZooKeeper(t *testing.T) {
+	p := newTestNode(t)
 	dir := filepath.Join(p.dir, "data")
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "meta.properties"), []byte("version=1\ncluster.id=x\nnode.id=7\n"), 0o600)); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestDirectoryOfKRaftIsRefusedWithZooKeeper(t *testing.T) {
 }
 
 func TestRunningNodeThatRequiresCertificatesIsNoProblem(t *testing.T) {
-	p := newPatient(t, "127.0.0.1")
+	p := newTestNode(t, "127.0.0.1")
 	c, err := config.Load(config.Options{SecureListeners: true, Overrides: append(p.overrides, "listeners=SSL://127.0.0.1:0")})
 	if err != nil {
 		t.Fatal(err)

@@ -113,7 +113,7 @@ func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
 		}
 		if !o.Force {
 			fmt.Fprintln(e.Stdout, question)
-			if !strings.EqualFold(e.ReadAnswer(), "y") {
+			if !strings.EqualFold(e.ReadLine(), "y") {
 				continue
 			}
 		}

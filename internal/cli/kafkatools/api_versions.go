@@ -14,7 +14,7 @@ import (
 )
 
 // runKafkaBrokerAPIVersions prints the APIs of each broker. Compose files use it as a health check. As Apache's tool, it
-// succeeds if the list of brokers can be read, even if a broker on the list does not answer.
+// succeeds if the list of brokers can be read, even if a broker on the list does not respond.
 func runKafkaBrokerAPIVersions(e *env, args []string) error {
 	if err := e.parseAdminFlags(e.newToolFlags(), args); err != nil {
 		return err

@@ -474,10 +474,10 @@ func logDirTargets(plan []ops.Move) []logDirTarget {
 }
 
 // moveToLogDirs moves replicas to the log directories that a plan names. A new replica takes some time to appear on its
-// broker, so each request is retried until patience has elapsed.
-func (a *admin) moveToLogDirs(ctx context.Context, targets []logDirTarget, patience time.Duration) error {
+// broker, so each request is retried until timeout has elapsed.
+func (a *admin) moveToLogDirs(ctx context.Context, targets []logDirTarget, timeout time.Duration) error {
 	for _, t := range targets {
-		for deadline := time.Now().Add(patience); ; {
+		for deadline := time.Now().Add(timeout); ; {
 			set := kadm.TopicsSet{}
 			set.Add(t.topic, t.partition)
 			resp, err := a.AlterBrokerReplicaLogDirs(ctx, t.broker, kadm.AlterReplicaLogDirsReq{t.dir: set})
@@ -574,7 +574,7 @@ func (a *admin) cancelReassignment(ctx context.Context, s *ops.State, plan []ops
 }
 
 // cancelLogDirMoves ends the plan's moves between log directories: it asks for the directory that each replica is still in.
-func (a *admin) cancelLogDirMoves(ctx context.Context, plan []ops.Move, patience time.Duration) error {
+func (a *admin) cancelLogDirMoves(ctx context.Context, plan []ops.Move, timeout time.Duration) error {
 	var back []logDirTarget
 	dirs := map[int32]kadm.DescribedLogDirs{}
 	for _, t := range logDirTargets(plan) {
@@ -592,5 +592,5 @@ func (a *admin) cancelLogDirMoves(ctx context.Context, plan []ops.Move, patience
 	if len(back) == 0 {
 		fmt.Fprint(a.env.Stdout, "None of the specified partition moves are active.") // Apache Kafka does not end this line
 	}
-	return a.moveToLogDirs(ctx, back, patience)
+	return a.moveToLogDirs(ctx, back, timeout)
 }

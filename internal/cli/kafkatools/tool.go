@@ -200,7 +200,7 @@ func topicNameMatcher(pattern string) (func(string) bool, error) {
 	return re.MatchString, nil
 }
 
-// brokerErrorMessage returns the broker's message about a refused request.
+// brokerErrorMessage returns the broker's message about a rejected request.
 func brokerErrorMessage(code int16, message *string) string {
 	if message != nil && *message != "" {
 		return *message

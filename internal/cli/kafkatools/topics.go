@@ -278,7 +278,7 @@ func describeTopicSettings(ctx context.Context, a *admin, names []string) (setti
 }
 
 // eligibleReplicasOf returns a function that formats the lists of KIP-966 for a partition. Only under-replicated partitions can
-// have them. They are "N/A" if the brokers do not tell them, as with Apache Kafka's tool.
+// have them. They are "N/A" if the brokers do not report them, as with Apache Kafka's tool.
 func eligibleReplicasOf(ctx context.Context, a *admin, topics kadm.TopicDetails) func(kadm.PartitionDetail) (string, string) {
 	isUnderReplicated := func(p kadm.PartitionDetail) bool { return len(p.ISR) < len(p.Replicas) || p.Leader < 0 }
 	var names []string

@@ -59,11 +59,11 @@ func InCluster() (*API, error) {
 
 // get reads the object at a path. It returns errNotFound if there is none.
 func (a *API) get(ctx context.Context, path string, object any) error {
-	answer, err := a.request(ctx, http.MethodGet, path, nil)
+	resp, err := a.request(ctx, http.MethodGet, path, nil)
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(answer, object)
+	return json.Unmarshal(resp, object)
 }
 
 // create adds an object to the collection at a path. It returns errExists if the name is taken.
@@ -88,7 +88,7 @@ func (a *API) request(ctx context.Context, method, path string, body []byte) ([]
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxObjectSize))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, maxObjectSize))
 	switch {
 	case err != nil:
 		return nil, err
@@ -98,8 +98,8 @@ func (a *API) request(ctx context.Context, method, path string, body []byte) ([]
 		return nil, fmt.Errorf("%s %s: %w", method, path, errNotFound)
 	case resp.StatusCode >= http.StatusMultipleChoices:
 		var status struct{ Message string }
-		json.Unmarshal(answer, &status) // a proxy's answer has no message
+		json.Unmarshal(respBody, &status) // a proxy's response has no message
 		return nil, fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, status.Message)
 	}
-	return answer, nil
+	return respBody, nil
 }

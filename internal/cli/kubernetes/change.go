@@ -27,8 +27,8 @@ const (
 	moveTimeout = "24h"
 )
 
-// ErrRefused marks a change that would harm the cluster. A further attempt would be refused too.
-var ErrRefused = errors.New("refused")
+// ErrRejected marks a change that would harm the cluster. A further attempt would be rejected too.
+var ErrRejected = errors.New("rejected")
 
 // Runner runs a command of this program, with its standard output in out.
 type Runner func(out io.Writer, args ...string) error
@@ -63,8 +63,8 @@ type statefulSet struct {
 	Status struct{ ReadyReplicas int }
 }
 
-// Before refuses a change that would stop the cluster, and empties the brokers that go. It connects to the cluster only if
-// brokers go, so that an upgrade can repair a cluster that does not answer.
+// Before rejects a change that would stop the cluster, and empties the brokers that go. It connects to the cluster only if
+// brokers go, so that an upgrade can repair a cluster that does not respond.
 func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer) error {
 	var set statefulSet
 	err := api.get(ctx, "/apis/apps/v1/namespaces/"+api.namespace+"/statefulsets/"+c.Name, &set)
@@ -74,8 +74,8 @@ func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer)
 	if c.Brokers > 0 && set.size() == 0 {
 		return c.checkKeptClaims(ctx, api)
 	}
-	if reason := c.refusal(&set); reason != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, reason)
+	if reason := c.rejection(&set); reason != "" {
+		return fmt.Errorf("%w: %s", ErrRejected, reason)
 	}
 	if c.Brokers == 0 { // the cluster only stops
 		return nil
@@ -99,7 +99,7 @@ func (c Change) After(ctx context.Context, api *API, run Runner, out io.Writer) 
 	return run(out, slices.Concat([]string{"cluster", "remove"}, gone, []string{"--execute", "--wait", moveTimeout})...)
 }
 
-// checkKeptClaims refuses to start a cluster without a broker that has a volume claim. No cluster runs yet, so that broker cannot
+// checkKeptClaims rejects the start of a cluster without a broker that has a volume claim. No cluster runs yet, so that broker cannot
 // be emptied. With replicas=1 and an empty first volume, the pod would even create a second cluster.
 func (c Change) checkKeptClaims(ctx context.Context, api *API) error {
 	size, err := c.sizeWithClaims(ctx, api)
@@ -108,7 +108,7 @@ func (c Change) checkKeptClaims(ctx context.Context, api *API) error {
 	}
 	return fmt.Errorf("%w: the volume claim data-%s-%d exists, and its broker would not start: set replicas=%d. "+
 		"Delete the claim only if that broker was removed from the cluster, or if its data is no longer wanted",
-		ErrRefused, c.Name, size-1, max(size, voterCount))
+		ErrRejected, c.Name, size-1, max(size, voterCount))
 }
 
 // sizeWithClaims returns the number of brokers that includes c.Brokers and each broker that has a volume claim.
@@ -132,12 +132,12 @@ func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err er
 		_, err := fmt.Fprintln(out, "no broker goes")
 		return nil, err
 	}
-	var answer bytes.Buffer
-	if err := run(&answer, "cluster", "status", "-o", "json"); err != nil {
+	var resp bytes.Buffer
+	if err := run(&resp, "cluster", "status", "-o", "json"); err != nil {
 		return nil, err
 	}
 	var status struct{ Brokers []struct{ ID int } }
-	if err := json.Unmarshal(answer.Bytes(), &status); err != nil {
+	if err := json.Unmarshal(resp.Bytes(), &status); err != nil {
 		return nil, fmt.Errorf("read the status of the cluster: %w", err)
 	}
 	for _, b := range status.Brokers {
@@ -152,8 +152,8 @@ func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err er
 	return ids, run(out, slices.Concat([]string{"cluster", "drain"}, ids, []string{"--execute", "--wait", moveTimeout})...)
 }
 
-// refusal returns why the StatefulSet must not be changed, or "".
-func (c Change) refusal(set *statefulSet) string {
+// rejection returns why the StatefulSet must not be changed, or "".
+func (c Change) rejection(set *statefulSet) string {
 	const reinstall = "Run helm uninstall and install it again, which keeps the volumes"
 	size, present := set.size(), set.variables()
 	isStopped := set.Spec.Replicas == 0

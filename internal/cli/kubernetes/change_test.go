@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// recordingRunner answers cluster status with brokers of these ids, and writes the other commands to calls.
+// recordingRunner responds to cluster status with brokers of these ids, and writes the other commands to calls.
 func recordingRunner(calls *strings.Builder, brokers ...int) Runner {
 	return func(out io.Writer, args ...string) error {
 		if args[1] != "status" {
@@ -18,7 +18,7 @@ func recordingRunner(calls *strings.Builder, brokers ...int) Runner {
 			return nil
 		}
 		if len(brokers) == 0 {
-			return errors.New("the cluster does not answer")
+			return errors.New("the cluster does not respond")
 		}
 		var entries []string
 		for _, id := range brokers {
@@ -33,7 +33,7 @@ func linkVariables(listener, protocols, superUsers string) Variables {
 	return Variables{"KAFKA_INTER_BROKER_LISTENER_NAME": listener, "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": protocols, "KAFKA_SUPER_USERS": superUsers}
 }
 
-func TestChangeIsPreparedOrRefused(t *testing.T) {
+func TestChangeIsPreparedOrRejected(t *testing.T) {
 	plain, two := linkVariables("A", "A:PLAINTEXT", ""), linkVariables("A", "A:PLAINTEXT, B:SSL", "")
 	for _, c := range []struct {
 		name                      string
@@ -42,34 +42,34 @@ func TestChangeIsPreparedOrRefused(t *testing.T) {
 		change                    Change
 		brokers                   []int
 		claims, initContainer     string
-		calls, refusal            string
+		calls, rejection          string
 	}{
 		{name: "first sync of Argo CD", declared: -1, change: Change{Brokers: 3}},
 		{name: "installation on kept volumes", declared: -1, claims: "0 1 2", change: Change{Brokers: 3}},
-		{name: "and with the default size", declared: -1, claims: "0 1 2", change: Change{Brokers: 1}, refusal: "replicas=3"},
-		{name: "and with a lost volume", declared: -1, claims: "2", change: Change{Brokers: 1}, refusal: "replicas=3"},
-		{name: "and with too few", declared: -1, claims: "0 1 2 3 4", change: Change{Brokers: 3}, refusal: "replicas=5"},
-		{name: "start of an installation without pods", claims: "0 1 2 3", change: Change{Brokers: 3}, refusal: "replicas=4"},
-		{name: "restore while brokers run", replicas: 1, ready: 1, initContainer: "prepare", change: Change{Brokers: 1, Restores: true}, refusal: "restore.enabled"},
+		{name: "and with the default size", declared: -1, claims: "0 1 2", change: Change{Brokers: 1}, rejection: "replicas=3"},
+		{name: "and with a lost volume", declared: -1, claims: "2", change: Change{Brokers: 1}, rejection: "replicas=3"},
+		{name: "and with too few", declared: -1, claims: "0 1 2 3 4", change: Change{Brokers: 3}, rejection: "replicas=5"},
+		{name: "start of an installation without pods", claims: "0 1 2 3", change: Change{Brokers: 3}, rejection: "replicas=4"},
+		{name: "restore while brokers run", replicas: 1, ready: 1, initContainer: "prepare", change: Change{Brokers: 1, Restores: true}, rejection: "restore.enabled"},
 		{name: "restore while none runs", replicas: 3, change: Change{Brokers: 3, Restores: true}},
 		{name: "restore is left on", replicas: 3, ready: 3, initContainer: "restore", change: Change{Brokers: 3, Restores: true}},
-		{name: "repair without an answer", declared: 3, replicas: 3, change: Change{Brokers: 3}},
+		{name: "repair without a response", declared: 3, replicas: 3, change: Change{Brokers: 3}},
 		{name: "growth", declared: 3, replicas: 3, ready: 3, change: Change{Brokers: 5}},
 		{name: "fewer", declared: 5, replicas: 5, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3, 4, 100}, calls: "drain 3 4;"},
 		{name: "an earlier chart", replicas: 4, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3}, calls: "drain 3;"},
 		{name: "scaled by hand", declared: 4, replicas: 3, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3}, calls: "drain 3;"},
 		{name: "after a failed growth", declared: 5, replicas: 5, change: Change{Brokers: 3}, brokers: []int{0, 1, 2}},
 		{name: "a single broker stops", declared: 1, replicas: 1},
-		{name: "voters go", declared: 3, replicas: 3, change: Change{Brokers: 1}, refusal: "keeps three"},
-		{name: "stopped", declared: 5, change: Change{Brokers: 3}, refusal: "replicas=5 first"},
+		{name: "voters go", declared: 3, replicas: 3, change: Change{Brokers: 1}, rejection: "keeps three"},
+		{name: "stopped", declared: 5, change: Change{Brokers: 3}, rejection: "replicas=5 first"},
 		{name: "recovery", replicas: 3, change: Change{Brokers: 3, Recovers: true}},
-		{name: "recovery while brokers run", replicas: 3, ready: 1, change: Change{Brokers: 3, Recovers: true}, refusal: "recover.node"},
-		{name: "security", replicas: 3, ready: 1, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:PLAINTEXT", secureSuperUsers)}, refusal: "security.enabled"},
-		{name: "protocol", replicas: 3, ready: 1, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:SSL", "")}, refusal: "A:SSL"},
+		{name: "recovery while brokers run", replicas: 3, ready: 1, change: Change{Brokers: 3, Recovers: true}, rejection: "recover.node"},
+		{name: "security", replicas: 3, ready: 1, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:PLAINTEXT", secureSuperUsers)}, rejection: "security.enabled"},
+		{name: "protocol", replicas: 3, ready: 1, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:SSL", "")}, rejection: "A:SSL"},
 		{name: "protocol while nothing runs", replicas: 3, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:SSL", "")}},
 		{name: "a listener is added", replicas: 3, ready: 3, present: plain, change: Change{Brokers: 3, Variables: two}},
 		{name: "and then used", replicas: 3, ready: 3, present: two, change: Change{Brokers: 3, Variables: linkVariables("b", "A:PLAINTEXT,b:SSL", "")}},
-		{name: "the old one goes too early", replicas: 3, ready: 3, present: two, change: Change{Brokers: 3, Variables: linkVariables("B", "B:SSL", "")}, refusal: "A:PLAINTEXT"},
+		{name: "the old one goes too early", replicas: 3, ready: 3, present: two, change: Change{Brokers: 3, Variables: linkVariables("B", "B:SSL", "")}, rejection: "A:PLAINTEXT"},
 		{name: "listeners from a Secret", replicas: 3, ready: 3, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "${pod:/etc/barnabas/settings:map}", "")}},
 		{name: "listeners from a variable's Secret", replicas: 3, ready: 3, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "", "")}},
 	} {
@@ -94,8 +94,8 @@ func TestChangeIsPreparedOrRefused(t *testing.T) {
 		c.change.Name = "kafka"
 		err := c.change.Before(t.Context(), api, recordingRunner(&calls, c.brokers...), io.Discard)
 		isAsExpected := err == nil
-		if c.refusal != "" {
-			isAsExpected = errors.Is(err, ErrRefused) && strings.Contains(err.Error(), c.refusal)
+		if c.rejection != "" {
+			isAsExpected = errors.Is(err, ErrRejected) && strings.Contains(err.Error(), c.rejection)
 		}
 		if !isAsExpected || calls.String() != c.calls {
 			t.Errorf("%s: calls %q, error %v", c.name, calls.String(), err)

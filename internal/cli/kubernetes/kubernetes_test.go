@@ -35,7 +35,7 @@ func TestSecretsAreCreatedOnce(t *testing.T) {
 			t.Errorf("request %s %s", r.Method, r.URL)
 		}
 		if secret.Metadata.Name == "forbidden" {
-			http.Error(w, `{"message": "no right to create"}`, http.StatusForbidden)
+			http.Error(w, `{"message": "no permission to create"}`, http.StatusForbidden)
 		} else if _, exists := stored.LoadOrStore(secret.Metadata.Name, string(secret.Data["password"])); exists {
 			w.WriteHeader(http.StatusConflict)
 		}
@@ -46,7 +46,7 @@ func TestSecretsAreCreatedOnce(t *testing.T) {
 	}
 	var out strings.Builder
 	err := CreateSecrets(t.Context(), api, secrets, nil, &out)
-	if out.String() != "created a\ncreated b\nkept a\n" || err == nil || !strings.Contains(err.Error(), "no right to create") {
+	if out.String() != "created a\ncreated b\nkept a\n" || err == nil || !strings.Contains(err.Error(), "no permission to create") {
 		t.Errorf("printed %q, error %v", out.String(), err)
 	}
 	a, _ := stored.Load("a")
@@ -83,22 +83,22 @@ func TestPodGetsRackAddressAndCertificate(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		pod                          Pod
-		rack, address, host, refusal string
+		pod                            Pod
+		rack, address, host, rejection string
 	}{
 		{pod: Pod{RackLabel: "zone"}, rack: "west", host: "inside"},
 		{pod: Pod{Host: "b.example", Port: 443}, address: "b.example:443", host: "b.example"},
 		{pod: Pod{NodeAddressType: "InternalIP", Port: 30001, AddIndexToPort: true}, address: "[fd00::1]:30003", host: "fd00::1"},
 		{pod: Pod{LoadBalancer: "late", BootstrapLoadBalancer: "bootstrap", Port: 9094}, address: "late.example:9094", host: "192.0.2.1"},
-		{pod: Pod{RackLabel: "room"}, refusal: "no label room"},
-		{pod: Pod{NodeAddressType: "ExternalIP", Port: 30001}, refusal: "ExternalIP"},
+		{pod: Pod{RackLabel: "room"}, rejection: "no label room"},
+		{pod: Pod{NodeAddressType: "ExternalIP", Port: 30001}, rejection: "ExternalIP"},
 	} {
 		p := c.pod
 		p.Dir, p.Index, p.Node, p.AuthorityDir, p.CertificateHosts = t.TempDir(), 2, "n1", authority, []string{"inside"}
 		err := p.Prepare(t.Context(), func() (*API, error) { return api, nil }, io.Discard)
-		if err != nil || c.refusal != "" {
-			if err == nil || c.refusal == "" || !strings.Contains(err.Error(), c.refusal) {
-				t.Errorf("%+v: error %v, want %q", c.pod, err, c.refusal)
+		if err != nil || c.rejection != "" {
+			if err == nil || c.rejection == "" || !strings.Contains(err.Error(), c.rejection) {
+				t.Errorf("%+v: error %v, want %q", c.pod, err, c.rejection)
 			}
 			continue
 		}

@@ -28,7 +28,7 @@ type Secret struct {
 }
 
 // CreateSecrets creates the Secrets that do not exist, with the given labels, and prints a line for each. It never reads or
-// changes a Secret, so the right to create is all that it needs, and it can be run again after a failure.
+// changes a Secret, so the permission to create is all that it needs, and it can be run again after a failure.
 func CreateSecrets(ctx context.Context, api *API, secrets []Secret, labels map[string]string, out io.Writer) error {
 	for _, s := range secrets {
 		data, err := s.generate()

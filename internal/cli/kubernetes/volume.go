@@ -115,12 +115,12 @@ func (v Volume) show(ctx context.Context, hasMetadata bool, command []string) er
 	return ctx.Err()
 }
 
-// clusterExists waits until another voter belongs to a cluster, or all of them have answered that they do not.
+// clusterExists waits until another voter belongs to a cluster, or all of them have reported that they do not.
 func (v Volume) clusterExists(ctx context.Context) (exists bool, err error) {
-	err = v.await(ctx, "the other voters to answer", func() bool {
-		var haveAllAnswered bool
-		exists, haveAllAnswered = v.askOthers(ctx)
-		return exists || haveAllAnswered
+	err = v.await(ctx, "the other voters to respond", func() bool {
+		var haveAllResponded bool
+		exists, haveAllResponded = v.askOthers(ctx)
+		return exists || haveAllResponded
 	})
 	if exists {
 		fmt.Fprintln(v.Out, "the cluster exists, and this node joins it")
@@ -129,17 +129,17 @@ func (v Volume) clusterExists(ctx context.Context) (exists bool, err error) {
 }
 
 // askOthers asks each other voter once whether it belongs to a cluster.
-func (v Volume) askOthers(ctx context.Context) (exists, haveAllAnswered bool) {
-	haveAllAnswered = true
+func (v Volume) askOthers(ctx context.Context) (exists, haveAllResponded bool) {
+	haveAllResponded = true
 	for _, id := range v.Voters {
 		if id == v.NodeID {
 			continue
 		}
 		inCluster, err := v.InCluster(ctx, id)
 		exists = exists || (err == nil && inCluster)
-		haveAllAnswered = haveAllAnswered && err == nil
+		haveAllResponded = haveAllResponded && err == nil
 	}
-	return exists, haveAllAnswered
+	return exists, haveAllResponded
 }
 
 func (v Volume) await(ctx context.Context, what string, isDone func() bool) error {

@@ -23,7 +23,7 @@ func TestStepsOnAVolumeRunOnceAndOnlyIfSafe(t *testing.T) {
 		step              func(context.Context, Volume) error
 		node              int32
 		hasData, isMarked bool
-		voters            string // for each: c is in a cluster, e is empty, and - does not answer
+		voters            string // for each: c is in a cluster, e is empty, and - does not respond
 		call, err         string
 	}{
 		{name: "restore", step: restore, voters: "-ee", call: "restore --env --execute --take-over"},

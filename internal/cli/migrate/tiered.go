@@ -28,7 +28,7 @@ func checkNoTieredTopics(image *metadata.Image) error {
 	return fmt.Errorf("these topics have remote records, which Barnabas cannot read: %s.\n%s", strings.Join(names, ", "), tieredSteps)
 }
 
-// withTieredSteps adds the next steps to an error of config.Load that refuses Apache Kafka's tiered storage.
+// withTieredSteps adds the next steps to an error of config.Load that rejects Apache Kafka's tiered storage.
 func withTieredSteps(err error) error {
 	problems, _ := errors.AsType[config.Problems](err)
 	if slices.ContainsFunc(problems, func(p *config.Problem) bool { return p.Name == config.RemoteSystemKey }) {

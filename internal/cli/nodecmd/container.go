@@ -87,7 +87,7 @@ func isFile(path string) bool {
 // allocated there first.
 //
 // With an object store it only checks the id, which the node uses if it creates a cluster. Empty directories may be meant for
-// a restored cluster, which has an id of its own and would refuse them.
+// a restored cluster, which has an id of its own and would reject them.
 func formatForContainer(c *config.Config) error {
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" || c.InitialClusterID() == "" {

@@ -99,7 +99,7 @@ func TestHangingTransactionIsReportedAndEnded(t *testing.T) {
 	}
 }
 
-func TestHangingTransactionIsShownAndEndedOnlyWithRights(t *testing.T) {
+func TestHangingTransactionIsShownAndEndedOnlyWithPermissions(t *testing.T) {
 	t.Parallel()
 	n := newWatched(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 	startWatched(t, n)

@@ -17,13 +17,13 @@ import (
 func kubernetesCommand(s cli.Streams) *cobra.Command {
 	cmd := &cobra.Command{Use: "kubernetes", Short: "run a step of the Helm chart", Hidden: true}
 	cmd.AddCommand(createSecretsCommand(s), preparePodCommand(s), restoreVolumeCommand(s), recoverVolumeCommand(s),
-		changeCommand(s, "before-change", "refuse a harmful upgrade or rollback, and empty the brokers that go", kubernetes.Change.Before),
+		changeCommand(s, "before-change", "reject a harmful upgrade or rollback, and empty the brokers that go", kubernetes.Change.Before),
 		changeCommand(s, "after-change", "remove the brokers that are gone", kubernetes.Change.After))
 	return cmd
 }
 
-// exitRefused is the exit code after which the chart's jobs are not tried again. It is EX_CONFIG from sysexits.h.
-const exitRefused = 78
+// exitRejected is the exit code after which the chart's jobs are not tried again. It is EX_CONFIG from sysexits.h.
+const exitRejected = 78
 
 // runner runs commands in this process. They print their errors themselves.
 func runner(s cli.Streams) kubernetes.Runner {
@@ -50,9 +50,9 @@ func changeCommand(s cli.Streams, name, summary string, step func(kubernetes.Cha
 			defer stop()
 			change.Name = args[0]
 			err = step(change, ctx, api, runner(s), s.Stdout)
-			if errors.Is(err, kubernetes.ErrRefused) {
+			if errors.Is(err, kubernetes.ErrRejected) {
 				fmt.Fprintln(s.Stderr, "barnabas:", err)
-				return cli.Exit(exitRefused)
+				return cli.Exit(exitRejected)
 			}
 			return err
 		},

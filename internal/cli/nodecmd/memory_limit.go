@@ -26,7 +26,7 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 	limit := min(cgroupMemoryLimit(os.DirFS("/")), int64(machine))
 	debug.SetMemoryLimit(limit / 10 * 9)
 	if limit < int64(machine) {
-		logger.Info("Applying the memory limit of the cgroup", "bytes", limit)
+		logger.Info("applying the memory limit of the cgroup", "bytes", limit)
 	}
 	// The limit on data also counts memory that the runtime has mapped and does not use, so more is left free. The
 	// process maps about 80 MiB at its start, and the heap grows in steps of up to 64 MiB.
@@ -34,7 +34,7 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 	if err == nil && data < machine {
 		free := min(max(data/3, 200<<20), data/2)
 		debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(data-free)))
-		logger.Info("Applying the limit on the data of the process", "bytes", data)
+		logger.Info("applying the data size limit of the process", "bytes", data)
 	}
 }
 

@@ -65,7 +65,7 @@ func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Comma
 	return cmd
 }
 
-// planForZooKeeper runs `migrate plan` for a cluster on ZooKeeper. The command has the flags for KRaft mode, so it refuses
+// planForZooKeeper runs `migrate plan` for a cluster on ZooKeeper. The command has the flags for KRaft mode, so it rejects
 // those that the other steps for ZooKeeper do not have.
 func planForZooKeeper(plan *cobra.Command, args []string, stdout io.Writer) error {
 	err := cli.ArgCount(1, 1)(plan, args)

@@ -55,7 +55,7 @@ func (f files) newKey(name string) (path string) {
 	return f.path(name)
 }
 
-func TestCanRestartRefusesWhileAStartWouldFail(t *testing.T) {
+func TestCanRestartRejectsWhileAStartWouldFail(t *testing.T) {
 	t.Parallel()
 	f := files{t, t.TempDir()}
 	ca, err := tlsconf.NewDevCA("authority", nil)
@@ -189,7 +189,7 @@ func TestKeyStatusWaitsForACheckpointWithTheNewKey(t *testing.T) {
 	_, err = restore.Inspect(t.Context())
 	f.must(err)
 
-	f.must(os.Rename(store, f.path("away")))
+	f.must(os.Rename(store, f.path("moved")))
 	rotate()
 	n.command(1, "key status", "object store")
 }
@@ -235,7 +235,7 @@ func TestStopWaitsUntilTheNodeCouldStartAgain(t *testing.T) {
 	}
 }
 
-func TestCanRestartRefusesASecretThatTheOtherNodesLack(t *testing.T) {
+func TestCanRestartRejectsASecretThatTheOtherNodesLack(t *testing.T) {
 	t.Parallel()
 	f, nodes := files{t, t.TempDir()}, newWatchedCluster(t)
 	properties := strings.Join(nodes[2].options, "\n") + "\n"

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 )
 
-func TestMoveRefusesWhatASecondRunCannotMend(t *testing.T) {
+func TestMoveRejectsWhatASecondRunCannotRepair(t *testing.T) {
 	// fileOf returns a node's file whose store has a claim with that name, or is empty.
 	fileOf := func(claim string) string {
 		store, file := t.TempDir(), filepath.Join(t.TempDir(), "server.properties")

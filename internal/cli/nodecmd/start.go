@@ -96,7 +96,7 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	logger := registry.Logger(loggers.Root, newLogHandler(stdout, c.Broker().LogFormat))
 	if options.MapEnvironment {
 		for _, dir := range unusedDataDirs(volumes, c.Broker().LogDirs) {
-			logger.Warn("This directory contains broker data but is not used. KAFKA_LOG_DIRS selects the data directories", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
+			logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
@@ -111,7 +111,7 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	go releaseMemoryPeriodically(ctx)
 	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports, Hurry: hurry})
 	if err != nil {
-		logger.Error("Exiting Kafka due to fatal exception", "err", err)
+		logger.Error("Exiting Kafka due to fatal exception", "err", err) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 		fmt.Fprintln(stderr, "barnabas:", err)
 	}
 	var apache *node.ApacheDirError
@@ -124,7 +124,7 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	return 0
 }
 
-// exitApacheDir is the exit code when the broker refuses a data directory of Apache Kafka. It is EX_CONFIG from sysexits.h,
+// exitApacheDir is the exit code when the broker rejects a data directory of Apache Kafka. It is EX_CONFIG from sysexits.h,
 // after which systemd does not restart the service.
 const exitApacheDir = 78
 

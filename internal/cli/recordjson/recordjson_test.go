@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Whatever bytes a record has, it is refused or becomes JSON.
+// Whatever bytes a record has, it is rejected or becomes JSON.
 func FuzzAppend(f *testing.F) {
 	f.Add(uint8(Groups), int16(1), true, int16(0), []byte("\x00\x01g\x00\x01t\x00\x00\x00\x00"))
 	f.Add(uint8(Transactions), int16(0), false, int16(1), make([]byte, 40))

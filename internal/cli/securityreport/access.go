@@ -17,15 +17,15 @@ import (
 
 // Access is who can do what on the brokers that have the same settings of the authorizer.
 type Access struct {
-	Brokers []int32 `json:"brokers"`
-	Rights  []Right `json:"rights"`
+	Brokers     []int32      `json:"brokers"`
+	Permissions []Permission `json:"permissions"`
 
 	settings *facts.Authorizer
 }
 
-// Right is all that a principal may do to some resources. For a resource, the most specific right applies: that of the
+// Permission is all that a principal may do to some resources. For a resource, the most specific right applies: that of the
 // principal, or else of User:*; and of those, the one with the narrowest host. Without one, nothing is allowed.
-type Right struct {
+type Permission struct {
 	Principal  string   `json:"principal"`
 	Host       string   `json:"host"`
 	Operations []string `json:"operations"`
@@ -43,7 +43,7 @@ func (r *Report) addAccess(c *cluster) {
 		case b.Authorizer != nil && c.acls == nil:
 			r.miss("Who can do what on broker %d: the ACLs could not be read.", b.ID)
 		default:
-			r.Access = append(r.Access, Access{[]int32{b.ID}, allRights(b.Authorizer, c.acls, c.topics), b.Authorizer})
+			r.Access = append(r.Access, Access{[]int32{b.ID}, allPermissions(b.Authorizer, c.acls, c.topics), b.Authorizer})
 		}
 	}
 }
@@ -61,18 +61,18 @@ func (r *Report) addOtherACLs(c *cluster) {
 	}
 }
 
-// allRights returns the rights on the cluster and on the topics. Topics with equal rights share an entry.
-func allRights(settings *facts.Authorizer, acls *acl.Snapshot, topics []Topic) []Right {
-	everything := func(principal, through string) Right {
-		return Right{principal, acl.Wildcard, []string{acl.All.Name()}, []string{through}, true, []string{acl.Wildcard}}
+// allPermissions returns the permissions on the cluster and on the topics. Topics with equal permissions share an entry.
+func allPermissions(settings *facts.Authorizer, acls *acl.Snapshot, topics []Topic) []Permission {
+	everything := func(principal, through string) Permission {
+		return Permission{principal, acl.Wildcard, []string{acl.All.Name()}, []string{through}, true, []string{acl.Wildcard}}
 	}
 	switch {
 	case settings == nil:
-		return []Right{everything(acl.WildcardPrincipal, "no authorizer")}
+		return []Permission{everything(acl.WildcardPrincipal, "no authorizer")}
 	case settings.DryRun:
-		return []Right{everything(acl.WildcardPrincipal, "barnabas.acl.dry.run")}
+		return []Permission{everything(acl.WildcardPrincipal, "barnabas.acl.dry.run")}
 	}
-	all := []Right{}
+	all := []Permission{}
 	for _, user := range settings.SuperUsers {
 		if user != acl.WildcardPrincipal { // in super.users a star is no wildcard
 			all = append(all, everything(user, "super.users"))
@@ -82,32 +82,32 @@ func allRights(settings *facts.Authorizer, acls *acl.Snapshot, topics []Topic) [
 	options.SuperUsers = nil
 	d := decider{acl.NewStandardAuthorizer(options), settings}
 	d.Swap(acls)
-	all = append(all, d.rightsOn(acl.Cluster())...)
+	all = append(all, d.permissionsOn(acl.Cluster())...)
 	index := map[string]int{}
 	for _, t := range topics {
-		for _, right := range d.rightsOn(acl.Topic(t.Name)) {
-			key := fmt.Sprintf("%q %q %q %q", right.Principal, right.Host, right.Operations, right.Through)
+		for _, permission := range d.permissionsOn(acl.Topic(t.Name)) {
+			key := fmt.Sprintf("%q %q %q %q", permission.Principal, permission.Host, permission.Operations, permission.Through)
 			if _, ok := index[key]; !ok {
 				index[key] = len(all)
-				all = append(all, right)
+				all = append(all, permission)
 			}
 			all[index[key]].Topics = append(all[index[key]].Topics, t.Name)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Right) int {
+	slices.SortStableFunc(all, func(a, b Permission) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host))
 	})
 	return all
 }
 
-// decider finds the questions whose answers can differ, and asks the authorizer.
+// decider finds the requests whose decisions can differ, and asks the authorizer.
 type decider struct {
 	*acl.StandardAuthorizer
 	settings *facts.Authorizer
 }
 
-// rightsOn returns the rights on one resource, without those of super users.
-func (d decider) rightsOn(resource acl.Resource) (rights []Right) {
+// permissionsOn returns the permissions on one resource, without those of super users.
+func (d decider) permissionsOn(resource acl.Resource) (permissions []Permission) {
 	relevant := d.Snapshot().Covering(resource)
 	if resource.Type == acl.TopicResource && d.Protects(resource.Name) { // ClusterAction counts there
 		relevant = append(relevant, d.Snapshot().Covering(acl.Cluster())...)
@@ -118,7 +118,7 @@ func (d decider) rightsOn(resource acl.Resource) (rights []Right) {
 			hosts[principal] = append(hosts[principal], b.Host)
 		}
 	}
-	othersMay := false // User:* has a right
+	othersMay := false // User:* has a permission
 	for i, principal := range append([]string{acl.WildcardPrincipal}, slices.Sorted(maps.Keys(hosts))...) {
 		if i > 0 && (principal == acl.WildcardPrincipal || slices.Contains(d.settings.SuperUsers, principal)) {
 			continue
@@ -130,21 +130,21 @@ func (d decider) rightsOn(resource acl.Resource) (rights []Right) {
 				continue
 			}
 			// A right without operations is listed if it can be an exception to another one.
-			if right := d.right(principal, host, address, resource); len(right.Operations) > 0 || host != acl.Wildcard || othersMay || d.isMember(principal) {
-				rights = append(rights, right)
+			if permission := d.permission(principal, host, address, resource); len(permission.Operations) > 0 || host != acl.Wildcard || othersMay || d.isMember(principal) {
+				permissions = append(permissions, permission)
 			}
 		}
-		othersMay = othersMay || (i == 0 && len(rights) > 0)
+		othersMay = othersMay || (i == 0 && len(permissions) > 0)
 	}
-	return rights
+	return permissions
 }
 
 func (d decider) isMember(principal string) bool {
 	return len(d.Options().Groups[auth.ParsePrincipal(principal)]) > 0
 }
 
-func (d decider) right(principal, host string, address netip.Addr, resource acl.Resource) Right {
-	r := Right{Principal: principal, Host: host, Operations: []string{}, Through: []string{}, Cluster: resource.Type == acl.ClusterResource}
+func (d decider) permission(principal, host string, address netip.Addr, resource acl.Resource) Permission {
+	r := Permission{Principal: principal, Host: host, Operations: []string{}, Through: []string{}, Cluster: resource.Type == acl.ClusterResource}
 	operations := resource.Type.Operations()
 	if r.Cluster {
 		operations = append(operations, acl.Delete) // Kafka does not list it, but DeleteTopics accepts it

@@ -21,13 +21,13 @@ import (
 
 // cluster is what has been read of a cluster.
 type cluster struct {
-	id          string
-	brokers     []*facts.Broker // those that have answered, by id
-	allAnswered bool
-	acls        *acl.Snapshot // nil if they could not be read
-	topics      []Topic       // by name
-	notSeen     []string
-	incidents   []incident.Incident // the open ones of all brokers
+	id           string
+	brokers      []*facts.Broker // those that have responded, by id
+	allResponded bool
+	acls         *acl.Snapshot // nil if they could not be read
+	topics       []Topic       // by name
+	notSeen      []string
+	incidents    []incident.Incident // the open ones of all brokers
 }
 
 func (c *cluster) miss(format string, args ...any) {
@@ -36,7 +36,7 @@ func (c *cluster) miss(format string, args ...any) {
 
 // Collect asks a cluster and returns its report. It fails only if it cannot list the brokers and the topics.
 func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) {
-	c := &cluster{allAnswered: true}
+	c := &cluster{allResponded: true}
 	nodes, err := a.Nodes(ctx)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 		c.miss("The list of controllers: %v", nodes.QuorumErr)
 	}
 	for _, id := range nodes.OnlyControllers {
-		c.miss("Listeners, certificates and settings of node %d: it is only a controller, and answers no client. Run barnabas doctor there.", id)
+		c.miss("Listeners, certificates and settings of node %d: it is only a controller, and serves no clients. Run barnabas doctor there.", id)
 	}
 	brokers, err := c.readTopics(ctx, nodes.Newest, nodes.Brokers)
 	if err != nil {
@@ -129,19 +129,19 @@ func valueOf(r kmsg.DescribeConfigsResponseResource, name string) string {
 }
 
 func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers []ops.Broker) {
-	answers, errs := make([]*facts.Broker, len(brokers)), make([]error, len(brokers))
+	responses, errs := make([]*facts.Broker, len(brokers)), make([]error, len(brokers))
 	var asking sync.WaitGroup
 	for i, b := range brokers {
-		asking.Go(func() { answers[i], errs[i] = askBroker(ctx, through, b) })
+		asking.Go(func() { responses[i], errs[i] = askBroker(ctx, through, b) })
 	}
 	asking.Wait()
 	for i, b := range brokers {
 		if errs[i] != nil {
-			c.allAnswered = false
+			c.allResponded = false
 			c.miss("Listeners, certificates, users, settings and the use of ACLs on broker %d: %v", b.ID, errs[i])
 			continue
 		}
-		c.brokers = append(c.brokers, answers[i])
+		c.brokers = append(c.brokers, responses[i])
 	}
 }
 
@@ -153,16 +153,16 @@ func askBroker(ctx context.Context, through *ops.Cluster, b ops.Broker) (*facts.
 	if err != nil {
 		return nil, err
 	}
-	answer, err := adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
+	resp, err := adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
 	if err != nil {
 		return nil, err
 	}
-	if answer == nil {
-		return nil, errors.New("its answer is empty")
+	if resp == nil {
+		return nil, errors.New("its response is empty")
 	}
-	if answer.UnusedACLs, err = adminapi.UnusedACLs.All(ctx, broker, adminapi.None{}); err != nil {
+	if resp.UnusedACLs, err = adminapi.UnusedACLs.All(ctx, broker, adminapi.None{}); err != nil {
 		return nil, err
 	}
-	answer.Passwords, err = adminapi.Passwords.All(ctx, broker, adminapi.None{})
-	return answer, err
+	resp.Passwords, err = adminapi.Passwords.All(ctx, broker, adminapi.None{})
+	return resp, err
 }

@@ -1,6 +1,6 @@
 // Package securityreport makes the page of `barnabas security report`.
 //
-// [Collect] asks a cluster and returns a [Report]. Only collect.go sends requests; the rest is pure. Rights are decided by
+// [Collect] asks a cluster and returns a [Report]. Only collect.go sends requests; the rest is pure. Permissions are decided by
 // package acl, with the options that the brokers report. A part that could not be read is named in Report.NotSeen, and
 // causes no finding.
 package securityreport

@@ -17,16 +17,16 @@ import (
 
 func (r *Report) add(f Finding) { r.Findings = append(r.Findings, f) }
 
-// checkFreshness reports brokers whose rights may differ from the stored ones.
+// checkFreshness reports brokers whose permissions may differ from the stored ones.
 func (r *Report) checkFreshness(c *cluster) {
 	for _, i := range c.incidents {
 		if i.Kind() == incident.KindQuorum || i.Kind() == incident.KindUnreadable {
-			r.add(Finding{Kind: "old-rights", Text: i.Cause + ".", Advice: "Next: " + i.Do + "."})
+			r.add(Finding{Kind: "old-permissions", Text: i.Cause + ".", Advice: "Next: " + i.Do + "."})
 		}
 	}
 }
 
-// safeValues has a value for the keys of weaknesses that one value mends.
+// safeValues has a value for the keys of weaknesses that one value fixes.
 var safeValues = map[string]string{
 	"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	"allow.everyone.if.no.acl.found": "false",
@@ -35,7 +35,7 @@ var safeValues = map[string]string{
 	"ssl.enabled.protocols":          "TLSv1.2,TLSv1.3",
 }
 
-// checkSettings reports what security.profile=strict would refuse, and authorizers that differ.
+// checkSettings reports what security.profile=strict would reject, and authorizers that differ.
 func (r *Report) checkSettings(c *cluster) {
 	r.addForBrokers(c, func(b *facts.Broker) (found []Finding) {
 		for _, w := range b.Weaknesses {
@@ -50,7 +50,7 @@ func (r *Report) checkSettings(c *cluster) {
 		return found
 	})
 	if len(r.Access) > 1 {
-		r.add(Finding{Kind: "setting", Text: "The brokers' authorizers have different settings, so rights depend on the broker.",
+		r.add(Finding{Kind: "setting", Text: "The brokers' authorizers have different settings, so permissions depend on the broker.",
 			Advice: "Give all brokers the same settings; barnabas cluster status names the differences."})
 	}
 }
@@ -104,8 +104,8 @@ func (r *Report) checkACLs(c *cluster) {
 		return
 	}
 	broad := map[acl.Binding]bool{}
-	tellsSecrets := func(b *facts.Broker) bool { return !b.HidesTokenSecrets }
-	for _, f := range c.acls.Lint(acl.LintOptions{HidesTokenSecrets: c.allAnswered && !slices.ContainsFunc(c.brokers, tellsSecrets)}) {
+	revealsSecrets := func(b *facts.Broker) bool { return !b.HidesTokenSecrets }
+	for _, f := range c.acls.Lint(acl.LintOptions{HidesTokenSecrets: c.allResponded && !slices.ContainsFunc(c.brokers, revealsSecrets)}) {
 		if f.Kind == acl.TooWide {
 			broad[*f.Binding] = true
 			r.add(c.aclFinding("broad-acl", f.Binding, f.Text, "First create narrower ACLs for the clients that depend on it."))
@@ -124,8 +124,8 @@ func (r *Report) checkACLs(c *cluster) {
 		}
 	}
 	switch {
-	case !c.allAnswered || len(c.brokers) == 0:
-		r.miss("Unused ACLs: a broker that has not answered may use them.")
+	case !c.allResponded || len(c.brokers) == 0:
+		r.miss("Unused ACLs: a broker that has not responded may use them.")
 		return
 	case r.Limits.UnusedDays > 0 && since.After(r.after(-r.Limits.UnusedDays)):
 		r.miss("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
@@ -167,7 +167,7 @@ func (c *cluster) aclFinding(kind string, b *acl.Binding, text, advice string) F
 		return name == "" || name != strings.TrimSpace(name) || strings.Contains(name, "\x00")
 	}
 	switch {
-	case !c.allAnswered || slices.ContainsFunc(c.brokers, allowsEveryone):
+	case !c.allResponded || slices.ContainsFunc(c.brokers, allowsEveryone):
 		f.Advice = "Delete it only if all brokers have allow.everyone.if.no.acl.found=false: otherwise a resource without ACLs is open to every user."
 	case allowsClusterAction(b):
 		f.Advice = "Delete it only if no node of the cluster depends on it."

@@ -78,13 +78,13 @@ func (t *Table) addLists(lists map[string][]string) {
 
 func (a *Access) tables() []Table {
 	on := " (" + formatBrokers(a.Brokers) + ")"
-	topics := Table{Title: "Rights on topics" + on, Headings: []string{"PRINCIPAL", "FROM", "MAY", "THROUGH", "TOPICS"},
+	topics := Table{Title: "Permissions on topics" + on, Headings: []string{"PRINCIPAL", "FROM", "MAY", "THROUGH", "TOPICS"},
 		Note: "The most specific row for a topic applies: User:* is every other principal, and * every other address.\n" +
 			"A user who gets groups at the login also has the ACLs of those groups."}
-	cluster := Table{Title: "Rights on the cluster" + on, Headings: topics.Headings[:4],
-		Note: "Alter can grant every right. AlterConfigs can change who logs in. ClusterAction can read every topic.\n" +
+	cluster := Table{Title: "Permissions on the cluster" + on, Headings: topics.Headings[:4],
+		Note: "Alter can grant every permission. AlterConfigs can change who logs in. ClusterAction can read every topic.\n" +
 			"Create and Delete apply to topics too."}
-	for _, r := range a.Rights {
+	for _, r := range a.Permissions {
 		may := cmp.Or(join(r.Operations), "nothing")
 		if len(r.Topics) > 0 {
 			topics.add(r.Principal, r.Host, may, join(r.Through), join(r.Topics))

@@ -31,7 +31,7 @@ type Report struct {
 	Topics    []Topic          `json:"topics"`
 }
 
-// Finding is something to mend or, if its kind is [KindTrusted], to know.
+// Finding is something to fix or, if its kind is [KindTrusted], to know.
 type Finding struct {
 	Kind    string `json:"kind"`
 	Text    string `json:"text"`

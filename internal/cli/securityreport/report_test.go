@@ -20,11 +20,11 @@ import (
 
 func pick[T any](random *rand.Rand, from ...T) T { return from[random.IntN(len(from))] }
 
-// readRights finds the operations in a table as its note tells a reader to.
-func readRights(rights []Right, principal, topic string, address netip.Addr) []string {
+// readPermissions finds the operations in a table as its note describes.
+func readPermissions(permissions []Permission, principal, topic string, address netip.Addr) []string {
 	for _, name := range []string{principal, acl.WildcardPrincipal} {
-		var best *Right
-		for _, r := range rights {
+		var best *Permission
+		for _, r := range permissions {
 			applies := r.Principal == name && (slices.Contains(r.Topics, topic) || slices.Contains(r.Topics, "*")) && (r.Host == "*" || networkOf(r.Host).Contains(address))
 			if applies && (best == nil || networkOf(r.Host).Bits() > networkOf(best.Host).Bits()) {
 				best = &r
@@ -37,7 +37,7 @@ func readRights(rights []Right, principal, topic string, address netip.Addr) []s
 	return nil
 }
 
-func TestRightsAgreeWithTheAuthorizer(t *testing.T) {
+func TestPermissionsAgreeWithTheAuthorizer(t *testing.T) {
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -58,14 +58,14 @@ func TestRightsAgreeWithTheAuthorizer(t *testing.T) {
 		a := acl.NewStandardAuthorizer(acl.Options{SuperUsers: []auth.Principal{auth.User(pick(random, "root", "*"))}, Groups: groups, ProtectedTopics: []string{"t2"},
 			AllowEveryoneIfNoACLFound: pick(random, true, false), BrokersProveSecret: pick(random, true, false), DryRun: random.IntN(20) == 0})
 		a.Swap(acl.NewSnapshot(slices.Values(list)))
-		rights := allRights(facts.NewAuthorizer(a.Options()), a.Snapshot(), topics)
+		permissions := allPermissions(facts.NewAuthorizer(a.Options()), a.Snapshot(), topics)
 		for range 60 {
 			who, topic := auth.User(pick(random, "a", "b", "c", "root", "other")), pick(random, topics...).Name
 			address := netip.MustParseAddr(pick(random, "10.0.0.0", "10.0.0.9", "10.9.9.9", "192.0.2.1", "::1"))
-			listed := readRights(rights, who.String(), topic, address)
+			listed := readPermissions(permissions, who.String(), topic, address)
 			for _, op := range acl.TopicResource.Operations() {
 				if want := a.Authorize(who, address, op, acl.Topic(topic)).Allowed; want != (slices.Contains(listed, op.Name()) || slices.Contains(listed, "All")) {
-					t.Fatalf("%v from %v, %v on %s: want %t\nACLs: %v\nrights: %v", who, address, op, topic, want, list, rights)
+					t.Fatalf("%v from %v, %v on %s: want %t\nACLs: %v\npermissions: %v", who, address, op, topic, want, list, permissions)
 				}
 			}
 		}
@@ -85,7 +85,7 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 	}{
 		{"unused on all brokers", func(*cluster) {}, unused.DeleteCommand()},
 		{"used on one broker", func(c *cluster) { c.brokers[1].UnusedACLs = nil }, ""},
-		{"a broker is down", func(c *cluster) { c.allAnswered = false }, ""},
+		{"a broker is down", func(c *cluster) { c.allResponded = false }, ""},
 		{"a broker has just started", func(c *cluster) { c.brokers[1].Started = now }, ""},
 		{"the topic would be open", func(c *cluster) { c.brokers[1].Authorizer.AllowEveryone = true }, ""},
 		{"the topic is protected", func(c *cluster) { c.brokers[1].Authorizer.ProtectedTopics = []string{"t"} }, ""},
@@ -100,7 +100,7 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 			c.topics = []Topic{{Name: "-plain", Encrypted: new(false)}, {Name: "sealed", Encrypted: new(true)}, {Name: "unknown"}}
 		}, "barnabas config set topic -- -plain barnabas.encryption=true"},
 	} {
-		c := &cluster{allAnswered: true, acls: acl.NewSnapshot(slices.Values([]acl.Binding{unused}))}
+		c := &cluster{allResponded: true, acls: acl.NewSnapshot(slices.Values([]acl.Binding{unused}))}
 		for id := range int32(2) {
 			c.brokers = append(c.brokers, &facts.Broker{UnusedACLs: []*acl.Binding{&unused}, KeepsPasswordTimes: true,
 				Summary: facts.Summary{ID: id, Started: now.AddDate(0, 0, -8), Authorizer: &facts.Authorizer{}, EncryptionKey: true}})

@@ -13,7 +13,7 @@ import (
 // The findings of this file are about what has power over the cluster without an ACL. They follow the table "What is trusted"
 // in docs/reference/threat-model.md.
 
-// KindTrusted is the kind of a finding that belongs to the way in which a cluster is run, and that no setting mends.
+// KindTrusted is the kind of a finding that belongs to the way in which a cluster is run, and that no setting fixes.
 const KindTrusted = "trusted"
 
 // NeedsAction reports whether the report has a part that it has not seen, or a finding of another kind than [KindTrusted].
@@ -42,7 +42,7 @@ func (r *Report) addForBrokers(c *cluster, find func(*facts.Broker) []Finding) {
 	}
 }
 
-// checkSafeguards reports what is missing to notice or to end the misuse of a right.
+// checkSafeguards reports what is missing to notice or to end the misuse of a permission.
 func (r *Report) checkSafeguards(c *cluster) {
 	r.addForBrokers(c, func(b *facts.Broker) (found []Finding) {
 		if !b.AuditLog {
@@ -74,7 +74,7 @@ func (r *Report) revocationFindings(l facts.Listener) (found []Finding) {
 	return found
 }
 
-// checkTokens reports the delegation tokens that give more than the rights of the user that has created them, or every right.
+// checkTokens reports the delegation tokens that give more than the permissions of the user that has created them, or every permission.
 func (r *Report) checkTokens(c *cluster) {
 	leftOut := 0
 	r.addForBrokers(c, func(b *facts.Broker) (found []Finding) {
@@ -85,7 +85,7 @@ func (r *Report) checkTokens(c *cluster) {
 				owner = "the super user " + owner
 			}
 			found = append(found, Finding{Kind: "token", Advice: "A token outlives passwords and ACLs on its creation. End it with barnabas token expire.",
-				Text: fmt.Sprintf("%s has created %s with the rights of %s", t.Requester, ops.FormatCount(t.Count, "delegation token"), owner)})
+				Text: fmt.Sprintf("%s has created %s with the permissions of %s", t.Requester, ops.FormatCount(t.Count, "delegation token"), owner)})
 		}
 		return found
 	})
@@ -111,7 +111,7 @@ func (r *Report) checkMirrors(c *cluster) {
 }
 
 func trusted(text string) Finding {
-	return Finding{Kind: KindTrusted, Text: text, Advice: "There is nothing to mend here. Check who controls that."}
+	return Finding{Kind: KindTrusted, Text: text, Advice: "There is nothing to fix here. Check who controls that."}
 }
 
 // issuers has, for a login in [facts.Listener.Logins], the party that vouches for the client's name.

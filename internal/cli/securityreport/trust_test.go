@@ -11,12 +11,12 @@ import (
 )
 
 func safeCluster() *cluster {
-	return &cluster{allAnswered: true, acls: acl.NewSnapshot(nil), brokers: []*facts.Broker{{KeepsPasswordTimes: true,
+	return &cluster{allResponded: true, acls: acl.NewSnapshot(nil), brokers: []*facts.Broker{{KeepsPasswordTimes: true,
 		Summary: facts.Summary{ID: 1, AuditLog: true, EncryptionKey: true, Authorizer: &facts.Authorizer{SuperUsers: []string{"User:admin"}},
 			Listeners: []facts.Listener{{Name: "CLIENTS", Logins: []string{"SCRAM-SHA-512"}}}}}}}
 }
 
-// The rows are those of "What is trusted" in the threat model, and the rights that lead to a super user's.
+// The rows are those of "What is trusted" in the threat model, and the permissions that lead to a super user's.
 func TestEachWayToASuperUserIsAFinding(t *testing.T) {
 	now := time.Now()
 	allow := func(op acl.Operation, r acl.Resource) func(*cluster) {
@@ -59,7 +59,7 @@ func TestEachWayToASuperUserIsAFinding(t *testing.T) {
 		{broker(func(b *facts.Broker) { b.AuditLog = false }), "audit", "no audit log"},
 		{broker(func(b *facts.Broker) {
 			b.Tokens = []facts.Tokens{{Owner: "User:admin", Requester: "User:eve", OfSuperUser: true, Count: 1}}
-		}), "token", "User:eve has created 1 delegation token with the rights of the super user User:admin"},
+		}), "token", "User:eve has created 1 delegation token with the permissions of the super user User:admin"},
 	} {
 		c := safeCluster()
 		tt.change(c)

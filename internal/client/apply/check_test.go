@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-func TestCheckFindsEveryRightOfADeclaredUser(t *testing.T) {
+func TestCheckFindsEveryPermissionOfADeclaredUser(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	run := func(code int, resource string, flags ...string) string {
 		file := writeFile(t, `{apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, metadata: {name: shop.reports}, spec: {authentication: {type: tls-external},
@@ -72,7 +72,7 @@ func TestRevertedSchemaBecomesTheLatest(t *testing.T) {
 	}
 }
 
-func TestCheckFindsRightsThatADeclaredUserShares(t *testing.T) {
+func TestCheckFindsPermissionsThatADeclaredUserShares(t *testing.T) {
 	b := brokertest.Start(t, append([]string{"barnabas.acl.principal.groups=ops=User:shop.a;dev=User:other"}, secured...)...)
 	const user, agrees = "users: [{name: shop.a, password: {env: BILLING}}]\n", "the cluster agrees with the files"
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, user))
@@ -103,7 +103,7 @@ func TestCheckFindsADeclaredSuperUser(t *testing.T) {
 	wantText(t, barnabas(t, b, 0, "apply", "-f", writeFile(t, "users: [{name: c, password: {env: BILLING}, inSuperUsers: true}]")), "c is not in super.users")
 }
 
-func TestCheckDoesNotSayAgreesIfItCannotCompareRights(t *testing.T) {
+func TestCheckDoesNotSayAgreesIfItCannotComparePermissions(t *testing.T) {
 	file := writeFile(t, "users: [{name: a, password: {env: BILLING}}]\nacls: [{principal: 'User:a', operations: [Describe], cluster: true}]")
 	b := brokertest.Start(t, append([]string{"allow.everyone.if.no.acl.found=true"}, secured...)...)
 	barnabas(t, b, 0, "apply", "--execute", "-f", file)

@@ -136,7 +136,7 @@ func TestExportOfVersionsFromAWeakerLevelCanBeApplied(t *testing.T) {
 	wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"bytes"', unchecked: true}]}]`)), "needs the compatibility")
 }
 
-func TestRefusedFileChangesNothing(t *testing.T) {
+func TestRejectedFileChangesNothing(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"string"'}]}]`))
 	before := barnabas(t, b, 0, "export")
@@ -158,7 +158,7 @@ func TestRefusedFileChangesNothing(t *testing.T) {
 	}
 }
 
-func TestUserWithoutRightsGetsAPlanAndChangesNothing(t *testing.T) {
+func TestUserWithoutPermissionsGetsAPlanAndChangesNothing(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, `{users: [{name: team, password: {env: BILLING}}], acls: [
 		{principal: "User:team", operations: [All], topics: ["a.*"]}]}`))
@@ -177,7 +177,7 @@ func TestRecordsAreDeletedOnlyWithConfirmation(t *testing.T) {
 	wantText(t, barnabas(t, b, 1, append(args, "--confirm", "a.kept")...), "add --confirm a.full\n")
 	wantText(t, barnabas(t, b, 1, args...), "0 to create, 1 to update, 2 to delete")
 
-	// A topic that does not answer may have records.
+	// A topic that does not respond may have records.
 	rule := b.AddRule(brokertest.Rule{API: "ListOffsets", Topic: "a.empty", Error: "UNKNOWN_SERVER_ERROR"})
 	wantText(t, barnabas(t, b, 1, args...), "add --confirm a.empty,a.full,a.kept\n")
 	b.RemoveRules(rule)
@@ -252,7 +252,7 @@ func planOf(ctx context.Context, c *apply.Cluster, d *apply.Declaration, o apply
 	return p, c.Validate(ctx, p, true)
 }
 
-// killer ends a run when its first request fails. It lets the registry answer a number of requests.
+// killer ends a run when its first request fails. It lets the registry serve a number of requests.
 type killer struct {
 	kill         context.CancelFunc
 	httpRequests atomic.Int64
@@ -275,7 +275,7 @@ func (k *killer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// The run is killed after each of its requests in turn, when the request has had its effect and the answer has not arrived.
+// The run is killed after each of its requests in turn, when the request has had its effect and the response has not arrived.
 // That covers the kill before the next request too. The second run must then give what an undisturbed one gives.
 func TestKilledApplyCanBeRunAgain(t *testing.T) {
 	old := writeFile(t, `
@@ -301,26 +301,26 @@ quotas: [{user: shop.old, limits: {request_percentage: 1}}]`)
 			return c.Execute(ctx, p, confirmed, variables)
 		}
 		var exports []string
-		for answered, wasKilled := 0, true; wasKilled; answered++ {
+		for served, wasKilled := 0, true; wasKilled; served++ {
 			b.Reset()
 			ctx, kill := context.WithCancel(t.Context())
 			k := &killer{kill: kill}
-			k.httpRequests.Store(int64(answered))
+			k.httpRequests.Store(int64(served))
 			if !part.inRegistry {
 				barnabas(t, b, 0, "apply", "--execute", "-f", old)
-				if answered > 0 {
-					b.AddRule(brokertest.Rule{ClientID: "victim", Count: answered, Delay: time.Nanosecond})
+				if served > 0 {
+					b.AddRule(brokertest.Rule{ClientID: "victim", Count: served, Delay: time.Nanosecond})
 				}
 				b.AddRule(brokertest.Rule{ClientID: "victim", Count: 1, Cut: true, After: true})
 				b.AddRule(brokertest.Rule{ClientID: "victim", Cut: true})
 			}
 			err := run(ctx, connect(t, b, k, []kgo.Opt{kgo.ClientID("victim"), kgo.WithHooks(k), kgo.RequestRetries(0)}))
 			if wasKilled = err != nil; wasKilled && ctx.Err() == nil {
-				t.Fatalf("after %d requests: %v", answered, err)
+				t.Fatalf("after %d requests: %v", served, err)
 			}
 			kill()
 			if err := run(t.Context(), connect(t, b, nil, nil)); err != nil {
-				t.Fatalf("killed after %d requests, the second run fails: %v", answered, err)
+				t.Fatalf("killed after %d requests, the second run fails: %v", served, err)
 			}
 			exports = append(exports, barnabas(t, b, 0, "export"))
 		}

@@ -45,7 +45,7 @@ func (p *Plan) Unconfirmed(confirmed []string) (names []string) {
 func (c *Change) confirmEndOfProtections(present *TopicState, ends func(key string) bool) {
 	for _, key := range slices.Sorted(maps.Keys(present.Config)) {
 		value := present.Config[key]
-		// Brokers refuse the end of encryption.
+		// Brokers reject a change that turns encryption off.
 		if metadata.EndsProtection(metadata.TopicResource, key, value, "") && !isEncryption(key, value) && ends(key) {
 			c.needs(c.Name, key, "it ends "+key)
 		}

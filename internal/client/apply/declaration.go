@@ -46,7 +46,7 @@ func (p Position) String() string {
 	return p.File + ":" + strconv.Itoa(p.Line)
 }
 
-// Problem is a reason to refuse an entry.
+// Problem is a reason to reject an entry.
 type Problem struct {
 	At   Position // zero if no file has the entry
 	Text string
@@ -61,7 +61,7 @@ func (p Problem) Error() string {
 	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
-// Problems is all reasons to refuse a set of files.
+// Problems is all reasons to reject a set of files.
 type Problems []Problem
 
 // Error implements error. Each problem is a line.

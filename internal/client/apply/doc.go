@@ -4,7 +4,7 @@
 //	                               ├→ [NewPlan] → [Plan] → [Cluster.Validate] → [Cluster.Execute]
 //	cluster → [Cluster.State] ─────┘
 //
-// [Read] refuses wrong files as a whole. [NewPlan] and [Export] are pure. A [Cluster] sends the requests, to any Kafka
+// [Read] rejects wrong files as a whole. [NewPlan] and [Export] are pure. A [Cluster] sends the requests, to any Kafka
 // cluster. The package keeps no state between runs: a plan is the difference between the files and the cluster, so a
 // run that was killed is completed by the next one.
 //

@@ -29,7 +29,7 @@ func TestValidEndStateIsReached(t *testing.T) {
 }
 
 // Each request of these plans passes a dry run.
-func TestInvalidEndStateIsRefusedByThePlan(t *testing.T) {
+func TestInvalidEndStateIsRejectedByThePlan(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, `{topics: [{name: shop.a, partitions: 1}], schemas: [{subject: old, compatibility: NONE, versions: [{text: '"int"'}]}],
 		cluster: {log.segment.bytes: 2MB, barnabas.tenant.rules: [shop. max.partitions=10 locked=segment.bytes]}}`))

@@ -58,10 +58,10 @@ type run struct {
 	validateOnly bool
 	passwords    map[Login]auth.Secret
 	problems     Problems
-	// lacksRights has the refusals of a validation that are about the user and not about the files.
-	lacksRights   Problems
-	tenants       tenants          // only for a validation; without rules if it needs none
-	newPartitions map[string]int32 // only for a validation: what each new topic would get
+	// lacksPermissions has the rejections of a validation that are about the user and not about the files.
+	lacksPermissions Problems
+	tenants          tenants          // only for a validation; without rules if it needs none
+	newPartitions    map[string]int32 // only for a validation: what each new topic would get
 }
 
 // Execute makes the changes of a validated plan. It changes nothing if a confirmation or a password is missing, or a
@@ -162,7 +162,7 @@ func (c *Cluster) checkStillEmpty(ctx context.Context, batch []Change, confirmed
 	return problems.Err()
 }
 
-// send sends or validates one batch. It notes the changes that the cluster refuses, and returns other errors.
+// send sends or validates one batch. It notes the changes that the cluster rejects, and returns other errors.
 func (r *run) send(ctx context.Context, batch []Change) error {
 	switch batch[0].step {
 	case alterTopicFirst, alterTopic, alterCluster, setTenantRules:
@@ -230,8 +230,8 @@ func (r *run) sendOne(ctx context.Context, c *Change) error {
 	return c.schema.register(ctx, r.Registry, true)
 }
 
-// note records the answer to a change. A change that has been made already is no error: the client repeats a request whose
-// answer was lost, and Await finds out if the result differs.
+// note records the response to a change. A change that has been made already is no error: the client repeats a request whose
+// response was lost, and Await finds out if the result differs.
 func (r *run) note(c *Change, code int16, message *string) {
 	if c == nil || code == 0 {
 		return
@@ -242,7 +242,7 @@ func (r *run) note(c *Change, code int16, message *string) {
 	case c.step == addPartitions && errors.Is(err, kerr.InvalidPartitions) && !r.validateOnly:
 	case c.step == deleteTopic && (errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)):
 	case r.validateOnly && (errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)):
-		r.lacksRights.Add(c.at, "%s", text)
+		r.lacksPermissions.Add(c.at, "%s", text)
 	default:
 		r.problems.Add(c.at, "%s", text)
 	}
@@ -283,8 +283,8 @@ func (r *run) alterConfigs(ctx context.Context, batch []Change) error {
 	if err != nil {
 		return &ops.Error{Op: "cannot change settings", Err: err}
 	}
-	for _, answer := range resp.Resources {
-		r.note(changes[answer.ResourceName], answer.ErrorCode, answer.ErrorMessage)
+	for _, resp := range resp.Resources {
+		r.note(changes[resp.ResourceName], resp.ErrorCode, resp.ErrorMessage)
 	}
 	return nil
 }
@@ -305,11 +305,11 @@ func (r *run) createTopics(ctx context.Context, batch []Change) error {
 		return &ops.Error{Op: "cannot create topics", Err: err}
 	}
 	changes := byName(batch)
-	for _, answer := range resp.Topics {
+	for _, resp := range resp.Topics {
 		if r.validateOnly {
-			r.newPartitions[answer.Topic] = answer.NumPartitions
+			r.newPartitions[resp.Topic] = resp.NumPartitions
 		}
-		r.note(changes[answer.Topic], answer.ErrorCode, answer.ErrorMessage)
+		r.note(changes[resp.Topic], resp.ErrorCode, resp.ErrorMessage)
 	}
 	return nil
 }
@@ -325,8 +325,8 @@ func (r *run) addPartitions(ctx context.Context, batch []Change) error {
 		return &ops.Error{Op: "cannot add partitions", Err: err}
 	}
 	changes := byName(batch)
-	for _, answer := range resp.Topics {
-		r.note(changes[answer.Topic], answer.ErrorCode, answer.ErrorMessage)
+	for _, resp := range resp.Topics {
+		r.note(changes[resp.Topic], resp.ErrorCode, resp.ErrorMessage)
 	}
 	return nil
 }
@@ -350,8 +350,8 @@ func (r *run) deleteTopics(ctx context.Context, batch []Change) error {
 		return &ops.Error{Op: "cannot delete topics", Err: err}
 	}
 	changes := byName(batch)
-	for _, answer := range resp.Topics {
-		r.note(cmp.Or(changes[*cmp.Or(answer.Topic, new(""))], byID[answer.TopicID], &batch[0]), answer.ErrorCode, answer.ErrorMessage)
+	for _, resp := range resp.Topics {
+		r.note(cmp.Or(changes[*cmp.Or(resp.Topic, new(""))], byID[resp.TopicID], &batch[0]), resp.ErrorCode, resp.ErrorMessage)
 	}
 	return nil
 }
@@ -379,12 +379,12 @@ func (r *run) alterQuotas(ctx context.Context, batch []Change) error {
 	if err != nil {
 		return &ops.Error{Op: "cannot change quotas", Err: err}
 	}
-	for _, answer := range resp.Entries {
+	for _, resp := range resp.Entries {
 		var e Entity
-		for _, part := range answer.Entity {
+		for _, part := range resp.Entity {
 			e.set(part.Type, part.Name)
 		}
-		r.note(cmp.Or(changes[e], &batch[0]), answer.ErrorCode, answer.ErrorMessage)
+		r.note(cmp.Or(changes[e], &batch[0]), resp.ErrorCode, resp.ErrorMessage)
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func Export(s *State) (files []File, warnings []string, err error) {
 		r := newReader("")
 		r.readFile(f.Name, f.Text, nil)
 		for _, p := range r.problems {
-			warnings = append(warnings, "apply will refuse "+p.Error())
+			warnings = append(warnings, "apply will reject "+p.Error())
 		}
 	}
 	return files, append(warnings, lost...), nil

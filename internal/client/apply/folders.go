@@ -44,7 +44,7 @@ func newFolders(paths []string, secretsDir string) (*folders, error) {
 			dir = filepath.Dir(dir)
 		}
 		if (isDir && isLink(dir)) || hasLinkInWorkDir(dir) {
-			problems.Add(Position{File: path}, "a directory of this path is a link, and is refused in case it leads out to hidden or secret files; name its target")
+			problems.Add(Position{File: path}, "a directory of this path is a link, and is rejected in case it leads out to hidden or secret files; name its target")
 		}
 		isDocument := slices.Contains(yamlExtensions, filepath.Ext(path)) || filepath.Ext(path) == ".json"
 		if isDir || isDocument || path == "-" {

@@ -43,7 +43,7 @@ func TestFilesNameNoFileOutsideTheirFolders(t *testing.T) {
 	for _, tt := range []struct {
 		name, paths, secretsDir string
 		files                   files
-		refusal                 string
+		rejection               string
 	}{
 		{"an absolute path", "kafka", "", files{a: schema("$TOP/out/key.json")}, "outside"},
 		{"a path upwards", "kafka", "", files{a: schema("../../out/key.json")}, "outside"},
@@ -77,14 +77,14 @@ func TestFilesNameNoFileOutsideTheirFolders(t *testing.T) {
 				sources.Paths = append(sources.Paths, os.ExpandEnv(path))
 			}
 			d, err := Read(sources)
-			if err == nil && len(d.Credentials) > 0 && tt.refusal == "" {
+			if err == nil && len(d.Credentials) > 0 && tt.rejection == "" {
 				_, err = d.Credentials[0].ReadPassword(noVariables)
 			}
-			if (err == nil) != (tt.refusal == "") {
-				t.Fatalf("got %v, want %q", err, tt.refusal)
+			if (err == nil) != (tt.rejection == "") {
+				t.Fatalf("got %v, want %q", err, tt.rejection)
 			}
-			if err != nil && (!strings.Contains(err.Error(), tt.refusal) || strings.Contains(err.Error(), "s3cret")) {
-				t.Fatalf("got %v, want %q", err, tt.refusal)
+			if err != nil && (!strings.Contains(err.Error(), tt.rejection) || strings.Contains(err.Error(), "s3cret")) {
+				t.Fatalf("got %v, want %q", err, tt.rejection)
 			}
 		})
 	}

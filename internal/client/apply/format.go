@@ -26,7 +26,7 @@ type userEntry struct {
 	Mechanisms []string `yaml:"mechanisms,omitempty,flow" min:"1" enum:"SCRAM-SHA-256|SCRAM-SHA-512" doc:"Default: both."`
 	Iterations int32    `yaml:"iterations,omitempty" min:"4096" max:"16384" doc:"Default: 4096, or what the user has."`
 
-	InSuperUsers bool `yaml:"inSuperUsers,omitempty" doc:"The brokers have this user in super.users, and --check accepts that. It gives no right."`
+	InSuperUsers bool `yaml:"inSuperUsers,omitempty" doc:"The brokers have this user in super.users, and --check accepts that. It gives no permission."`
 }
 
 type aclEntry struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Brokers accept many ACLs that match no request. A useless allowing ACL shows at once, because a client is refused. A
+// Brokers accept many ACLs that match no request. A useless allowing ACL shows at once, because a client is denied. A
 // useless denial does not show, so the rules for denials are stricter.
 
 const (
@@ -62,7 +62,7 @@ func deniesNothing(b *acl.Binding) string {
 	return ""
 }
 
-// checkDeniedOperations refuses a denial if no request needs one of its operations on that type of resource.
+// checkDeniedOperations rejects a denial if no request needs one of its operations on that type of resource.
 func (r *reader) checkDeniedOperations(at Position, kind acl.ResourceType, operations []acl.Operation) {
 	applies := func(op acl.Operation) bool { return op == acl.All || slices.Contains(kind.Operations(), op) }
 	if !slices.ContainsFunc(operations, applies) {

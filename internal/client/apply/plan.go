@@ -19,7 +19,7 @@ import (
 type Options struct {
 	// Prune selects what is deleted if the files do not have it. Without a prefix a plan deletes nothing.
 	Prune Prefixes
-	// Confine is not empty if the plan may change only these names. [Cluster.State] then refuses files with others.
+	// Confine is not empty if the plan may change only these names. [Cluster.State] then rejects files with others.
 	Confine Prefixes
 	// SetPasswords names declared users whose passwords are set although they exist. Brokers do not show passwords, so a
 	// plan cannot find out that one has changed.
@@ -91,10 +91,10 @@ type Change struct {
 type Plan struct {
 	Changes []Change `json:"changes"`         // in the order of execution
 	Notes   []string `json:"notes,omitempty"` // what could not be compared or checked
-	// Undeclared has the rights and mechanisms of declared users that the files lack, and that the plan may not delete.
+	// Undeclared has the permissions and mechanisms of declared users that the files lack, and that the plan may not delete.
 	Undeclared []string `json:"undeclared,omitempty"`
-	// HasUnknownRights is true if declared users may have further rights that cannot be listed. Notes has the reasons.
-	HasUnknownRights bool `json:"hasUnknownRights,omitempty"`
+	// HasUnknownPermissions is true if declared users may have further permissions that cannot be listed. Notes has the reasons.
+	HasUnknownPermissions bool `json:"hasUnknownPermissions,omitempty"`
 
 	defaults map[string]string // the new defaults of topic settings, by topic key
 }

@@ -26,7 +26,7 @@ func (p *planner) planTopics() {
 		}
 		c := Change{Action: Delete, Kind: "topic", Name: name, step: deleteTopic, present: p.state.Topics[name]}
 		if !c.present.IsEmpty {
-			c.needs(name, "", "it has records, or a partition that does not answer")
+			c.needs(name, "", "it has records, or a partition that does not respond")
 		}
 		c.confirmEndOfProtections(c.present, func(string) bool { return true }) // a later topic of that name lacks them
 		p.add(c)

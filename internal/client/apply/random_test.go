@@ -196,7 +196,7 @@ func TestRandomPairsOfDeclarations(t *testing.T) {
 			}()
 			file := func(text string) string { return writeFile(t, strings.ReplaceAll(text, "P.", r.prefix)) }
 			if !r.execute(file(from)) {
-				counts["first declarations refused"]++
+				counts["first declarations rejected"]++
 				return
 			}
 			counts["pairs"]++
@@ -215,7 +215,7 @@ func TestRandomPairsOfDeclarations(t *testing.T) {
 				}
 			}
 		})
-		if !passed || counts["first declarations refused"] > *pairCount*10+100 {
+		if !passed || counts["first declarations rejected"] > *pairCount*10+100 {
 			t.Fatalf("after %v", counts)
 		}
 	}

@@ -281,7 +281,7 @@ func (r *reader) addTopic(t Topic) {
 	case isOwnTopic(t.Name):
 		r.problems.Add(t.At, "topic %s belongs to the brokers, and cannot be declared", t.Name)
 	case r.isFirst(t.At, "topic "+t.Name):
-		// Brokers refuse the second of two such topics, but only once the first exists.
+		// Brokers reject the second of two such topics, but only once the first exists.
 		same := strings.ReplaceAll(t.Name, ".", "_")
 		if metadata.HasCollisionCharacters(t.Name) {
 			r.isFirst(t.At, "a topic whose name differs from "+same+" only in . and _")
@@ -313,7 +313,7 @@ func (r *reader) addUser(u userEntry) {
 	u.Password.File, u.Password.folders = beside(u.At, u.Password.File), r.folders
 	if path := u.Password.path(); path != "" {
 		if err := r.folders.checkPassword(path); err != nil {
-			r.problems.Add(u.At, "the file with the password of user %s is refused: %v; %s names a directory for passwords", u.Name, err, secretsDirVariable)
+			r.problems.Add(u.At, "the file with the password of user %s is rejected: %v; %s names a directory for passwords", u.Name, err, secretsDirVariable)
 		}
 	}
 	if u.Mechanisms == nil {
@@ -327,7 +327,7 @@ func (r *reader) addUser(u userEntry) {
 	}
 }
 
-// checkUserName refuses a principal in the place of a name. Brokers would accept it as the name of another user.
+// checkUserName rejects a principal in the place of a name. Brokers would accept it as the name of another user.
 func (r *reader) checkUserName(at Position, name string) {
 	if strings.HasPrefix(name, "User:") {
 		r.problems.Add(at, "only the principal of an ACL begins with User:; write the name without it")

@@ -53,7 +53,7 @@ func summary(d *Declaration) string {
 	return strings.Join(lines, "; ")
 }
 
-// wrongFiles are refused. Each secret in them contains "s3cret". The JSON Schema refuses those whose shape is wrong.
+// wrongFiles are rejected. Each secret in them contains "s3cret". The JSON Schema rejects those whose shape is wrong.
 var wrongFiles = []struct {
 	text, want   string
 	isWrongShape bool
@@ -124,7 +124,7 @@ var wrongFiles = []struct {
 	{`cluster: {"a\e[2J\nb": 1}`, "no setting a [2J b", false},
 }
 
-func TestWrongFileIsRefusedWithItsLineAndWithoutSecrets(t *testing.T) {
+func TestWrongFileIsRejectedWithItsLineAndWithoutSecrets(t *testing.T) {
 	for _, tt := range wrongFiles {
 		d, err := readText(tt.text)
 		if d != nil || err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "s3cret") {
@@ -146,7 +146,7 @@ func TestSmallFileCannotStandForALargeOne(t *testing.T) {
 		}
 	}
 	if _, err := readText("schemas: [{subject: a, versions: [{text: " + long + "}]}]"); err != nil {
-		t.Errorf("a long schema is refused: %v", err)
+		t.Errorf("a long schema is rejected: %v", err)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestPublishedSchemaIsWhatIsRead(t *testing.T) {
 		return validator.Validate(&value)
 	}
 	if all, _ := os.ReadFile("testdata/all.yaml"); validate(all) != nil {
-		t.Errorf("the schema refuses a valid file: %v", validate(all))
+		t.Errorf("the schema rejects a valid file: %v", validate(all))
 	}
 	for _, tt := range wrongFiles {
 		if tt.isWrongShape && validate([]byte(tt.text)) == nil {

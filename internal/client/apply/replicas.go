@@ -23,8 +23,8 @@ type ReplicaCount struct {
 	MayBeLess bool
 }
 
-// listMoves returns the partitions that are being reassigned. It returns nil if the cluster does not tell: a team may have
-// rights only on its topics.
+// listMoves returns the partitions that are being reassigned. It returns nil if the cluster does not report them: a team may have
+// permissions only on its topics.
 func listMoves(ctx context.Context, a *ops.Admin) map[protocol.TopicPartition]ReplicaCount {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.TimeoutMillis = a.TimeoutMs
@@ -124,7 +124,7 @@ func (r *run) planMoves(s *ops.State, batch []Change) (moves []ops.Move) {
 func (r *run) validateReplicas(ctx context.Context, batch []Change) error {
 	s, err := r.Admin.Cluster().State(ctx)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) || ops.LacksAlterOnCluster(ctx, r.Admin.Raw) {
-		r.lacksRights.Add(batch[0].at, "cannot change the replicas of topic %s: the user lacks Alter on the cluster", batch[0].Name)
+		r.lacksPermissions.Add(batch[0].at, "cannot change the replicas of topic %s: the user lacks Alter on the cluster", batch[0].Name)
 		return nil
 	}
 	if err != nil {

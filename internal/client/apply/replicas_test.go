@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-func TestChangedNumberOfReplicasIsCarriedOut(t *testing.T) {
+func TestChangedNumberOfReplicasIsApplied(t *testing.T) {
 	b := brokertest.StartCluster(t, 3, "barnabas.http.listeners=HTTP://127.0.0.1:0")[0]
 	topic := func(fields string) string { return writeFile(t, "topics: [{name: shop.a, "+fields+"}]") }
 	barnabas(t, b, 0, "apply", "--execute", "-f", topic("partitions: 2, replicas: 1"))

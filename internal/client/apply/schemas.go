@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
-// Set sets the compatibility level in a registry. The error is a [Problem] if the registry refuses it.
+// Set sets the compatibility level in a registry. The error is a [Problem] if the registry rejects it.
 func (l Level) Set(ctx context.Context, registry *sr.Client) error {
 	err := registry.SetCompatibility(ctx, sr.SetCompatibility{Level: l.Level}, l.Subject)[0].Err
 	return registryError(l.At, "cannot set the compatibility of subject "+l.Subject, err)
 }
 
-// Register makes the schema a version of its subject, unless it is one. The error is a [Problem] if the registry refuses it.
+// Register makes the schema a version of its subject, unless it is one. The error is a [Problem] if the registry rejects it.
 //
 // An unchecked version is registered under the level NONE. If the program is killed then, the next plan sets the declared level.
 func (s *Schema) Register(ctx context.Context, registry *sr.Client) error {
@@ -84,10 +84,10 @@ func registryError(at Position, what string, err error) error {
 	return errors.New(problem.Error())
 }
 
-// hasStatus reports whether err is an answer of the registry with that HTTP status.
+// hasStatus reports whether err is a response of the registry with that HTTP status.
 func hasStatus(err error, status int) bool {
-	answer, ok := errors.AsType[*sr.ResponseError](err)
-	return ok && answer.StatusCode == status
+	resp, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && resp.StatusCode == status
 }
 
 // askRegistry calls ask with a context that ends after c.Timeout.
@@ -134,7 +134,7 @@ func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *St
 		found, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
 			return c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
 		})
-		// A schema is invalid while one that it refers to is missing. Validate tells that from a wrong schema.
+		// A schema is invalid while one that it refers to is missing. Validate distinguishes that from a wrong schema.
 		if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusUnprocessableEntity) {
 			return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
 		}
@@ -178,7 +178,7 @@ func (c *Cluster) readAllSchemas(ctx context.Context, isWanted func(string) bool
 	return nil
 }
 
-// findUnchecked notes the versions that the subject's present level would refuse. They were registered under a weaker one.
+// findUnchecked notes the versions that the subject's present level would reject. They were registered under a weaker one.
 func (c *Cluster) findUnchecked(ctx context.Context, subject string, versions []sr.SubjectSchema, s *State) error {
 	if len(versions) < 2 {
 		return nil
@@ -193,13 +193,13 @@ func (c *Cluster) findUnchecked(ctx context.Context, subject string, versions []
 			earlier = earlier[max(0, i-1):]
 		}
 		for _, old := range earlier {
-			answer, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
+			resp, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
 				return c.Registry.CheckCompatibility(ctx, subject, old.Version, v.Schema)
 			})
 			if err != nil {
 				return err
 			}
-			if !answer.Is {
+			if !resp.Is {
 				s.Unchecked[SubjectVersion{subject, v.Version}], s.Levels[subject] = true, level
 				break
 			}

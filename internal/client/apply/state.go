@@ -46,7 +46,7 @@ type State struct {
 	Registered  map[*Schema]bool                 // the declared schemas that the registry has
 	Superseded  map[*Schema]bool                 // those of them that are the last of their subject in the files, and not in the registry
 	Versions    []sr.SubjectSchema               // only for an export
-	Unchecked   map[SubjectVersion]bool          // the Versions that their subject's level would refuse
+	Unchecked   map[SubjectVersion]bool          // the Versions that their subject's level would reject
 	Warnings    []string                         // what the cluster has and a file cannot express
 
 	HasNoAuthorizer bool
@@ -81,7 +81,7 @@ func (t *TopicState) own(key string) (value string, isOwn bool) {
 	return value, isOwn
 }
 
-// parts selects what readState reads. A user needs no rights for the rest.
+// parts selects what readState reads. A user needs no permissions for the rest.
 type parts struct {
 	topic                         func(name string) bool
 	settings, users, acls, quotas bool
@@ -90,7 +90,7 @@ type parts struct {
 
 // State reads what [NewPlan] needs for the same arguments.
 func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State, error) {
-	if err := o.Confine.Confine(d); err != nil { // before a registry's answers tell of other subjects
+	if err := o.Confine.Confine(d); err != nil { // before a registry's responses reveal other subjects
 		return nil, err
 	}
 	declared := d.topicNames()
@@ -285,7 +285,7 @@ func (s *State) readQuotas(ctx context.Context, a *ops.Admin) error {
 	return err
 }
 
-// emptyTopics returns those of the topics that have no records. A topic with a partition that does not answer is not empty.
+// emptyTopics returns those of the topics that have no records. A topic with a partition that does not respond is not empty.
 func (c *Cluster) emptyTopics(ctx context.Context, topics map[string]*TopicState) map[string]bool {
 	empty := map[string]bool{}
 	var partitions []protocol.TopicPartition

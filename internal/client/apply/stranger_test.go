@@ -25,7 +25,7 @@ func TestPlanPrintsNoSecretFile(t *testing.T) {
 	}
 }
 
-func TestConfineRefusesEveryNameOutsideThePrefixes(t *testing.T) {
+func TestConfineRejectsEveryNameOutsideThePrefixes(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	confined := func(code int, text string) string {
 		return barnabas(t, b, code, "apply", "--execute", "--confine", "--prefix", "shop.", "-f", writeFile(t, "topics: [{name: shop.a}]\n---\n"+text))

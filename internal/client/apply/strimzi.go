@@ -130,7 +130,7 @@ func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) 
 		r.problems.Add(at, "a %s needs metadata.name, of at most %d bytes", kind, maxNameBytes)
 	case childText(n, "metadata", "annotations", "strimzi.io/managed") == "false" ||
 		childText(n, "metadata", "annotations", "strimzi.io/pause-reconciliation") == "true":
-		r.problems.Add(at, "an annotation tells Strimzi not to manage %s %s; remove the annotation or the object", kind, name)
+		r.problems.Add(at, "an annotation instructs Strimzi not to manage %s %s; remove the annotation or the object", kind, name)
 	case kind == "KafkaTopic":
 		r.checkOneCluster(at, n)
 		var o strimziObject[kafkaTopicSpec]
@@ -146,7 +146,7 @@ func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) 
 	}
 }
 
-// checkOneCluster refuses objects of several clusters. A user of a test cluster would otherwise get its rights in this one.
+// checkOneCluster rejects objects of several clusters. A user of a test cluster would otherwise get its permissions in this one.
 func (r *reader) checkOneCluster(at Position, n *yaml.Node) {
 	switch cluster, first := childText(n, "metadata", "labels", "strimzi.io/cluster"), r.strimziCluster; {
 	case first.Text == "":

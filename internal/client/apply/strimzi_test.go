@@ -6,7 +6,7 @@ import (
 )
 
 // The shapes that KafkaTopic and KafkaUser have in public repositories: examples, courses, charts and operators' own files.
-func TestStrimziFilesAreReadOrRefusedWithAReason(t *testing.T) {
+func TestStrimziFilesAreReadOrRejectedWithAReason(t *testing.T) {
 	object := func(version, kind, metadata, spec string) string {
 		return "apiVersion: " + version + "\nkind: " + kind + "\nmetadata: " + metadata + "\nspec: " + spec + "\n"
 	}
@@ -14,7 +14,7 @@ func TestStrimziFilesAreReadOrRefusedWithAReason(t *testing.T) {
 	topic := func(spec string) string { return object(v1beta2, "KafkaTopic", named, spec) }
 	user := func(spec string) string { return object(v1beta2, "KafkaUser", named, spec) }
 	rule := func(text string) string { return user("{authorization: {type: simple, acls: [" + text + "]}}") }
-	for _, tt := range []struct{ shape, text, want, refusal string }{
+	for _, tt := range []struct{ shape, text, want, rejection string }{
 		{shape: "partitions, replicas and settings", text: topic("{partitions: 3, replicas: 2, config: {retention.ms: 7200000, retention.bytes: -1}}"),
 			want: "topic a 3 2 retention.bytes=-1 retention.ms=7200000"},
 		{shape: "v1", text: object("kafka.strimzi.io/v1", "KafkaTopic", named, "{partitions: 1}"), want: "topic a 1 0"},
@@ -44,29 +44,29 @@ func TestStrimziFilesAreReadOrRefusedWithAReason(t *testing.T) {
 		{shape: "a denial for a host", text: rule("{type: deny, host: 10.0.0.1, resource: {type: topic, name: t}, operation: Write}"), want: "Deny User:a Write on literal topic t from 10.0.0.1"},
 		{shape: "the same rule twice", text: rule("{resource: {type: topic, name: t}, operation: Read}, {resource: {type: topic, name: t}, operations: [Read]}"), want: "Allow User:a Read on literal topic t"},
 
-		{shape: "fields of a pod in a topic", text: topic("{tolerations: []}"), refusal: "stdin:4: spec has no field tolerations"},
-		{shape: "the type of a rule in spec", text: user("{type: allow}"), refusal: "spec has no field type"},
-		{shape: "a chart's template", text: topic("\n  partitions: {{ .Values.partitions }}"), refusal: "stdin:5: partitions must be a number"},
-		{shape: "a template as the name", text: object(v1beta2, "KafkaTopic", "\n  name: {{ .Values.name }}", "{}"), refusal: "needs metadata.name"},
-		{shape: "a variable as the name", text: topic("{topicName: '${topic}'}"), refusal: "the name of the topic is invalid"},
-		{shape: "another vendor's group", text: object("eventstreams.ibm.com/v1beta2", "KafkaUser", named, "{}"), refusal: "the apiVersion of a KafkaUser must be"},
-		{shape: "a mistyped kind", text: object(v1beta2, "KafkaTopics", named, "{}"), refusal: "Strimzi has no kind KafkaTopics"},
-		{shape: "a topic of the brokers", text: topic("{topicName: __consumer_offsets}"), refusal: "belongs to the brokers"},
-		{shape: "not managed", text: object(v1beta2, "KafkaTopic", "{name: a, annotations: {strimzi.io/managed: 'false'}}", "{}"), refusal: "not to manage"},
-		{shape: "two clusters", text: topic("{}") + "---\n" + object(v1beta2, "KafkaUser", "{name: b, labels: {strimzi.io/cluster: test}}", "{}"), refusal: "apply them separately"},
-		{shape: "a password in the file", text: user("{authentication: {type: scram-sha-512, password: s3cret}}"), refusal: "password must be a mapping"},
-		{shape: "a Secret outside its directory", text: user("{authentication: {type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: .., key: k}}}}}"), refusal: "Secret is invalid"},
-		{shape: "Kafka's word for a prefix", text: rule("{resource: {type: topic, name: t, patternType: prefixed}, operation: Read}"), refusal: "must be one of literal, prefix"},
-		{shape: "a denial with a star", text: rule("{type: deny, resource: {type: group, name: 'g*'}, operation: Read}"), refusal: "use patternType: prefix"},
-		{shape: "a denial for a host name", text: rule("{type: deny, host: app, resource: {type: topic, name: t}, operation: Read}"), refusal: "IP addresses"},
-		{shape: "a denial of no operation", text: rule("{type: deny, resource: {type: cluster}, operation: Read}"), refusal: "denies nothing"},
-		{shape: "a topic without a name", text: rule("{resource: {type: topic}, operation: Read}"), refusal: "empty resource name"},
+		{shape: "fields of a pod in a topic", text: topic("{tolerations: []}"), rejection: "stdin:4: spec has no field tolerations"},
+		{shape: "the type of a rule in spec", text: user("{type: allow}"), rejection: "spec has no field type"},
+		{shape: "a chart's template", text: topic("\n  partitions: {{ .Values.partitions }}"), rejection: "stdin:5: partitions must be a number"},
+		{shape: "a template as the name", text: object(v1beta2, "KafkaTopic", "\n  name: {{ .Values.name }}", "{}"), rejection: "needs metadata.name"},
+		{shape: "a variable as the name", text: topic("{topicName: '${topic}'}"), rejection: "the name of the topic is invalid"},
+		{shape: "another vendor's group", text: object("eventstreams.ibm.com/v1beta2", "KafkaUser", named, "{}"), rejection: "the apiVersion of a KafkaUser must be"},
+		{shape: "a mistyped kind", text: object(v1beta2, "KafkaTopics", named, "{}"), rejection: "Strimzi has no kind KafkaTopics"},
+		{shape: "a topic of the brokers", text: topic("{topicName: __consumer_offsets}"), rejection: "belongs to the brokers"},
+		{shape: "not managed", text: object(v1beta2, "KafkaTopic", "{name: a, annotations: {strimzi.io/managed: 'false'}}", "{}"), rejection: "not to manage"},
+		{shape: "two clusters", text: topic("{}") + "---\n" + object(v1beta2, "KafkaUser", "{name: b, labels: {strimzi.io/cluster: test}}", "{}"), rejection: "apply them separately"},
+		{shape: "a password in the file", text: user("{authentication: {type: scram-sha-512, password: s3cret}}"), rejection: "password must be a mapping"},
+		{shape: "a Secret outside its directory", text: user("{authentication: {type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: .., key: k}}}}}"), rejection: "Secret is invalid"},
+		{shape: "Kafka's word for a prefix", text: rule("{resource: {type: topic, name: t, patternType: prefixed}, operation: Read}"), rejection: "must be one of literal, prefix"},
+		{shape: "a denial with a star", text: rule("{type: deny, resource: {type: group, name: 'g*'}, operation: Read}"), rejection: "use patternType: prefix"},
+		{shape: "a denial for a host name", text: rule("{type: deny, host: app, resource: {type: topic, name: t}, operation: Read}"), rejection: "IP addresses"},
+		{shape: "a denial of no operation", text: rule("{type: deny, resource: {type: cluster}, operation: Read}"), rejection: "denies nothing"},
+		{shape: "a topic without a name", text: rule("{resource: {type: topic}, operation: Read}"), rejection: "empty resource name"},
 	} {
 		d, err := readText(tt.text)
 		switch {
-		case err != nil && (tt.refusal == "" || !strings.Contains(err.Error(), tt.refusal) || strings.Contains(err.Error(), "s3cret")):
+		case err != nil && (tt.rejection == "" || !strings.Contains(err.Error(), tt.rejection) || strings.Contains(err.Error(), "s3cret")):
 			t.Errorf("%s: %v", tt.shape, err)
-		case err == nil && (tt.refusal != "" || summary(d) != tt.want):
+		case err == nil && (tt.rejection != "" || summary(d) != tt.want):
 			t.Errorf("%s: read as %s", tt.shape, summary(d))
 		}
 	}

@@ -42,7 +42,7 @@ func (c *Cluster) Validate(ctx context.Context, p *Plan, willExecute bool) error
 			return err
 		}
 		if batch[0].step == alterCluster && len(r.problems) > before {
-			defaults = nil // each topic would repeat the refusal
+			defaults = nil // each topic would repeat the rejection
 		}
 	}
 	if len(r.problems) == 0 {
@@ -51,11 +51,11 @@ func (c *Cluster) Validate(ctx context.Context, p *Plan, willExecute bool) error
 	// The requests for ACLs and users have no dry run.
 	i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.Kind == "acl" || c.Kind == "user" })
 	if i >= 0 && ops.LacksAlterOnCluster(ctx, c.Admin.Raw) {
-		r.lacksRights.Add(p.Changes[i].at, "cannot change ACLs and users: the user lacks Alter on the cluster")
+		r.lacksPermissions.Add(p.Changes[i].at, "cannot change ACLs and users: the user lacks Alter on the cluster")
 	}
 	if willExecute {
-		r.problems = append(r.problems, r.lacksRights...)
-	} else if len(r.lacksRights) > 0 {
+		r.problems = append(r.problems, r.lacksPermissions...)
+	} else if len(r.lacksPermissions) > 0 {
 		p.Notes = append(p.Notes, "this user may not make all of these changes, so the cluster has not checked them all")
 	}
 	return r.problems.Err()

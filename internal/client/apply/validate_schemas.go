@@ -29,7 +29,7 @@ type presentSubject struct {
 
 var (
 	// errUnknown means that the forecast cannot be made.
-	errUnknown = errors.New("the registry does not tell")
+	errUnknown = errors.New("the registry does not report it")
 	// errNoVersion means that a schema refers to a version that neither the registry nor the plan has.
 	errNoVersion = errors.New("will have no version")
 )
@@ -61,9 +61,9 @@ func (f *forecast) add(subject string, s sr.Schema) {
 	}
 }
 
-// validate notes why the registry would refuse a schema. It asks the registry for all that the registry can know.
+// validate notes why the registry would reject a schema. It asks the registry for all that the registry can know.
 func (f *forecast) validate(ctx context.Context, c *Change) error {
-	// The registry's check does not tell a missing reference from a new subject, or from an incompatible schema.
+	// The registry's check does not distinguish a missing reference from a new subject, or from an incompatible schema.
 	if _, err := f.source(ctx, c.Name, c.schema.Schema); errors.Is(err, errNoVersion) {
 		f.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, err)
 		return nil
@@ -77,7 +77,7 @@ func (f *forecast) validate(ctx context.Context, c *Change) error {
 		f.noteIncompatible(c, problems)
 		return err
 	}
-	answer, err := askRegistry(ctx, f.Cluster, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
+	resp, err := askRegistry(ctx, f.Cluster, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
 		return f.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
 	})
 	isNew := hasStatus(err, http.StatusNotFound)
@@ -86,16 +86,16 @@ func (f *forecast) validate(ctx context.Context, c *Change) error {
 		f.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, err)
 	case err != nil && !isNew:
 		return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, err)}
-	case len(answer.Messages) > 0 && strings.HasPrefix(answer.Messages[0], "Invalid schema"): // how Confluent's API tells it
-		f.problems.Add(c.at, "the schema of subject %s is invalid: %s", c.Name, answer.Messages[0])
+	case len(resp.Messages) > 0 && strings.HasPrefix(resp.Messages[0], "Invalid schema"): // how Confluent's API reports it
+		f.problems.Add(c.at, "the schema of subject %s is invalid: %s", c.Name, resp.Messages[0])
 	case f.levels[c.Name] != 0 || len(f.added[c.Name]) > 0 || c.schema.Suspended != nil:
 		problems, err := f.compare(ctx, c)
 		if err != nil { // the registry has not called the schema invalid
 			return fmt.Errorf("%w: %w", errUnknown, err)
 		}
 		f.noteIncompatible(c, problems)
-	case !answer.Is && !isNew:
-		f.noteIncompatible(c, []string{strings.Join(answer.Messages, "; ")})
+	case !resp.Is && !isNew:
+		f.noteIncompatible(c, []string{strings.Join(resp.Messages, "; ")})
 	}
 	return nil
 }

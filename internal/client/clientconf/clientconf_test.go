@@ -54,7 +54,7 @@ func TestPropertiesOfAJavaClientAreTaken(t *testing.T) {
 	}
 }
 
-func TestSettingsThatWeakenSecurityAreRefused(t *testing.T) {
+func TestSettingsThatWeakenSecurityAreRejected(t *testing.T) {
 	for _, tt := range []struct{ properties, want string }{
 		{"security.protocol=TLS", "none of PLAINTEXT"},
 		{"sasl.mechanism=PLAIN\n" + plainLogin, "has no SASL"},

@@ -37,8 +37,8 @@ func TestScramIterationsOfServerAreLimited(t *testing.T) {
 				t.Fatalf("%q", first)
 			}
 			nonce, _, _ = strings.Cut(nonce, ",")
-			if _, answer, err := s.Challenge(fmt.Appendf(nil, "r=%sserver,s=c2FsdA==,i=%s", nonce, iterations)); err == nil {
-				t.Errorf("%s: asked for %q iterations, the client answers %q", mechanism, iterations, answer)
+			if _, resp, err := s.Challenge(fmt.Appendf(nil, "r=%sserver,s=c2FsdA==,i=%s", nonce, iterations)); err == nil {
+				t.Errorf("%s: asked for %q iterations, the client responds with %q", mechanism, iterations, resp)
 			} else if strings.Contains(err.Error(), "hush-hush") {
 				t.Error(err)
 			}

@@ -28,7 +28,7 @@ type Client struct {
 	Name    string
 	Timeout time.Duration // of a request
 	Wait    time.Duration // how long a step is tried again
-	// Waiting is told from time to time why a step has not succeeded yet. It may be nil.
+	// Waiting is called periodically with the reason why a step has not succeeded yet. It may be nil.
 	Waiting func(reason error)
 }
 
@@ -48,7 +48,7 @@ func (s Selection) has(topic string) bool {
 	return mirrorapi.Matches(append([]string{"*"}, s...), topic)
 }
 
-// timed gives each request its own time limit. A command or an answer can have many pages.
+// timed gives each request its own time limit. A command or a response can have many pages.
 type timed struct {
 	to      kmsg.Requestor
 	timeout time.Duration
@@ -65,10 +65,10 @@ func (c *Client) anyBroker() timed { return timed{c.Kafka, c.Timeout} }
 
 func (c *Client) broker(id int32) timed { return timed{c.Kafka.Broker(int(id)), c.Timeout} }
 
-// askEachBroker calls ask for all live brokers at once. It returns what they have answered, and one of their errors.
+// askEachBroker calls ask for all live brokers at once. It returns their responses, and one of their errors.
 //
 // No broker knows all partitions or all groups, and none passes a step on. A broker that is fenced is not in the
-// metadata, so its partitions are missing from the answers.
+// metadata, so its partitions are missing from the responses.
 func askEachBroker[T any](ctx context.Context, c *Client,
 	ask func(context.Context, kmsg.Requestor) ([]T, error)) ([]T, error) {
 	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.anyBroker())
@@ -78,16 +78,16 @@ func askEachBroker[T any](ctx context.Context, c *Client,
 	if len(m.Brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	answers, errs := make([][]T, len(m.Brokers)), make([]error, len(m.Brokers))
+	responses, errs := make([][]T, len(m.Brokers)), make([]error, len(m.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range m.Brokers {
-		asking.Go(func() { answers[i], errs[i] = ask(ctx, c.broker(b.NodeID)) })
+		asking.Go(func() { responses[i], errs[i] = ask(ctx, c.broker(b.NodeID)) })
 	}
 	asking.Wait()
-	return slices.Concat(answers...), cmp.Or(errs...)
+	return slices.Concat(responses...), cmp.Or(errs...)
 }
 
-// Status returns all mirrors. The partitions of a broker that does not answer are missing.
+// Status returns all mirrors. The partitions of a broker that does not respond are missing.
 //
 // It needs only DescribeConfigs, and leaves out the topics and groups that the caller may not see. The commands use
 // list, which has all.
@@ -108,13 +108,13 @@ func (c *Client) Send(ctx context.Context, command Command) (mirrorapi.Report, e
 func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (mirrorapi.Report, error) {
 	command.Mirror.Name = c.Name
 	r, err := command.call(ctx, to)
-	if refusal, ok := errors.AsType[*adminapi.Error](err); ok && refusal.Code == kerr.InvalidRequest {
-		return r, errors.New(refusal.Message) // all failures of a command have this code, so it says nothing
+	if rejection, ok := errors.AsType[*adminapi.Error](err); ok && rejection.Code == kerr.InvalidRequest {
+		return r, errors.New(rejection.Message) // all failures of a command have this code, so it says nothing
 	}
 	return r, err
 }
 
-// sendToAll sends commands to all live brokers, and merges their answers. There must be a command.
+// sendToAll sends commands to all live brokers, and merges their responses. There must be a command.
 //
 // It fails if one broker fails. A report without that broker would look like partitions without a leader.
 func (c *Client) sendToAll(ctx context.Context, commands ...Command) (mirrorapi.Report, error) {
@@ -136,7 +136,7 @@ func (c *Client) sendToAll(ctx context.Context, commands ...Command) (mirrorapi.
 
 // commandFor returns a command for topics. If value is not nil, it gives the number for each partition.
 //
-// The command names the version in which each topic was reported. Brokers and the controller refuse it if a topic's
+// The command names the version in which each topic was reported. Brokers and the controller reject it if a topic's
 // state has changed since.
 func commandFor(op metadata.MirrorOp, topics []mirrorapi.Topic, value func(mirrorapi.Partition) int64) (c Command) {
 	c.Op = op
@@ -162,10 +162,10 @@ func (c *Client) change(ctx context.Context, command Command) (err error) {
 	return err
 }
 
-// step has all brokers carry out a step, unless it has no topics. What fails in one partition is a problem of its topic
+// step has all brokers execute a step, unless it has no topics. What fails in one partition is a problem of its topic
 // in the report, so that the other topics can go on. A step for groups fails unless it has covered all of them.
 //
-// The report has only the topics of the command, each with the partitions whose leaders have answered.
+// The report has only the topics of the command, each with the partitions whose leaders have responded.
 func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, error) {
 	if len(command.Topics) == 0 {
 		return mirrorapi.Report{}, nil
@@ -198,18 +198,18 @@ func withoutProblems(topics []mirrorapi.Topic) (ready []mirrorapi.Topic, err err
 	return ready, err
 }
 
-// finalError is an error that another try does not mend.
+// finalError is an error that a retry does not fix.
 type finalError struct{ error }
 
-// refusef returns an error that ends Client.retry at once.
-func refusef(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
+// rejectf returns an error that ends Client.retry at once.
+func rejectf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
 
 // retry calls f until it succeeds, or c.Wait has passed.
 //
-// f must begin by reading the state, because an earlier try may have done any part of its work. A refusal and a lack of
-// rights end it at once.
+// f must begin by reading the state, because an earlier try may have done any part of its work. A rejection and a lack of
+// permissions end it at once.
 func (c *Client) retry(ctx context.Context, f func() error) error {
-	began, told := time.Now(), time.Now()
+	began, lastNotified := time.Now(), time.Now()
 	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	for failures := 1; ; failures++ {
 		err := f()
@@ -218,8 +218,8 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 		if !mayPass || time.Since(began) >= c.Wait {
 			return err
 		}
-		if c.Waiting != nil && time.Since(told) > 5*time.Second {
-			told = time.Now()
+		if c.Waiting != nil && time.Since(lastNotified) > 5*time.Second {
+			lastNotified = time.Now()
 			c.Waiting(err)
 		}
 		if stopped := pace.Sleep(ctx, backoff.After(failures)); stopped != nil {
@@ -228,10 +228,10 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// list returns the mirror with the selected topics. A pattern that matches no topic is refused, because it may be
+// list returns the mirror with the selected topics. A pattern that matches no topic is rejected, because it may be
 // mistyped.
 //
-// It fails unless all live brokers answer.
+// It fails unless all live brokers respond.
 func (c *Client) list(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
 	r, err := c.sendToAll(ctx, commandFor(List, nil, nil))
 	if err != nil {
@@ -242,7 +242,7 @@ func (c *Client) list(ctx context.Context, selection Selection) (mirrorapi.Repor
 		matches := func(t mirrorapi.Topic) bool { return mirrorapi.Matches([]string{pattern}, t.Name) }
 		_, isSkipped := r.Skipped[pattern]
 		if !isSkipped && !slices.ContainsFunc(r.TopicStates, matches) {
-			return mirrorapi.Report{}, refusef("the mirror has no topic '%s'", pattern)
+			return mirrorapi.Report{}, rejectf("the mirror has no topic '%s'", pattern)
 		}
 	}
 	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return !selection.has(t.Name) })

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates.
+// The steps that each broker executes for the partitions that it leads, or the groups that it coordinates.
 const (
 	List         metadata.MirrorOp = "list"
 	Sync         metadata.MirrorOp = "sync"          // copies topics, settings and ACLs now; one broker is enough
@@ -102,7 +102,7 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 
 // put returns what the mirror would copy. It creates the mirror unless that is a dry run or a topic cannot be copied.
 //
-// The plan is asked for first even with --execute, because only its answer has pages.
+// The plan is asked for first even with --execute, because only its response has pages.
 func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, error) {
 	d := mirrorapi.Definition{Mirror: c.Mirror, Login: c.Mirror.Client,
 		Replace: c.Replace, Reverse: c.Reverse, InClear: c.InClear}
@@ -123,12 +123,12 @@ func oneReport(parts []mirrorapi.Part, err error) (mirrorapi.Report, error) {
 	}
 	reports := mirrorapi.Join(parts)
 	if len(reports) != 1 {
-		return mirrorapi.Report{}, fmt.Errorf("the broker has answered for %d mirrors instead of one", len(reports))
+		return mirrorapi.Report{}, fmt.Errorf("the broker has responded for %d mirrors instead of one", len(reports))
 	}
 	return reports[0], nil
 }
 
-// pages splits a step into commands of at most [adminapi.MaxTopics] topics, so that each answer is short. The steps for
+// pages splits a step into commands of at most [adminapi.MaxTopics] topics, so that each response is short. The steps for
 // offsets stay whole, because the offsets of a group are changed together.
 func (c Command) pages() (pages []Command) {
 	if c.Op == CopyOffsets || c.Op == LowerOffsets {
@@ -146,7 +146,7 @@ func (c Command) pages() (pages []Command) {
 }
 
 // Ask asks a broker for its view of all mirrors. It needs DescribeConfigs on the cluster, and shows the topics and
-// groups on which the client has that right too.
+// groups on which the client has that permission too.
 func Ask(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.Report, error) {
 	parts, err := adminapi.MirrorStatus.All(ctx, broker, adminapi.None{})
 	return mirrorapi.Join(parts), err

@@ -93,8 +93,8 @@ func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Par
 	}
 	size := 0
 	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
-		answer := &resp.Topics[0].Partitions[0]
-		batches, err = answer.RecordBatches, kerr.ErrorForCode(answer.ErrorCode)
+		resp := &resp.Topics[0].Partitions[0]
+		batches, err = resp.RecordBatches, kerr.ErrorForCode(resp.ErrorCode)
 	}
 	// The last batch may be cut off.
 	for err == nil {

@@ -26,7 +26,7 @@ import (
 // SwitchOptions are the choices of a promotion or a failover.
 type SwitchOptions struct {
 	Selection Selection
-	// RestoreWrites has the principals that get back the rights to write which the mirror has taken away.
+	// RestoreWrites has the principals that get back the write permissions which the mirror has revoked.
 	RestoreWrites []string
 
 	// Only for a promotion.
@@ -42,7 +42,7 @@ func (c *Client) PlanPromotion(ctx context.Context, o SwitchOptions) (mirrorapi.
 	if err != nil || !r.ACLs {
 		return r, err
 	}
-	// The plan lists the rights that the mirror has removed, and the operator may have removed them at the source just
+	// The plan lists the permissions that the mirror has removed, and the operator may have removed them at the source just
 	// now.
 	if _, err := c.Send(ctx, commandFor(Sync, nil, nil)); err != nil {
 		return r, err
@@ -74,7 +74,7 @@ func (c *Client) compare(ctx context.Context, o SwitchOptions) (mirrorapi.Report
 	return r, nil
 }
 
-// copyFences gives topics the fences that they have in a list. The answers of steps have none.
+// copyFences gives topics the fences that they have in a list. The responses of steps have none.
 func copyFences(topics, listed []mirrorapi.Topic) {
 	fences := map[string][]metadata.FenceEntry{}
 	for _, t := range listed {
@@ -85,24 +85,24 @@ func copyFences(topics, listed []mirrorapi.Topic) {
 	}
 }
 
-// checkPromotable refuses a topic for which waiting cannot help.
+// checkPromotable rejects a topic for which waiting cannot help.
 func checkPromotable(t mirrorapi.Topic, isPaused bool, o SwitchOptions) error {
 	switch {
 	case t.State == metadata.MirrorFailed:
 		return differs(t)
 	case t.State == metadata.MirrorSwitching && !t.Planned:
-		return refusef("a failover of %s has begun: use `barnabas mirror failover` or `barnabas mirror undo`", t.Name)
+		return rejectf("a failover of %s has begun: use `barnabas mirror failover` or `barnabas mirror undo`", t.Name)
 	case isPaused:
-		return refusef("the mirror is paused: use `barnabas mirror resume`")
+		return rejectf("the mirror is paused: use `barnabas mirror resume`")
 	case t.StaleKeys != "" && !o.AcceptStaleKeys:
-		return refusef("%s may have keys that the source has deleted (%s): raise that setting at the source and use "+
+		return rejectf("%s may have keys that the source has deleted (%s): raise that setting at the source and use "+
 			"`barnabas mirror recopy`, or add --accept-stale-keys", t.Name, t.StaleKeys)
 	}
 	return nil
 }
 
 func differs(t mirrorapi.Topic) error {
-	return refusef("%s differs from the source (%s): use `barnabas mirror recopy` or `barnabas mirror failover`, "+
+	return rejectf("%s differs from the source (%s): use `barnabas mirror recopy` or `barnabas mirror failover`, "+
 		"or leave it out with --exclude", t.Name, t.Reason)
 }
 
@@ -124,7 +124,7 @@ func (c *Client) Promote(ctx context.Context, o SwitchOptions) (r mirrorapi.Repo
 	if err != nil {
 		return mirrorapi.Report{Notes: after.Notes}, err // the result of the comparison may no longer hold
 	}
-	// The result shows the comparison, with the groups and the rights as they are now.
+	// The result shows the comparison, with the groups and the permissions as they are now.
 	copyFences(r.TopicStates, after.TopicStates)
 	r.GroupStates, r.Holds = after.GroupStates, nil
 	r.Notes = append(r.Notes, after.Notes...)
@@ -165,7 +165,7 @@ func (c *Client) takeBackInterruptedPromotion(ctx context.Context, o SwitchOptio
 		isPromoting := t.State == metadata.MirrorSwitching && t.Planned
 		return isPromoting || (t.State == metadata.MirrorFailed && t.Reason == promotionTakenBack)
 	}
-	back := wayBack{Client: c, selection: names, reason: promotionTakenBack, wants: wants}
+	back := failback{Client: c, selection: names, reason: promotionTakenBack, wants: wants}
 	_, err = back.run(ctx)
 	return err
 }
@@ -193,7 +193,7 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 	if first.Closed && len(first.ReadOnly()) == 0 {
 		return first, nil // all is done, and the source may be gone
 	}
-	// A lack of rights on the groups shows now, while the topics still follow the source.
+	// A lack of permissions on the groups shows now, while the topics still follow the source.
 	ends := commandFor(CopyOffsets, first.In(metadata.Mirroring), endOf)
 	if _, err := c.step(ctx, ends); err != nil {
 		return first, err
@@ -219,7 +219,7 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 func endOf(p mirrorapi.Partition) int64 { return p.End }
 
 // PlanFailover says what the topics lack, which transactions are open, how much the groups read, and whether the source
-// answers. For a topic that is writable already, it says what its switch has noted.
+// responds. For a topic that is writable already, it says what its switch has noted.
 func (c *Client) PlanFailover(ctx context.Context, o SwitchOptions) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, o.Selection)
 	if err != nil {
@@ -254,7 +254,7 @@ func (c *Client) inspectGroups(ctx context.Context, topics []mirrorapi.Topic) ([
 // Failover makes the topics writable as they are. The report has the groups as planned, and the topics as the metadata
 // has them now.
 //
-// It needs no answer of the source. A topic that is not ready within c.Wait stays switching, and the error names it.
+// It needs no response from the source. A topic that is not ready within c.Wait stays switching, and the error names it.
 func (c *Client) Failover(ctx context.Context, o SwitchOptions) (plan mirrorapi.Report, err error) {
 	err = c.retry(ctx, func() (err error) {
 		if plan, err = c.PlanFailover(ctx, o); err != nil {
@@ -316,7 +316,7 @@ func (c *Client) closeIfAll(ctx context.Context, selection Selection) (err error
 	return err
 }
 
-// finishSwitch opens the switching topics, and gives rights back. It returns the selected topics as they are
+// finishSwitch opens the switching topics, and restores permissions. It returns the selected topics as they are
 // afterwards.
 //
 // It is the same for a first run and for a later one. It goes by the states in the metadata, and not by what this
@@ -332,7 +332,7 @@ func (c *Client) finishSwitch(ctx context.Context, o SwitchOptions, isPlanned bo
 		lowered, openErr := c.open(ctx, o.Selection, isPlanned)
 		notes = append(notes, lowered...)
 
-		// The topics that are open get their rights back, even if others have to wait.
+		// The topics that are open get their permissions back, even if others have to wait.
 		listed, err := c.list(ctx, o.Selection)
 		if err != nil {
 			return err
@@ -358,7 +358,7 @@ func (c *Client) finishSwitch(ctx context.Context, o SwitchOptions, isPlanned bo
 		if slices.Contains(restored, principal) {
 			notes = append(notes, principal+" has got the operation Write back")
 		} else if err == nil {
-			notes = append(notes, "there is no right to write that can be given back to "+principal)
+			notes = append(notes, "there is no write permission that can be restored for "+principal)
 		}
 	}
 	r.Notes = notes
@@ -372,7 +372,7 @@ func checkAllWritable(r mirrorapi.Report) error {
 		case metadata.MirrorFailed:
 			return differs(t)
 		case metadata.Mirroring:
-			return refusef("%s was created while the command ran, and is still a mirror: run the command again", t.Name)
+			return rejectf("%s was created while the command ran, and is still a mirror: run the command again", t.Name)
 		default:
 			return fmt.Errorf("%s is not open yet", t.Name)
 		}
@@ -413,7 +413,7 @@ func (c *Client) open(ctx context.Context, selection Selection, isPlanned bool) 
 	}
 
 	// Each step goes on with the topics that have passed the one before. The offsets are lowered before a topic opens,
-	// because afterwards a high offset could not be told from one that a client has committed here.
+	// because afterwards a high offset could not be distinguished from one that a client has committed here.
 	settled, err := c.step(ctx, settle)
 	if err != nil {
 		return nil, err
@@ -432,7 +432,7 @@ func (c *Client) open(ctx context.Context, selection Selection, isPlanned bool) 
 	return groups.Notes, unsettled
 }
 
-// checkStillEqual refuses switching topics that no longer end where the source's do. They do not copy, so waiting does
+// checkStillEqual rejects switching topics that no longer end where the source's do. They do not copy, so waiting does
 // not help.
 //
 // The next run of the command takes them back, and copies what the source has got.
@@ -440,17 +440,17 @@ func checkStillEqual(topics []mirrorapi.Topic) error {
 	for _, t := range topics {
 		for _, p := range t.Led {
 			if p.SourceEnd >= 0 && p.SourceEnd != p.End {
-				return refusef("%s-%d now ends at offset %d at the source, and at %d here", t.Name, p.Partition, p.SourceEnd, p.End)
+				return rejectf("%s-%d now ends at offset %d at the source, and at %d here", t.Name, p.Partition, p.SourceEnd, p.End)
 			}
 		}
 	}
 	return nil
 }
 
-// restoreWrites gives principals their rights on writable topics back, and removes those from the topics' fences. It
-// returns the principals that have got a right.
+// restoreWrites gives principals their permissions on writable topics back, and removes those from the topics' fences. It
+// returns the principals that have got a permission.
 //
-// Rights come back only after a topic is writable. Until then its ACLs follow the source, and the next round would
+// Permissions come back only after a topic is writable. Until then its ACLs follow the source, and the next round would
 // remove them again.
 func (c *Client) restoreWrites(ctx context.Context, topics []mirrorapi.Topic, principals []string) (restored []string, err error) {
 	comesBack := func(t mirrorapi.Topic) func(metadata.FenceEntry) bool {

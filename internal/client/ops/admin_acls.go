@@ -130,7 +130,7 @@ func FormatACLResource(t acl.ResourceType, name string) string {
 }
 
 // LacksAlterOnCluster reports whether the cluster says that the user lacks Alter on it. Changes of ACLs and users need that
-// right, and have no dry run. It returns false if the cluster does not tell, as brokers before 2.8 do not.
+// permission, and have no dry run. It returns false if the cluster does not report it, as brokers before 2.8 do not.
 func LacksAlterOnCluster(ctx context.Context, to kmsg.Requestor) bool {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true

@@ -26,8 +26,8 @@ func (a *Admin) RotateKey(ctx context.Context, r metadata.KeyRotation) (err erro
 
 // wrapCallError is wrapError for a method of package adminapi. It keeps the broker's own message as the reason.
 func wrapCallError(err error, what string) error {
-	if refusal, ok := errors.AsType[*adminapi.Error](err); ok {
-		return Refused(refusal.Code.Code, &refusal.Message, "%s", what)
+	if rejection, ok := errors.AsType[*adminapi.Error](err); ok {
+		return Refused(rejection.Code.Code, &rejection.Message, "%s", what)
 	}
 	return wrapError(err, "%s", what)
 }

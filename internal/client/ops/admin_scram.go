@@ -68,7 +68,7 @@ func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredent
 	return list, errors.Join(errs...)
 }
 
-// PasswordMinLength asks a broker how many characters a new password needs. For Apache Kafka the answer is 0.
+// PasswordMinLength asks a broker how many characters a new password needs. For Apache Kafka the result is 0.
 func (a *Admin) PasswordMinLength(ctx context.Context) (minLength int, err error) {
 	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: auth.PasswordRuleUser}}

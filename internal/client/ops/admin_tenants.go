@@ -19,14 +19,14 @@ type Tenant struct {
 	Prefix      string                 `json:"prefix"`
 	Topics      int64                  `json:"topics"` // of those that the user may describe, and so are the partitions
 	Partitions  int64                  `json:"partitions"`
-	Groups      int64                  `json:"groups"`      // -1 if a broker did not answer
-	StoredBytes int64                  `json:"storedBytes"` // -1 if a broker did not answer
+	Groups      int64                  `json:"groups"`      // -1 if a broker did not respond
+	StoredBytes int64                  `json:"storedBytes"` // -1 if a broker did not respond
 	Limits      map[tenant.Limit]int64 `json:"limits"`
 	Locked      []string               `json:"locked"`
 	Required    map[string]string      `json:"required,omitempty"`
 }
 
-// Tenants returns the tenants in the order of their rules. If a broker does not answer, it returns them with an error.
+// Tenants returns the tenants in the order of their rules. If a broker does not respond, it returns them with an error.
 func (a *Admin) Tenants(ctx context.Context) ([]Tenant, error) {
 	ofCluster, err := a.brokerValues(ctx, "", tenant.RulesKey)
 	if err != nil {

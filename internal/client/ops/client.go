@@ -16,9 +16,9 @@ import (
 
 // Client sends Kafka requests on behalf of one user. It chooses the version of each request. See [NewClient].
 type Client interface {
-	// Request sends a request that one broker answers.
+	// Request sends a request that one broker handles.
 	kmsg.Requestor
-	// RequestSharded splits a request among the brokers that must answer it, such as the leaders of its partitions or the
+	// RequestSharded splits a request among the brokers that must handle it, such as the leaders of its partitions or the
 	// coordinators of its groups. Each shard holds a part of the request, and its response or its error.
 	RequestSharded(context.Context, kmsg.Request) []kgo.ResponseShard
 	// RequestBroker sends a request to the broker with the given id.
@@ -121,7 +121,7 @@ func request[T kmsg.Response](ctx context.Context, to kmsg.Requestor, req kmsg.R
 func requestForGroup[T kmsg.Response](ctx context.Context, client Client, req kmsg.Request) (resp T, from kgo.BrokerMetadata, err error) {
 	shards := client.RequestSharded(ctx, req)
 	if len(shards) == 0 {
-		return resp, from, errNoAnswer
+		return resp, from, errNoResponse
 	}
 	if shards[0].Err != nil {
 		return resp, from, shards[0].Err
@@ -142,7 +142,7 @@ func requestIfSupported[T kmsg.Response](ctx context.Context, client Client, bro
 	return none, err
 }
 
-// lacksAPI reports whether a broker answers that it does not have the API with the given key.
+// lacksAPI reports whether a broker responds that it does not have the API with the given key.
 func lacksAPI(ctx context.Context, client Client, broker int32, key int16) bool {
 	resp, err := client.RequestBroker(ctx, broker, APIVersionsRequest())
 	if err != nil {

@@ -44,11 +44,11 @@ func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) err
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey, ReassignmentRateKey}
 	req.Resources = append(req.Resources, r)
-	answer, err := newest.Request(ctx, req)
+	resp, err := newest.Request(ctx, req)
 	if err != nil {
 		return wrapError(err, "cannot read which brokers are drained")
 	}
-	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
+	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	s.DrainedKnown = true
 	for _, r := range resources {
 		if r.ErrorCode == kerr.ClusterAuthorizationFailed.Code {

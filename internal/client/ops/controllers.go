@@ -21,7 +21,7 @@ const controllerEndpoints = 2
 // node, so it sends each request to an address.
 type controllerClient struct {
 	at        func(address string) (kmsg.Requestor, error)
-	active    string           // the address of the leader or, if there is none, of the controller that has answered
+	active    string           // the address of the leader or, if there is none, of the controller that has responded
 	addresses map[int32]string // by node id
 }
 
@@ -29,7 +29,7 @@ type controllerClient struct {
 // controllers, each for at most timeout. Afterwards the methods of kadm and Raw do not work. It must be called before
 // any other method.
 func (a *Admin) UseControllers(ctx context.Context, bootstrap []string, timeout time.Duration) error {
-	err := errNoAnswer
+	err := errNoResponse
 	for _, address := range bootstrap {
 		var resp *kmsg.DescribeClusterResponse
 		if resp, err = a.describeControllers(ctx, address, timeout); err != nil {
@@ -92,7 +92,7 @@ func (c *controllerClient) RequestBroker(ctx context.Context, id int32, req kmsg
 	}
 	address, ok := c.addresses[id]
 	if !ok {
-		return nil, errors.New("node " + strconv.Itoa(int(id)) + " is not a controller, and only it can answer: use --bootstrap-server")
+		return nil, errors.New("node " + strconv.Itoa(int(id)) + " is not a controller, and only it can respond: use --bootstrap-server")
 	}
 	return c.requestAt(ctx, address, req)
 }
@@ -105,8 +105,8 @@ func (c *controllerClient) requestAt(ctx context.Context, address string, req km
 	return to.Request(ctx, req)
 }
 
-// nodeOfConfigRequest returns the name of the node that has to answer a request about settings, or "" if any controller
-// can. Only a node knows its file and its loggers. A node refuses the resources of other nodes.
+// nodeOfConfigRequest returns the name of the node that has to handle a request about settings, or "" if any controller
+// can. Only a node knows its file and its loggers. A node rejects the resources of other nodes.
 func nodeOfConfigRequest(req kmsg.Request) string {
 	switch req := req.(type) {
 	case *kmsg.DescribeConfigsRequest:
@@ -125,7 +125,7 @@ func nodeOfConfigRequest(req kmsg.Request) string {
 	return ""
 }
 
-// MovingState returns a State that has only the partitions that are being reassigned. Controllers can answer it too.
+// MovingState returns a State that has only the partitions that are being reassigned. Controllers serve this request too.
 func (c *Cluster) MovingState(ctx context.Context) (*State, error) {
 	moving, err := c.reassignments(ctx, c.client)
 	if err != nil {

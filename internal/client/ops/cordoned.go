@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// cordonedBrokers returns the brokers whose data directories are all cordoned. A broker that does not answer counts as not
-// cordoned; the controller then refuses a move to it.
+// cordonedBrokers returns the brokers whose data directories are all cordoned. A broker that does not respond counts as not
+// cordoned; the controller then rejects a move to it.
 func (c *Cluster) cordonedBrokers(ctx context.Context, brokers []Broker) (ids []int32) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()

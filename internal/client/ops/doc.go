@@ -7,6 +7,6 @@
 //
 // An [Admin] has the other requests of the two command lines: topics, settings, ACLs, SCRAM users and delegation tokens.
 //
-// The package works with any Kafka cluster, and the broker checks the rights of the client's user. It prints and logs
+// The package works with any Kafka cluster, and the broker checks the permissions of the client's user. It prints and logs
 // nothing. A request that fails yields an [Error], which wraps the Kafka error code or the network error.
 package ops

@@ -11,7 +11,7 @@ import (
 type Error struct {
 	Op     string // what did not work, as in "cannot list brokers"
 	Reason string // the broker's own message, or another explanation that is more exact than Err; may be empty
-	Err    error  // the cause: a *kerr.Error if a broker refused the request; nil only if Reason is set
+	Err    error  // the cause: a *kerr.Error if a broker rejected the request; nil only if Reason is set
 	Topic  string // the topic, if an offset could not be listed or committed in one of its partitions
 }
 
@@ -34,7 +34,7 @@ func wrapError(err error, format string, args ...any) error {
 	return &Error{Op: fmt.Sprintf(format, args...), Err: err}
 }
 
-// Refused returns an [Error] for the error code of a response and the broker's message, if there is one. The format
+// ResponseError returns an [Error] for the error code of a response and the broker's message, if there is one. The format
 // describes what was attempted. It returns nil for code 0.
 func Refused(code int16, message *string, format string, args ...any) error {
 	if code == 0 {

@@ -59,7 +59,7 @@ func (m *Member) Subscribed() []string {
 	return slices.Clone(m.topics)
 }
 
-// ListGroups lists the groups of all coordinators, sorted by id, with an error for each broker that does not answer. An
+// ListGroups lists the groups of all coordinators, sorted by id, with an error for each broker that does not respond. An
 // empty list of states or types matches all groups.
 func ListGroups(ctx context.Context, client Client, states, types []string) (listed []Group, errs []error) {
 	req := kmsg.NewPtrListGroupsRequest()
@@ -91,8 +91,8 @@ func ofBrokerSuffix(id int32) string {
 // DescribeGroup returns the state and the members of a group of any type. If there is no such group, the error wraps
 // kerr.GroupIDNotFound; brokers before Kafka 4.0 report a classic group in the state Dead instead.
 //
-// Each type has its own request, which answers GROUP_ID_NOT_FOUND for the other types. DescribeGroups comes first, because
-// every broker serves it, and its answer names the coordinator for the other three.
+// Each type has its own request, which returns GROUP_ID_NOT_FOUND for the other types. DescribeGroups comes first, because
+// every broker serves it, and its response names the coordinator for the other three.
 func DescribeGroup(ctx context.Context, client Client, id string) (*Group, error) {
 	g := &Group{ID: id}
 	classicErr := g.describeClassic(ctx, client)
@@ -124,7 +124,7 @@ func (g *Group) describeClassic(ctx context.Context, client Client) error {
 		return err
 	}
 	if len(resp.Groups) == 0 {
-		return errNoAnswer
+		return errNoResponse
 	}
 	g.Coordinator = coordinator
 	d := &resp.Groups[0]
@@ -160,7 +160,7 @@ func (g *Group) describeConsumer(ctx context.Context, client Client) error {
 		return err
 	}
 	if len(resp.Groups) == 0 {
-		return errNoAnswer
+		return errNoResponse
 	}
 	d := &resp.Groups[0]
 	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
@@ -192,7 +192,7 @@ func (g *Group) describeShare(ctx context.Context, client Client) error {
 		return err
 	}
 	if len(resp.Groups) == 0 {
-		return errNoAnswer
+		return errNoResponse
 	}
 	d := &resp.Groups[0]
 	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
@@ -218,7 +218,7 @@ func (g *Group) describeStreams(ctx context.Context, client Client) error {
 		return err
 	}
 	if len(resp.Groups) == 0 {
-		return errNoAnswer
+		return errNoResponse
 	}
 	d := &resp.Groups[0]
 	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {

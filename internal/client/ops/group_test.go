@@ -41,11 +41,11 @@ func joinStreams(t *testing.T, client ops.Client, id string) {
 		{SubtopologyID: "0", SourceTopics: []string{"orders"}}}}
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		answer, err := client.RequestBroker(t.Context(), 1, req)
+		raw, err := client.RequestBroker(t.Context(), 1, req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp := answer.(*kmsg.StreamsGroupHeartbeatResponse)
+		resp := raw.(*kmsg.StreamsGroupHeartbeatResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			t.Fatal(err)
 		}

@@ -9,12 +9,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 )
 
-// Incidents asks each live broker for its open incidents, and merges the lists. A broker that does not answer, or refuses
+// Incidents asks each live broker for its open incidents, and merges the lists. A broker that does not respond, or rejects
 // this user, adds nothing.
 func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.Incident {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
-	answers := map[int32][]incident.Incident{}
+	responses := map[int32][]incident.Incident{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, b := range brokers {
@@ -29,12 +29,12 @@ func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.In
 			if open, err := adminapi.Incidents.All(ctx, broker, adminapi.None{}); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				answers[b.ID] = open
+				responses[b.ID] = open
 			}
 		})
 	}
 	asking.Wait()
-	return incident.Merge(answers)
+	return incident.Merge(responses)
 }
 
 // Differing returns the brokers whose settings differ from the cluster's.

@@ -108,7 +108,7 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 		}
 		if kind[groups[i].ID] == nil { // two brokers can list a group while its coordinator moves
 			kind[groups[i].ID] = &GroupOffsets{Group: &groups[i]}
-			kind.recordOutcome(groups[i].ID, errNoAnswer)
+			kind.recordOutcome(groups[i].ID, errNoResponse)
 		}
 		all[i] = kind[groups[i].ID]
 	}
@@ -124,10 +124,10 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 	return all
 }
 
-// offsetsByGroup collects the answers of the coordinators, by group id.
+// offsetsByGroup collects the responses of the coordinators, by group id.
 type offsetsByGroup map[string]*GroupOffsets
 
-// recordOutcome records the outcome for a group. It returns the group's entry if the answer has offsets for it, and nil otherwise.
+// recordOutcome records the outcome for a group. It returns the group's entry if the response has offsets for it, and nil otherwise.
 func (groups offsetsByGroup) recordOutcome(id string, err error) *GroupOffsets {
 	g := groups[id]
 	if g == nil {
@@ -158,12 +158,12 @@ func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) 
 			}
 			continue
 		}
-		for _, answer := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
-			g := groups.recordOutcome(answer.Group, kerr.ErrorForCode(answer.ErrorCode))
+		for _, resp := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+			g := groups.recordOutcome(resp.Group, kerr.ErrorForCode(resp.ErrorCode))
 			if g == nil {
 				continue
 			}
-			for _, t := range answer.Topics {
+			for _, t := range resp.Topics {
 				for _, p := range t.Partitions {
 					position := newPosition(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
 					if position.Err = kerr.ErrorForCode(p.ErrorCode); position.Err == nil {
@@ -177,7 +177,7 @@ func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) 
 	}
 }
 
-// fetchShareGroupOffsets asks for the start offsets of share groups. Since version 1 the answer has their lag too (KIP-1226).
+// fetchShareGroupOffsets asks for the start offsets of share groups. Since version 1 the response has their lag too (KIP-1226).
 func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client Client) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for id := range groups {
@@ -191,12 +191,12 @@ func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client 
 			continue
 		}
 		resp := shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse)
-		for _, answer := range resp.Groups {
-			g := groups.recordOutcome(answer.GroupID, kerr.ErrorForCode(answer.ErrorCode))
+		for _, result := range resp.Groups {
+			g := groups.recordOutcome(result.GroupID, kerr.ErrorForCode(result.ErrorCode))
 			if g == nil {
 				continue
 			}
-			for _, t := range answer.Topics {
+			for _, t := range result.Topics {
 				for _, p := range t.Partitions {
 					position := newPosition(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition})
 					if position.Err = kerr.ErrorForCode(p.ErrorCode); position.Err == nil {
@@ -215,8 +215,8 @@ func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client 
 // ReadLag asks the leaders for the start and end of each partition in which one of the groups has a position, and computes
 // the lag there. Call it once, after FetchOffsets: an end that was read before the last commit would make the lag too small.
 //
-// A partition whose leader does not answer has the error in its position. ReadLag returns an error only if no leader has
-// answered; the error is that of the client.
+// A partition whose leader does not respond has the error in its position. ReadLag returns an error only if no leader has
+// responded; the error is that of the client.
 func ReadLag(ctx context.Context, client Client, groups ...*GroupOffsets) error {
 	wanted := map[protocol.TopicPartition]bool{}
 	for _, g := range groups {

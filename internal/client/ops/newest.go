@@ -18,7 +18,7 @@ import (
 // metadata.
 
 // NewestTopics lists all topics, by querying the broker with the newest metadata. If this user may not read the state of the
-// metadata quorum, any broker may answer.
+// metadata quorum, any broker may respond.
 func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	newest, err := c.newestBroker(ctx)
 	if err != nil {
@@ -52,11 +52,11 @@ func (a *Admin) AllTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
 	return allTopics(ctx, a.target)
 }
 
-// listAndProbeBrokers lists the registered brokers and checks that each answers: the controller notices a crashed
+// listAndProbeBrokers lists the registered brokers and checks that each responds: the controller notices a crashed
 // broker only after some seconds. The list comes from the broker with the newest metadata. That broker is
 // returned too, for further requests.
 func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.Requestor, error) {
-	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not answer
+	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not respond
 	var newest kmsg.Requestor = c.client
 	for asked := int32(-1); ; {
 		req := kmsg.NewPtrDescribeClusterRequest()
@@ -116,7 +116,7 @@ func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.Desc
 }
 
 // brokerWithNewestMetadata returns the broker with the highest version, preferring the lowest id in a tie. It returns -1 if no broker
-// answered.
+// responded.
 func brokerWithNewestMetadata(versions map[int32]int64) int32 {
 	newest := int32(-1)
 	for id, version := range versions {
@@ -152,7 +152,7 @@ func allTopics(ctx context.Context, from kmsg.Requestor) (*kmsg.MetadataResponse
 	m := resp.(*kmsg.MetadataResponse)
 	for _, t := range m.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil || t.Topic == nil {
-			return nil, wrapError(cmp.Or(err, errNoAnswer), "cannot read a topic")
+			return nil, wrapError(cmp.Or(err, errNoResponse), "cannot read a topic")
 		}
 	}
 	return m, nil

@@ -13,7 +13,7 @@ type Nodes struct {
 	Newest          *Admin  // see [Admin.Newest]
 }
 
-// Nodes lists the nodes. Unlike [Cluster.State], it needs no rights and no leader of the metadata quorum.
+// Nodes lists the nodes. Unlike [Cluster.State], it needs no permissions and no leader of the metadata quorum.
 func (a *Admin) Nodes(ctx context.Context) (*Nodes, error) {
 	limited, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()

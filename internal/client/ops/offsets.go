@@ -17,10 +17,10 @@ const (
 	LatestOffset   = -1
 )
 
-// errNoAnswer is the error of a partition or group that is missing from a response.
-var errNoAnswer = errors.New("no answer")
+// errNoResponse is the error of a partition or group that is missing from a response.
+var errNoResponse = errors.New("no response")
 
-// ListedOffset is the answer of a partition's leader to ListOffsets.
+// ListedOffset is the response of a partition's leader to ListOffsets.
 type ListedOffset struct {
 	Offset int64 // -1 if Err is set, or if all records are older than the timestamp
 	Err    error
@@ -50,7 +50,7 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	req.ReplicaID = -1
 	req.IsolationLevel = isolation
 	for _, name := range slices.SortedFunc(slices.Values(partitions), compareTopicPartitions) {
-		listed[name] = ListedOffset{Offset: -1, Err: errNoAnswer}
+		listed[name] = ListedOffset{Offset: -1, Err: errNoResponse}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
 		}
@@ -72,7 +72,7 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 			for _, p := range t.Partitions {
 				o := ListedOffset{Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)}
 				if o.Err == nil && o.Offset < 0 && timestamp < 0 { // every log has a start and an end
-					o.Err = errNoAnswer
+					o.Err = errNoResponse
 				}
 				if o.Err != nil {
 					o.Offset = -1
@@ -84,7 +84,7 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	return listed
 }
 
-// unreachableError returns one of the errors if no broker has answered for any partition, and nil otherwise.
+// unreachableError returns one of the errors if no broker has responded for any partition, and nil otherwise.
 func (l ListedOffsets) unreachableError() (err error) {
 	for _, o := range l {
 		if o.Err == nil || errors.As(o.Err, new(*kerr.Error)) {

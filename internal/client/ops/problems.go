@@ -16,7 +16,7 @@ const (
 // Symptoms is what a client can see of a cluster's problems without the brokers' lists of incidents.
 type Symptoms struct {
 	NoQuorum     bool
-	Down         []int32 // brokers that are fenced or do not answer
+	Down         []int32 // brokers that are fenced or do not respond
 	VotersBehind []int32
 	// A partition is counted once, in the first of these that fits.
 	Leaderless  PartitionTally
@@ -76,7 +76,7 @@ func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
 		add(incident.KindQuorum, "What the brokers say of brokers and partitions may be old: the metadata quorum has no leader", "start the controllers")
 	}
 	for _, id := range seen.Down {
-		add(fmt.Sprint(incident.KindBroker, " ", id), fmt.Sprintf("Broker %d is down or does not answer", id), "start it; its log says why it stopped")
+		add(fmt.Sprint(incident.KindBroker, " ", id), fmt.Sprintf("Broker %d is down or does not respond", id), "start it; its log says why it stopped")
 	}
 	for _, id := range seen.VotersBehind {
 		add(fmt.Sprint(kindVoter, " ", id), fmt.Sprintf("Voter %d of the metadata quorum is down or lagging", id), "start it, or wait until it has caught up")

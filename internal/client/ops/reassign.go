@@ -35,7 +35,7 @@ const ReassignmentRateKey = "barnabas.reassignment.bytes.per.second"
 const reassignedAtOnce = 1000
 
 // Reassign starts the moves with AlterPartitionReassignments requests, and does not wait for the copies. The error joins
-// one error for each move that was refused; the other moves have started.
+// one error for each move that was rejected; the other moves have started.
 func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 	var errs []error
 	for some := range slices.Chunk(moves, reassignedAtOnce) {
@@ -75,11 +75,11 @@ type ongoingReassignment struct{ origin, target []int32 }
 func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoingReassignment, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.TimeoutMillis = c.timeoutMs
-	answer, err := newest.Request(ctx, req)
+	raw, err := newest.Request(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	resp := answer.(*kmsg.ListPartitionReassignmentsResponse)
+	resp := raw.(*kmsg.ListPartitionReassignmentsResponse)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ type OffsetChange struct {
 	Note      string `json:"-"` // why Offset is not the offset that was asked for; usually empty
 }
 
-// RefuseShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
+// RejectShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
 func RefuseShareGroup(g *Group) error {
 	if g.Type == ShareGroup {
 		return &Error{Op: "cannot reset the offsets of group " + g.ID, Reason: "it is a share group"}
@@ -59,7 +59,7 @@ func RefuseShareGroup(g *Group) error {
 // sorted by topic and partition, and includes offsets that stay the same. PlanReset changes nothing; see [CommitOffsets]
 // and [SetShareOffsets].
 //
-// It fails if an offset of any partition cannot be listed. Otherwise a missing answer would look like "all records are
+// It fails if an offset of any partition cannot be listed. Otherwise a missing response would look like "all records are
 // older", and the group would skip everything that it has not read.
 func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Reset) ([]OffsetChange, error) {
 	if current.Err != nil {
@@ -89,7 +89,7 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 	return changes, nil
 }
 
-// newOffset computes the new offset of one partition. atTime is the leader's answer for r.Time. It does no I/O.
+// newOffset computes the new offset of one partition. atTime is the leader's response for r.Time. It does no I/O.
 func (r *Reset) newOffset(p Position, atTime int64) (OffsetChange, error) {
 	c := OffsetChange{Topic: p.Topic, Partition: p.Partition, From: p.Committed}
 	if p.Committed < 0 && p.Err != nil && (r.Method == ToCurrent || r.Method == ShiftBy) {
@@ -144,7 +144,7 @@ func SetShareOffsets(ctx context.Context, client Client, group string, changes [
 	results := map[protocol.TopicPartition]error{}
 	for _, c := range changes {
 		byTopic[c.Topic] = append(byTopic[c.Topic], kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: c.Partition, StartOffset: c.Offset})
-		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoAnswer
+		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoResponse
 	}
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
@@ -173,7 +173,7 @@ const (
 	offsetRecordBytes = 160
 )
 
-// SplitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and refuses a larger one with
+// SplitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and rejects a larger one with
 // INVALID_COMMIT_OFFSET_SIZE. A part has 1,500 to 6,000 offsets, depending on the lengths of the names.
 func SplitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) {
 	first, size := 0, 0
@@ -198,7 +198,7 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset = c.Partition, c.Offset
 		byTopic[c.Topic] = append(byTopic[c.Topic], p)
-		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoAnswer
+		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoResponse
 	}
 
 	// Since version 10, requests and responses name topics by id. The request gets both, for any version.

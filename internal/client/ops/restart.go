@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// RestartVerdict is the answer to the question whether a broker can be restarted now.
+// RestartVerdict says whether a broker can be restarted now.
 type RestartVerdict struct {
 	Broker     int32 `json:"broker"`
 	CanRestart bool  `json:"canRestart"` // Invariant: true if and only if Reasons is empty
@@ -18,7 +18,7 @@ type RestartVerdict struct {
 	Unchecked string `json:"unchecked,omitempty"`
 }
 
-// CheckRestart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the
+// CheckRestart decides whether a broker can be restarted now. The verdict is no if a restart now would make a partition or the
 // metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that.
 func CheckRestart(s *State, id int32) RestartVerdict {
 	v := RestartVerdict{Broker: id, Reasons: []string{}, Outage: []string{}}
@@ -80,7 +80,7 @@ func checkRestartVoter(s *State, v *RestartVerdict) {
 	}
 	votes, left := false, 0 // votes is true if the broker is an in-sync voter
 	for _, voter := range s.Quorum.Voters {
-		// A voter counts as in sync for voterLag after its stop. The state of its broker tells of the stop at once.
+		// A voter counts as in sync for voterLag after its stop. The state of its broker shows the stop at once.
 		isDown := s.Broker(voter.ID) != nil && !s.IsLive(voter.ID)
 		if voter.ID == v.Broker {
 			votes = voter.InSync

@@ -10,16 +10,16 @@ import (
 
 func TestRestartVerdict(t *testing.T) {
 	three := []int32{1, 2, 3}
-	brokers := func(away ...int32) (list []ops.Broker) {
+	brokers := func(offline ...int32) (list []ops.Broker) {
 		for _, id := range three {
-			list = append(list, ops.Broker{ID: id, Live: !slices.Contains(away, id)})
+			list = append(list, ops.Broker{ID: id, Live: !slices.Contains(offline, id)})
 		}
 		return list
 	}
-	quorum := func(away ...int32) *ops.Quorum {
+	quorum := func(offline ...int32) *ops.Quorum {
 		q := &ops.Quorum{Leader: 1}
 		for _, id := range three {
-			q.Voters = append(q.Voters, ops.Voter{ID: id, InSync: !slices.Contains(away, id)})
+			q.Voters = append(q.Voters, ops.Voter{ID: id, InSync: !slices.Contains(offline, id)})
 		}
 		return q
 	}
@@ -38,7 +38,7 @@ func TestRestartVerdict(t *testing.T) {
 			Partitions: []ops.Partition{{Topic: "t", Replicas: three, ISR: []int32{1, 2}, MinISR: 2}}}},
 		{name: "one has crashed and is not fenced yet", broker: 2, reason: "too few other", state: ops.State{Brokers: brokers(3), Quorum: quorum(),
 			Partitions: []ops.Partition{{Topic: "t", Replicas: three, ISR: three, MinISR: 2}}}},
-		{name: "one that is away", broker: 3, state: ops.State{Brokers: brokers(3), Quorum: quorum(3),
+		{name: "one that is offline", broker: 3, state: ops.State{Brokers: brokers(3), Quorum: quorum(3),
 			Partitions: []ops.Partition{{Topic: "t", Replicas: three, ISR: three, MinISR: 2}}}},
 		{name: "the only replica", broker: 2, outage: "unavailable during the restart", state: ops.State{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []ops.Partition{{Topic: "t", Replicas: []int32{2}, ISR: []int32{2}, MinISR: 1}}}},

@@ -19,7 +19,7 @@ func (s *State) SetSizes(sizes map[protocol.TopicPartition]int64) {
 	}
 }
 
-// PartitionSizes returns the size of each partition and the free disk space of each broker. Brokers that do not answer are
+// PartitionSizes returns the size of each partition and the free disk space of each broker. Brokers that do not respond are
 // left out.
 func (c *Cluster) PartitionSizes(ctx context.Context) (sizes map[protocol.TopicPartition]int64, room map[int32]int64, err error) {
 	replicas, dirs, err := c.ReplicaSizes(ctx)

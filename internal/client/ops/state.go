@@ -33,7 +33,7 @@ type Broker struct {
 	ID      int32
 	Rack    string
 	Address string // "" if the broker appears only in replica lists
-	Live    bool   // the broker is not fenced and answers requests
+	Live    bool   // the broker is not fenced and responds to requests
 }
 
 // Partition is the state of a partition that is needed to plan reassignments.
@@ -101,7 +101,7 @@ func (s *State) Broker(id int32) *Broker {
 	return nil
 }
 
-// IsLive reports whether a broker is unfenced and answers requests.
+// IsLive reports whether a broker is unfenced and responds to requests.
 func (s *State) IsLive(id int32) bool {
 	b := s.Broker(id)
 	return b != nil && b.Live
@@ -138,7 +138,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 }
 
 // FindOffline sets Offline for the partitions whose leader cannot serve them, because the disk is lost or has failed. It asks
-// only live leaders. If one of them fails, the answers of the others are still used.
+// only live leaders. If one of them fails, the responses of the others are still used.
 func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
 	var names []protocol.TopicPartition
 	for i := range s.Partitions {
@@ -172,7 +172,7 @@ func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 	req.Topics = append(req.Topics, topic)
 	shards := c.client.RequestSharded(ctx, req)
 	if len(shards) == 0 {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
 	err := shards[0].Err

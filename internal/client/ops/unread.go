@@ -22,7 +22,7 @@ const countTimeout = 10 * time.Second
 // CountUnread counts the records among the Unread offsets of positions that [ReadLag] has filled in. It reads these records,
 // so it takes as long as a consumer would, and needs Read on their topics. It fails if a position has an error.
 //
-// A share group does not tell which offsets above its start it has finished. While there are such offsets, the count can be
+// A share group does not report which offsets above its start it has finished. While there are such offsets, the count can be
 // too high, but it is never higher than Unread.
 func CountUnread(ctx context.Context, client *kgo.Client, positions []Position) (RecordCount, error) {
 	var names []protocol.TopicPartition

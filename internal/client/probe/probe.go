@@ -21,7 +21,7 @@ import (
 
 // Result is what the probe has found out about an address.
 type Result struct {
-	Kafka      bool // the server answers ApiVersions requests
+	Kafka      bool // the server responds to ApiVersions requests
 	TLS        bool
 	SASL       bool
 	Mechanisms []string // the SASL mechanisms that the broker offers
@@ -63,8 +63,8 @@ func (r *Result) String() string {
 	return s.String()
 }
 
-// answerMaxBytes is much larger than any response to the requests that the probe sends.
-const answerMaxBytes = 1 << 20
+// responseMaxBytes is much larger than any response to the requests that the probe sends.
+const responseMaxBytes = 1 << 20
 
 // Ask probes the address, first without TLS and then with it. It returns an error only if it cannot connect or ctx ends.
 func Ask(ctx context.Context, address string) (Result, error) {
@@ -76,13 +76,13 @@ func Ask(ctx context.Context, address string) (Result, error) {
 	return r, err
 }
 
-// patience limits one attempt, because a server for another protocol may never answer.
-const patience = 3 * time.Second
+// timeout limits one attempt, because a server for another protocol may never respond.
+const timeout = 3 * time.Second
 
 // probeOnce connects once and records its findings in r. It returns an error only if it cannot connect; a failed handshake or
 // request is not an error.
 func probeOnce(ctx context.Context, address string, useTLS bool, r *Result) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -127,7 +127,7 @@ func (r *Result) askVersionsAndMechanisms(c net.Conn) error {
 		return err
 	}
 	if versions.ErrorCode != 0 {
-		return errors.New("no answer to ApiVersions")
+		return errors.New("no response to ApiVersions")
 	}
 	r.Kafka = true
 	var handshake kmsg.SASLHandshakeResponse
@@ -140,7 +140,7 @@ func (r *Result) askVersionsAndMechanisms(c net.Conn) error {
 	return nil
 }
 
-// roundTrip sends a request and reads the answer.
+// roundTrip sends a request and reads the response.
 func roundTrip(out io.Writer, in io.Reader, req kmsg.Request, resp kmsg.Response) error {
 	const correlationID = 1
 	if _, err := out.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("barnabas-probe")).AppendRequest(nil, req, correlationID)); err != nil {
@@ -151,8 +151,8 @@ func roundTrip(out io.Writer, in io.Reader, req kmsg.Request, resp kmsg.Response
 		return err
 	}
 	size := binary.BigEndian.Uint32(head[:])
-	if size < 4 || size > answerMaxBytes || binary.BigEndian.Uint32(head[4:]) != correlationID {
-		return fmt.Errorf("the answer begins with % x, which is not Kafka's", head)
+	if size < 4 || size > responseMaxBytes || binary.BigEndian.Uint32(head[4:]) != correlationID {
+		return fmt.Errorf("the response begins with % x, which is not Kafka's", head)
 	}
 	var body bytes.Buffer // grows with the bytes received, not with the announced size
 	if _, err := io.CopyN(&body, in, int64(size)-4); err != nil {

@@ -68,7 +68,7 @@ var (
 // record that compaction has used. Each key that the partition has all the time is therefore read. Read ends when it has
 // caught up, or has reached records that are not compacted yet.
 //
-// Read sends Fetch requests itself. The library's consumer does not tell whether an empty poll means a leader with errors,
+// Read sends Fetch requests itself. The library's consumer does not report whether an empty poll means a leader with errors,
 // a quota, or offsets without records.
 func Read(ctx context.Context, client *kgo.Client, ranges []Range, options ReadOptions, each func([]*kgo.Record) error) error {
 	r := &reader{client: client, options: options, each: each}
@@ -216,20 +216,20 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		topicID   kadm.TopicID // from v13 on, a response has the id instead of the name
 		partition int32
 	}
-	answers := map[key]*kmsg.FetchResponseTopicPartition{}
+	responses := map[key]*kmsg.FetchResponseTopicPartition{}
 	mayWithhold := false // a quota or the size limit may be the reason why a partition has no data
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 		mayWithhold = resp.ThrottleMillis > 0
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
-				answers[key{t.Topic, t.TopicID, p.Partition}] = &t.Partitions[i]
+				responses[key{t.Topic, t.TopicID, p.Partition}] = &t.Partitions[i]
 				mayWithhold = mayWithhold || len(p.RecordBatches) > 0
 			}
 		}
 	}
 	for _, c := range cursors {
-		p := cmp.Or(answers[key{topic: c.Topic, partition: c.Partition}], answers[key{topicID: c.topicID, partition: c.Partition}])
+		p := cmp.Or(responses[key{topic: c.Topic, partition: c.Partition}], responses[key{topicID: c.topicID, partition: c.Partition}])
 		before := c.Start
 		var fatal error
 		switch {
@@ -253,7 +253,7 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 }
 
 // handleEmptyFetch ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed
-// the rest. Apache Kafka gives the same answer when a read from remote storage (KIP-405) takes too long. So the range stays
+// the rest. Apache Kafka gives the same response when a read from remote storage (KIP-405) takes too long. So the range stays
 // if it begins below the first offset on the leader's own disk.
 func (r *reader) handleEmptyFetch(ctx context.Context, c *cursor) error {
 	const (

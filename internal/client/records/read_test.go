@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// emptyBroker leads orders-0, which ends at offset 10. It answers the first fetches without records and without an error.
+// emptyBroker leads orders-0, which ends at offset 10. It responds to the first fetches without records and without an error.
 type emptyBroker struct {
 	port               int32
 	localStart         int64
@@ -38,7 +38,7 @@ func (b emptyBroker) serve(conn net.Conn) {
 		if key == kmsg.Fetch {
 			fetches++
 		}
-		resp := b.answer(key, fetches)
+		resp := b.resp(key, fetches)
 		resp.SetVersion(int16(binary.BigEndian.Uint16(request[2:])))
 		frame := append(make([]byte, 4), request[4:8]...) // the size, and the correlation id
 		if resp.IsFlexible() && key != kmsg.ApiVersions {
@@ -50,7 +50,7 @@ func (b emptyBroker) serve(conn net.Conn) {
 	}
 }
 
-func (b emptyBroker) answer(key kmsg.Key, fetches int) kmsg.Response {
+func (b emptyBroker) resp(key kmsg.Key, fetches int) kmsg.Response {
 	switch key {
 	case kmsg.Metadata:
 		return &kmsg.MetadataResponse{
@@ -75,7 +75,7 @@ func (b emptyBroker) answer(key kmsg.Key, fetches int) kmsg.Response {
 	}}
 }
 
-func TestEmptyAnswerFromRemoteStorageIsNotTheEnd(t *testing.T) {
+func TestEmptyResponseFromRemoteStorageIsNotTheEnd(t *testing.T) {
 	for name, tt := range map[string]struct {
 		broker emptyBroker
 		want   error

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// DefaultBatchBytes is the largest batch that the client library writes unless it is told otherwise.
+	// DefaultBatchBytes is the largest batch that the client library writes by default.
 	DefaultBatchBytes = 1_000_012
 	// MaxBatchBytes is the largest batch that fits in a request of the size that brokers accept by default.
 	MaxBatchBytes = 100<<20 - 1<<10

@@ -41,9 +41,9 @@ type Container struct {
 	// FileOnly is true if the file is mounted for Bitnami's image, which then takes no keys from variables.
 	FileOnly bool
 
-	Refusals []Finding // reasons not to start
-	Warnings []Finding
-	Unused   []string // the variables that are set and whose handling is Unused; filled by Translate
+	Rejections []Finding // reasons not to start
+	Warnings   []Finding
+	Unused     []string // the variables that are set and whose handling is Unused; filled by Translate
 
 	files  Files
 	values map[string]string
@@ -136,7 +136,7 @@ func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// read returns the content of a file without its last line breaks, as a shell reads it. It refuses subject if it cannot.
+// read returns the content of a file without its last line breaks, as a shell reads it. It rejects subject if it cannot.
 func (c *Container) read(subject, file string) string {
 	content, err := c.files.ReadFile(file)
 	var withPath *fs.PathError
@@ -144,7 +144,7 @@ func (c *Container) read(subject, file string) string {
 		err = withPath.Err // the path may be a password that was put into the wrong variable
 	}
 	if err != nil {
-		c.refuse(subject, "cannot read the file: %v", err)
+		c.reject(subject, "cannot read the file: %v", err)
 	}
 	return strings.TrimRight(string(content), "\r\n")
 }
@@ -167,9 +167,9 @@ func (c *Container) first(names ...string) string {
 	return ""
 }
 
-func (c *Container) refuse(subject, format string, args ...any) {
-	if f := (Finding{subject, fmt.Sprintf(format, args...)}); !slices.Contains(c.Refusals, f) {
-		c.Refusals = append(c.Refusals, f)
+func (c *Container) reject(subject, format string, args ...any) {
+	if f := (Finding{subject, fmt.Sprintf(format, args...)}); !slices.Contains(c.Rejections, f) {
+		c.Rejections = append(c.Rejections, f)
 	}
 }
 

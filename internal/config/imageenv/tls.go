@@ -60,7 +60,7 @@ func (t *translation) mapBitnamiTLS() {
 	givenFormat := t.use("KAFKA_TLS_TYPE")
 	format := cmp.Or(givenFormat, "JKS")
 	if format != "JKS" && format != "PEM" {
-		t.refuse("KAFKA_TLS_TYPE", "must be JKS or PEM")
+		t.reject("KAFKA_TLS_TYPE", "must be JKS or PEM")
 		return
 	}
 	keyStore := t.findBitnami("certs/kafka.keystore." + strings.ToLower(format))

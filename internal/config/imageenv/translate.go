@@ -199,23 +199,23 @@ func (t *translation) mapApplyDir() {
 	}
 }
 
-// checkRestrictions refuses what restricts access in another image and has no equivalent here.
+// checkRestrictions rejects what restricts access in another image and has no equivalent here.
 func (t *translation) checkRestrictions() {
 	hasZooKeeper := t.setting("zookeeper.connect") != ""
 	if protocol := t.use("KAFKA_ZOOKEEPER_PROTOCOL"); hasZooKeeper && protocol != "" && protocol != "PLAINTEXT" {
-		t.refuse("KAFKA_ZOOKEEPER_PROTOCOL", "Barnabas does not map this value, so it would connect to ZooKeeper without TLS and login. Set zookeeper.ssl.* or a JAAS file instead")
+		t.reject("KAFKA_ZOOKEEPER_PROTOCOL", "Barnabas does not map this value, so it would connect to ZooKeeper without TLS and login. Set zookeeper.ssl.* or a JAAS file instead")
 	}
 	allow := strings.ToLower(t.use("ALLOW_PLAINTEXT_LISTENER"))
 	if !slices.Contains([]string{"", "yes", "true", "1"}, allow) && !slices.ContainsFunc(t.in.Listeners, func(l Listener) bool { return l.TLS || l.SASL }) {
-		t.refuse("ALLOW_PLAINTEXT_LISTENER", "it forbids plain text, and no listener has TLS or SASL")
+		t.reject("ALLOW_PLAINTEXT_LISTENER", "it forbids plain text, and no listener has TLS or SASL")
 	}
 	scripts, err := t.files.ReadDir(bitnamiScriptsDir)
 	if err != nil && !isMissing(err) {
-		t.refuse(bitnamiScriptsDir, "cannot look for scripts: %v", err)
+		t.reject(bitnamiScriptsDir, "cannot look for scripts: %v", err)
 	}
 	for _, script := range scripts {
 		if strings.HasSuffix(script.Name(), ".sh") {
-			t.refuse(path.Join(bitnamiScriptsDir, script.Name()), "Barnabas runs no scripts, so their restrictions would not apply. Run it in a container of its own")
+			t.reject(path.Join(bitnamiScriptsDir, script.Name()), "Barnabas runs no scripts, so their restrictions would not apply. Run it in a container of its own")
 		}
 	}
 	if t.ServerProperties != "" {
@@ -227,11 +227,11 @@ func (t *translation) checkRestrictions() {
 		dirs = append(dirs, "/opt/kafka/config") // wurstmeister's image
 	}
 	if file := t.find("server.properties", dirs...); file != "" {
-		t.refuse(file, "Barnabas does not read this file, so its restrictions would not apply. Mount it as /etc/barnabas/server.properties")
+		t.reject(file, "Barnabas does not read this file, so its restrictions would not apply. Mount it as /etc/barnabas/server.properties")
 	}
 }
 
-// reportRest gives each variable of another image that has had no effect its refusal or its warning.
+// reportRest gives each variable of another image that has had no effect its rejection or its warning.
 func (t *translation) reportRest() {
 	// Package config reads these.
 	t.ClusterID()
@@ -241,8 +241,8 @@ func (t *translation) reportRest() {
 		v, isKnown := Lookup(name)
 		switch {
 		case t.values[name] == "" || t.used[name]:
-		case v.Handling == Refused:
-			t.refuse(name, "%s", v.Reason)
+		case v.Handling == Rejected:
+			t.reject(name, "%s", v.Reason)
 		case v.Handling == Unused:
 			t.Unused = append(t.Unused, name)
 		case isKnown:

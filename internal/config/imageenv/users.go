@@ -49,7 +49,7 @@ func (t *translation) mapUsers() {
 		case l.InterBroker:
 			nodeMechanism = t.setting("sasl.mechanism.inter.broker.protocol")
 		case clients == nil && t.out.JAASFile == "" && !t.hasJAASKey() && t.setting(scramUsersKey)+t.setting(scramUsersKey+".file") == "":
-			t.refuseDefaultPassword("KAFKA_CLIENT_PASSWORDS")
+			t.rejectDefaultPassword("KAFKA_CLIENT_PASSWORDS")
 		}
 		for _, mechanism := range splitList(cmp.Or(t.setting(listenerKey(l.Name, mechanismsKey)), t.setting(mechanismsKey))) {
 			if mechanism != "PLAIN" && !isSCRAM(mechanism) {
@@ -116,11 +116,11 @@ func (t *translation) clientUsers() (users []user) {
 		names = []string{"user"}
 	}
 	if len(names) > 0 && len(passwords) == 0 {
-		t.refuseDefaultPassword("KAFKA_CLIENT_PASSWORDS")
+		t.rejectDefaultPassword("KAFKA_CLIENT_PASSWORDS")
 		return nil
 	}
 	if len(names) != len(passwords) {
-		t.refuse("KAFKA_CLIENT_PASSWORDS", "has %d passwords for %d users. Commas, semicolons and spaces separate them", len(passwords), len(names))
+		t.reject("KAFKA_CLIENT_PASSWORDS", "has %d passwords for %d users. Commas, semicolons and spaces separate them", len(passwords), len(names))
 		return nil
 	}
 	for i, name := range names {
@@ -131,10 +131,10 @@ func (t *translation) clientUsers() (users []user) {
 	return users
 }
 
-// newUser returns the zero user if it refuses the name or the password.
+// newUser returns the zero user if it rejects the name or the password.
 func (t *translation) newUser(variable, name, password string) user {
 	if strings.ContainsFunc(name+password, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }) {
-		t.refuse(variable, "a password or its user's name has a double quote, a backslash or a control character")
+		t.reject(variable, "a password or its user's name has a double quote, a backslash or a control character")
 		return user{}
 	}
 	if password == bitnamiPassword {
@@ -143,8 +143,8 @@ func (t *translation) newUser(variable, name, password string) user {
 	return user{name, password}
 }
 
-func (t *translation) refuseDefaultPassword(variable string) {
-	t.refuse(variable, "must be set for a listener with SASL. Bitnami's image would use a published default password, and Barnabas has none")
+func (t *translation) rejectDefaultPassword(variable string) {
+	t.reject(variable, "must be set for a listener with SASL. Bitnami's image would use a published default password, and Barnabas has none")
 }
 
 // setJAAS sets the JAAS configuration of a mechanism on a listener, unless a key or the JAAS file has one. isOfNodes is true if
@@ -159,7 +159,7 @@ func (t *translation) setJAAS(l Listener, mechanism string, isOfNodes bool, user
 		}
 		switch password := t.values[prefix+"PASSWORD"]; {
 		case password == "" && !isConfigured:
-			t.refuseDefaultPassword(prefix + "PASSWORD")
+			t.rejectDefaultPassword(prefix + "PASSWORD")
 		case password != "" && (!isConfigured || isSCRAM(mechanism)):
 			givenName := t.use(prefix + "USER")
 			node = t.newUser(prefix+"PASSWORD", cmp.Or(givenName, name), t.use(prefix+"PASSWORD"))

@@ -10,9 +10,9 @@ type Handling string
 
 // The values are the words in docs/reference/image.md.
 const (
-	Used    Handling = "used"      // it has the effect that it has in its image
-	Unused  Handling = "no effect" // it configures something that Barnabas does not have
-	Refused Handling = "refused"   // it stops the start
+	Used     Handling = "used"      // it has the effect that it has in its image
+	Unused   Handling = "no effect" // it configures something that Barnabas does not have
+	Rejected Handling = "rejected"  // it stops the start
 )
 
 // Variable is a variable of another image that is not the name of a configuration key.
@@ -20,7 +20,7 @@ type Variable struct {
 	Name     string
 	Handling Handling
 	FromFile bool   // Name_FILE may name a file that has the value
-	Reason   string // why it is refused, and what to do
+	Reason   string // why it is rejected, and what to do
 }
 
 // listenerClientAuth stands in [Variables] for one variable of each listener.
@@ -50,12 +50,12 @@ var variables = slices.Concat(
 		"KAFKA_SKIP_KRAFT_STORAGE_INIT", "KAFKA_KRAFT_VERSION",
 		"KAFKA_ZOOKEEPER_USER", "KAFKA_ZOOKEEPER_PASSWORD", "KAFKA_ZOOKEEPER_TLS_TYPE", "KAFKA_ZOOKEEPER_TLS_VERIFY_HOSTNAME",
 		"KAFKA_ZOOKEEPER_TLS_KEYSTORE_PASSWORD", "KAFKA_ZOOKEEPER_TLS_TRUSTSTORE_FILE", "KAFKA_ZOOKEEPER_TLS_TRUSTSTORE_PASSWORD"),
-	group(Variable{Handling: Refused, Reason: "Barnabas runs no commands. Put the command's result into the variable that needs it"},
+	group(Variable{Handling: Rejected, Reason: "Barnabas runs no commands. Put the command's result into the variable that needs it"},
 		"HOSTNAME_COMMAND", "PORT_COMMAND", "RACK_COMMAND", "BROKER_ID_COMMAND",
 		"KAFKA_BROKER_ID_COMMAND", "KAFKA_NODE_ID_COMMAND", "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND"),
-	group(Variable{Handling: Refused, Reason: "Barnabas does not run this, so its restrictions would not apply. Set the keys with KAFKA_* variables"},
+	group(Variable{Handling: Rejected, Reason: "Barnabas does not run this, so its restrictions would not apply. Set the keys with KAFKA_* variables"},
 		"CUSTOM_INIT_SCRIPT", "KAFKA_EXTRA_FLAGS"),
-	group(Variable{Handling: Refused, Reason: "Barnabas does not map this variable, so clients would need no certificate. Set " + listenerClientAuth},
+	group(Variable{Handling: Rejected, Reason: "Barnabas does not map this variable, so clients would need no certificate. Set " + listenerClientAuth},
 		"KAFKA_TLS_INTER_BROKER_AUTH"),
 )
 

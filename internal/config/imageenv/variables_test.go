@@ -45,15 +45,15 @@ func TestVariablesAreHandledAsListed(t *testing.T) {
 	for _, v := range Variables() {
 		c := Open([]string{v.Name + "=yes"}, "", noFiles)
 		c.Translate(Input{})
-		if isRefused := len(c.Refusals) > 0; isRefused != (v.Handling == Refused) {
-			t.Errorf("%s: refusals are %v", v.Name, c.Refusals)
+		if isRejected := len(c.Rejections) > 0; isRejected != (v.Handling == Rejected) {
+			t.Errorf("%s: rejections are %v", v.Name, c.Rejections)
 		}
 		if isUnused := slices.Contains(c.Unused, v.Name); isUnused != (v.Handling == Unused) {
 			t.Errorf("%s: unused are %v", v.Name, c.Unused)
 		}
 		c = Open([]string{v.Name + "_FILE=/missing"}, "", noFiles)
-		if isRead := len(c.Refusals) > 0; isRead != v.FromFile {
-			t.Errorf("%s_FILE: refusals are %v", v.Name, c.Refusals)
+		if isRead := len(c.Rejections) > 0; isRead != v.FromFile {
+			t.Errorf("%s_FILE: rejections are %v", v.Name, c.Rejections)
 		}
 	}
 }

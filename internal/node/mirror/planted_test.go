@@ -22,7 +22,7 @@ type plantedBug struct {
 
 const (
 	switchFile  = "../../client/mirrorctl/switch.go"
-	wayBackFile = "../../client/mirrorctl/way_back.go"
+	wayBackFile = "../../client/mirrorctl/failback.go"
 )
 
 var plantedBugs = []plantedBug{

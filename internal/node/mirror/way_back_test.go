@@ -49,7 +49,7 @@ func TestSwitchWithoutWritesIsUndoneWithoutFiles(t *testing.T) {
 
 	source.beginTransaction() // the failover writes a marker
 	target.awaitEqual(source)
-	contains(t, target.run("mirror failover m"), "the source still answers")
+	contains(t, target.run("mirror failover m"), "the source still responds")
 	target.run("mirror failover m -x")
 	contains(t, target.run("mirror resume m"), "does not copy 1 of 1 topic: see `barnabas mirror undo m`")
 	contains(t, target.run(createLine(source, "orders --replace")), "does not copy 1 of 1 topic")

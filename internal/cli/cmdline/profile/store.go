@@ -69,7 +69,7 @@ func (s Store) Names() (names []string, err error) {
 	return names, err
 }
 
-// Load reads a profile. It refuses a file that other users may read or write, because a profile can hold a password.
+// Load reads a profile. It rejects a file that other users may read or write, because a profile can hold a password.
 func (s Store) Load(name string) (*Profile, error) {
 	path, err := s.Path(name)
 	if err != nil {

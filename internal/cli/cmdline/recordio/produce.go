@@ -281,7 +281,7 @@ func (p *singleProducer) close() {
 	}
 }
 
-// Ping checks quickly whether a broker answers. The producer itself would retry until the records time out, and the timeout
+// Ping checks quickly whether a broker responds. The producer itself would retry until the records time out, and the timeout
 // error would hide the cause.
 func Ping(e *session.Env, cl *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)

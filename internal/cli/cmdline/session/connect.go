@@ -55,7 +55,7 @@ func (e *Env) ClientConfig() (*clientconf.Client, error) {
 	return c, nil
 }
 
-// PropertyFlags returns the client properties of the command line. It refuses a key that has no effect.
+// PropertyFlags returns the client properties of the command line. It rejects a key that has no effect.
 func (e *Env) PropertyFlags() (properties []config.Property, err error) {
 	pairs, err := cmdline.KeyValues(e.Properties)
 	if err != nil {
@@ -131,16 +131,16 @@ func (e *Env) WithAdmin(fn func(ctx context.Context, c *ops.Admin) error) error 
 	return e.PollWithAdmin(0, 0, func(ctx context.Context, a *ops.Admin) (bool, error) { return true, fn(ctx, a) })
 }
 
-// PollWithAdmin calls fn with an admin client every interval, until fn reports done or the duration patience has elapsed. Each
+// PollWithAdmin calls fn with an admin client every interval, until fn reports done or timeout has elapsed. Each
 // call is limited by --timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
-func (e *Env) PollWithAdmin(interval, patience time.Duration, fn func(ctx context.Context, a *ops.Admin) (done bool, err error)) error {
+func (e *Env) PollWithAdmin(interval, timeout time.Duration, fn func(ctx context.Context, a *ops.Admin) (done bool, err error)) error {
 	cl, err := e.Connect()
 	if err != nil {
 		return err
 	}
 	a := ops.NewAdmin(cl, e.Timeout, e.Connect)
 	defer a.Close()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(timeout); ; {
 		ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
 		done, err := fn(ctx, a)
 		cancel()

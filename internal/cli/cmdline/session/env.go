@@ -58,7 +58,7 @@ type Env struct {
 	firstConnectAt time.Time // when the wait for such a broker began
 
 	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
-	lines  *bufio.Reader      // reads the answers to prompts from stdin
+	lines  *bufio.Reader      // reads the replies to prompts from stdin
 }
 
 // Streams connect a command to its process: the standard streams and the environment variables.
@@ -79,8 +79,8 @@ func (e *Env) CancelOnSignal() (stop func()) {
 	return stop
 }
 
-// ReadAnswer reads one line of standard input.
-func (e *Env) ReadAnswer() string {
+// ReadLine reads one line of standard input.
+func (e *Env) ReadLine() string {
 	if e.lines == nil {
 		e.lines = bufio.NewReader(e.Stdin)
 	}

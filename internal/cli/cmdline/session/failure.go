@@ -25,7 +25,7 @@ type Failure struct {
 	Why    string // if empty, the reason comes from Cause or RequestErr
 	Advice string // what to do about it; may be empty
 
-	// At most one of these errors is set. The errors of files satisfy net.Error, so their type cannot tell them apart.
+	// At most one of these errors is set. The errors of files satisfy net.Error, so their type cannot distinguish them.
 	Cause      error // an error of anything but a Kafka request; its text is the reason
 	RequestErr error // an error of a Kafka request; [Env.ExplainError] translates it and adds advice
 }
@@ -150,7 +150,7 @@ func (e *Env) ExplainError(err error) *Failure {
 	return f
 }
 
-// IsUnreachable reports whether err means that a broker could not be reached or did not answer in time.
+// IsUnreachable reports whether err means that a broker could not be reached or did not respond in time.
 func (e *Env) IsUnreachable(err error) bool {
 	if isFailureWithCause(err) || errors.As(err, new(*fs.PathError)) {
 		return false // the error number of a file would pass for a net.Error
@@ -190,7 +190,7 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 	case errors.Is(err, io.EOF), errors.Is(err, platform.ErrConnectionReset), errors.Is(err, platform.ErrBrokenPipe), errors.As(err, &record):
 		return "the broker at " + e.Bootstrap + " closed the connection", e.probeProtocolMismatch("It may not be a Kafka listener; check the broker's log.")
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("no answer from %s within %v", e.Bootstrap, e.Timeout), "--timeout waits longer. " + elsewhere
+		return fmt.Sprintf("no response from %s within %v", e.Bootstrap, e.Timeout), "--timeout waits longer. " + elsewhere
 	case errors.As(err, &network):
 		return network.Error(), elsewhere
 	}
@@ -263,7 +263,7 @@ func AdviceForCode(code *kerr.Error) string {
 	case kerr.GroupSubscribedToTopic.Code:
 		return "Stop the consumers that read the topic first; `barnabas group describe` shows them."
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
-		return "The broker's log has the command that would allow it; `barnabas acl explain` tells more."
+		return "The broker's log has the command that would allow it; `barnabas acl explain` shows the details."
 	case kerr.UnsupportedVersion.Code:
 		return "`barnabas cluster api-versions` shows what the broker supports."
 	case kerr.NotEnoughReplicas.Code, kerr.NotEnoughReplicasAfterAppend.Code:

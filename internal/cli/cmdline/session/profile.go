@@ -52,7 +52,7 @@ func (e *Env) profileName() (string, error) {
 		return "", &Failure{What: "cannot read which profile is current", Cause: err}
 	}
 	if i := slices.IndexFunc(connectionVariables, func(v string) bool { return e.Getenv(v) != "" }); i >= 0 && name != "" {
-		return "", &Failure{What: "cannot tell which cluster is meant",
+		return "", &Failure{What: "cannot determine which cluster is meant",
 			Why:    fmt.Sprintf("%s is set, and %s has chosen the profile %s", connectionVariables[i], chosenBy, EscapeControls(name)),
 			Advice: "Unset the variable, or name the cluster with --profile or --bootstrap-server."}
 	}
@@ -87,7 +87,7 @@ func (e *Env) useProfile() ([]config.Property, error) {
 	return p.ClientProperties(), nil
 }
 
-// checkDefaultAddress refuses a command that names no cluster, if the user has profiles. localhost may then be a forwarded
+// checkDefaultAddress rejects a command that names no cluster, if the user has profiles. localhost may then be a forwarded
 // port of any site.
 func (e *Env) checkDefaultAddress() error {
 	if e.Flags == nil {
@@ -97,7 +97,7 @@ func (e *Env) checkDefaultAddress() error {
 	if err != nil || len(names) == 0 {
 		return WrapFailure(err, "cannot list the profiles")
 	}
-	return &Failure{What: "cannot tell which cluster is meant", Why: "the command names no address, and uses none of the profiles " + strings.Join(names, ", "),
+	return &Failure{What: "cannot determine which cluster is meant", Why: "the command names no address, and uses none of the profiles " + strings.Join(names, ", "),
 		Advice: "Name it with --profile or --bootstrap-server, or choose one with `barnabas profile use`."}
 }
 
@@ -113,7 +113,7 @@ func (e *Env) RegistryURL(flag string) (string, error) {
 	}
 	own := e.Profile.Values[profile.RegistryKey]
 	if flag != "" && flag != own && e.Flags.Profile == "" {
-		return "", &Failure{What: "cannot tell which cluster is meant", Why: "the profile " + e.Profile.Name + " has another registry than the command line",
+		return "", &Failure{What: "cannot determine which cluster is meant", Why: "the profile " + e.Profile.Name + " has another registry than the command line",
 			Advice: "To send the login of the profile there, add --profile " + e.Profile.Name + ". Otherwise name the cluster with --bootstrap-server."}
 	}
 	if e.Bootstrap != e.Profile.Address() {
@@ -122,7 +122,7 @@ func (e *Env) RegistryURL(flag string) (string, error) {
 	return cmp.Or(flag, own), nil
 }
 
-// CheckUnprotected refuses a command that would delete something without --execute, if its profile is protected.
+// CheckUnprotected rejects a command that would delete something without --execute, if its profile is protected.
 func (e *Env) CheckUnprotected() error {
 	if _, err := e.ClientConfig(); err != nil {
 		return err

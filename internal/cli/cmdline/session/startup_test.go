@@ -12,10 +12,10 @@ import (
 
 func TestRefusedConnectionIsRepeatedWhileABrokerMayBeStarting(t *testing.T) {
 	for _, tt := range []struct {
-		name, address      string
-		refusals, patience int
-		dials              int
-		want               error
+		name, address     string
+		refusals, retries int
+		dials             int
+		want              error
 	}{
 		{"the broker listens late", "localhost:9092", 2, 9, 3, nil},
 		{"the port is wrong", "localhost:9092", 9, 1, 2, platform.ErrConnectionRefused},
@@ -29,7 +29,7 @@ func TestRefusedConnectionIsRepeatedWhileABrokerMayBeStarting(t *testing.T) {
 			}
 			return nil, nil
 		}
-		_, err := retryWhileRefused(dial, "localhost:9092", func() bool { return dials <= tt.patience })(t.Context(), "tcp", tt.address)
+		_, err := retryWhileRefused(dial, "localhost:9092", func() bool { return dials <= tt.retries })(t.Context(), "tcp", tt.address)
 		if !errors.Is(err, tt.want) || dials != tt.dials {
 			t.Errorf("%s: %v after %d dials, want %v after %d", tt.name, err, dials, tt.want, tt.dials)
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
-// Verdict is the answer to the question whether a step of a migration can be taken now.
+// Verdict says whether a step of a migration can be taken now.
 type Verdict struct {
 	Step    string   `json:"step"`
 	Go      bool     `json:"go"`      // Invariant: true if and only if Reasons is empty
@@ -36,7 +36,7 @@ func (m *Migration) CheckBroker(id int32, o StepOptions) Verdict {
 	case n == nil:
 		// Nothing below is checked for a broker that is down, so the cluster must agree that it is.
 		if slices.ContainsFunc(m.Partitions, func(p ops.Partition) bool { return p.Leader >= 0 && slices.Contains(p.ISR, id) }) {
-			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d does not answer this command, but is in sync and may still run", id))
+			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d does not respond to this command, but is in sync and may still run", id))
 		}
 	case n.IsOurs:
 		v.Step, down = fmt.Sprintf("take broker %d back from Barnabas to Apache Kafka", id), -1
@@ -110,7 +110,7 @@ func (m *Migration) quorumProblems() (lines []string) {
 }
 
 // partitionProblems returns a line for each kind of unhealthy partition. It ignores the replicas of the broker down, if that
-// is not -1. A broker that has crashed stays in the ISR for some seconds, so a replica counts only if its broker answers.
+// is not -1. A broker that has crashed stays in the ISR for some seconds, so a replica counts only if its broker responds.
 func (m *Migration) partitionProblems(down int32) (lines []string) {
 	var moving, leaderless, behind ops.PartitionTally
 	for i := range m.Partitions {

@@ -98,7 +98,7 @@ func TestMigrationStepIsChecked(t *testing.T) {
 	}{
 		{name: "a healthy cluster", step: 1},
 		{name: "onto an empty disk", step: 1, options: StepOptions{EmptyDisk: true}},
-		{name: "the way back", changes: changes{all}, step: 1},
+		{name: "rollback", changes: changes{all}, step: 1},
 		{name: "a replica is behind on other brokers", changes: changes{withPartition(2, []int32{2, 3}, []int32{2}, 1)}, step: 1, reasons: []string{"not all replicas are in sync: other-0"}},
 		{name: "a broker has crashed and is still in the ISR", changes: changes{crashed(2)}, step: 1, reasons: []string{"not all replicas are in sync: orders-0"}},
 		{name: "no leader", changes: changes{withPartition(-1, []int32{2}, nil, 1)}, step: 1, reasons: []string{"no leader: other-0"}},
@@ -110,7 +110,7 @@ func TestMigrationStepIsChecked(t *testing.T) {
 		{name: "a loss cannot be accepted", changes: changes{alone}, step: 1, options: StepOptions{EmptyDisk: true, AllowUnavailable: true}, reasons: []string{"would lose"}},
 		{name: "a step that has failed is undone", changes: changes{fenced(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1},
 		{name: "but not on an empty disk", changes: changes{fenced(1), withPartition(-1, []int32{1, 2}, nil, 1)}, step: 1, options: StepOptions{EmptyDisk: true}, reasons: []string{"would lose"}},
-		{name: "a broker that does not answer may still run", changes: changes{crashed(1), alone}, step: 1, reasons: []string{"does not answer"}},
+		{name: "a broker that does not respond may still run", changes: changes{crashed(1), alone}, step: 1, reasons: []string{"does not respond"}},
 		{name: "a topic that this user cannot see", changes: changes{hidden}, step: 1, options: StepOptions{EmptyDisk: true}, reasons: []string{"topic secret"}},
 		{name: "that topic keeps its disk", changes: changes{hidden}, step: 1},
 		{name: "a controller is behind", changes: changes{voterBehind}, step: 1, reasons: []string{"controller 13"}},

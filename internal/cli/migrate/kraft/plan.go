@@ -44,7 +44,7 @@ const (
 	lowDiskPercent = 10
 )
 
-// Plan says what is left to do. files are the configurations of nodes that do not tell theirs.
+// Plan says what is left to do. files are the configurations of nodes that do not report theirs.
 func (m *Migration) Plan(files []SettingsFile) Plan {
 	p := Plan{ClusterID: m.ID, Partitions: len(m.Partitions)}
 	var levels []string
@@ -263,7 +263,7 @@ func (n *Node) joinObstacles() []string {
 	return lines
 }
 
-// settingObstacles returns the settings that Barnabas refuses to start with. It checks each one alone, because the values of
+// settingObstacles returns the settings that Barnabas rejects at startup. It checks each one alone, because the values of
 // secrets are missing. It never quotes a secret.
 func settingObstacles(settings map[string]string) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
@@ -272,7 +272,7 @@ func settingObstacles(settings map[string]string) (lines []string) {
 		case k == nil || value == "" || strings.Contains(value, "${"): // a config provider has the value
 		case name == config.RemoteSystemKey && strings.EqualFold(value, "true"):
 			lines = append(lines, name+": remove it when no topic is tiered any more, and set "+config.RemoteURLKey+" after the migration")
-		case k.RefuseSet || k.RefuseTrue:
+		case k.RejectSet || k.RejectTrue:
 			var problems config.Problems
 			_, _, err := config.Check(config.Options{Overrides: []string{name + "=" + value}, DefaultDataDir: "data", SecureListeners: true})
 			errors.As(err, &problems)

@@ -59,7 +59,7 @@ func (m *Migration) stricterControllerSettings(files []SettingsFile) []string {
 	return lost.lines()
 }
 
-// uncomparableControllerSettings returns a line for the controllers' settings that cannot be compared, because brokers do not tell theirs.
+// uncomparableControllerSettings returns a line for the controllers' settings that cannot be compared, because brokers do not report theirs.
 func uncomparableControllerSettings(files []SettingsFile) []string {
 	if !slices.ContainsFunc(files, func(f SettingsFile) bool { return f.isOfController() && f.Settings[authorizerKey] != "" }) {
 		return nil

@@ -22,17 +22,17 @@ type Migration struct {
 	Supported  []metadata.FeatureRange // by this program
 }
 
-// Node is what a running broker tells about itself.
+// Node is what a running broker reports about itself.
 type Node struct {
 	IsOurs        bool
-	MetadataLevel int16             // the highest metadata.version that it supports, which tells the release of Apache Kafka
+	MetadataLevel int16             // the highest metadata.version that it supports, which identifies the release of Apache Kafka
 	Settings      map[string]string // those that are set, in its file or dynamically; a secret has the value ""
 	NotInFile     []string          // settings that were changed while it ran, and that Barnabas reads only from the file
 	Dirs          []DirSpace
 	Topics        []string // those with a log in Dirs, whether or not this user may describe them
 }
 
-// DirSpace is the size of a data directory. Total and Free are -1 if the broker does not tell them.
+// DirSpace is the size of a data directory. Total and Free are -1 if the broker does not report them.
 type DirSpace struct {
 	Path              string
 	Failed            bool
@@ -65,11 +65,11 @@ func Read(ctx context.Context, cluster *ops.Cluster, client kmsg.Requestor, supp
 		if err != nil {
 			return nil, err
 		}
-		answer, err := broker.Request(ctx, ops.APIVersionsRequest())
+		resp, err := broker.Request(ctx, ops.APIVersionsRequest())
 		if err != nil {
 			return nil, &ops.Error{Op: fmt.Sprintf("cannot read the features of broker %d", b.ID), Err: err}
 		}
-		n, versions := &Node{}, answer.(*kmsg.ApiVersionsResponse)
+		n, versions := &Node{}, resp.(*kmsg.ApiVersionsResponse)
 		for _, f := range versions.SupportedFeatures {
 			if f.Name == metadataVersion {
 				n.MetadataLevel = f.MaxVersion
@@ -95,11 +95,11 @@ func (n *Node) readSettings(ctx context.Context, broker kmsg.Requestor, id int32
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(id)}}
 	req.IncludeSynonyms = true
-	answer, err := broker.Request(ctx, req)
+	resp, err := broker.Request(ctx, req)
 	if err != nil {
 		return &ops.Error{Op: fmt.Sprintf("cannot read the settings of broker %d", id), Err: err}
 	}
-	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
+	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
 	n.Settings = map[string]string{}
 	for _, r := range resources {
 		for _, c := range r.Configs {
@@ -120,11 +120,11 @@ func (n *Node) readSettings(ctx context.Context, broker kmsg.Requestor, id int32
 }
 
 func (n *Node) readDirs(ctx context.Context, broker kmsg.Requestor, id int32) error {
-	answer, err := broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	raw, err := broker.Request(ctx, kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {
 		return &ops.Error{Op: fmt.Sprintf("cannot read the data directories of broker %d", id), Err: err}
 	}
-	resp := answer.(*kmsg.DescribeLogDirsResponse)
+	resp := raw.(*kmsg.DescribeLogDirsResponse)
 	for _, d := range resp.Dirs {
 		dir := DirSpace{Path: d.Dir, Failed: d.ErrorCode != 0, Total: d.TotalBytes, Free: d.UsableBytes}
 		for _, t := range d.Topics {

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 )
 
-// wantRefused fails unless a command line is refused for its flags. No broker has the address. "" is an empty argument.
-func wantRefused(t *testing.T, line, want string) {
+// wantRejected fails unless a command line is rejected for its flags. No broker has the address. "" is an empty argument.
+func wantRejected(t *testing.T, line, want string) {
 	t.Helper()
 	args := strings.Fields(line)
 	for i := range args {
@@ -38,12 +38,12 @@ func TestEmptyValueDoesNotMeanAll(t *testing.T) {
 		`kafka-configs --alter --broker "" --add-config log.retention.ms=1`,
 		`kafka-configs --alter --user "" --add-config producer_byte_rate=1`,
 	} {
-		wantRefused(t, line, "the value is empty")
+		wantRejected(t, line, "the value is empty")
 	}
 }
 
 // An option that seems to narrow a deletion, or to prevent a change, must not be ignored.
-func TestKafkaToolsRefuseOptionsOfOtherActions(t *testing.T) {
+func TestKafkaToolsRejectOptionsOfOtherActions(t *testing.T) {
 	for _, line := range []string{
 		"kafka-topics --delete --topic t --config retention.ms=1",
 		"kafka-topics --delete --topic t --partitions 3",
@@ -64,6 +64,6 @@ func TestKafkaToolsRefuseOptionsOfOtherActions(t *testing.T) {
 		"kafka-consumer-groups --reset-offsets --group g --all-groups --all-topics --to-latest --execute",
 		"kafka-consumer-groups --reset-offsets --group g --all-topics --to-latest --execute --dry-run",
 	} {
-		wantRefused(t, line, "can't be used with")
+		wantRejected(t, line, "can't be used with")
 	}
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// A user also has rights that no ACL with its name gives: those of User:*, of its groups, and of a super user. This file
+// A user also has permissions that no ACL with its name gives: those of User:*, of its groups, and of a super user. This file
 // compares them with the files.
 
 // Authorizers is what the settings of the brokers add to the ACLs. If brokers differ, it has what any of them has.
 type Authorizers struct {
 	SuperUsers map[string]bool     // by principal
 	Members    map[string][]string // the principals in each group, such as Group:ops
-	// Gaps says why any user may have rights that cannot be listed. Each is a note of a plan.
+	// Gaps says why any user may have permissions that cannot be listed. Each is a note of a plan.
 	Gaps []string
 }
 
@@ -32,34 +32,34 @@ type Authorizers struct {
 func (s *State) readAuthorizers(ctx context.Context, a *ops.Admin) {
 	s.Authorizers = Authorizers{SuperUsers: map[string]bool{}, Members: map[string][]string{}}
 	for _, id := range s.brokers {
-		answer, err := adminapi.SecurityFacts.Call(ctx, a.Raw.Broker(int(id)), adminapi.None{})
+		resp, err := adminapi.SecurityFacts.Call(ctx, a.Raw.Broker(int(id)), adminapi.None{})
 		switch {
 		case errors.Is(err, kerr.ClusterAuthorizationFailed):
 			s.Authorizers.addGap("super users and groups are not compared: that needs Describe and DescribeConfigs on the cluster")
 			return
 		case errors.Is(err, adminapi.ErrNotSupported):
 			s.Authorizers.addGap("super users are not compared, because Apache Kafka's brokers do not show them")
-		case err != nil || answer == nil:
-			s.Authorizers.addGap(fmt.Sprintf("the super users and groups of broker %d are not compared: %v", id, cmp.Or(err, errEmptyAnswer)))
+		case err != nil || resp == nil:
+			s.Authorizers.addGap(fmt.Sprintf("the super users and groups of broker %d are not compared: %v", id, cmp.Or(err, errEmptyResponse)))
 		default:
-			s.Authorizers.add(answer.Authorizer)
+			s.Authorizers.add(resp.Authorizer)
 		}
 	}
 }
 
-var errEmptyAnswer = errors.New("its answer is empty")
+var errEmptyResponse = errors.New("its response is empty")
 
 // add adds the settings of one broker. They are nil if it has no authorizer.
 func (a *Authorizers) add(settings *facts.Authorizer) {
 	if settings == nil {
-		a.addGap("every user has all rights on a broker without an authorizer")
+		a.addGap("every user has all permissions on a broker without an authorizer")
 		return
 	}
 	if settings.DryRun {
-		a.addGap("every user has all rights, because of barnabas.acl.dry.run")
+		a.addGap("every user has all permissions, because of barnabas.acl.dry.run")
 	}
 	if settings.AllowEveryone {
-		a.addGap("every user has all rights on resources without an ACL, because of allow.everyone.if.no.acl.found")
+		a.addGap("every user has all permissions on resources without an ACL, because of allow.everyone.if.no.acl.found")
 	}
 	for _, principal := range settings.SuperUsers {
 		a.SuperUsers[principal] = true
@@ -75,7 +75,7 @@ func (a *Authorizers) addGap(note string) {
 	}
 }
 
-// parseMembers reads a value of [metadata.PrincipalGroupsKey]. An invalid one has no groups; the brokers refuse it.
+// parseMembers reads a value of [metadata.PrincipalGroupsKey]. An invalid one has no groups; the brokers reject it.
 func parseMembers(text string) map[string][]string {
 	groups, _ := acl.ParseGroups(text)
 	return facts.NewAuthorizer(acl.Options{Groups: groups}).Groups
@@ -115,7 +115,7 @@ func (p *planner) planSuperUsers() {
 		}
 	}
 	if len(p.declared.Users) > 0 {
-		p.noteUnknownRights(known.Gaps...)
+		p.noteUnknownPermissions(known.Gaps...)
 	}
 }
 
@@ -137,13 +137,13 @@ func (p *planner) planSharedACLs(kept []acl.Binding) {
 		withPassword[c.User] = true
 	}
 	if hasOtherGroup && len(withPassword) < len(p.declared.Users) {
-		p.noteUnknownRights("the groups that a user gets from its certificate or access token are not compared")
+		p.noteUnknownPermissions("the groups that a user gets from its certificate or access token are not compared")
 	}
 }
 
-func (p *planner) noteUnknownRights(notes ...string) {
+func (p *planner) noteUnknownPermissions(notes ...string) {
 	p.Notes = append(p.Notes, notes...)
-	p.HasUnknownRights = p.HasUnknownRights || len(notes) > 0
+	p.HasUnknownPermissions = p.HasUnknownPermissions || len(notes) > 0
 }
 
 // confirmEndOfGroupDenials asks for a confirmation of each denial whose group loses a member.

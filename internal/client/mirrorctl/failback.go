@@ -15,16 +15,16 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// wayBack makes topics follow the source again, from any state:
+// failback makes topics follow the source again, from any state:
 //
-//  1. It plans, and refuses what cannot be done, before it changes anything.
+//  1. It plans, and rejects what cannot be done, before it changes anything.
 //  2. The topics become "failed", in which neither the source nor a client changes them. It plans again.
 //  3. It saves what the partitions give up.
 //  4. It truncates them, and lowers the committed offsets. Where that is not enough, it deletes the topic.
 //  5. The topics become "mirroring".
 //
 // Invariant: a record that the source may lack is removed only after it is in a file and on the disk.
-type wayBack struct {
+type failback struct {
 	*Client
 	selection Selection
 	wants     func(mirrorapi.Topic) bool // chooses among the selected topics
@@ -42,20 +42,20 @@ type wayBack struct {
 
 func isNotMirroring(t mirrorapi.Topic) bool { return t.State != metadata.Mirroring }
 
-// recopy is the way back of the topics that the selection names, or else of those that have failed or may have stale
+// recopy is the failback of the topics that the selection names, or else of those that have failed or may have stale
 // keys.
-func (c *Client) recopy(selection Selection, o SaveOptions) *wayBack {
+func (c *Client) recopy(selection Selection, o SaveOptions) *failback {
 	wants := func(t mirrorapi.Topic) bool {
 		hasStaleKeys := t.State == metadata.Mirroring && t.StaleKeys != ""
 		return selection.namesTopics() || t.State == metadata.MirrorFailed || hasStaleKeys
 	}
-	return &wayBack{Client: c, selection: selection, wants: wants, saveTo: o, renewsStaleKeys: true,
+	return &failback{Client: c, selection: selection, wants: wants, saveTo: o, renewsStaleKeys: true,
 		reason: "`barnabas mirror recopy` has stopped it"}
 }
 
-// undo is the way back of the selected topics that do not follow the source.
-func (c *Client) undo(selection Selection, o SaveOptions) *wayBack {
-	return &wayBack{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
+// undo is the failback of the selected topics that do not follow the source.
+func (c *Client) undo(selection Selection, o SaveOptions) *failback {
+	return &failback{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
 		reason: "`barnabas mirror undo` has stopped it"}
 }
 
@@ -65,7 +65,7 @@ func (c *Client) PlanRecopy(ctx context.Context, selection Selection) (mirrorapi
 	return c.recopy(selection, SaveOptions{}).plan(ctx)
 }
 
-// Recopy carries out what PlanRecopy says.
+// Recopy executes the plan of PlanRecopy.
 //
 // It does not wait for the new copy, which can take hours.
 func (c *Client) Recopy(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
@@ -83,7 +83,7 @@ func (c *Client) PlanUndo(ctx context.Context, selection Selection) (mirrorapi.R
 	return c.undo(selection, SaveOptions{}).plan(ctx)
 }
 
-// Undo carries out what PlanUndo says. It then waits until the groups have the source's offsets again: a group that has
+// Undo executes the plan of PlanUndo. It then waits until the groups have the source's offsets again: a group that has
 // run here has offsets whose results were just given up.
 //
 // It fails if that takes longer than c.Wait. A later call waits again, although it finds no topic to change.
@@ -150,7 +150,7 @@ func (c *Client) checkGroupsFollow(ctx context.Context, selection Selection, sin
 
 // hasCopiedOffsets reports whether each broker has copied offsets that it has read at the source after a time.
 //
-// A broker tells the age of its last complete round. An age below the time that has passed here means that the round
+// A broker reports the age of its last complete round. An age below the time that has passed here means that the round
 // began later.
 func (c *Client) hasCopiedOffsets(ctx context.Context, since time.Time) (bool, error) {
 	passedMs := time.Since(since).Milliseconds()
@@ -164,8 +164,8 @@ func (c *Client) hasCopiedOffsets(ctx context.Context, since time.Time) (bool, e
 
 // plan returns the topics that are still to do, with a cut for each partition.
 //
-// The plan of a topic that still copies or takes writes is only an estimate. It serves to refuse early.
-func (w *wayBack) plan(ctx context.Context) (mirrorapi.Report, error) {
+// The plan of a topic that still copies or takes writes is only an estimate. It serves to fail early.
+func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
 	selection := w.selection
 	if len(w.followed) > 0 {
 		selection = nil // a topic that is copied anew may not exist just now
@@ -191,11 +191,11 @@ func (w *wayBack) plan(ctx context.Context) (mirrorapi.Report, error) {
 	return r, err
 }
 
-// run returns the plan of each topic as it was carried out, or as it was refused.
+// run returns the plan of each topic as it was executed, or as it was rejected.
 //
 // A topic that has reached step 5 is not taken again by a later try, even if the selection names it. The result has the
 // notes on all files, also after an error.
-func (w *wayBack) run(ctx context.Context) (r mirrorapi.Report, err error) {
+func (w *failback) run(ctx context.Context) (r mirrorapi.Report, err error) {
 	w.first, w.saved, w.followed = map[string]mirrorapi.Topic{}, map[string]bool{}, map[string]bool{}
 	err = w.retry(ctx, func() (err error) {
 		r, err = w.try(ctx)
@@ -213,20 +213,20 @@ func (w *wayBack) run(ctx context.Context) (r mirrorapi.Report, err error) {
 
 // remember keeps the first plan of a topic for the result. A later try finds the topic truncated, with nothing to give
 // up.
-func (w *wayBack) remember(t mirrorapi.Topic) {
+func (w *failback) remember(t mirrorapi.Topic) {
 	if _, ok := w.first[t.Name]; !ok {
 		w.first[t.Name] = t
 	}
 }
 
 // try takes each topic as far as it can go now.
-func (w *wayBack) try(ctx context.Context) (mirrorapi.Report, error) {
+func (w *failback) try(ctx context.Context) (mirrorapi.Report, error) {
 	r, err := w.checkedPlan(ctx)
 	if err != nil {
 		return r, err
 	}
 
-	// No topic of the plan is refused. Those that could be planned stop now, and are planned again.
+	// No topic of the plan is rejected. Those that could be planned stop now, and are planned again.
 	isRunning := func(t mirrorapi.Topic) bool { return t.State != metadata.MirrorFailed }
 	if ready, _ := withoutProblems(r.TopicStates); slices.ContainsFunc(ready, isRunning) {
 		if err := w.stop(ctx, mirrorapi.Report{TopicStates: ready}); err != nil {
@@ -256,8 +256,8 @@ func (w *wayBack) try(ctx context.Context) (mirrorapi.Report, error) {
 	return r, unplanned
 }
 
-// checkedPlan returns the plan, and a refusal if one topic may not carry it out.
-func (w *wayBack) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
+// checkedPlan returns the plan, and a rejection if it is not allowed for one of the topics.
+func (w *failback) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
 	r, err := w.plan(ctx)
 	if err != nil {
 		return r, err
@@ -277,14 +277,14 @@ func (w *wayBack) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
 func checkCuts(t mirrorapi.Topic, o SaveOptions) error {
 	savesInClear := t.Encrypted && o.Dir != ""
 	if savesInClear && !o.InClear {
-		return refusef("%s is encrypted, and the files would not be: add --save-in-clear", t.Name)
+		return rejectf("%s is encrypted, and the files would not be: add --save-in-clear", t.Name)
 	}
 	for _, p := range t.Led {
 		switch {
 		case p.Cut.Refusal != "":
-			return refusef("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Cut.Refusal)
+			return rejectf("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Cut.Refusal)
 		case p.MustSave() && o.Dir == "":
-			return refusef("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
+			return rejectf("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
 				"`barnabas mirror undo` or `barnabas mirror recopy` needs --save-to", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
 		}
 	}
@@ -295,7 +295,7 @@ func checkCuts(t mirrorapi.Topic, o SaveOptions) error {
 //
 // A failed topic takes no batch from either side, and nothing is deleted from it. So its plan stays true, however long
 // the saving takes.
-func (w *wayBack) stop(ctx context.Context, r mirrorapi.Report) error {
+func (w *failback) stop(ctx context.Context, r mirrorapi.Report) error {
 	for _, command := range []Command{
 		commandFor(metadata.FailTopics, r.In(metadata.Mirroring), nil),
 		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorWritable), nil),
@@ -314,7 +314,7 @@ func (w *wayBack) stop(ctx context.Context, r mirrorapi.Report) error {
 //
 // A range is saved once for each version of its topic's state. A command that is run again saves it again, to a new
 // file.
-func (w *wayBack) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
+func (w *failback) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
 	for _, p := range t.Led {
 		what := fmt.Sprintf("the offsets %d to %d of %s-%d", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
 		key := fmt.Sprint(what, " ", t.Version)
@@ -336,7 +336,7 @@ func (w *wayBack) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
 //
 // A topic that is deleted comes back by itself, with the same id, once all brokers know of the deletion. It keeps the
 // settings that an operator has given it here.
-func (w *wayBack) giveUp(ctx context.Context, topics []mirrorapi.Topic) error {
+func (w *failback) giveUp(ctx context.Context, topics []mirrorapi.Topic) error {
 	var dropped, kept []mirrorapi.Topic
 	cuts := map[string]map[int32]mirrorapi.Cut{}
 	for _, t := range topics {
