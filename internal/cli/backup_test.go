@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -143,7 +142,10 @@ func TestBackupNamesAnOpenTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if err := errors.Join(client.BeginTransaction(), client.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr()); err != nil {
+	if err := client.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := client.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	o.run(0, "produce", "orders", "a", "b")

@@ -126,7 +126,10 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		}
 		elections = task.elections(s, moves)
 		if m.execute {
-			if err := errors.Join(a.Cluster().Reassign(ctx, moves), a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections))); err != nil {
+			if err := a.Cluster().Reassign(ctx, moves); err != nil {
+				return err
+			}
+			if err := a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections)); err != nil {
 				return err
 			}
 		}

@@ -134,7 +134,13 @@ func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) (err er
 			ids.add(r)
 			return encoder.Encode(records.NewJSON(r))
 		})
-		return errors.Join(err, compressed.Close(), file.Flush())
+		if err != nil {
+			return err
+		}
+		if err := compressed.Close(); err != nil {
+			return err
+		}
+		return file.Flush()
 	})
 	t.SHA256 = hex.EncodeToString(sum.Sum(nil))
 	if err != nil || s.options.NoSchemas {
@@ -155,7 +161,11 @@ func writeSynced(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+	err = write(f)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(name)
 	}
 	return err

@@ -167,7 +167,10 @@ var ailments = []ailment{
 	}},
 	{name: "directory of Apache Kafka", status: Problem, text: "--import", do: func(t *testing.T, p *testNode) {
 		dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
-		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}},

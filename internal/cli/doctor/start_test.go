@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
 	"os"
@@ -50,7 +49,10 @@ func listenAsApacheController(t *testing.T) net.Listener {
 func TestBrokerUnderApacheControllersNeedsNoImport(t *testing.T) {
 	p, controller := newTestNode(t), listenAsApacheController(t)
 	dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
-	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	p.overrides = append(p.overrides, "process.roles=broker", "controller.listener.names=CONTROLLER", "controller.quorum.voters=100@"+controller.Addr().String(),
@@ -67,7 +69,10 @@ func TestBrokerUnderApacheControllersNeedsNoImport(t *testing.T) {
 func TestDirectoryOfKRaftIsRejectedWithZooKeeper(t *testing.T) {
 	p := newTestNode(t)
 	dir := filepath.Join(p.dir, "data")
-	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "meta.properties"), []byte("version=1\ncluster.id=x\nnode.id=7\n"), 0o600)); err != nil {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte("version=1\ncluster.id=x\nnode.id=7\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if r := p.examine(t, healthy(), "zookeeper.connect=127.0.0.1:1", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"); !r.find(Problem, "zookeeper.connect is set, but") {

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -125,7 +124,10 @@ func TestPodGetsRackAddressAndCertificate(t *testing.T) {
 // A config provider leaves the variable of a missing file as it is. That text would be a secret that all can know.
 func TestPodGetsAFileForEachSecret(t *testing.T) {
 	p := Pod{Dir: t.TempDir(), SecretsDir: t.TempDir(), OptionalSecrets: []string{"password", "previous"}, ClientProperties: `password="${password}";`}
-	if err := errors.Join(os.Mkdir(filepath.Join(p.SecretsDir, "..data"), 0o700), os.WriteFile(filepath.Join(p.SecretsDir, "password"), []byte("a$b"), 0o600)); err != nil {
+	if err := os.Mkdir(filepath.Join(p.SecretsDir, "..data"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(p.SecretsDir, "password"), []byte("a$b"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.Prepare(t.Context(), nil, io.Discard); err != nil {

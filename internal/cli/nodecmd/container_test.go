@@ -2,7 +2,6 @@ package nodecmd
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,7 +37,10 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 		in := func(path string) string { return filepath.Join(root, path) }
 		volumes := []volume{{in("own"), nil}, {in("confluent/data"), []string{in("confluent/data")}}, {in("bitnami/data"), []string{in("bitnami"), in("bitnami/data")}}}
 		for _, dir := range tt.data {
-			if err := errors.Join(os.MkdirAll(in(dir), 0o755), os.WriteFile(in(dir+"/meta.properties"), nil, 0o644)); err != nil {
+			if err := os.MkdirAll(in(dir), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(in(dir+"/meta.properties"), nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
