@@ -10,9 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // started is what the command prints.
@@ -63,14 +64,10 @@ func testBroker(t *testing.T, dir string, command ...string) (cmd *exec.Cmd, std
 // awaitEmpty waits until the broker has removed its data.
 func awaitEmpty(t *testing.T, dir string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) == 0 {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the broker does not end")
-		}
-	}
+	testkit.Eventually(t, "the broker to remove its data", func() bool {
+		left, _ := filepath.Glob(filepath.Join(dir, "*"))
+		return len(left) == 0
+	})
 }
 
 func TestTestBrokerEndsWithItsInput(t *testing.T) {

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/node/balance"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -36,11 +38,12 @@ func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
 	// settle steps until the balancer rests and the broker has so many replicas of both topics.
 	settle := func(id int32, orders, single int) {
 		t.Helper()
-		for deadline := time.Now().Add(2 * time.Minute); balancer.Step(t.Context(), now) || replicasOn("orders", id) != orders || replicasOn("single", id) != single; time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("broker %d has %d and %d replicas, not %d and %d", id, replicasOn("orders", id), replicasOn("single", id), orders, single)
+		testkit.Eventually(t, "the balancer to settle", func() error {
+			if balancer.Step(t.Context(), now) || replicasOn("orders", id) != orders || replicasOn("single", id) != single {
+				return fmt.Errorf("broker %d has %d and %d replicas, want %d and %d", id, replicasOn("orders", id), replicasOn("single", id), orders, single)
 			}
-		}
+			return nil
+		}, testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 	}
 	change := func(args ...string) {
 		o.run(0, args...)
@@ -90,13 +93,14 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	now := time.Now()
 	stepUntil := func(what string, done func() bool) {
 		t.Helper()
-		for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s has not happened; the log:\n%s", what, &log)
+		testkit.Eventually(t, what, func() error {
+			if done() {
+				return nil
 			}
 			now = now.Add(time.Hour)
 			balancer.Step(t.Context(), now)
-		}
+			return fmt.Errorf("the log so far:\n%s", &log)
+		}, testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 	}
 	replaced := func(topic string) func() bool {
 		return func() bool {
@@ -141,14 +145,12 @@ func TestBalancerKeepsAReassignmentMadeWhileItPlans(t *testing.T) {
 		brokertest.AwaitMetadata(t, brokers...)
 		reassigned = true
 	}}
-	for deadline := time.Now().Add(2 * time.Minute); !reassigned; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the balancer has not planned")
-		}
+	testkit.Eventually(t, "the balancer to plan", func() bool {
 		balancer := &balance.Balancer{Config: inspect.Broker(brokers[0]).Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 			Logger: slog.New(slog.NewTextHandler(log, nil))}
 		balancer.Step(t.Context(), time.Now())
-	}
+		return reassigned
+	}, testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 	brokertest.AwaitMetadata(t, brokers...)
 	for i, p := range inspect.Store(brokers[0]).Image().Topic("orders").Partitions {
 		if !slices.Equal(p.Replicas, []int32{1, 2}) || len(p.Removing) > 0 {
@@ -216,14 +218,15 @@ func TestBalancerReplacesABrokerWhileAnotherIsCordoned(t *testing.T) {
 		}
 		return false
 	}
-	deadline := time.Now().Add(time.Minute)
-	for now := time.Now(); hasReplicas(); now = now.Add(2 * time.Hour) {
-		if time.Now().After(deadline) {
-			t.Fatal("the lost broker still has replicas")
+	now := time.Now()
+	testkit.Eventually(t, "the replicas to leave the lost broker", func() bool {
+		if !hasReplicas() {
+			return true
 		}
 		balancer.Step(t.Context(), now)
-		time.Sleep(20 * time.Millisecond)
-	}
+		now = now.Add(2 * time.Hour)
+		return false
+	}, testkit.Every(20*time.Millisecond))
 }
 
 // The command plans a second time after it has marked the broker as drained.

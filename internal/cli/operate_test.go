@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -56,15 +57,12 @@ func (o *operator) run(code int, args ...string) string {
 func (o *operator) await(pattern string, args ...string) {
 	o.t.Helper()
 	wanted := regexp.MustCompile(pattern)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		out := o.run(0, args...)
-		if wanted.MatchString(out) {
-			return
+	testkit.Eventually(o.t, "output that matches "+pattern, func() error {
+		if out := o.run(0, args...); !wanted.MatchString(out) {
+			return fmt.Errorf("the output is:\n%s", out)
 		}
-		if time.Now().After(deadline) {
-			o.t.Fatalf("after a minute, there is no %q in\n%s", pattern, out)
-		}
-	}
+		return nil
+	}, testkit.Every(20*time.Millisecond))
 }
 
 func (o *operator) expect(text, in string) {
@@ -92,11 +90,7 @@ func TestRollingRestart(t *testing.T) {
 		o.run(0, "cluster", "can-restart", id, "--wait", "1m")
 		b := brokers[id[0]-'1']
 		b.Restart()
-		for deadline := time.Now().Add(time.Minute); inspect.Broker(b).ReplicasBehind() > 0; time.Sleep(10 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%d replicas of broker %s are not in sync after a minute", inspect.Broker(b).ReplicasBehind(), id)
-			}
-		}
+		testkit.Eventually(t, "the replicas of broker "+id+" to be in sync", func() bool { return inspect.Broker(b).ReplicasBehind() == 0 })
 	}
 	o.run(0, "cluster", "can-restart", "1", "--wait", "1m")
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))

@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"golang.org/x/sys/unix"
 )
 
@@ -53,9 +53,7 @@ func TestPasswordPromptHidesInputAndEndsOnASignal(t *testing.T) {
 			password, err := e.askPassword("alice")
 			result <- fmt.Sprintf("%s %v", password, err)
 		}()
-		for echoes(terminal) {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Eventually(t, "the terminal to stop echoing", func() bool { return !echoes(terminal) })
 		if tt.typed == "" {
 			interrupt()
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -31,22 +32,14 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 	o.await(`71 B in the object store .* newest checkpoint: (\d+s ago)`, "topic", "describe", "old")
 	o.expect("invalid to disable", o.run(1, "config", "delete", "topic", "old", "remote.storage.enable"))
 
-	await := func(what string, holds func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("waited in vain for %s; incidents: %q", what, inspect.Node(b).Problems())
-			}
-		}
-	}
 	o.run(0, "config", "set", "cluster", "barnabas.tenant.rules=old max.topics=5")
 	stored := fmt.Sprintf(`tenant_stored_bytes{prefix="old"} %d\n`, 2*(71+log.SegmentOverhead)) // the segment and its copy
 	for _, sample := range []string{`remotelogsizebytes{topic="old"} 71\n`, `remotecopylagbytes 0\n`, `remotecopybytes_total [1-9]`, stored} {
-		await(sample, func() bool {
+		testkit.Eventually(t, sample, func() bool {
 			var w exposition.Writer
 			inspect.Node(b).WriteMetrics(&w, true)
 			return regexp.MustCompile(sample).Match(w.Bytes())
-		})
+		}, testkit.Every(20*time.Millisecond))
 	}
 
 	hasIncident := func() bool {
@@ -56,15 +49,15 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.run(0, "produce", "old", "two")
-	await("the incident", func() bool { b.Advance(time.Minute); return hasIncident() })
+	testkit.Eventually(t, "the incident", func() bool { b.Advance(time.Minute); return hasIncident() }, testkit.Every(20*time.Millisecond))
 	if err := os.Rename(store+"-away", store); err != nil {
 		t.Fatal(err)
 	}
-	await("its end", func() bool { return !hasIncident() })
+	testkit.Eventually(t, "the end of the incident", func() bool { return !hasIncident() }, testkit.Every(20*time.Millisecond))
 
 	b.Stop()
 	b = brokertest.Start(t, data)
-	await("the incident of a broker without a store", hasIncident)
+	testkit.Eventually(t, "the incident of a broker without a store", hasIncident, testkit.Every(20*time.Millisecond))
 }
 
 // startTiered starts a broker whose tiered records leave the disk at once.
@@ -77,11 +70,12 @@ func startTiered(t *testing.T, options ...string) *brokertest.Broker {
 func awaitOffload(t *testing.T, b *brokertest.Broker, topic string) {
 	t.Helper()
 	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: topic})
-	for deadline := time.Now().Add(time.Minute); l.Size() > 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the records stay on the disk; incidents: %q", inspect.Node(b).Problems())
+	testkit.Eventually(t, "the records to leave the local disk", func() error {
+		if size := l.Size(); size > 0 {
+			return fmt.Errorf("%d bytes remain; incidents: %q", size, inspect.Node(b).Problems())
 		}
-	}
+		return nil
+	})
 }
 
 func TestOperatorReplacesALostStore(t *testing.T) {

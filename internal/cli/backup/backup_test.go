@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
@@ -119,12 +121,19 @@ func TestCompactionDuringAReadLosesNoKey(t *testing.T) {
 			}
 			must(t, write(0, keys))
 			compact := func() {
-				err := write(2000, keys+1500) // the new keys close the segments
-				for isThere := true; isThere && err == nil; time.Sleep(10 * time.Millisecond) {
-					isThere = false
-					err = writer.readRecords(t.Context(), []records.Range{{Topic: "accounts", Start: 2000, End: 2001}}, records.ReadOptions{FixedEnd: true},
-						func(*kgo.Record) error { isThere = true; return nil })
+				if err := write(2000, keys+1500); err != nil { // the new keys close the segments
+					t.Error(err)
+					return
 				}
+				err := testkit.Poll(t.Context(), "compaction", func() error {
+					var remains error
+					err := writer.readRecords(t.Context(), []records.Range{{Topic: "accounts", Start: 2000, End: 2001}}, records.ReadOptions{FixedEnd: true},
+						func(*kgo.Record) error { remains = errors.New("offset 2000 still has a record"); return nil })
+					if err != nil {
+						return testkit.Permanent(err)
+					}
+					return remains
+				}, testkit.Within(2*time.Minute))
 				if err != nil {
 					t.Error(err)
 				}

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -97,7 +99,7 @@ func TestContainerServesUsersAndTopicsOfVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close(context.Background())
-	await(t, "the topic exists", func() bool { return n.Store().Image().TopicCount() > 0 })
+	testkit.Eventually(t, "the topic", func() bool { return n.Store().Image().TopicCount() > 0 }, testkit.Within(2*time.Minute))
 	metadataFor := func(login sasl.Mechanism) (kadm.Metadata, error) {
 		client, err := kgo.NewClient(kgo.SeedBrokers(n.Broker().Listeners()[0].Address), kgo.SASL(login), kgo.RequestRetries(0))
 		if err != nil {

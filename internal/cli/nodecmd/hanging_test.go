@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -88,7 +89,7 @@ func TestHangingTransactionIsReportedAndEnded(t *testing.T) {
 				t.Fatal(err)
 			}
 			busy := n.logOf("busy")
-			await(t, "the live transaction has its marker", func() bool { return busy.LastStableOffset() > 0 })
+			testkit.Eventually(t, "the marker of the live transaction", func() bool { return busy.LastStableOffset() > 0 }, testkit.Within(2*time.Minute))
 			for topic, want := range map[string]string{"kept": "first\nsecond\n", "dropped": "second\n", "busy": "live\n"} {
 				if got := n.command(0, "consume --from-beginning --read-committed --exit "+topic); got != want {
 					t.Errorf("%s has the committed records %q, not %q", topic, got, want)

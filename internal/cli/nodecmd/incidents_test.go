@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -143,9 +144,10 @@ func (n *watched) tail() string {
 func (n *watched) says(line string, each ...func()) {
 	n.t.Helper()
 	wanted := regexp.MustCompile(line)
-	for deadline := time.Now().Add(2 * time.Minute); !wanted.MatchString(n.tail()); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.t.Fatalf("none of the last 20 lines matches %s:\n%s", line, n.tail())
+	testkit.Eventually(n.t, "a log line that matches "+line, func() error {
+		tail := n.tail()
+		if wanted.MatchString(tail) {
+			return nil
 		}
 		for _, do := range each {
 			do()
@@ -153,7 +155,8 @@ func (n *watched) says(line string, each ...func()) {
 		if n.watch != nil {
 			n.check()
 		}
-	}
+		return fmt.Errorf("the last 20 lines are:\n%s", tail)
+	}, testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 	n.t.Log(wanted.FindString(n.tail()))
 }
 
@@ -162,15 +165,11 @@ func TestLogNamesIncidentsOfACluster(t *testing.T) {
 	nodes := newWatchedCluster(t)
 	startWatched(t, nodes...)
 	var controller int32
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	testkit.Eventually(t, "a controller and three live brokers", func() bool {
 		image := nodes[0].server.Store().Image()
-		if controller = image.ControllerID(); controller > 0 && image.IsAlive(1) && image.IsAlive(2) && image.IsAlive(3) {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the nodes do not know each other")
-		}
-	}
+		controller = image.ControllerID()
+		return controller > 0 && image.IsAlive(1) && image.IsAlive(2) && image.IsAlive(3)
+	}, testkit.Within(2*time.Minute))
 	if _, err := kadm.NewClient(nodes[0].client()).CreateTopic(t.Context(), 3, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}

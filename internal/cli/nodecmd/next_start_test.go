@@ -10,12 +10,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // leakedSecret stands in damaged files. No incident may quote it.
@@ -171,7 +173,7 @@ func TestKeyStatusWaitsForACheckpointWithTheNewKey(t *testing.T) {
 		"barnabas.remote.storage.checkpoint.interval.ms=3600000")
 	startWatched(t, n)
 	hasMark := func() bool { return n.server.Store().Image().BucketOwnership().GCSnapshot.Key != "" }
-	await(t, "the first sweep has ended", hasMark)
+	testkit.Eventually(t, "the end of the first sweep", hasMark, testkit.Within(2*time.Minute))
 	n.command(0, "key status")
 	rotate := func() {
 		_, err := keys.AddToFile(f.path("key"))
@@ -180,7 +182,7 @@ func TestKeyStatusWaitsForACheckpointWithTheNewKey(t *testing.T) {
 	}
 
 	rotate()
-	await(t, "the store has the new key", func() bool { return n.succeeds("key status") })
+	testkit.Eventually(t, "the store to have the new key", func() bool { return n.succeeds("key status") }, testkit.Within(2*time.Minute))
 	newest, _, _ := strings.Cut(f.read("key"), "\n")
 	c, err := config.Load(config.Options{Overrides: append(n.options, "barnabas.encryption.key.file="+f.write("newest", newest))})
 	f.must(err)

@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // consolePage returns a page of the node's console.
@@ -42,7 +44,7 @@ func TestEveryToolSaysFirstThatTheQuorumIsLost(t *testing.T) {
 		}
 	}
 	const lost = "The metadata quorum is lost"
-	await(t, "the quorum is lost", left.watch.IsQuorumLost)
+	testkit.Eventually(t, "the loss of the quorum", left.watch.IsQuorumLost, testkit.Within(2*time.Minute))
 
 	for _, command := range []string{"cluster status", "top -n 1"} {
 		out := left.command(0, command, "may be old")

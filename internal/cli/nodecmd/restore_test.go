@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -73,16 +74,6 @@ func (s *site) must(err error) {
 	}
 }
 
-func (s *site) await(what string, isDone func() bool) {
-	s.t.Helper()
-	for i := 0; !isDone(); i++ {
-		time.Sleep(50 * time.Millisecond)
-		if i == 2400 {
-			s.t.Fatal("still waiting for ", what)
-		}
-	}
-}
-
 func (s *site) config(i int) *config.Config {
 	c, err := config.Load(config.Options{File: s.files[i], SecureListeners: true, MapEnvironment: s.environ != nil, Environ: s.environ})
 	s.must(err)
@@ -102,11 +93,11 @@ func (s *site) start() {
 	}
 	starting.Wait()
 	s.must(errors.Join(errs[:]...))
-	s.await("all replicas", func() bool {
+	testkit.Eventually(s.t, "all replicas", func() bool {
 		return !slices.ContainsFunc(slices.Collect(s.image().Topics()), func(t *metadata.Topic) bool {
 			return slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas) })
 		})
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 }
 
 func (s *site) image() *metadata.Image { return s.nodes[2].Store().Image() }
@@ -139,7 +130,7 @@ func (s *site) restore(flags ...string) (output string, code int) {
 // values returns the committed records of a partition.
 func (s *site) values(topic string, partition int32) (values []string) {
 	c := s.client()
-	s.await("the records of "+topic, func() bool {
+	testkit.Eventually(s.t, "the records of "+topic, func() bool {
 		ends, err := kadm.NewClient(c).ListEndOffsets(s.t.Context(), topic)
 		end, found := ends.Lookup(topic, partition)
 		values = nil
@@ -150,19 +141,19 @@ func (s *site) values(topic string, partition int32) (values []string) {
 				}
 				return nil
 			})
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 	return values
 }
 
 // postSchema registers a schema or looks it up, and waits until it has the id 1.
 func (s *site) postSchema(path string) {
-	s.await("the schema", func() bool {
+	testkit.Eventually(s.t, "the schema", func() bool {
 		resp, err := http.Post("http://"+s.registry+path, "application/json", strings.NewReader(`{"schema":"\"string\""}`))
 		s.must(err)
 		defer resp.Body.Close()
 		body, _ := io.ReadAll(resp.Body)
 		return strings.Contains(string(body), `"id":1`)
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 }
 
 // fill creates one of all that a restore brings back, and leaves a transaction open.
@@ -183,10 +174,10 @@ func (s *site) fill() {
 	offsets.AddOffset("orders", 0, 5, 0)
 	offsets.AddOffset("orders", 1, 1<<40, 0)
 	offsets.AddOffset("plain", 0, 1, 0)
-	s.await("the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil })
+	testkit.Eventually(s.t, "the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil }, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 
 	// An open transaction holds back the backup of committed offsets.
-	s.await("the backup of the commit", func() bool {
+	testkit.Eventually(s.t, "the backup of the commit", func() bool {
 		ends, err := admin.ListEndOffsets(ctx, metadata.OffsetsTopic)
 		hasAll := err == nil && ends.Error() == nil
 		ends.Each(func(end kadm.ListedOffset) {
@@ -195,7 +186,7 @@ func (s *site) fill() {
 			hasAll = hasAll && l.EndOffset() >= end.Offset
 		})
 		return hasAll
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 	open := s.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
 	s.must(open.BeginTransaction())
 	s.must(open.ProduceSync(ctx, &kgo.Record{Topic: "prices", Key: []byte("a"), Value: []byte("open")}).FirstErr())
@@ -233,7 +224,7 @@ func (s *site) stopUnderLoad() (acknowledged [3][]time.Time) {
 		})
 	}
 	time.Sleep(2 * time.Second) // the command states its bound in whole seconds
-	s.await("a checkpoint", s.hasCheckpointOfAll)
+	testkit.Eventually(s.t, "a checkpoint", s.hasCheckpointOfAll, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 	s.stop()
 	c.Close()
 	producing.Wait()
@@ -325,7 +316,7 @@ func (s *site) checkOldClusterDeletesNothing(old *site) {
 	_, err := kadm.NewClient(old.client()).DeleteTopic(s.t.Context(), "orders")
 	s.must(err)
 	before, round := old.image().BucketOwnership(), s.image().BucketOwnership().Round
-	s.await("three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 })
+	testkit.Eventually(s.t, "three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 }, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().BucketOwnership().Revision != before.Revision {
 		s.t.Errorf("the old cluster has worked in the store: %s", out)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/balance"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -39,24 +40,15 @@ func (n *watched) command(code int, line string, texts ...string) string {
 	return out.String()
 }
 
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain until", what)
-		}
-	}
-}
-
 // logOf waits until the node leads partition 0 of a topic, and returns its log.
 func (n *watched) logOf(topic string) (l *log.Log) {
 	n.t.Helper()
-	await(n.t, "the node leads "+topic, func() bool {
+	testkit.Eventually(n.t, "the node to lead "+topic, func() bool {
 		if p := n.server.Broker().Replicas.Get(topic, 0); p != nil {
 			l, _, _ = p.Leader(-1)
 		}
 		return l != nil
-	})
+	}, testkit.Within(2*time.Minute))
 	return l
 }
 
@@ -95,7 +87,7 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	}
 	first.command(0, "config set cluster barnabas.balance=auto")
 	b := first.server.Broker()
-	await(t, "balancing is on", func() bool { return b.Config().Broker().Replication.Balance == "auto" })
+	testkit.Eventually(t, "balancing to be on", func() bool { return b.Config().Broker().Replication.Balance == "auto" }, testkit.Within(2*time.Minute))
 	balancer := &balance.Balancer{Config: b.Config, Address: first.address(), InCharge: func() bool { return true }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if balancer.Step(t.Context(), time.Now()) {
 		t.Error("the balancer moves replicas")
@@ -111,8 +103,8 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 
 	// A value for the cluster ends the difference, and takes effect.
 	first.command(0, "config set cluster log.retention.ms=2d")
-	await(t, "the retention is two days", func() bool { return l.Config().RetentionAge == 48*time.Hour })
-	await(t, "the cluster is healthy", func() bool { return strings.Contains(first.command(0, "cluster status"), "healthy") })
+	testkit.Eventually(t, "a retention of two days", func() bool { return l.Config().RetentionAge == 48*time.Hour }, testkit.Within(2*time.Minute))
+	testkit.Eventually(t, "a healthy cluster", func() bool { return strings.Contains(first.command(0, "cluster status"), "healthy") }, testkit.Within(2*time.Minute))
 	odd.says(`INFO The settings of broker 3 agree`)
 
 	// A client gets the list of incidents, but not the settings that DescribeConfigs hides.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -40,7 +41,7 @@ func joinStreams(t *testing.T, client ops.Client, id string) {
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
 		{SubtopologyID: "0", SourceTopics: []string{"orders"}}}}
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	testkit.Eventually(t, "the member to get a task", func() bool {
 		raw, err := client.RequestBroker(t.Context(), 1, req)
 		if err != nil {
 			t.Fatal(err)
@@ -49,12 +50,9 @@ func joinStreams(t *testing.T, client ops.Client, id string) {
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			t.Fatal(err)
 		}
-		if len(resp.ActiveTasks) > 0 {
-			return
-		}
 		req.MemberEpoch, req.Topology = resp.MemberEpoch, nil
-	}
-	t.Fatal("the member got no task")
+		return len(resp.ActiveTasks) > 0
+	}, testkit.Every(10*time.Millisecond))
 }
 
 func TestLagOfEveryTypeOfGroup(t *testing.T) {
