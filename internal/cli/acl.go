@@ -151,7 +151,7 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 	}
 }
 
-// confirm asks a question on standard error and reports whether the user responds y.
+// confirm asks a question on standard error and reports whether the user types y.
 func (e *env) confirm(question string) bool {
 	fmt.Fprint(e.Stderr, question)
 	return strings.EqualFold(e.ReadLine(), "y")

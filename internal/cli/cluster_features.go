@@ -29,7 +29,7 @@ func clusterFeaturesCommand() *command {
 		name: "features", controllers: true, args: "[FEATURE=LEVEL...]", maxArgs: -1, summary: "Show the cluster's features, or raise or lower them after all nodes have been upgraded",
 		detail: `
 You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Raising
-barnabas.metadata.version ends that way back, and needs all nodes to run. Without --execute, the command asks the
+barnabas.metadata.version prevents that rollback, and needs all nodes to run. Without --execute, the command asks the
 controller to validate the change, and shows which levels cannot be lowered again.
 Without arguments, it lists the current levels.`,
 		flags: func(f *cmdline.FlagSet) {

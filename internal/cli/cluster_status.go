@@ -41,7 +41,7 @@ type clusterStatus struct {
 	// Controllers are the voters that are not brokers.
 	Controllers []brokerStatus `json:"controllers,omitempty"`
 
-	lasting int // number of Problems that waiting will not resolve
+	permanentProblems int // number of Problems that waiting will not resolve
 }
 
 // summarizeCluster summarizes the state of the cluster and lists its problems.
@@ -90,7 +90,7 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		}
 		out.Problems = append(out.Problems, describeProblem(problem))
 		if !ops.IsAboutAvailability(problem.First) {
-			out.lasting++
+			out.permanentProblems++
 		}
 	}
 	if s.ReassignmentRate > 0 {
@@ -98,13 +98,15 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 			formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
 	}
 	out.Problems = append(out.Problems, internalTopicProblems...)
-	out.lasting += len(internalTopicProblems)
+	out.permanentProblems += len(internalTopicProblems)
 	out.Healthy = len(out.Problems) == 0
 	return out
 }
 
 // isSettled reports whether no reassignment is in progress and no problem remains that waiting could resolve.
-func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting && s.Moving == 0 }
+func (s *clusterStatus) isSettled() bool {
+	return len(s.Problems) == s.permanentProblems && s.Moving == 0
+}
 
 // expectBrokers adds a problem if the cluster knows fewer brokers than there should be.
 func (s *clusterStatus) expectBrokers(brokers int) {

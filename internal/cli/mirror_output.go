@@ -22,12 +22,12 @@ import (
 // namesInLine is the number of names after which a line only counts the others. The JSON has all.
 const namesInLine = 20
 
-// sayf writes a line that has names or texts of the source.
-func sayf(w io.Writer, format string, args ...any) {
+// printLine writes a line that has names or texts of the source.
+func printLine(w io.Writer, format string, args ...any) {
 	fmt.Fprintln(w, session.EscapeControls(fmt.Sprintf(format, args...)))
 }
 
-func someNames(names []string) string {
+func abbreviateNames(names []string) string {
 	if len(names) <= namesInLine {
 		return strings.Join(names, ", ")
 	}
@@ -49,7 +49,7 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 		}
 		writeSkipped(b, r)
 		for _, note := range r.Notes {
-			sayf(b, "%s", note)
+			printLine(b, "%s", note)
 		}
 		if executed && failure == nil {
 			fmt.Fprintln(b, done)
@@ -61,7 +61,7 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 
 func writeSkipped(w io.Writer, r mirrorapi.Report) {
 	for _, name := range slices.Sorted(maps.Keys(r.Skipped)) {
-		sayf(w, "cannot copy %s: %s", name, r.Skipped[name])
+		printLine(w, "cannot copy %s: %s", name, r.Skipped[name])
 	}
 }
 
@@ -82,15 +82,15 @@ func mirrorActivity(r mirrorapi.Report) string {
 // writeLeftOut names the topics that stay at the source, and warns of those that a copied group seems to need.
 func writeLeftOut(w io.Writer, r mirrorapi.Report) {
 	if len(r.Dropped) > 0 {
-		sayf(w, "warning: these topics were deleted to be copied anew, and the mirror has not created them again: %s",
-			someNames(r.Dropped))
+		printLine(w, "warning: these topics were deleted to be copied anew, and the mirror has not created them again: %s",
+			abbreviateNames(r.Dropped))
 	}
 	if len(r.LeftOut) > 0 {
-		sayf(w, "left out, %s of the source: %s", ops.FormatCount(len(r.LeftOut), "topic"), someNames(r.LeftOut))
+		printLine(w, "left out, %s of the source: %s", ops.FormatCount(len(r.LeftOut), "topic"), abbreviateNames(r.LeftOut))
 	}
 	for _, g := range r.GroupStates {
 		if len(g.Lacks) > 0 {
-			sayf(w, "warning: the application of the group %s would go on here without %s", g.Name, strings.Join(g.Lacks, ", "))
+			printLine(w, "warning: the application of the group %s would go on here without %s", g.Name, strings.Join(g.Lacks, ", "))
 		}
 	}
 }
@@ -111,7 +111,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 		partitions += topic.PartitionCount
 		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Replicas), remark)
 	}
-	sayf(w, "the source is the cluster %s, with %s, %s and %s to copy", r.SourceCluster, ops.FormatCount(len(t.rows), "topic"),
+	printLine(w, "the source is the cluster %s, with %s, %s and %s to copy", r.SourceCluster, ops.FormatCount(len(t.rows), "topic"),
 		ops.FormatCount(partitions, "partition"), ops.FormatCount(len(r.GroupStates), "group"))
 	writeLeftOut(w, r)
 	byNote := map[string][]string{}
@@ -120,7 +120,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 	}
 	delete(byNote, "")
 	for _, note := range slices.Sorted(maps.Keys(byNote)) {
-		sayf(w, "%s %s: %s", ops.Plural(len(byNote[note]), "group"), someNames(byNote[note]), note)
+		printLine(w, "%s %s: %s", ops.Plural(len(byNote[note]), "group"), abbreviateNames(byNote[note]), note)
 	}
 	t.writeTo(w)
 }
@@ -190,29 +190,29 @@ func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
 	if r.Closed {
 		head += ", closed for new topics"
 	}
-	sayf(w, "%s", head)
+	printLine(w, "%s", head)
 	s, lag := r.Summary(), ""
 	if s.ReadOnly > 0 {
 		lag = fmt.Sprintf("; lag %v and %s records", s.LagTime(), formatLagRecords(s.Lag, s.IsLagExact))
 	}
-	sayf(w, "%s read-only and %d writable, %s, %s%s; %s", ops.FormatCount(s.ReadOnly, "topic"), s.Writable,
+	printLine(w, "%s read-only and %d writable, %s, %s%s; %s", ops.FormatCount(s.ReadOnly, "topic"), s.Writable,
 		ops.FormatCount(s.Partitions, "partition"), ops.FormatCount(s.Groups, "group"), lag, ops.FormatCount(s.Problems, "problem"))
 	for _, problem := range r.Problems {
-		sayf(w, "%s", problem)
+		printLine(w, "%s", problem)
 	}
 	for _, h := range r.Holds {
-		sayf(w, "%s", h.Text(r.Name))
+		printLine(w, "%s", h.Text(r.Name))
 	}
 	if len(r.Ignored) > 0 {
-		sayf(w, "the offsets of groups do not wait for %s", strings.Join(r.Ignored, " "))
+		printLine(w, "the offsets of groups do not wait for %s", strings.Join(r.Ignored, " "))
 	}
 	if failedOver := slices.DeleteFunc(r.In(metadata.MirrorWritable), func(t mirrorapi.Topic) bool { return t.Planned }); len(failedOver) > 0 {
-		sayf(w, "failed over at %s: %s; `barnabas mirror failover %s` shows each partition",
+		printLine(w, "failed over at %s: %s; `barnabas mirror failover %s` shows each partition",
 			formatTimestamp(failedOver[0].SwitchedMs), describeLoss(failedOver), r.Name)
 	}
 	writeSkipped(w, r)
 	for _, name := range r.Deleted {
-		sayf(w, "%s was deleted here, and is not copied", name)
+		printLine(w, "%s was deleted here, and is not copied", name)
 	}
 	writeLeftOut(w, r)
 }
@@ -227,14 +227,14 @@ func formatKnownTime(ms int64) string {
 func writeMirrorGroups(w io.Writer, r mirrorapi.Report) {
 	t := newTable("GROUP", "OFFSETS OF", "")
 	for _, g := range r.GroupStates {
-		t.addRow(g.Name, formatKnownTime(g.CopiedMs), remarkOn(g))
+		t.addRow(g.Name, formatKnownTime(g.CopiedMs), groupRemark(g))
 	}
 	if len(r.GroupStates) > 0 {
 		t.writeTo(w)
 	}
 }
 
-func remarkOn(g mirrorapi.Group) string {
+func groupRemark(g mirrorapi.Group) string {
 	remark := g.Remark()
 	if g.IsShare {
 		return strings.TrimSuffix("a share group; "+remark, "; ")
@@ -261,8 +261,8 @@ func writeFences(w io.Writer, r mirrorapi.Report) {
 		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.remedy, b.remedy))
 	}
 	for _, l := range slices.SortedFunc(maps.Keys(topics), inOrder) {
-		sayf(w, "warning: as the source did, the mirror has revoked the write permission from %s, last at %s, on %s: %s",
-			l.principal, formatTimestamp(latestMs[l]), someNames(slices.Compact(topics[l])), l.remedy)
+		printLine(w, "warning: as the source did, the mirror has revoked the write permission from %s, last at %s, on %s: %s",
+			l.principal, formatTimestamp(latestMs[l]), abbreviateNames(slices.Compact(topics[l])), l.remedy)
 	}
 }
 
@@ -287,11 +287,11 @@ func writePromotion(w io.Writer, r mirrorapi.Report) {
 		counts[comparison]++
 		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Lag()), comparison)
 	}
-	sayf(w, "%s: %d the same as at the source, %d writable already, %d not ready", ops.FormatCount(len(r.TopicStates), "topic"),
+	printLine(w, "%s: %d the same as at the source, %d writable already, %d not ready", ops.FormatCount(len(r.TopicStates), "topic"),
 		counts[comparedEqual], counts[alreadyWritable], len(r.TopicStates)-counts[comparedEqual]-counts[alreadyWritable])
 	for _, topic := range r.In(metadata.MirrorWritable) {
 		if topic.Reason != "" {
-			sayf(w, "warning: %s: %s", topic.Name, topic.Reason)
+			printLine(w, "warning: %s: %s", topic.Name, topic.Reason)
 		}
 	}
 	writeFences(w, r)
@@ -337,15 +337,15 @@ func describeLoss(topics []mirrorapi.Topic) string {
 
 func writeFailover(w io.Writer, r mirrorapi.Report) {
 	topics := slices.DeleteFunc(slices.Clone(r.TopicStates), func(t mirrorapi.Topic) bool { return t.Planned && t.State == metadata.MirrorWritable })
-	sayf(w, "%s: %s", ops.FormatCount(len(topics), "topic"), describeLoss(topics))
+	printLine(w, "%s: %s", ops.FormatCount(len(topics), "topic"), describeLoss(topics))
 	writeFailoverWarnings(w, r)
 	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "COMPLETE UNTIL", "ABORTED TRANSACTIONS")
 	for _, topic := range topics {
 		if topic.State == metadata.MirrorFailed {
-			sayf(w, "%s has failed: %s", topic.Name, topic.Reason)
+			printLine(w, "%s has failed: %s", topic.Name, topic.Reason)
 		}
 		if problem := topic.PartitionProblem(); topic.State != metadata.MirrorWritable && problem != "" {
-			sayf(w, "%s has to wait: %s", topic.Name, problem)
+			printLine(w, "%s has to wait: %s", topic.Name, problem)
 		}
 		for _, end := range topic.CopiedEnds() {
 			missing, aborted := "-", ""
@@ -361,7 +361,7 @@ func writeFailover(w io.Writer, r mirrorapi.Report) {
 	t.writeTo(w)
 	groups := newTable("GROUP", "OFFSETS OF", ">REPEATS AT MOST", "")
 	for _, g := range r.GroupStates {
-		groups.addRow(g.Name, formatKnownTime(g.CopiedMs), formatNumber(g.Unread), remarkOn(g))
+		groups.addRow(g.Name, formatKnownTime(g.CopiedMs), formatNumber(g.Unread), groupRemark(g))
 	}
 	if len(r.GroupStates) > 0 {
 		groups.writeTo(w)
@@ -380,7 +380,7 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		if copiedMs > 0 {
 			last = fmt.Sprintf(", and its last record came %v ago", max(0, time.Since(time.UnixMilli(copiedMs))).Round(time.Second))
 		}
-		sayf(w, "warning: the source still responds%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
+		printLine(w, "warning: the source still responds%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
 	}
 	var unread int64
 	var notCopied []string
@@ -392,12 +392,12 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		}
 	}
 	if unread > 0 {
-		sayf(w, "warning: groups repeat the work that they did after their offsets were read, at most %d records; "+
+		printLine(w, "warning: groups repeat the work that they did after their offsets were read, at most %d records; "+
 			"exactly-once applications then count these twice", unread)
 	}
 	if len(notCopied) > 0 {
-		sayf(w, "warning: check the offsets of these groups before they start, because they may not be the source's: %s",
-			someNames(notCopied))
+		printLine(w, "warning: check the offsets of these groups before they start, because they may not be the source's: %s",
+			abbreviateNames(notCopied))
 	}
 	var stale []string
 	for _, t := range r.TopicStates {
@@ -406,10 +406,10 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		}
 	}
 	if len(stale) > 0 {
-		sayf(w, "warning: these compacted topics may have keys that the source has deleted: %s", someNames(stale))
+		printLine(w, "warning: these compacted topics may have keys that the source has deleted: %s", abbreviateNames(stale))
 	}
 	if len(r.Ignored) > 0 {
-		sayf(w, "warning: the offsets have not waited for %s, so a job that writes there may skip work", strings.Join(r.Ignored, " "))
+		printLine(w, "warning: the offsets have not waited for %s, so a job that writes there may skip work", strings.Join(r.Ignored, " "))
 	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
@@ -442,9 +442,9 @@ func writeFailback(w io.Writer, r mirrorapi.Report) {
 			t.addRow(topic.Name, formatNumber(p.Partition), lost, then)
 		}
 	}
-	sayf(w, "%s: %d offsets are given up, of which %d need --save-to", ops.FormatCount(len(r.TopicStates), "topic"), givenUp, toSave)
+	printLine(w, "%s: %d offsets are given up, of which %d need --save-to", ops.FormatCount(len(r.TopicStates), "topic"), givenUp, toSave)
 	for _, line := range waiting {
-		sayf(w, "%s", line)
+		printLine(w, "%s", line)
 	}
 	t.writeTo(w)
 }

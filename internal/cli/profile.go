@@ -157,7 +157,7 @@ func profileShowCommand() *command {
 			values := p.Redacted()
 			return e.show(values, func(w io.Writer) error {
 				for _, key := range slices.Sorted(maps.Keys(values)) {
-					sayf(w, "%s=%s", key, values[key])
+					printLine(w, "%s=%s", key, values[key])
 				}
 				return nil
 			})

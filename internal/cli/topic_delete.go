@@ -120,7 +120,7 @@ func (e *env) showTopicsToDelete(names []string) error {
 	defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 	return e.show(map[string][]string{"deleted": {}, "wouldDelete": names}, func(w io.Writer) error {
 		for _, name := range names {
-			sayf(w, "would delete topic %s", name)
+			printLine(w, "would delete topic %s", name)
 		}
 		return nil
 	})
@@ -138,7 +138,7 @@ func (a *admin) deleteTopics(ctx context.Context, names []string, ifExists bool)
 	}
 	resp, err := ops.Request[*kmsg.DeleteTopicsResponse](ctx, a.Admin, req)
 	if err != nil {
-		return session.WrapFailure(err, "cannot delete %s", someNames(names))
+		return session.WrapFailure(err, "cannot delete %s", abbreviateNames(names))
 	}
 	deleted, errs := []string{}, []error{}
 	var lines []string

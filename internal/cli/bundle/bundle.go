@@ -26,7 +26,7 @@ import (
 
 const (
 	timeout     = 30 * time.Second // time limit for reading each part
-	maxPart     = 32 << 20         // maximum bytes per part; a longer log is cut to its newest lines
+	maxPart     = 32 << 20         // maximum bytes per part; a longer log is truncated to its newest lines
 	journalSize = "50000"          // the number of lines to read from the systemd journal
 )
 

@@ -35,6 +35,6 @@ func TestReassignmentsUnderWayStayThrottled(t *testing.T) {
 	var out bytes.Buffer
 	a := &admin{Admin: ops.NewAdmin(client, time.Second, nil), env: &env{Env: &session.Env{Stdout: &out}}}
 	if err := a.verifyReassignment(ctx, s, []ops.Move{done}, &reassignOptions{}); err != nil || !strings.Contains(out.String(), "t-0 is completed") {
-		t.Errorf("the throttles are taken away: %v\n%s", err, out.String())
+		t.Errorf("the throttles are removed: %v\n%s", err, out.String())
 	}
 }

@@ -41,7 +41,7 @@ func (r *Report) addAccess(c *cluster) {
 		case i >= 0:
 			r.Access[i].Brokers = append(r.Access[i].Brokers, b.ID)
 		case b.Authorizer != nil && c.acls == nil:
-			r.miss("Who can do what on broker %d: the ACLs could not be read.", b.ID)
+			r.addMissing("Who can do what on broker %d: the ACLs could not be read.", b.ID)
 		default:
 			r.Access = append(r.Access, Access{[]int32{b.ID}, allPermissions(b.Authorizer, c.acls, c.topics), b.Authorizer})
 		}

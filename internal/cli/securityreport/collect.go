@@ -30,7 +30,7 @@ type cluster struct {
 	incidents    []incident.Incident // the open ones of all brokers
 }
 
-func (c *cluster) miss(format string, args ...any) {
+func (c *cluster) addMissing(format string, args ...any) {
 	c.notSeen = append(c.notSeen, fmt.Sprintf(format, args...))
 }
 
@@ -42,10 +42,10 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 		return nil, err
 	}
 	if nodes.QuorumErr != nil {
-		c.miss("The list of controllers: %v", nodes.QuorumErr)
+		c.addMissing("The list of controllers: %v", nodes.QuorumErr)
 	}
 	for _, id := range nodes.OnlyControllers {
-		c.miss("Listeners, certificates and settings of node %d: it is only a controller, and serves no clients. Run barnabas doctor there.", id)
+		c.addMissing("Listeners, certificates and settings of node %d: it is only a controller, and serves no clients. Run barnabas doctor there.", id)
 	}
 	brokers, err := c.readTopics(ctx, nodes.Newest, nodes.Brokers)
 	if err != nil {
@@ -55,7 +55,7 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 	if list, err := nodes.Newest.DescribeACLs(ctx, &acl.Everything); err == nil {
 		c.acls = acl.NewSnapshot(slices.Values(list))
 	} else if !errors.Is(err, kerr.SecurityDisabled) {
-		c.miss("ACLs, for which Describe on the cluster is needed: %v", err)
+		c.addMissing("ACLs, for which Describe on the cluster is needed: %v", err)
 	}
 	c.askBrokers(ctx, a.Cluster(), brokers)
 	c.incidents = a.Cluster().Incidents(ctx, brokers)
@@ -115,7 +115,7 @@ func (c *cluster) readEncryption(ctx context.Context, a *ops.Admin) {
 		c.topics[i].Encrypted = encrypted[c.topics[i].Name]
 	}
 	if failure != nil {
-		c.miss("The encryption of %s, for which DescribeConfigs on the topic is needed: %v", ops.FormatCount(len(c.topics)-len(encrypted), "topic"), failure)
+		c.addMissing("The encryption of %s, for which DescribeConfigs on the topic is needed: %v", ops.FormatCount(len(c.topics)-len(encrypted), "topic"), failure)
 	}
 }
 
@@ -138,7 +138,7 @@ func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers 
 	for i, b := range brokers {
 		if errs[i] != nil {
 			c.allResponded = false
-			c.miss("Listeners, certificates, users, settings and the use of ACLs on broker %d: %v", b.ID, errs[i])
+			c.addMissing("Listeners, certificates, users, settings and the use of ACLs on broker %d: %v", b.ID, errs[i])
 			continue
 		}
 		c.brokers = append(c.brokers, responses[i])

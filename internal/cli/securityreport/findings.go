@@ -125,10 +125,10 @@ func (r *Report) checkACLs(c *cluster) {
 	}
 	switch {
 	case !c.allResponded || len(c.brokers) == 0:
-		r.miss("Unused ACLs: a broker that has not responded may use them.")
+		r.addMissing("Unused ACLs: a broker that has not responded may use them.")
 		return
 	case r.Limits.UnusedDays > 0 && since.After(r.after(-r.Limits.UnusedDays)):
-		r.miss("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
+		r.addMissing("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
 		return
 	}
 	for _, b := range c.acls.Matching(&acl.Everything) {
@@ -197,7 +197,7 @@ func (r *Report) checkPasswords(c *cluster) {
 		}
 	}
 	if untimed > 0 {
-		r.miss("The age of %s: no time is kept for PLAIN, in ZooKeeper, or by controllers of Apache Kafka.", ops.FormatCount(untimed, "password"))
+		r.addMissing("The age of %s: no time is kept for PLAIN, in ZooKeeper, or by controllers of Apache Kafka.", ops.FormatCount(untimed, "password"))
 	}
 }
 

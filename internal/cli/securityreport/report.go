@@ -56,10 +56,10 @@ func (c *cluster) report(now time.Time, limits Limits) *Report {
 		hidden = max(hidden, b.TopicCount-len(c.topics))
 	}
 	if hidden > 0 {
-		r.miss("%s on which this user lacks Describe.", ops.FormatCount(hidden, "topic"))
+		r.addMissing("%s on which this user lacks Describe.", ops.FormatCount(hidden, "topic"))
 	}
 	if len(c.brokers) == 0 {
-		r.miss("Who can do what, and whether topics are hidden from this user: no broker has reported its settings.")
+		r.addMissing("Who can do what, and whether topics are hidden from this user: no broker has reported its settings.")
 	}
 	// Each broker lists the SCRAM users. The latest time counts, because a broker may lag.
 	slices.SortFunc(r.Passwords, func(a, b facts.Password) int {
@@ -82,7 +82,7 @@ func (c *cluster) report(now time.Time, limits Limits) *Report {
 	return r
 }
 
-func (r *Report) miss(format string, args ...any) {
+func (r *Report) addMissing(format string, args ...any) {
 	r.NotSeen = append(r.NotSeen, fmt.Sprintf(format, args...))
 }
 

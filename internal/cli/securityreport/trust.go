@@ -90,7 +90,7 @@ func (r *Report) checkTokens(c *cluster) {
 		return found
 	})
 	if leftOut > 0 {
-		r.miss("The delegation tokens of %s of owner and requester: barnabas token list shows them.", ops.FormatCount(leftOut, "more pair"))
+		r.addMissing("The delegation tokens of %s of owner and requester: barnabas token list shows them.", ops.FormatCount(leftOut, "more pair"))
 	}
 }
 

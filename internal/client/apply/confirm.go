@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
-// needs makes a change depend on a confirmation. name is a topic, a setting for all brokers or the resource of an ACL. If
+// requireConfirmation makes a change depend on a confirmation. name is a topic, a setting for all brokers or the resource of an ACL. If
 // the risk is not the loss of records, kind names it: the confirmation of one risk must not allow another.
-func (c *Change) needs(name, kind, reason string) {
+func (c *Change) requireConfirmation(name, kind, reason string) {
 	name = url.QueryEscape(name) // the name of a group may have commas, and signs that a shell would run
 	if kind != "" {
 		name += ":" + kind
@@ -47,7 +47,7 @@ func (c *Change) confirmEndOfProtections(present *TopicState, ends func(key stri
 		value := present.Config[key]
 		// Brokers reject a change that turns encryption off.
 		if metadata.EndsProtection(metadata.TopicResource, key, value, "") && !isEncryption(key, value) && ends(key) {
-			c.needs(c.Name, key, "it ends "+key)
+			c.requireConfirmation(c.Name, key, "it ends "+key)
 		}
 	}
 }

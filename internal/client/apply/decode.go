@@ -40,9 +40,9 @@ func resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// spend subtracts the size of n, with its aliases expanded, from a budget. The result is negative if n is larger than the
+// remainingBudget subtracts the size of n, with its aliases expanded, from a budget. The result is negative if n is larger than the
 // budget, or contains itself. A node counts as 1, and so do 16 bytes of its text.
-func spend(budget int, n *yaml.Node, depth int) int {
+func remainingBudget(budget int, n *yaml.Node, depth int) int {
 	const maxDepth = 20_000 // more than the parser accepts without aliases
 	if depth > maxDepth {
 		return -1
@@ -50,7 +50,7 @@ func spend(budget int, n *yaml.Node, depth int) int {
 	n = resolve(n)
 	budget -= 1 + len(n.Value)/16
 	for i := 0; i < len(n.Content) && budget >= 0; i++ {
-		budget = spend(budget, n.Content[i], depth+1)
+		budget = remainingBudget(budget, n.Content[i], depth+1)
 	}
 	return budget
 }

@@ -215,10 +215,10 @@ func (p *planner) planSettings() {
 		c := Change{Action: actionFor(exists), Kind: "setting", Name: key, Details: []string{detail},
 			step: alterCluster, at: next.At, settings: map[string]*string{key: &next.Text}}
 		if risk := p.riskOfDefault(key, next.Text); risk != "" {
-			c.needs(key, "", risk)
+			c.requireConfirmation(key, "", risk)
 		}
 		if exists && endsProtection(key, *old, next.Text) {
-			c.needs(key, "end", "it ends a protection")
+			c.requireConfirmation(key, "end", "it ends a protection")
 		}
 		if key == metadata.PrincipalGroupsKey {
 			p.confirmEndOfGroupDenials(&c)

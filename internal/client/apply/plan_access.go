@@ -110,9 +110,9 @@ func (p *planner) planSurplusACL(b *acl.Binding) bool {
 		c := Change{Action: Delete, Kind: "acl", Name: ops.FormatACL(b), step: deleteAllow, acl: *b}
 		if b.Permission == acl.Deny {
 			c.step = deleteDeny
-			c.needs(b.ResourceName, "deny", "the end of a denial can give access")
+			c.requireConfirmation(b.ResourceName, "deny", "the end of a denial can give access")
 		} else if !isInside && canBeOwned(b) {
-			c.needs(b.ResourceName, "allow", "its resource is outside the prefixes, so other files may declare it")
+			c.requireConfirmation(b.ResourceName, "allow", "its resource is outside the prefixes, so other files may declare it")
 		}
 		p.add(c)
 	case isOfDeclaredUser:

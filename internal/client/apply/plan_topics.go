@@ -26,7 +26,7 @@ func (p *planner) planTopics() {
 		}
 		c := Change{Action: Delete, Kind: "topic", Name: name, step: deleteTopic, present: p.state.Topics[name]}
 		if !c.present.IsEmpty {
-			c.needs(name, "", "it has records, or a partition that does not respond")
+			c.requireConfirmation(name, "", "it has records, or a partition that does not respond")
 		}
 		c.confirmEndOfProtections(c.present, func(string) bool { return true }) // a later topic of that name lacks them
 		p.add(c)
@@ -72,7 +72,7 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 			old, exists = effective, true
 		}
 		if canLoseRecords(key, next, present.effective) {
-			c.needs(t.Name, "", "the new "+key+" can delete records")
+			c.requireConfirmation(t.Name, "", "the new "+key+" can delete records")
 		}
 		c.settings[key] = &next
 		c.Details = append(c.Details, key+": "+transition(ops.WithReadableUnit(key, old), exists, ops.WithReadableUnit(key, next)))
@@ -82,7 +82,7 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 			continue
 		}
 		if slices.Contains(retentionKeys, key) { // each broker may have another default
-			c.needs(t.Name, "", "the default of "+key+" can delete records")
+			c.requireConfirmation(t.Name, "", "the default of "+key+" can delete records")
 		}
 		c.settings[key] = nil
 		c.Details = append(c.Details, key+": "+ops.WithReadableUnit(key, present.Config[key])+" -> the default")

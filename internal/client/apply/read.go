@@ -149,7 +149,7 @@ func (r *reader) readFile(file string, data []byte, err error) {
 			r.problems = append(r.problems, syntaxProblem(file, err))
 			return
 		}
-		if budget = spend(budget, &root, 0); budget < 0 {
+		if budget = remainingBudget(budget, &root, 0); budget < 0 {
 			d.fail(&root, "aliases make this file too large")
 			return
 		}
@@ -290,8 +290,8 @@ func (r *reader) addTopic(t Topic) {
 	}
 }
 
-// beside returns the path of a file that the file at a position names.
-func beside(at Position, path string) string {
+// resolvePath returns the path of a file that the file at a position names.
+func resolvePath(at Position, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
@@ -310,7 +310,7 @@ func (r *reader) addUser(u userEntry) {
 	r.checkUserName(u.At, u.Name)
 	r.Users[u.Name] = u.At
 	r.InSuperUsers[u.Name] = r.InSuperUsers[u.Name] || u.InSuperUsers
-	u.Password.File, u.Password.folders = beside(u.At, u.Password.File), r.folders
+	u.Password.File, u.Password.folders = resolvePath(u.At, u.Password.File), r.folders
 	if path := u.Password.path(); path != "" {
 		if err := r.folders.checkPassword(path); err != nil {
 			r.problems.Add(u.At, "the file with the password of user %s is rejected: %v; %s names a directory for passwords", u.Name, err, secretsDirVariable)

@@ -30,7 +30,7 @@ func (r *reader) addSubject(s subjectEntry) {
 			return
 		}
 		if v.File != "" {
-			data, err := r.folders.readText(beside(v.At, v.File), schemaExtensions)
+			data, err := r.folders.readText(resolvePath(v.At, v.File), schemaExtensions)
 			r.schemaBytes += len(data)
 			v.Text = string(data)
 			if err != nil {
@@ -44,7 +44,7 @@ func (r *reader) addSubject(s subjectEntry) {
 		for _, ref := range v.References {
 			schema.References = append(schema.References, sr.SchemaReference{Name: ref.Name, Subject: ref.Subject, Version: int(ref.Version)})
 		}
-		declared := Schema{At: v.At, Subject: s.Subject, Schema: schema, File: beside(v.At, v.File)}
+		declared := Schema{At: v.At, Subject: s.Subject, Schema: schema, File: resolvePath(v.At, v.File)}
 		identity := fmt.Sprint(schema.Type, schema.References, schema.Schema)
 		declared.isRepeated = earlier[identity]
 		earlier[identity] = true

@@ -158,7 +158,7 @@ func (p *planner) confirmEndOfGroupDenials(c *Change) {
 	}
 	for _, b := range slices.SortedFunc(maps.Keys(p.state.ACLs), compareACLs) {
 		if b.Permission == acl.Deny && shrinks[b.Principal] {
-			c.needs(b.ResourceName, "deny", "a member leaves a group that has a denial")
+			c.requireConfirmation(b.ResourceName, "deny", "a member leaves a group that has a denial")
 		}
 	}
 }

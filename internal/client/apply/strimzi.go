@@ -175,7 +175,7 @@ func (r *reader) addKafkaUser(at Position, name string, spec *kafkaUserSpec, inS
 		if !filepath.IsLocal(secret) {
 			r.problems.Add(at, "the name or key of the Secret is invalid")
 		}
-		secret = filepath.Join(cmp.Or(r.secretsDir, beside(at, defaultSecretsDir)), secret)
+		secret = filepath.Join(cmp.Or(r.secretsDir, resolvePath(at, defaultSecretsDir)), secret)
 		r.addUser(userEntry{At: at, Name: name, Password: Password{secret: secret}, Mechanisms: []string{"SCRAM-SHA-512"}})
 	}
 	r.Users[name] = at

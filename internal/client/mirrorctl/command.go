@@ -1,5 +1,5 @@
-// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and the
-// way back. It prints nothing.
+// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and a
+// failback. It prints nothing.
 //
 // Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run
 // again after an interruption, and two commands cannot mix their steps.

@@ -162,7 +162,7 @@ func (c *Client) hasCopiedOffsets(ctx context.Context, since time.Time) (bool, e
 	return !slices.ContainsFunc(ages, isOlder), err
 }
 
-// plan returns the topics that are still to do, with a cut for each partition.
+// plan returns the topics that are still to do, with a truncation point for each partition.
 //
 // The plan of a topic that still copies or takes writes is only an estimate. It serves to fail early.
 func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
@@ -250,7 +250,7 @@ func (w *failback) try(ctx context.Context) (mirrorapi.Report, error) {
 			return r, err
 		}
 	}
-	if err := w.giveUp(ctx, ready); err != nil {
+	if err := w.truncateOrDelete(ctx, ready); err != nil {
 		return r, err
 	}
 	return r, unplanned
@@ -263,18 +263,18 @@ func (w *failback) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
 		return r, err
 	}
 	for _, t := range r.TopicStates {
-		if err := checkCuts(t, w.saveTo); err != nil {
+		if err := checkTruncations(t, w.saveTo); err != nil {
 			return r, err
 		}
 	}
 	return r, nil
 }
 
-// checkCuts decides whether a topic may give up what its plan says.
+// checkTruncations decides whether a topic may give up what its plan says.
 //
 // It is the one place that allows records to be removed. They must go to a file unless the source has them, or they are
 // only the markers of a failover.
-func checkCuts(t mirrorapi.Topic, o SaveOptions) error {
+func checkTruncations(t mirrorapi.Topic, o SaveOptions) error {
 	savesInClear := t.Encrypted && o.Dir != ""
 	if savesInClear && !o.InClear {
 		return rejectf("%s is encrypted, and the files would not be: add --save-in-clear", t.Name)
@@ -332,11 +332,11 @@ func (w *failback) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
 	return nil
 }
 
-// giveUp truncates or deletes failed topics whose records are saved, and makes them copy again.
+// truncateOrDelete truncates or deletes failed topics whose records are saved, and makes them copy again.
 //
 // A topic that is deleted comes back by itself, with the same id, once all brokers know of the deletion. It keeps the
 // settings that an operator has given it here.
-func (w *failback) giveUp(ctx context.Context, topics []mirrorapi.Topic) error {
+func (w *failback) truncateOrDelete(ctx context.Context, topics []mirrorapi.Topic) error {
 	var dropped, kept []mirrorapi.Topic
 	cuts := map[string]map[int32]mirrorapi.Cut{}
 	for _, t := range topics {

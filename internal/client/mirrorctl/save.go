@@ -96,10 +96,10 @@ func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Par
 		resp := &resp.Topics[0].Partitions[0]
 		batches, err = resp.RecordBatches, kerr.ErrorForCode(resp.ErrorCode)
 	}
-	// The last batch may be cut off.
+	// The last batch may be truncated.
 	for err == nil {
-		h, cut := protocol.ParseRecordBatch(batches[size:])
-		if cut != nil || h.Size() > len(batches)-size {
+		h, parseErr := protocol.ParseRecordBatch(batches[size:])
+		if parseErr != nil || h.Size() > len(batches)-size {
 			break
 		}
 		size, next = size+h.Size(), h.NextOffset()

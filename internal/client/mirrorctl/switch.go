@@ -110,7 +110,7 @@ func differs(t mirrorapi.Topic) error {
 //
 // It can be run again after an interruption at any point, and then trusts nothing that the earlier run has checked.
 func (c *Client) Promote(ctx context.Context, o SwitchOptions) (r mirrorapi.Report, err error) {
-	if err := c.takeBackInterruptedPromotion(ctx, o); err != nil {
+	if err := c.rollBackInterruptedPromotion(ctx, o); err != nil {
 		return r, err
 	}
 	err = c.retry(ctx, func() (err error) {
@@ -131,12 +131,12 @@ func (c *Client) Promote(ctx context.Context, o SwitchOptions) (r mirrorapi.Repo
 	return r, nil
 }
 
-// takeBackInterruptedPromotion makes switching topics copy again. The source may have taken records since they were
+// rollBackInterruptedPromotion makes switching topics copy again. The source may have taken records since they were
 // compared, so nothing that the earlier command has checked counts.
 //
-// A switching topic has only copied batches, so this way back gives up nothing and needs no files. It also goes on with
+// A switching topic has only copied batches, so this rollback discards nothing and needs no files. It also goes on with
 // the topics of a run that was interrupted in here.
-func (c *Client) takeBackInterruptedPromotion(ctx context.Context, o SwitchOptions) error {
+func (c *Client) rollBackInterruptedPromotion(ctx context.Context, o SwitchOptions) error {
 	var names Selection
 	err := c.retry(ctx, func() error {
 		r, err := c.list(ctx, o.Selection)

@@ -73,7 +73,7 @@ const controllersTogether = "Barnabas has no vote among Apache Kafka's controlle
 // CheckControllers decides whether Apache Kafka's controllers can be stopped now, for Barnabas to take over their metadata.
 // A broker of Apache Kafka cannot follow Barnabas controllers, and no leader can be elected while the controllers are down.
 func (m *Migration) CheckControllers() Verdict {
-	v := Verdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no way back to Apache Kafka after this step",
+	v := Verdict{Step: "replace the controllers", Reasons: []string{}, Notes: []string{"there is no rollback to Apache Kafka after this step",
 		"rules that only the controllers have end with it: barnabas migrate plan compares their server.properties with the brokers"}}
 	for _, b := range m.Brokers {
 		switch n := m.Nodes[b.ID]; {
