@@ -247,7 +247,7 @@ kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, 
 console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
 	go test -tags peers ./internal/node/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
-	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png outage.png outage-topics.png compare.png) docs/images/console/
+	cp $(addprefix bin/console/,records.png overview.png group.png reset.png denial.png denials.png outage.png outage-topics.png compare.png) docs/images/console/
 
 ##@ Speed
 comma := ,

@@ -38,7 +38,7 @@ func TestReadmeRunsAsWritten(t *testing.T) {
 	if !ok {
 		t.Fatalf("README.md does not begin by building and starting the program:\n%s", w.Script)
 	}
-	w.Script = start + strings.Replace(rest, "&\n", "&\nuntil grep -q 'The console is at' broker.log; do sleep 0.05; done\n", 1) + "kill $!\nwait $!\n"
+	w.Script = start + strings.Replace(rest, "&\n", "&\nuntil grep -q 'the console is at' broker.log; do sleep 0.05; done\n", 1) + "kill $!\nwait $!\n"
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -71,12 +71,12 @@ func TestHangupStopsTheBrokerCleanly(t *testing.T) {
 }
 
 func TestStartEndsWithWhereEverythingIs(t *testing.T) {
-	_, log, _ := startProgram(t, "Metrics are at", "sh", "-c", `exec "$PROGRAM" start --override listeners=PLAINTEXT://127.0.0.1:0 "$@"`, "sh")
+	_, log, _ := startProgram(t, "metrics are at", "sh", "-c", `exec "$PROGRAM" start --override listeners=PLAINTEXT://127.0.0.1:0 "$@"`, "sh")
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	wanted := []string{
-		`Acknowledged records may be only in memory, as on Apache Kafka \(barnabas\.durable=off\)`,
+		`acknowledged records may be only in memory, as on Apache Kafka \(barnabas\.durable=off\)`,
 		`Transitioning from RECOVERY to RUNNING`, `Kafka Server started`, // Testcontainers wait for one of these
-		`Data is stored in /.*/data `, `Clients connect to 127\.0\.0\.1:\d+ \(PLAINTEXT: no authentication, no encryption\) `, `Metrics are at http://127\.0\.0\.1:\d+/metrics `,
+		`data is stored in /.*/data `, `clients connect to 127\.0\.0\.1:\d+ \(PLAINTEXT: no authentication, no encryption\) `, `metrics are at http://127\.0\.0\.1:\d+/metrics `,
 	}
 	for i, want := range wanted {
 		if line := lines[max(0, len(lines)-len(wanted)+i)]; !regexp.MustCompile(want).MatchString(line) {
@@ -109,7 +109,7 @@ func TestStartNamesAddressesWithoutAuthentication(t *testing.T) {
 	}
 	log, err := rest()
 	var got []string
-	for _, m := range regexp.MustCompile(`INFO No authentication on ([\d.]+):[1-9]\d* \((.*)\): only this machine can connect`).FindAllStringSubmatch(log, -1) {
+	for _, m := range regexp.MustCompile(`INFO no authentication on ([\d.]+):[1-9]\d* \((.*)\): only this machine can connect`).FindAllStringSubmatch(log, -1) {
 		got = append(got, m[1]+" "+m[2])
 	}
 	want := []string{"127.0.0.1 listener PLAINTEXT", "127.0.0.5 listener REQUESTED", "127.0.0.3 listener CONSOLE", "127.0.0.1 administration port"}

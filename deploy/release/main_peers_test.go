@@ -122,7 +122,7 @@ func checkBroker(t *testing.T, program string) {
 	lines, address, seen := bufio.NewScanner(log), "", ""
 	for address == "" && lines.Scan() {
 		seen += lines.Text() + "\n"
-		if _, after, ok := strings.Cut(lines.Text(), "Clients connect to"); ok {
+		if _, after, ok := strings.Cut(lines.Text(), "clients connect to"); ok {
 			if _, port, ok := strings.Cut(after, "127.0.0.1:"); ok {
 				address = "127.0.0.1:" + strings.TrimRight(strings.Fields(port)[0], `",`)
 			}

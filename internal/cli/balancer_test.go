@@ -139,7 +139,7 @@ func TestBalancerKeepsAReassignmentMadeWhileItPlans(t *testing.T) {
 	// The balancer logs in the middle of its planning if it cannot read the load.
 	brokers[0].AddRule(brokertest.Rule{API: "ListOffsets", Error: "INVALID_REQUEST"})
 	reassigned := false
-	log := onLine{"The load of partitions is not known", func() {
+	log := onLine{"the load of partitions is not known", func() {
 		brokers[0].RemoveRules()
 		o.run(0, "cluster", "reassign", "orders", "--assignment", "1:2,1:2", "--execute", "--wait", "1m")
 		brokertest.AwaitMetadata(t, brokers...)

@@ -53,7 +53,7 @@ func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir 
 		return nil, false, err
 	}
 	if asking == AskNever {
-		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerAnswers)
+		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerResponds)
 	}
 	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
 	seen, ranUnderApache := readFollowedPosition(metadataDir)
@@ -66,13 +66,13 @@ func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir 
 			kind, peer, err := found.probeController(ctx, address)
 			switch {
 			case kind == interbroker.ApacheController:
-				logger.Info("The controllers are Apache Kafka's: this broker joins their cluster", "controller", address)
+				logger.Info("the controllers are Apache Kafka's: this broker joins their cluster", "controller", address)
 				return found, false, nil
 			case kind != interbroker.BarnabasController:
 			case peer.Importing:
 				err = errForming
-			case !ranUnderApache && (err == nil || isRefusal(err)): // the metadata store reports a refusal later
-				logger.Info("The controllers are Barnabas nodes", "controller", address)
+			case !ranUnderApache && (err == nil || isRejection(err)): // the metadata store reports a rejection later
+				logger.Info("the controllers are Barnabas nodes", "controller", address)
 				return nil, false, nil
 			case err == nil:
 				if err = seen.check(peer); err == nil {
@@ -82,37 +82,37 @@ func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir 
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", address, err))
 		}
-		unanswered := fmt.Errorf("%w: %w", errNoControllerAnswers, errors.Join(failures...))
+		unacknowledged := fmt.Errorf("%w: %w", errNoControllerResponds, errors.Join(failures...))
 		if asking == AskOnce {
-			return nil, false, unanswered
+			return nil, false, unacknowledged
 		}
 		if time.Since(warned) > 5*time.Second {
-			logger.Warn("Waiting for a controller that answers", "err", errors.Join(failures...))
+			logger.Warn("waiting for a controller to respond", "err", errors.Join(failures...))
 			warned = time.Now()
 		}
 		select {
 		case <-ctx.Done():
-			return nil, false, unanswered
+			return nil, false, unacknowledged
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }
 
-// errNoControllerAnswers means that detectApacheControllers has ended without a result.
-var errNoControllerAnswers = errors.New("no controller answers")
+// errNoControllerResponds means that detectApacheControllers has ended without a result.
+var errNoControllerResponds = errors.New("no controller responds")
 
 func controllerIDConflictError(id int32) error {
 	return fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", id)
 }
 
-// isRefusal reports whether another node has answered with an error, as opposed to not at all.
-func isRefusal(err error) bool {
+// isRejection reports whether another node has responded with an error, as opposed to not at all.
+func isRejection(err error) bool {
 	var withMessage *protocol.Error
 	return errors.As(err, &withMessage) || errors.Is(err, protocol.ErrClusterAuthorizationFailed)
 }
 
 // movedBeforeStart is the log line of a broker that finds at its start that the metadata has moved.
-const movedBeforeStart = "Barnabas has replaced the controllers of Apache Kafka: this broker joins it, and will not go back"
+const movedBeforeStart = "the Apache Kafka controllers were replaced by Barnabas: this broker joins the new ones, and will not go back"
 
 // errMoved means that Barnabas replaced the controllers before one of Apache Kafka's had sent the metadata.
 var errMoved = errors.New("the controllers were replaced")
@@ -141,8 +141,8 @@ func (a *apacheControllers) dial(ctx context.Context, address string) (kraftstor
 	return conn, nil
 }
 
-// awaitClusterID asks the controllers for the id of their cluster until one tells it, or ctx ends. A controller that has
-// just started answers UNSUPPORTED_VERSION until the quorum has a leader and it has read the metadata.
+// awaitClusterID asks the controllers for the id of their cluster until one returns it, or ctx ends. A controller that has
+// just started responds with UNSUPPORTED_VERSION until the quorum has a leader and it has read the metadata.
 func (a *apacheControllers) awaitClusterID(ctx context.Context, logger *slog.Logger) (string, error) {
 	for warned := time.Now(); ; {
 		id, err := a.clusterID(ctx)
@@ -150,7 +150,7 @@ func (a *apacheControllers) awaitClusterID(ctx context.Context, logger *slog.Log
 			return id, err
 		}
 		if time.Since(warned) > 5*time.Second {
-			logger.Warn("Waiting for a controller that tells the id of the cluster", "err", err)
+			logger.Warn("waiting for a controller to report the cluster id", "err", err)
 			warned = time.Now()
 		}
 		select {
@@ -176,12 +176,12 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 		defer conn.Close()
 		r := kmsg.NewPtrDescribeClusterRequest()
 		r.Version, r.EndpointType = 1, ofControllers
-		answer, err := conn.Request(ctx, r)
+		response, err := conn.Request(ctx, r)
 		if err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		described := answer.(*kmsg.DescribeClusterResponse)
+		described := response.(*kmsg.DescribeClusterResponse)
 		if described.ErrorCode == 0 && described.ClusterID != "" {
 			return described.ClusterID, nil
 		}
@@ -193,7 +193,7 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 // openApacheStore opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
 // when they are replaced. If that happens before one of them has sent the metadata, openApacheStore returns errMoved.
 func (n *Node) openApacheStore(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
-	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
+	// The controller that has responded may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
 	seen, _ := readFollowedPosition(dir)
 	seen.clusterID = n.logs.ClusterID()

@@ -66,7 +66,7 @@ func (s *deferredStore) Image() *metadata.Image {
 	return metadata.EmptyImage()
 }
 
-// RemoveDelegationToken implements security.Store. It always refuses, because removing expired tokens is the broker's job.
+// RemoveDelegationToken implements security.Store. It always fails, because removing expired tokens is the broker's job.
 func (s *deferredStore) RemoveDelegationToken(context.Context, string) error {
 	return protocol.ErrNotController
 }
@@ -152,7 +152,7 @@ func (c *quorumLinks) onStoreOpened(store *raftstore.Store) {
 	}
 }
 
-// auditControllerListener starts writing the listener's logins and refusals to the broker's audit log. A node that is
+// auditControllerListener starts writing the listener's logins and denials to the broker's audit log. A node that is
 // only a controller has no broker, and writes them to barnabas.audit.log.file. Tools are served once the log is open.
 func (n *Node) auditControllerListener(c config.Audit, authorizer acl.Authorizer) {
 	switch {
@@ -179,7 +179,7 @@ func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.A
 	for {
 		file, err := audit.Open(ctx, c, n.NodeID(), n.store, n.logger)
 		if err != nil {
-			n.logger.Error("Cannot open barnabas.audit.log.file", "err", err)
+			n.logger.Error("cannot open barnabas.audit.log.file", "err", err)
 		}
 		if file != nil {
 			to := audit.New(audit.Options{DeletesOldest: c.MaxBytes > 0, Sinks: []audit.Sink{file}, FailClosed: c.FailClosed, Node: n.NodeID(), Logger: n.logger})

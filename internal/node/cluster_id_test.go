@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// startingController answers DescribeCluster with each of the error codes once, on a connection of its own, and then with an id.
+// startingController responds to DescribeCluster with each of the error codes once, on a connection of its own, and then with an id.
 func startingController(t *testing.T, codes ...protocol.ErrorCode) *apacheControllers {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -50,13 +50,13 @@ func startingController(t *testing.T, codes ...protocol.ErrorCode) *apacheContro
 	return &apacheControllers{dialer: new(interbroker.Dialer), addresses: []string{listener.Addr().String()}}
 }
 
-// A controller of Apache Kafka 4.4.0 answers UNSUPPORTED_VERSION while it has no metadata.
+// A controller of Apache Kafka 4.4.0 responds with UNSUPPORTED_VERSION while it has no metadata.
 func TestNewBrokerWaitsForAControllerThatIsStarting(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
 	if id, err := startingController(t, protocol.ErrUnsupportedVersion).awaitClusterID(t.Context(), logger); id != "the-cluster" || err != nil {
 		t.Errorf("id %q, error %v", id, err)
 	}
 	if _, err := startingController(t, protocol.ErrClusterAuthorizationFailed).awaitClusterID(t.Context(), logger); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
-		t.Errorf("a refusal ends the wait with %v", err)
+		t.Errorf("a rejection ends the wait with %v", err)
 	}
 }

@@ -21,7 +21,7 @@ import (
 //
 //   - Until this node has all ACLs, only super users are allowed, as on Apache Kafka's controllers. The listener opens before the node
 //     has any metadata, and the metadata on its disk may be older than the newest ACL.
-//   - barnabas.acl.dry.run has no effect here: a principal without the right is refused.
+//   - barnabas.acl.dry.run has no effect here: a principal without the permission is rejected.
 //
 // controllerAccess keeps its own copy of the cluster resource's ACLs. It cannot use the broker's copy, because a node that
 // is only a controller has no broker.

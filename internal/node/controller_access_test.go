@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -99,29 +100,26 @@ func (c *controllers) connect(t *testing.T, i int, user string) (net.Conn, error
 // eventuallyConnects returns the stream once the node lets the user in.
 func (c *controllers) eventuallyConnects(t *testing.T, i int, user string) net.Conn {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
-		conn, err := c.connect(t, i, user)
-		if err == nil {
-			t.Cleanup(func() { conn.Close() })
-			return conn
+	var conn net.Conn
+	testkit.Eventually(t, "the controller to admit "+user, func() (err error) {
+		conn, err = c.connect(t, i, user)
+		if errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+			return err
 		}
-		if !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-	t.Fatalf("%s is not let in", user)
-	return nil
+		return testkit.Permanent(err)
+	})
+	t.Cleanup(func() { conn.Close() })
+	return conn
 }
 
-func (c *controllers) refuses(t *testing.T, i int, user string) {
+func (c *controllers) denies(t *testing.T, i int, user string) {
 	t.Helper()
 	conn, err := c.connect(t, i, user)
 	if err == nil {
 		conn.Close()
 	}
 	if !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
-		t.Errorf("%s is answered %v, want CLUSTER_AUTHORIZATION_FAILED", user, err)
+		t.Errorf("%s gets %v, want CLUSTER_AUTHORIZATION_FAILED", user, err)
 	}
 }
 
@@ -155,14 +153,14 @@ func TestControllerFollowsACLs(t *testing.T) {
 			alice := c.eventuallyConnects(t, 0, "alice")
 			createACL(t, s, mayActForCluster("User:helper"))
 			wantClosed(t, alice)
-			c.refuses(t, 0, "alice")
+			c.denies(t, 0, "alice")
 			c.eventuallyConnects(t, 0, "helper")
 		})
 	}
 }
 
-// The leader connects to the other controllers by itself. It must not send the metadata to one that has lost its right.
-func TestControllerWithoutRightGetsNoMetadata(t *testing.T) {
+// The leader connects to the other controllers by itself. It must not send the metadata to one that has lost its permission.
+func TestControllerWithoutPermissionGetsNoMetadata(t *testing.T) {
 	c := newControllers(t, 3)
 	var nodes [3]*node.Node
 	var stops [3]func()
@@ -180,30 +178,22 @@ func TestControllerWithoutRightGetsNoMetadata(t *testing.T) {
 		}
 		return false
 	}
-	wait := func(what string, isSo func() bool) {
-		t.Helper()
-		for end := time.Now().Add(time.Minute); !isSo(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatal("not after a minute: ", what)
-			}
-		}
-	}
 	for _, s := range nodes {
-		wait("all controllers have the ACL", func() bool { return hasACL(s, "User:helper") })
+		testkit.Eventually(t, "all controllers to have the ACL", func() bool { return hasACL(s, "User:helper") })
 	}
 	stops[2]()
 	helper, _ := c.startAs(t, 2, "helper")
 	createACL(t, nodes[0], mayActForCluster("User:before"))
-	wait("the controller gets the metadata by its ACL", func() bool { return hasACL(helper, "User:before") })
+	testkit.Eventually(t, "the controller to get the metadata by its ACL", func() bool { return hasACL(helper, "User:before") })
 
 	if _, err := nodes[0].Store().DeleteACLs(t.Context(), []acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	createACL(t, nodes[0], mayActForCluster("User:after"))
-	wait("another controller gets the metadata", func() bool { return hasACL(nodes[1], "User:after") })
+	testkit.Eventually(t, "another controller to get the metadata", func() bool { return hasACL(nodes[1], "User:after") })
 	time.Sleep(300 * time.Millisecond) // a few heartbeats of the leader
 	if hasACL(helper, "User:after") {
-		t.Error("a controller without the right still gets the metadata")
+		t.Error("a controller without the permission still gets the metadata")
 	}
 	if err := nodes[0].Store().(metadata.QuorumStore).RemoveVoter(t.Context(), 3, protocol.UUID{}); err != nil {
 		t.Errorf("it cannot be removed while it runs: %v", err)
@@ -214,17 +204,17 @@ func TestControllerWithoutRightGetsNoMetadata(t *testing.T) {
 func TestControllerLetsClusterActionIn(t *testing.T) {
 	c := newControllers(t, 1)
 	s, _ := c.start(t, 0)
-	c.refuses(t, 0, "helper")
+	c.denies(t, 0, "helper")
 	createACL(t, s, mayActForCluster("User:helper"))
 	helper := c.eventuallyConnects(t, 0, "helper")
-	c.refuses(t, 0, "alice")
+	c.denies(t, 0, "alice")
 	if out, err := s.Store().DeleteACLs(t.Context(), []acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}}); err != nil || len(out[0].Deleted) != 1 {
 		t.Fatal(err, out)
 	}
 	wantClosed(t, helper)
 }
 
-// A controller that starts cannot know yet which ACLs there are: they may have been made while it was away.
+// A controller that starts cannot know yet which ACLs there are: they may have been made while it was offline.
 func TestOnlySuperUsersReachControllerWithoutMetadata(t *testing.T) {
 	c := newControllers(t, 2, "allow.everyone.if.no.acl.found=true")
 	c.whileAlone(t, 0) // there is no cluster yet
@@ -236,8 +226,8 @@ func TestOnlySuperUsersReachControllerWithoutMetadata(t *testing.T) {
 	c.startBoth(t)
 	c.eventuallyConnects(t, 0, "helper")
 	c.eventuallyConnects(t, 1, "helper")
-	c.refuses(t, 0, "alice")
-	c.refuses(t, 1, "alice")
+	c.denies(t, 0, "alice")
+	c.denies(t, 1, "alice")
 }
 
 func (c *controllers) startBoth(t *testing.T) (first *node.Node, stopFirst func(), second *node.Node, stopSecond func()) {
@@ -262,20 +252,18 @@ func (c *controllers) whileAlone(t *testing.T, i int) {
 	})
 	defer wg.Wait()
 	defer cancel()
-	for t.Context().Err() == nil {
+	testkit.Eventually(t, "the controller to admit the super user", func() error {
 		conn, err := c.connect(t, i, "node")
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			time.Sleep(5 * time.Millisecond)
-			continue
+			return err
 		}
-		if err != nil {
-			t.Fatal("the super user: ", err)
+		if err == nil {
+			conn.Close()
 		}
-		conn.Close()
-		break
-	}
-	c.refuses(t, i, "alice")
-	c.refuses(t, i, "helper")
+		return testkit.Permanent(err)
+	})
+	c.denies(t, i, "alice")
+	c.denies(t, i, "helper")
 }
 
 // With SASL_SSL the login decides on the principal, also if the listener asks for a certificate.
@@ -293,7 +281,7 @@ func TestControllerListenerWithSASLTakesCertificates(t *testing.T) {
 		"ssl.truststore.type=PEM", "ssl.truststore.certificates="+string(ca.Certificate()), "super.users=User:node;User:CN=node")
 	c.start(t, 0)
 	c.eventuallyConnects(t, 0, "node")
-	c.refuses(t, 0, "alice")
+	c.denies(t, 0, "alice")
 }
 
 func TestControllerFollowsGroups(t *testing.T) {
@@ -309,6 +297,6 @@ func TestControllerFollowsGroups(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	wantClosed(t, alice)
-	c.refuses(t, 0, "alice")
+	c.denies(t, 0, "alice")
 	c.eventuallyConnects(t, 0, "helper")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -32,7 +33,7 @@ func eventsAtController(t *testing.T, path string) (events []audit.Event) {
 	return events
 }
 
-func TestControllerListenerAuditsLoginsAndRefusals(t *testing.T) {
+func TestControllerListenerAuditsLoginsAndDenials(t *testing.T) {
 	for _, roles := range []string{"controller", "broker,controller"} {
 		// The name becomes part of log.dirs, where a comma would begin a second directory.
 		t.Run(strings.ReplaceAll(roles, ",", " and "), func(t *testing.T) {
@@ -46,7 +47,7 @@ func TestControllerListenerAuditsLoginsAndRefusals(t *testing.T) {
 			const flood = 30
 			began := time.Now()
 			for range flood {
-				c.refuses(t, 0, "alice")
+				c.denies(t, 0, "alice")
 			}
 			// One event in ten seconds for each of two reasons: the node may not have had its ACLs at first.
 			most := 2 * (1 + int(time.Since(began)/(10*time.Second)))
@@ -92,7 +93,7 @@ func TestControllerListenerAuditsLoginsAndRefusals(t *testing.T) {
 func TestControllerServesWithoutItsAuditFile(t *testing.T) {
 	c := newControllers(t, 1, "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "missing", "audit.log"), "barnabas.audit.fail.closed=true")
 	c.start(t, 0)
-	c.refuses(t, 0, "alice")
+	c.denies(t, 0, "alice")
 	c.eventuallyConnects(t, 0, "node")
 }
 
@@ -106,10 +107,8 @@ func TestControllerChainsItsAuditFile(t *testing.T) {
 	c := newControllers(t, 1, "barnabas.audit.log.file="+path, "barnabas.audit.key.file="+keyFile)
 	s, stop := c.start(t, 0)
 	noted := func() string { return s.Store().Image().Config(metadata.BrokerResource, "")[metadata.AuditHeadKey(1)] }
-	for deadline := time.Now().Add(time.Minute); noted() == "" && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	c.refuses(t, 0, "alice")
+	testkit.Eventually(t, "the head of the audit log in the metadata", func() bool { return noted() != "" })
+	c.denies(t, 0, "alice")
 	stop()
 	head, err := audit.ParseHead(noted())
 	if err != nil {

@@ -14,7 +14,7 @@ func writesAuditLog(b *config.Broker) bool {
 }
 
 // newControllerTools returns what serves tools on the controller listener. Tools cannot change anything through a node
-// that is told to keep an audit log and cannot.
+// that is configured to keep an audit log and cannot.
 func (n *Node) newControllerTools(listener string, bySecret bool) *broker.ControllerTools {
 	b := n.opts.Config.Broker()
 	return broker.NewControllerTools(broker.ControllerToolsOptions{NodeID: n.NodeID(), Listener: listener, Config: n.opts.Config,

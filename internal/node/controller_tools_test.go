@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -69,7 +70,7 @@ func clusterACL(user string, op acl.Operation) metadata.ACL {
 	return a
 }
 
-// admitTool gives a user the rights of an operator, and waits until all controllers serve it.
+// admitTool gives a user the permissions of an operator, and waits until all controllers serve it.
 func (c *controllers) admitTool(t *testing.T, s *node.Node, user string) {
 	t.Helper()
 	createACL(t, s, clusterACL(user, acl.AlterConfigs))
@@ -80,21 +81,12 @@ func (c *controllers) admitTool(t *testing.T, s *node.Node, user string) {
 func (c *controllers) waitForTool(t *testing.T, user string) {
 	t.Helper()
 	for i := range c.addresses {
-		waitUntil(t, "the controller serves "+user, func() bool {
+		testkit.Eventually(t, "the controller to serve "+user, func() bool {
 			conn := c.tool(t, i, user)
 			defer conn.Close()
 			code, err := describeControllers(t.Context(), conn)
 			return err == nil && code == protocol.None
 		})
-	}
-}
-
-func waitUntil(t *testing.T, what string, isSo func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !isSo(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("not after a minute: ", what)
-		}
 	}
 }
 
@@ -128,8 +120,8 @@ func (c *controllers) wantCommand(t *testing.T, line string, code int, text stri
 	}
 }
 
-// The user has every right on the cluster but Alter, and an ACL dry run would let it pass on a broker.
-func TestControllerAnswersNothingWithoutAlter(t *testing.T) {
+// The user has every permission on the cluster but Alter, and an ACL dry run would let it pass on a broker.
+func TestControllerServesNothingWithoutAlter(t *testing.T) {
 	c := newControllers(t, 1, "barnabas.acl.dry.run=true")
 	s, _ := c.start(t, 0)
 	for _, op := range []acl.Operation{acl.Describe, acl.AlterConfigs, acl.ClusterAction, acl.Create} {
@@ -156,7 +148,7 @@ func TestControllerAnswersNothingWithoutAlter(t *testing.T) {
 			}
 		default:
 			if err == nil {
-				t.Errorf("%s is answered: %+v", protocol.APIName(key), resp)
+				t.Errorf("%s gets a response: %+v", protocol.APIName(key), resp)
 			}
 		}
 	}
@@ -170,7 +162,7 @@ func TestControllerAnswersNothingWithoutAlter(t *testing.T) {
 	}
 }
 
-// exchange sends a request without a body, and reports whether it is answered.
+// exchange sends a request without a body, and reports whether it gets a response.
 func exchange(conn net.Conn, key uint16) bool {
 	frame := binary.BigEndian.AppendUint16([]byte{0, 0, 0, 10}, key)
 	conn.SetDeadline(time.Now().Add(time.Minute))
@@ -183,7 +175,7 @@ func TestToolNeverActsAsNode(t *testing.T) {
 	c := newControllers(t, 1)
 	s, _ := c.start(t, 0)
 	c.admitTool(t, s, "helper")
-	c.refuses(t, 0, "helper")
+	c.denies(t, 0, "helper")
 	// Even for a super user, the connection of a tool serves only the APIs of tools.
 	const openStream = 0x4242
 	for _, key := range []uint16{openStream, uint16(protocol.KeyEnvelope), uint16(protocol.KeyMetadata), uint16(protocol.KeyFetch), uint16(protocol.KeyAdmin)} {
@@ -192,7 +184,7 @@ func TestToolNeverActsAsNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !exchange(conn, uint16(protocol.KeyAPIVersions)) || exchange(conn, key) {
-			t.Errorf("want an answer to ApiVersions, and none to the request with key %d", key)
+			t.Errorf("want a response to ApiVersions, and none to the request with key %d", key)
 		}
 		conn.Close()
 	}
@@ -234,7 +226,7 @@ func TestCommandsUseControllers(t *testing.T) {
 	}
 	stops[0]()
 	stops[1]()
-	waitUntil(t, "the last controller says that there is no leader", func() bool {
+	testkit.Eventually(t, "the last controller to report that there is no leader", func() bool {
 		code, out := c.command("cluster quorum" + helper)
 		return code == 1 && strings.Contains(out, "has no leader") && strings.Count(out, " voter ") == 3
 	})

@@ -24,10 +24,10 @@ type Asking int
 const (
 	AskNever Asking = iota
 	AskOnce
-	AskUntilAnswered // or until the context ends
+	AskUntilResponse // or until the context ends
 )
 
-// Refusal is a reason why a node does not start.
+// Rejection is a reason why a node does not start.
 type Refusal struct {
 	Area string // storage, controllers, acl, listener, apply, encryption or security
 	Err  error
@@ -38,7 +38,7 @@ type Decisions struct {
 	Refusals []Refusal
 	NodeID   int32 // -1 if ZooKeeper will give the node its id
 	Store    metadata.StoreKind
-	// Undecided says why the controllers have not told whose they are. A start waits until they do.
+	// Undecided says why it is unknown whether the controllers run Barnabas or Apache Kafka. Startup waits until it is known.
 	Undecided error
 	// ControllerListener is the listener to which other nodes connect; nil if the node has none.
 	ControllerListener *config.Listener
@@ -58,8 +58,8 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d := decideWithoutKeys(ctx, opts, asking, true)
 	var err error
 	d.operatorKeys, err = readOperatorKeys(ctx, opts.Config, d.Store)
-	d.refuse("encryption", err)
-	d.refuse("security", checkKeyFiles(opts.Config, d.operatorKeys.Known()))
+	d.reject("encryption", err)
+	d.reject("security", checkKeyFiles(opts.Config, d.operatorKeys.Known()))
 	return d
 }
 
@@ -79,27 +79,27 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	}
 	var err error
 	d.authorizer, err = broker.NewAuthorizer(b.Authorization)
-	d.refuse("acl", err)
+	d.reject("acl", err)
 	if !b.Metadata.NoBroker {
 		d.checkHTTPLogins(opts.Config)
 	}
 	if !b.Metadata.NoBroker && readsDeclared {
 		d.declared, err = readDeclared(opts.Config, d.authorizer)
-		d.refuse("apply", err)
+		d.reject("apply", err)
 	}
-	d.refuse("storage", audit.CheckConfig(b.Audit))
-	d.refuse("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
-	if len(d.Refusals) > 0 && asking == AskUntilAnswered {
-		asking = AskNever // no answer could make the node start
+	d.reject("storage", audit.CheckConfig(b.Audit))
+	d.reject("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
+	if len(d.Refusals) > 0 && asking == AskUntilResponse {
+		asking = AskNever // no response could make the node start
 	}
 	d.chooseStore(ctx, opts, asking)
 	d.ObjectStore, err = openObjectStore(opts.Config, d.Store)
-	d.refuse("storage", err)
+	d.reject("storage", err)
 	return d
 }
 
-// refuse adds a refusal unless err is nil, and reports whether it has.
-func (d *Decisions) refuse(area string, err error) bool {
+// reject adds a rejection unless err is nil, and reports whether it has.
+func (d *Decisions) reject(area string, err error) bool {
 	if err != nil {
 		d.Refusals = append(d.Refusals, Refusal{area, err})
 	}
@@ -118,21 +118,21 @@ func (d *Decisions) err() error {
 	return errors.Join(all...)
 }
 
-// chooseStore decides which metadata store the node uses, and refuses data directories that belong to another kind.
+// chooseStore decides which metadata store the node uses, and rejects data directories that belong to another kind.
 func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking) {
 	c := opts.Config
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" {
 		d.Store = metadata.StoreZooKeeper
-		d.refuse("storage", checkNoLocalMetadata(b))
+		d.reject("storage", checkNoLocalMetadata(b))
 		return
 	}
 	var err error
-	if d.metadataDir, err = MetadataDir(c); d.refuse("storage", err) {
+	if d.metadataDir, err = MetadataDir(c); d.reject("storage", err) {
 		return
 	}
 	if b.Metadata.NoController {
-		if _, _, err := loadFollowedPosition(d.metadataDir); d.refuse("storage", err) {
+		if _, _, err := loadFollowedPosition(d.metadataDir); d.reject("storage", err) {
 			return
 		}
 	}
@@ -141,19 +141,19 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 		d.apache, moved, err = detectApacheControllers(ctx, c, d.metadataDir, asking, opts.Logger)
 	}
 	switch {
-	case errors.Is(err, errNoControllerAnswers):
+	case errors.Is(err, errNoControllerResponds):
 		d.Undecided = err
 	case err != nil:
-		d.refuse("controllers", err)
+		d.reject("controllers", err)
 	case d.apache != nil:
 		d.Store = metadata.StoreApache
 		if slices.ContainsFunc(b.Metadata.Controllers, func(v config.Voter) bool { return v.ID == d.NodeID }) {
-			d.refuse("controllers", controllerIDConflictError(d.NodeID))
+			d.reject("controllers", controllerIDConflictError(d.NodeID))
 		}
 	default:
 		d.Store = metadata.StoreEmbedded
 		if !moved && !opts.Import {
-			d.refuse("storage", checkApacheDirs(b, d.metadataDir))
+			d.reject("storage", checkApacheDirs(b, d.metadataDir))
 		}
 	}
 }
@@ -168,19 +168,19 @@ var (
 	errNoLogin         = errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
 )
 
-// checkHTTPLogins refuses each HTTP listener at which no client could log in.
+// checkHTTPLogins rejects each HTTP listener at which no client could log in.
 func (d *Decisions) checkHTTPLogins(c *config.Config) {
 	check := func(key string, l config.Listener, takesTokens bool) {
 		hasTokens := takesTokens && c.HTTPTokenListener(l) != ""
 		if !hasTokens && c.HTTPPasswordListener(l) == "" && !c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() {
-			d.refuse("listener", fmt.Errorf("%s: %w", key, errNoLogin))
+			d.reject("listener", fmt.Errorf("%s: %w", key, errNoLogin))
 		}
 	}
 	b := c.Broker()
 	if l := b.Console; l != nil {
 		hasProvider := b.ConsoleOpenID.Issuer != "" // a browser gets a token only from a provider
 		if hasProvider && c.HTTPTokenListener(*l) == "" {
-			d.refuse("listener", errNoTokenListener)
+			d.reject("listener", errNoTokenListener)
 		} else {
 			check("barnabas.console.listener", *l, hasProvider)
 		}

@@ -75,7 +75,7 @@ func readDeclared(c *config.Config, authorizer acl.Authorizer) (*declared, error
 func (n *Node) newInitialEntries(d *declared) (*initialEntries, error) {
 	in := &initialEntries{store: n.store, logger: n.logger, record: func(e audit.Event) { n.broker.Audit.RecordAsync(e) }}
 	for _, w := range d.Warnings {
-		n.logger.Warn("A declared object is not applied in full", "err", w)
+		n.logger.Warn("a declared object is not applied in full", "err", w)
 	}
 	add := func(e *initialEntry) { in.pending = append(in.pending, e) }
 	for _, key := range slices.Sorted(maps.Keys(d.Settings)) {

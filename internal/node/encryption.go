@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// readOperatorKeys returns the node's keys, or nil if it has none. It refuses settings under which nothing would be protected.
+// readOperatorKeys returns the node's keys, or nil if it has none. It rejects settings under which nothing would be protected.
 func readOperatorKeys(ctx context.Context, c *config.Config, store metadata.StoreKind) (*keys.Source, error) {
 	b := c.Broker()
 	command, _ := c.Value(keyCommandKey)
@@ -60,15 +60,15 @@ func (n *Node) startEncryption(ctx context.Context) error {
 			return fmt.Errorf("barnabas.encryption=true needs the key on all nodes, so start them with only the key first: %w", err)
 		}
 		if err != nil {
-			n.logger.Warn("Nothing is encrypted until all nodes have the key", "err", err, "do", "barnabas key status")
+			n.logger.Warn("nothing is encrypted until all nodes have the key", "err", err, "do", "barnabas key status")
 			return nil
 		}
 		n.noteStartChange("key.rotate", "Key:"+store.Image().OperatorKey(), "make it the cluster's first key")
 	}
-	n.logger.Info("The cluster has a key for encryption at rest", "key", store.Image().OperatorKey())
+	n.logger.Info("the cluster has a key for encryption at rest", "key", store.Image().OperatorKey())
 	value, isSet := store.Image().Config(metadata.BrokerResource, "")[metadata.EncryptionKey]
 	if isDefault && isSet && !metadata.IsTrue(value) {
-		n.logger.Warn("New topics are not encrypted: the cluster's dynamic setting overrides barnabas.encryption=true", "do", "barnabas config set cluster barnabas.encryption=true")
+		n.logger.Warn("new topics are not encrypted: the cluster's dynamic setting overrides barnabas.encryption=true", "do", "barnabas config set cluster barnabas.encryption=true")
 	}
 	if !isDefault || isSet {
 		return nil

@@ -21,9 +21,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// storeWithUnansweredSetting returns a data directory as a controller without encryption leaves it: the default asks for
+// storeWithUnacknowledgedSetting returns a data directory as a controller without encryption leaves it: the default asks for
 // encryption, and no topic has a key. The topic "open" opts out. If keyFile is not empty, the cluster has that key.
-func storeWithUnansweredSetting(t *testing.T, keyFile string) (dir string) {
+func storeWithUnacknowledgedSetting(t *testing.T, keyFile string) (dir string) {
 	dir = t.TempDir()
 	var records []metadata.Record
 	for i, name := range []string{"cards", "open"} {
@@ -74,7 +74,7 @@ func TestTopicsGetTheKeysThatTheirSettingsAskFor(t *testing.T) {
 	key := newKeyFile(t)
 	for name, keyOfStore := range map[string]string{"at the first key": "", "when a controller takes over": key} {
 		t.Run(name, func(t *testing.T) {
-			dir := storeWithUnansweredSetting(t, keyOfStore)
+			dir := storeWithUnacknowledgedSetting(t, keyOfStore)
 			n := orPanic(openServer(t, "log.dirs="+dir, "barnabas.encryption.key.file="+key))
 			if err := errors.Join(produceMarker(t, n, "cards"), produceMarker(t, n, "open"), n.Close(context.Background())); err != nil {
 				t.Fatal(err)
@@ -88,7 +88,7 @@ func TestTopicsGetTheKeysThatTheirSettingsAskFor(t *testing.T) {
 
 func TestTopicThatLacksItsKeyTakesNoRecords(t *testing.T) {
 	t.Parallel()
-	n := orPanic(openServer(t, "log.dirs="+storeWithUnansweredSetting(t, "")))
+	n := orPanic(openServer(t, "log.dirs="+storeWithUnacknowledgedSetting(t, "")))
 	defer n.Close(context.Background())
 	if err := produceMarker(t, n, "cards"); !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("a record for the topic without its key: %v", err)

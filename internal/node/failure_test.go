@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -94,11 +94,7 @@ func TestBrokerWithFrozenMetadataStopsWithoutHandOver(t *testing.T) {
 			t.Error(err)
 		}
 		// It stops serving by itself, because its program may be in the middle of a long clean stop.
-		for deadline := time.Now().Add(time.Minute); !n.broker.Sockets.Closing(); time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("the broker goes on serving")
-			}
-		}
+		testkit.Eventually(t, "the broker to stop serving", n.broker.Sockets.Closing)
 		n.Close(t.Context())
 	}
 	if failedHandOvers.count.Load() > 0 {

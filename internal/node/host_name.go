@@ -15,7 +15,7 @@ type resolver interface {
 	LookupAddr(ctx context.Context, address string) ([]string, error)
 }
 
-// resolveTimeout is how long startup waits for name servers that do not answer.
+// resolveTimeout is how long startup waits for name servers that do not respond.
 const resolveTimeout = 3 * time.Second
 
 // HostName returns this machine's fully qualified name, which is advertised for listeners that have no host of their own.

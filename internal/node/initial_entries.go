@@ -19,7 +19,7 @@ import (
 
 const (
 	// The brokers of a compose file start at the same time, so a topic may need more of them than have registered.
-	initialEntriesPatience = 10 * time.Minute
+	initialEntriesTimeout  = 10 * time.Minute
 	initialEntriesInterval = time.Second
 	// beforeServingTimeout limits how long clients and other brokers wait for the first attempt.
 	beforeServingTimeout = 5 * time.Second
@@ -30,7 +30,7 @@ const (
 // initialEntry is something that a start creates once: an entry of barnabas.apply.files or of KAFKA_CREATE_TOPICS.
 type initialEntry struct {
 	name string         // such as "topic orders"; it has no secret
-	key  string         // what tells it from other entries of that name, or ""
+	key  string         // distinguishes it from other entries of that name, or ""
 	at   apply.Position // where it is declared
 	// look reports whether the entry exists, and whether it is as declared. It is nil for the registry's entries, which need
 	// a broker that serves and can be created twice without harm.
@@ -38,13 +38,13 @@ type initialEntry struct {
 	create func(context.Context) error
 
 	isBarrier  bool // it restricts later entries, so they wait for it
-	isOptional bool // a refusal is only a warning
+	isOptional bool // a rejection is only a warning
 	isReported bool // the log has said that the cluster differs from it
 }
 
 func (e *initialEntry) id() string { return security.SeedID(e.name + "\n" + e.key) }
 
-// initialEntries creates entries through the metadata store, because the broker's own principal may have no rights yet.
+// initialEntries creates entries through the metadata store, because the broker's own principal may have no permissions yet.
 //
 // An entry is created only if it does not exist and is not in the list [metadata.UsedApplyEntriesKey]. It is noted there
 // after its creation, so a broker that is killed in between finds that it exists. All brokers may do this at the same time.
@@ -53,15 +53,15 @@ type initialEntries struct {
 	logger *slog.Logger
 	record func(audit.Event)
 
-	mu      sync.Mutex      // held during an attempt
-	pending []*initialEntry // in the order of creation
-	refused []error
+	mu       sync.Mutex      // held during an attempt
+	pending  []*initialEntry // in the order of creation
+	rejected []error
 }
 
 // attempt selects what one pass over the pending entries does.
 type attempt struct {
 	withRegistry  bool
-	hasAllBrokers bool // no further broker will register, so too few brokers are a reason to refuse a topic
+	hasAllBrokers bool // no further broker will register, so too few brokers are a reason to reject a topic
 }
 
 // warnOfDifferences logs the entries that a start does not create or change although the cluster differs from them.
@@ -88,7 +88,7 @@ func (in *initialEntries) report(differing ...*initialEntry) {
 		e.isReported = true
 	}
 	if len(differing) > 0 {
-		in.logger.Warn("The cluster differs from declared entries. A start creates an entry once and never changes it; barnabas apply does",
+		in.logger.Warn("the cluster differs from declared entries. A start creates an entry once and never changes it; barnabas apply does",
 			"entries", len(differing), "first", differing[0].name, "at", differing[0].at.String())
 	}
 }
@@ -110,7 +110,7 @@ func (in *initialEntries) createBeforeServing(ctx context.Context) {
 	in.try(ctx, attempt{})
 }
 
-// CreateInitialEntries creates what barnabas.apply.files declares, and returns what the cluster refuses. All brokers must be
+// CreateInitialEntries creates what barnabas.apply.files declares, and returns what the cluster rejects. All brokers must be
 // running. A node without other nodes calls it during [Open]; the others do the same in the background.
 func (n *Node) CreateInitialEntries(ctx context.Context) error {
 	return n.initial.createAll(ctx, attempt{withRegistry: true, hasAllBrokers: true})
@@ -118,42 +118,42 @@ func (n *Node) CreateInitialEntries(ctx context.Context) error {
 
 func (in *initialEntries) createInBackground(ctx context.Context) {
 	if err := in.createAll(ctx, attempt{withRegistry: true}); err != nil && ctx.Err() == nil {
-		in.logger.Error("Cannot create all declared entries; the next start tries again", "err", err)
+		in.logger.Error("cannot create all declared entries; the next start tries again", "err", err)
 	}
 }
 
-// createAll repeats the attempt until each entry is done or refused, ctx ends, or initialEntriesPatience has passed.
+// createAll repeats the attempt until each entry is done or rejected, ctx ends, or initialEntriesTimeout has passed.
 func (in *initialEntries) createAll(ctx context.Context, a attempt) error {
-	for deadline := time.Now().Add(initialEntriesPatience); ; {
+	for deadline := time.Now().Add(initialEntriesTimeout); ; {
 		limited, cancel := context.WithTimeout(ctx, time.Minute)
-		refused, later := in.try(limited, a)
+		rejected, later := in.try(limited, a)
 		cancel()
 		if later == nil || time.Now().After(deadline) {
-			return errors.Join(refused, later)
+			return errors.Join(rejected, later)
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(refused, later)
+			return errors.Join(rejected, later)
 		case <-time.After(initialEntriesInterval):
 		}
 	}
 }
 
-// try makes one attempt. It returns all refusals so far, and the first error that a later attempt may not get.
-func (in *initialEntries) try(ctx context.Context, a attempt) (refused, later error) {
+// try makes one attempt. It returns all rejections so far, and the first error that a later attempt may not get.
+func (in *initialEntries) try(ctx context.Context, a attempt) (rejected, later error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.pending) > 0 {
 		later = in.tryLocked(ctx, a)
 	}
-	return errors.Join(in.refused...), later
+	return errors.Join(in.rejected...), later
 }
 
 func (in *initialEntries) tryLocked(ctx context.Context, a attempt) (later error) {
 	used := in.used()
 	in.pending = slices.DeleteFunc(in.pending, func(e *initialEntry) bool { return used[e.id()] })
 	if len(used)+len(in.pending) > maxUsedEntries {
-		in.refused = append(in.refused, fmt.Errorf("starts can create %d entries in the life of a cluster; use barnabas apply for the rest", maxUsedEntries))
+		in.rejected = append(in.rejected, fmt.Errorf("starts can create %d entries in the life of a cluster; use barnabas apply for the rest", maxUsedEntries))
 		in.pending = nil
 	}
 	var done []string
@@ -175,7 +175,7 @@ func (in *initialEntries) tryLocked(ctx context.Context, a attempt) (later error
 			continue
 		}
 		if isPermanent(err, a) {
-			in.refuseLocked(e, err)
+			in.rejectLocked(e, err)
 		} else {
 			later = cmp.Or(later, err)
 		}
@@ -184,7 +184,7 @@ func (in *initialEntries) tryLocked(ctx context.Context, a attempt) (later error
 		}
 	}
 	if len(changes) > 0 {
-		in.logger.Info("Created declared entries", "entries", len(changes), "first", changes[0].Resource)
+		in.logger.Info("created declared entries", "entries", len(changes), "first", changes[0].Resource)
 		in.record(audit.Event{Kind: audit.Administration, Outcome: audit.Succeeded, API: "Apply", Changes: changes})
 	}
 	if err := security.NoteUsedSeeds(ctx, in.store, metadata.UsedApplyEntriesKey, done); err != nil {
@@ -213,8 +213,8 @@ func (in *initialEntries) createIfMissing(ctx context.Context, e *initialEntry) 
 	return true, nil
 }
 
-// refuseLocked gives up an entry and, if it is a barrier, those after it.
-func (in *initialEntries) refuseLocked(e *initialEntry, err error) {
+// rejectLocked gives up an entry and, if it is a barrier, those after it.
+func (in *initialEntries) rejectLocked(e *initialEntry, err error) {
 	i := slices.Index(in.pending, e)
 	if e.isBarrier {
 		in.pending = in.pending[:i]
@@ -222,9 +222,9 @@ func (in *initialEntries) refuseLocked(e *initialEntry, err error) {
 		in.pending = slices.Delete(in.pending, i, i+1)
 	}
 	if e.isOptional {
-		in.logger.Warn("Cannot create a topic of KAFKA_CREATE_TOPICS", "err", err)
+		in.logger.Warn("cannot create a topic of KAFKA_CREATE_TOPICS", "err", err)
 	} else {
-		in.refused = append(in.refused, err)
+		in.rejected = append(in.rejected, err)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // keyFileWeaknesses returns the weaknesses that [config.Config.Weaknesses] cannot see, because they are in files.
-// operatorKeys are the node's keys for encryption. A file that cannot be read is no weakness: the start refuses it.
+// operatorKeys are the node's keys for encryption. A file that cannot be read is no weakness: the start rejects it.
 func keyFileWeaknesses(c *config.Config, operatorKeys keys.Ring) (found []config.Weakness) {
 	const auditKey = "barnabas.audit.key.file"
 	b := c.Broker()

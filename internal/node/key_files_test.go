@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node"
 )
 
-func TestStrictProfileRefusesWeakKeyFiles(t *testing.T) {
+func TestStrictProfileRejectsWeakKeyFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	cluster, audit := filepath.Join(dir, "cluster.key"), filepath.Join(dir, "audit.key")
@@ -27,16 +27,16 @@ func TestStrictProfileRefusesWeakKeyFiles(t *testing.T) {
 	// want checks a start with and without the profile, and the facts for the security report.
 	want := func(text string) {
 		t.Helper()
-		refusals := func(more ...string) string {
+		rejections := func(more ...string) string {
 			return fmt.Sprint(node.Decide(t.Context(), node.Options{Config: n.config(more...)}, node.AskNever).Refusals)
 		}
 		weaknesses := orPanic(adminapi.SecurityFacts.Call(t.Context(), client.SeedBrokers()[0], adminapi.None{})).Weaknesses
-		for _, got := range []string{refusals(), fmt.Sprint(weaknesses)} {
+		for _, got := range []string{rejections(), fmt.Sprint(weaknesses)} {
 			if !strings.Contains(got, text) {
 				t.Errorf("%q is not in %s", text, got)
 			}
 		}
-		if got := refusals("security.profile=default"); got != "[]" {
+		if got := rejections("security.profile=default"); got != "[]" {
 			t.Errorf("without the profile: %s", got)
 		}
 	}

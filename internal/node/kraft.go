@@ -63,7 +63,7 @@ func (n *Node) importKRaft(ctx context.Context, c *config.Config, dir string, re
 			return nil, err
 		}
 	}
-	n.logger.Info("Importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)
+	n.logger.Info("importing the metadata of an Apache Kafka cluster", "dir", dir, "records", len(m.Records), "epoch", m.Epoch, "offset", m.NextOffset)
 	return slices.DeleteFunc(m.Records, isUnknownFeature), nil
 }
 
@@ -177,7 +177,7 @@ func readQuorumState(dir string) (state map[string]json.RawMessage, _ error) {
 	return state, nil
 }
 
-// lockOutApache makes Apache Kafka refuse a controller's directory after its metadata has moved. Controllers of Apache Kafka
+// lockOutApache makes Apache Kafka reject a controller's directory after its metadata has moved. Controllers of Apache Kafka
 // that were started again would be a second quorum, with the old metadata. Only the format version of quorum-state changes.
 func lockOutApache(dir string) error {
 	state, err := readQuorumState(dir)

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// registerMethods adds the methods whose answers come from several parts of the node.
+// registerMethods adds the methods whose responses come from several parts of the node.
 func (n *Node) registerMethods(mux *adminapi.Mux) {
 	adminapi.Handle(mux, adminapi.SecurityFacts, n.securityFacts)
 	adminapi.Handle(mux, adminapi.KeyStatus, n.keyStatus)

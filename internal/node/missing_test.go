@@ -79,7 +79,7 @@ func TestMetadataStoreIsFoundInAnotherLogDir(t *testing.T) {
 	}
 }
 
-func TestStartWithoutMetadataStoreIsRefused(t *testing.T) {
+func TestStartWithoutMetadataStoreIsRejected(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		before, after []string // overrides; A, B and M are directories
@@ -108,7 +108,7 @@ func TestStartWithoutMetadataStoreIsRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for range 2 { // the refused start leaves nothing that lets the next one pass
+			for range 2 { // the rejected start leaves nothing that lets the next one pass
 				s, err := openServer(t, replace(tt.after)...)
 				if err == nil {
 					s.Close(context.Background())
@@ -161,7 +161,7 @@ func wantOffsets(t *testing.T, a clients, want ...int64) {
 }
 
 // Partitions of a disk that is not mounted are offline until it is back, however often the
-// broker starts. Partitions that are created while the disk is away are served.
+// broker starts. Partitions that are created while the disk is offline are served.
 func TestPartitionsOfAnAbsentDataDirectoryAreOffline(t *testing.T) {
 	a, b := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
 	dirs := "log.dirs=" + a + "," + b
@@ -196,7 +196,7 @@ func TestPartitionsOfAnAbsentDataDirectoryAreOffline(t *testing.T) {
 			}
 		}, dirs)
 	}
-	if err := os.Rename(b, b+".meanwhile"); err != nil {
+	if err := os.Rename(b, b+".replacement"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(b+".away", b); err != nil {

@@ -69,10 +69,10 @@ func (n *Node) openAdminPort(ctx context.Context) error {
 		if n.opts.Config.IsSet(adminListenerKey) {
 			return err
 		}
-		n.logger.Warn("The administration port is off: set "+adminListenerKey+" to a free one", "err", err)
+		n.logger.Warn("the administration port is off", "err", err, "do", "set "+adminListenerKey+" to a free port")
 		return nil
 	}
-	n.logger.Info("Administration port on http://" + port.Address())
+	n.logger.Info("the administration port is open", "url", "http://"+port.Address())
 	n.adminPort = port
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 // This file has the broker's side of the move from Apache Kafka's controllers to ours; kraft.go has the controllers' side.
 //
 // The operator replaces the controllers. A broker that has no active controller asks the configured addresses who is there. It
-// changes to the embedded store when a Barnabas answers whose cluster continues the log that the broker has followed. The
+// changes to the embedded store when it reaches a Barnabas node whose cluster continues the log that the broker has followed. The
 // removal of the file kraft-position marks the change: a broker that has an embedded store and no such file never asks for
 // Apache Kafka's controllers again.
 
@@ -90,11 +90,11 @@ func awaitsControllerMigration(b *config.Broker, dir string) bool {
 // prepareMove is called at the start, when the data directories are locked and before a store is opened.
 //
 // It removes the embedded store of a move that was not finished. The broker has served nothing from it and has no vote. The
-// store may have the Raft log of controllers that the broker has refused, and Raft would take that for a part of the log of
+// store may have the Raft log of controllers that the broker has rejected, and Raft would take that for a part of the log of
 // their successors: the cluster id and the terms are the same.
 //
 // It gives a broker whose directory of Apache Kafka is converted a position at the beginning of the log. So that broker too
-// refuses controllers that have begun without the metadata, instead of setting all its partitions aside.
+// rejects controllers that have begun without the metadata, instead of setting all its partitions aside.
 func (n *Node) prepareMove(b *config.Broker, dir string) error {
 	switch id := n.logs.ClusterID(); {
 	case awaitsControllerMigration(b, dir):
@@ -151,7 +151,7 @@ const (
 )
 
 // awaitMove asks the controllers until one belongs to a cluster that passes the check of seen(), and returns what that one
-// has said. It returns an error only if ctx ends. Each address has its own goroutine, because an address that does not answer
+// has said. It returns an error only if ctx ends. Each address has its own goroutine, because an address that does not respond
 // must not use up the broker's session at the new controllers.
 func (a *apacheControllers) awaitMove(ctx context.Context, seen func() followedPosition, logger *slog.Logger) (raftstore.Peer, error) {
 	var asking sync.WaitGroup
@@ -199,9 +199,9 @@ func (a *apacheControllers) awaitMoveAt(ctx context.Context, address string, see
 		}
 		logged, wasForming = time.Now(), forming
 		if forming {
-			logger.Info("A Barnabas has replaced a controller of Apache Kafka, and waits for the other controllers", "controller", address)
+			logger.Info("a Barnabas node has replaced a controller of Apache Kafka, and waits for the other controllers", "controller", address)
 		} else {
-			logger.Error("This broker does not follow the Barnabas that has replaced a controller of Apache Kafka", "controller", address, "err", err)
+			logger.Error("this broker does not follow the Barnabas that has replaced a controller of Apache Kafka", "controller", address, "err", err)
 		}
 	}
 }
@@ -267,7 +267,7 @@ func (m *migratingStore) followedPosition() followedPosition {
 // disks has failed.
 func (m *migratingStore) savePosition() {
 	if err := m.followedPosition().write(m.dir); err != nil {
-		m.logger.Warn("Cannot record how far this broker has followed the metadata log", "err", err)
+		m.logger.Warn("cannot record how far this broker has followed the metadata log", "err", err)
 	}
 }
 
@@ -281,12 +281,16 @@ func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftsto
 	if err := m.Retire(); err != nil {
 		return nil, err
 	}
-	// The image is final now. Check again before anything is on the disk: a controller of Apache Kafka may have sent more.
+	// The image is final now, and a controller of Apache Kafka may have sent more, so check again before the store is opened.
+	// The position is saved first: after a failed check, the next start must reject these controllers too.
 	seen := m.followedPosition()
-	if err := errors.Join(seen.write(m.dir), seen.check(peer)); err != nil {
+	if err := seen.write(m.dir); err != nil {
 		return nil, err
 	}
-	m.logger.Info("Barnabas has replaced the controllers of Apache Kafka: this broker changes to it, and will not go back",
+	if err := seen.check(peer); err != nil {
+		return nil, err
+	}
+	m.logger.Info("the Apache Kafka controllers were replaced by Barnabas: this broker switches to the new ones, and will not go back",
 		"committed", seen.End, "takenOver", peer.Origin.End, "epoch", peer.Origin.Epoch)
 	if m.cluster, err = s.followControllers(m.config); err != nil {
 		return nil, err
@@ -297,15 +301,18 @@ func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftsto
 	if err != nil {
 		return nil, err
 	}
-	// Check the store too: it may have its metadata from another controller than the one that was asked.
-	if err = errors.Join(embedded.RequireKey(ctx), finishMove(m.dir, embedded)); err == nil {
-		err = m.Continue(embedded)
+	if err := embedded.RequireKey(ctx); err != nil {
+		return nil, errors.Join(err, embedded.Close())
 	}
-	if err != nil {
+	// Check the store too: it may have its metadata from another controller than the one that was asked.
+	if err := finishMove(m.dir, embedded); err != nil {
+		return nil, errors.Join(err, embedded.Close())
+	}
+	if err := m.Continue(embedded); err != nil {
 		return nil, errors.Join(err, embedded.Close())
 	}
 	m.moved = true
-	m.logger.Info("The metadata has moved: this broker follows the controllers of Barnabas", "version", m.Image().Version(), "took", time.Since(began).Round(time.Millisecond).String())
+	m.logger.Info("the metadata has moved: this broker follows the controllers of Barnabas", "version", m.Image().Version(), "took", time.Since(began).Round(time.Millisecond).String())
 	return embedded, nil
 }
 

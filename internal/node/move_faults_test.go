@@ -61,7 +61,7 @@ func mustImport(t *testing.T, c *config.Config) *Node {
 }
 
 // The broker would set all its partitions aside.
-func TestConvertedBrokerRefusesControllersWithoutTheMetadata(t *testing.T) {
+func TestConvertedBrokerRejectsControllersWithoutTheMetadata(t *testing.T) {
 	controller, broker := apacheNodes(t)
 	if err := os.RemoveAll(filepath.Join(dataDir(controller), kraftimport.DirName)); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestConvertedBrokerRefusesControllersWithoutTheMetadata(t *testing.T) {
 	mustImport(t, broker)
 }
 
-// A store that the broker has never served from may have the Raft log of controllers that it has refused.
+// A store that the broker has never served from may have the Raft log of controllers that it has rejected.
 func TestStoreOfAnUnfinishedMoveIsDiscarded(t *testing.T) {
 	controller, broker := apacheNodes(t)
 	dir := dataDir(broker)
@@ -94,7 +94,7 @@ func TestStoreOfAnUnfinishedMoveIsDiscarded(t *testing.T) {
 }
 
 // The controller is killed before it has locked Apache Kafka out. The move is undone, and done again later.
-func TestControllerRefusesAStoreThatApacheKafkaHasOvertaken(t *testing.T) {
+func TestControllerRejectsAStoreThatApacheKafkaHasOvertaken(t *testing.T) {
 	controller, _ := apacheNodes(t)
 	dir := filepath.Join(dataDir(controller), kraftimport.DirName)
 	statePath, logPath := filepath.Join(dir, "quorum-state"), filepath.Join(dir, "00000000000000000000.log")
@@ -103,7 +103,13 @@ func TestControllerRefusesAStoreThatApacheKafkaHasOvertaken(t *testing.T) {
 	for b := batches; len(b) > 0; b = b[12+binary.BigEndian.Uint32(b[8:]):] {
 		b[15]++ // the leader epoch, which the checksum does not cover
 	}
-	if err := errors.Join(stateErr, logErr, mustImport(t, controller).Close(t.Context()), os.WriteFile(statePath, state, 0o644), os.WriteFile(logPath, batches, 0o644)); err != nil {
+	if err := errors.Join(stateErr, logErr); err != nil {
+		t.Fatal(err)
+	}
+	if err := mustImport(t, controller).Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.WriteFile(statePath, state, 0o644), os.WriteFile(logPath, batches, 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := importing(t, controller); err == nil || !strings.Contains(err.Error(), "has run in") {

@@ -25,9 +25,9 @@ func TestBrokerFollowsOnlyControllersThatHaveWhatItHasSeen(t *testing.T) {
 	foreign := began(5, 100)
 	foreign.ClusterID = "theirs"
 	for _, test := range []struct {
-		name    string
-		peer    raftstore.Peer
-		refusal string
+		name      string
+		peer      raftstore.Peer
+		rejection string
 	}{
 		{"the same", began(5, 100), ""},
 		{"more", began(6, 101), ""},
@@ -38,7 +38,7 @@ func TestBrokerFollowsOnlyControllersThatHaveWhatItHasSeen(t *testing.T) {
 		{"empty directories", raftstore.Peer{ClusterID: "ours", InCluster: true}, "without the metadata log"},
 		{"no cluster yet", raftstore.Peer{ClusterID: "ours", Importing: true}, "waits for the other controllers"},
 	} {
-		if err := seen.check(test.peer); (err == nil) != (test.refusal == "") || (err != nil && !strings.Contains(err.Error(), test.refusal)) {
+		if err := seen.check(test.peer); (err == nil) != (test.rejection == "") || (err != nil && !strings.Contains(err.Error(), test.rejection)) {
 			t.Errorf("%s: %v", test.name, err)
 		}
 	}
@@ -94,7 +94,7 @@ func (c cancelAt) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// The controller has a directory of Apache Kafka 3.9.2. A broker that was down during the move refuses it if it has seen more,
+// The controller has a directory of Apache Kafka 3.9.2. A broker that was down during the move rejects it if it has seen more,
 // and otherwise joins it without --import, although its own directory still has Apache Kafka's metadata.
 func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 	c, brokerConfig := apacheNodes(t)

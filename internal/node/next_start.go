@@ -32,8 +32,8 @@ const (
 		"or give all nodes a new one and run `barnabas key rotate --execute`"
 )
 
-// refusalSubjects has the subject of an obstacle for each [Refusal.Area].
-var refusalSubjects = map[string]string{
+// rejectionSubjects has the subject of an obstacle for each [Rejection.Area].
+var rejectionSubjects = map[string]string{
 	"storage":     "its data directories, audit log or object store",
 	"controllers": "the controllers",
 	"acl":         "the settings for ACLs",
@@ -136,7 +136,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 		if r.Area == "apply" || r.Area == "controllers" {
 			r.Err = withoutContent(r.Err)
 		}
-		add(refusalSubjects[r.Area], r.Err)
+		add(rejectionSubjects[r.Area], r.Err)
 	}
 	if !hasKeyCommand(c) && !isStream(b.Encryption.KeyFile) {
 		found = append(found, s.checkKey(ctx, c, decided.Store)...)
@@ -197,7 +197,7 @@ func (s startChecker) checkSecretIsKnown(next *config.Broker) error {
 			return nil
 		}
 	}
-	return errors.New("the running nodes would refuse the new secret: keep the old one in barnabas.cluster.secret.previous")
+	return errors.New("the running nodes would reject the new secret: keep the old one in barnabas.cluster.secret.previous")
 }
 
 // authenticatingListeners returns the listeners for which a start reads TLS and SASL settings.

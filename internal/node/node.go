@@ -34,7 +34,7 @@ type Options struct {
 	Version string
 	Logger  *slog.Logger // nil discards the log
 	// Import converts data directories of Apache Kafka in KRaft mode; Apache Kafka cannot use them afterwards. Without
-	// Import, such directories are refused with an ApacheDirError.
+	// Import, such directories are rejected with an ApacheDirError.
 	Import bool
 	// Loggers holds the log levels of Logger and of each package's logger. If it is nil, Open creates a registry. If it is
 	// set, Logger must either not filter by level, or be the registry's root logger.
@@ -115,7 +115,7 @@ func (n *Node) applyDynamicLogSettings(c *config.Config) {
 	}
 	if o := cleanerOptions(c.Broker(), nil); o != nil {
 		if err := n.logs.Cleaner().Configure(*o); err != nil {
-			n.logger.Error("Cannot change the settings of compaction; the old ones stay in force", "err", err)
+			n.logger.Error("cannot change the settings of compaction; the old ones stay in force", "err", err)
 		}
 	}
 }
@@ -261,7 +261,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	// This comes after the logs, so that an object store that hangs cannot cost the clean shutdown.
 	if err := objectstore.AwaitAbandonedCalls(ctx, n.objects); err != nil {
-		n.logger.Warn("The node stops although a call to the object store has not ended", "err", err)
+		n.logger.Warn("the node stops although a call to the object store has not ended", "err", err)
 	}
 	if n.stopMetrics != nil {
 		n.stopMetrics()

@@ -56,16 +56,16 @@ func TestNodePrincipalLogsInOnlyBetweenNodes(t *testing.T) {
 		byToken := func(password string) sasl.Mechanism {
 			return scram.Auth{User: token.TokenID, Pass: password, IsToken: true}.AsSha512Mechanism()
 		}
-		for name, login := range map[string]struct{ right, wrong sasl.Mechanism }{
+		for name, login := range map[string]struct{ correct, wrong sasl.Mechanism }{
 			"SCRAM":            {scramLogin(user, firstPassword), scramLogin(user, "wrong")},
 			"PLAIN":            {plain.Auth{User: user, Pass: firstPassword}.AsMechanism(), plain.Auth{User: user, Pass: "wrong"}.AsMechanism()},
 			"OAUTHBEARER":      {oauth.Auth{Token: unsignedTokenOf(user)}.AsMechanism(), nil},
 			"delegation token": {byToken(base64.StdEncoding.EncodeToString(token.HMAC)), byToken("wrong")},
 		} {
-			if _, err := logInWith(t, b.Address("NODES"), login.right); err != nil {
+			if _, err := logInWith(t, b.Address("NODES"), login.correct); err != nil {
 				t.Errorf("%s with %s between nodes: %v", user, name, err)
 			}
-			_, err := logInWith(t, b.Address("CLIENTS"), login.right)
+			_, err := logInWith(t, b.Address("CLIENTS"), login.correct)
 			if (err == nil) != (user == "bob") {
 				t.Errorf("%s with %s as a client: %v", user, name, err)
 			}
@@ -73,7 +73,7 @@ func TestNodePrincipalLogsInOnlyBetweenNodes(t *testing.T) {
 				continue
 			}
 			if _, wrong := logInWith(t, b.Address("CLIENTS"), login.wrong); wrong == nil || wrong.Error() != err.Error() {
-				t.Errorf("%s: the right password gets %q, and a wrong one %q", name, err, wrong)
+				t.Errorf("%s: the correct password gets %q, and a wrong one %q", name, err, wrong)
 			}
 		}
 		for name, logIn := range map[string]func(*http.Request){
@@ -87,7 +87,7 @@ func TestNodePrincipalLogsInOnlyBetweenNodes(t *testing.T) {
 		}
 	}
 
-	// PLAIN has a message of its own for another authorization id, which it gives only for the right password.
+	// PLAIN has a message of its own for another authorization id, which it gives only for the correct password.
 	_, err := logInWith(t, b.Address("CLIENTS"), plain.Auth{Zid: "bob", User: "alice", Pass: firstPassword}.AsMechanism())
 	if err == nil || !strings.Contains(err.Error(), "Invalid username or password") {
 		t.Errorf("with another authorization id: %v", err)
@@ -101,7 +101,7 @@ func TestNodePrincipalOfCertificateAndAtConsole(t *testing.T) {
 	orPanic(n.dialer("SSL").Connect(t.Context(), n.addresses["SSL"])).Close()
 	for _, listener := range httpListenerNames {
 		if body := n.web(clientWith(n.own), nil, listener, "GET", "/metrics", "", ""); !strings.Contains(body, "does not map to a principal") {
-			t.Errorf("%s answers the certificate of a node with %.200q", listener, body)
+			t.Errorf("%s responds to the certificate of a node with %.200q", listener, body)
 		}
 	}
 
@@ -113,7 +113,7 @@ func TestNodePrincipalOfCertificateAndAtConsole(t *testing.T) {
 		form := url.Values{"token": {token}, "user": {user}, "password": {firstPassword}}
 		body := n.web(browser, jar, "CONSOLE", "POST", "/login", "application/x-www-form-urlencoded", form.Encode())
 		if strings.Contains(body, "the password is wrong") == want {
-			t.Errorf("the console's answer to %s: %s", user, body)
+			t.Errorf("the console's response to %s: %s", user, body)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func openObjectStore(c *config.Config, kind metadata.StoreKind) (objectstore.Sto
 	return objectstore.Open(objectstore.OptionsOf(c))
 }
 
-// checkNoTieredTopics refuses the metadata of Apache Kafka if a topic would lose its remote records by the conversion.
+// checkNoTieredTopics rejects the metadata of Apache Kafka if a topic would lose its remote records by the conversion.
 func checkNoTieredTopics(records []metadata.Record) error {
 	for _, r := range records {
 		c, ok := r.(*metadata.ConfigRecord)

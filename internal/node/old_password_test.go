@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -119,14 +120,14 @@ func TestOldPasswordIsValidUntilItExpires(t *testing.T) {
 	// When a later change has closed bob's connection, the broker has checked alice's too.
 	ofBob := orPanic(logInWith(t, address, scramLogin("bob", "b")))
 	user("delete bob", "")
-	waitUntil(t, "the connection of a deleted user is closed", func() bool { return !isServed(t, ofBob) })
+	testkit.Eventually(t, "the connection of a deleted user is closed", func() bool { return !isServed(t, ofBob) })
 	if !isServed(t, before) || !isServed(t, withOld) || !isValidOverHTTP("a") || !isValidOverHTTP("b") {
 		t.Fatal("a login has ended while its password is valid")
 	}
 
 	b.Advance(time.Hour)
 	wantValid("after the expiry", "b")
-	waitUntil(t, "the connections of the old password are closed", func() bool { return !isServed(t, before) && !isServed(t, withOld) })
+	testkit.Eventually(t, "the connections of the old password are closed", func() bool { return !isServed(t, before) && !isServed(t, withOld) })
 	if !isServed(t, withNew) || isValidOverHTTP("a") || !isValidOverHTTP("b") {
 		t.Fatal("after the expiry, the logins with the new password must be the only ones")
 	}
@@ -287,9 +288,9 @@ func TestPasswordOfNodesChangesUnderLoad(t *testing.T) {
 	// The second wait needs all three replicas, because they are in sync.
 	wantReplication := func(when string) {
 		t.Helper()
-		waitUntil(t, "all replicas are in sync "+when, c.isInSync)
+		testkit.Eventually(t, "all replicas are in sync "+when, c.isInSync)
 		goal := acknowledged.Load() + 30
-		waitUntil(t, "all replicas get records "+when, func() bool { return acknowledged.Load() >= goal && c.isInSync() })
+		testkit.Eventually(t, "all replicas get records "+when, func() bool { return acknowledged.Load() >= goal && c.isInSync() })
 	}
 	wantReplication("at the start")
 
@@ -308,7 +309,7 @@ func TestPasswordOfNodesChangesUnderLoad(t *testing.T) {
 
 	leaked := orPanic(logInWith(t, c.address(0, 1), scramLogin("node", "old")))
 	runUserCommand(t, "expire-old-password node", "", admin...)
-	waitUntil(t, "a connection with the old password is closed", func() bool { return !isServed(t, leaked) })
+	testkit.Eventually(t, "a connection with the old password is closed", func() bool { return !isServed(t, leaked) })
 	wantReplication("after the old password has expired")
 	if _, err := logInWith(t, c.address(0, 1), scramLogin("node", "old")); err == nil {
 		t.Error("the old password is still accepted")

@@ -52,13 +52,13 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 			return nil, err
 		}
 	}
-	decided := Decide(ctx, opts, AskUntilAnswered)
+	decided := Decide(ctx, opts, AskUntilResponse)
 	if err := decided.err(); err != nil {
 		return nil, err // nothing has been written yet
 	}
 	n.apache, n.operatorKeys = decided.apache, decided.operatorKeys
 	for _, w := range keyFileWeaknesses(opts.Config, n.operatorKeys.Known()) {
-		n.logger.Warn("Insecure: "+w.Text, "key", w.Key)
+		n.logger.Warn("insecure: "+w.Text, "key", w.Key) //nolint:sloglint // The text is shared with the CLI.
 	}
 	if err := n.openLogs(ctx, decided.NodeID); err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	b := n.opts.Config.Broker()
 	scramPepper, err := loadOrCreatePepper(secretsDir, !n.opts.NoSync)
 	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
-		n.logger.Warn("Cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
+		n.logger.Warn("cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
 	}
 	host := ""
 	if slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Advertised && l.AdvertisedHost == "" }) {

@@ -14,7 +14,7 @@ import (
 )
 
 // pepperName is the name of a file next to the metadata store. For a SCRAM user that does not exist, the broker sends a fake
-// salt, so that clients cannot tell which users exist. The file holds the secret from which those salts are derived, and
+// salt, so that clients cannot find out which users exist. The file holds the secret from which those salts are derived, and
 // only its owner can read it. The secret must survive restarts: real salts do not change, so a changed salt would show a
 // client that a user does not exist.
 const pepperName = "scram-salts"
@@ -59,8 +59,8 @@ func replaceFile(path string, content []byte, durable bool) error {
 		return err
 	}
 	_, err = f.Write(content)
-	if durable {
-		err = errors.Join(err, f.Sync())
+	if err == nil && durable {
+		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(half, path)

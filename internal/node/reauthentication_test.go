@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // reauthenticate runs a SASL exchange on a connection that is already authenticated (KIP-368).
@@ -53,7 +54,7 @@ func TestConnectionEndsWithThePasswordOfItsLastAuthentication(t *testing.T) {
 	}
 
 	runUserCommand(t, "expire-old-password alice", "", "-b", b.Address())
-	waitUntil(t, "the connection that changed to the old password is closed", func() bool { return !isServed(t, newToOld) })
+	testkit.Eventually(t, "the connection that changed to the old password is closed", func() bool { return !isServed(t, newToOld) })
 	if !isServed(t, oldToNew) {
 		t.Error("the connection that changed to the new password is closed")
 	}

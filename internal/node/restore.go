@@ -81,7 +81,13 @@ func (r *Restore) create(ctx context.Context, restore func(context.Context) (*ti
 	if err := r.CheckEmpty(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.MkdirAll(b.MetadataLogDir, 0o755), os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+	if err := os.MkdirAll(b.MetadataLogDir, 0o755); err != nil {
+		return nil, err
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
 	contents, err := restore(ctx)
@@ -99,5 +105,8 @@ func (r *Restore) create(ctx context.Context, restore func(context.Context) (*ti
 	if err := store.Close(); err != nil {
 		return nil, err
 	}
-	return contents, errors.Join(os.Rename(dir, filepath.Join(b.MetadataLogDir, raftstore.DirName)), platform.SyncDir(b.MetadataLogDir))
+	if err := os.Rename(dir, filepath.Join(b.MetadataLogDir, raftstore.DirName)); err != nil {
+		return nil, err
+	}
+	return contents, platform.SyncDir(b.MetadataLogDir)
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -132,7 +133,7 @@ func clientWith(c tls.Certificate) *tls.Config {
 	return &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{c}, ClientSessionCache: tls.NewLRUClientSessionCache(8)}
 }
 
-// web sends a request over a connection of its own, and returns the body of the answer.
+// web sends a request over a connection of its own, and returns the body of the response.
 func (n *tlsNode) web(c *tls.Config, jar http.CookieJar, listener, method, path, contentType, body string) string {
 	r := orPanic(http.NewRequest(method, "https://"+n.addresses[listener]+path, strings.NewReader(body)))
 	r.Header.Set("Content-Type", contentType)
@@ -192,12 +193,13 @@ func TestRevocationOnEveryListener(t *testing.T) {
 	began := time.Now()
 	n.revoke("crl", stolen.Leaf)
 	n.revoke("crl of the dialer", n.own.Leaf)
-	for err := error(nil); err == nil || hasConsumer() || hasSession(); time.Sleep(20 * time.Millisecond) {
-		_, err = busy.Request(t.Context(), kmsg.NewPtrMetadataRequest())
-		if time.Since(began) > time.Minute {
-			t.Fatalf("busy connection: %v, consumer %t, session %t", err, hasConsumer(), hasSession())
+	testkit.Eventually(t, "the revocation to take effect", func() error {
+		_, err := busy.Request(t.Context(), kmsg.NewPtrMetadataRequest())
+		if err == nil || hasConsumer() || hasSession() {
+			return fmt.Errorf("still open: busy connection %t, consumer %t, session %t", err == nil, hasConsumer(), hasSession())
 		}
-	}
+		return nil
+	}, testkit.Every(20*time.Millisecond))
 	for name, conn := range open {
 		awaitEnd(t, name, conn)
 	}

@@ -23,10 +23,10 @@ const shutdownTimeout = 5 * time.Minute
 func Run(ctx context.Context, o Options) error {
 	began, c, logger := time.Now(), o.Config, o.Logger
 	if mode := fips.Mode(); mode != "" {
-		logger.Info("FIPS 140-3 mode: " + mode)
+		logger.Info("running with FIPS 140-3 mode: " + mode) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	LogConfiguration(c, logger)
-	logger.Info(EffectiveConfig(c))
+	logger.Info(EffectiveConfig(c)) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	n, err := open(ctx, o, true)
 	if err != nil {
 		return err
@@ -36,37 +36,37 @@ func Run(ctx context.Context, o Options) error {
 		listeners = running.Listeners()
 	}
 	for _, l := range listeners {
-		logger.Info("Awaiting socket connections on " + l.Address + " (" + l.Name + ")")
+		logger.Info("Awaiting socket connections on " + l.Address + " (" + l.Name + ")") //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	}
 	if len(listeners) > 0 {
 		image := n.Store().Image()
 		current, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(n.NodeID())), image.Config(metadata.BrokerResource, ""))
-		logger.Info(durabilityLine(current))
+		logger.Info(durabilityLine(current)) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", n.NodeID()), "Kafka Server started"
 	if c.Broker().ZooKeeper.Connect != "" {
 		name, started = fmt.Sprintf("[KafkaServer id=%d]", n.NodeID()), "started"
 	} else if n.Broker() != nil { // the Testcontainers libraries wait for the following log line
-		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", n.NodeID()))
+		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", n.NodeID())) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	}
-	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String())
+	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String()) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	for _, line := range n.pathAndAddressLines(listeners) {
-		logger.Info(line)
+		logger.Info(line) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	for _, line := range unauthenticatedLines(n.allListenerFacts()) {
-		logger.Info(line)
+		logger.Info(line) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	if err := notifySystemd("READY=1"); err != nil {
-		logger.Warn("Cannot tell systemd that the broker is ready", "err", err)
+		logger.Warn("cannot notify systemd that the broker is ready", "err", err)
 	}
 	var failure error
 	select {
 	case <-ctx.Done():
 	case failure = <-n.Failed():
-		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure)
+		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure) //nolint:sloglint // Begins like Apache Kafka's line.
 	}
-	notifySystemd("STOPPING=1") // only updates the status that systemd shows
-	logger.Info(name + " shutting down")
+	notifySystemd("STOPPING=1")          // only updates the status that systemd shows
+	logger.Info(name + " shutting down") //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	closeErr := n.shutDown(failure != nil)
 	if failure == nil {
 		select {
@@ -108,15 +108,15 @@ func (n *Node) shutDown(hasFailed bool) error {
 func LogConfiguration(c *config.Config, logger *slog.Logger) {
 	for _, note := range Notes(c) {
 		if note.Warn() {
-			logger.Warn(note.String())
+			logger.Warn(note.String()) //nolint:sloglint // The text is shared with the CLI.
 		} else {
-			logger.Info(note.String())
+			logger.Info(note.String()) //nolint:sloglint // The text is shared with the CLI.
 		}
 	}
 	for _, w := range c.Weaknesses() {
-		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "No authentication" log line already shows this weakness
+		byDefault := w.Key == "listeners" && !c.IsSet(w.Key)     // the "no authentication" log line already shows this weakness
 		if !w.Local && !byDefault && w.Key != adminListenerKey { // the administration port logs its own warning
-			logger.Warn("Insecure: "+w.Text, "key", w.Key)
+			logger.Warn("insecure: "+w.Text, "key", w.Key) //nolint:sloglint // The text is shared with the CLI.
 		}
 	}
 }
@@ -124,7 +124,7 @@ func LogConfiguration(c *config.Config, logger *slog.Logger) {
 // pathAndAddressLines returns log lines that say where the data, the listeners, the metrics and the console are.
 func (n *Node) pathAndAddressLines(listeners []broker.Listener) []string {
 	c := n.opts.Config
-	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
+	lines := []string{"data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
 	for _, l := range listeners {
 		if l.Advertised == "" {
 			continue
@@ -135,16 +135,16 @@ func (n *Node) pathAndAddressLines(listeners []broker.Listener) []string {
 		if protection != "" {
 			protection = ": " + protection
 		}
-		lines = append(lines, "Clients connect to "+l.Advertised+" ("+l.Protocol.String()+protection+")")
+		lines = append(lines, "clients connect to "+l.Advertised+" ("+l.Protocol.String()+protection+")")
 	}
 	if n.adminPort != nil {
-		lines = append(lines, "Metrics are at http://"+n.adminPort.Address()+"/metrics")
+		lines = append(lines, "metrics are at http://"+n.adminPort.Address()+"/metrics")
 	}
 	for _, place := range []struct {
 		text string
 		l    *config.Listener
 		path string
-	}{{"The console is at ", c.Broker().Console, ""}, {"Other machines can read metrics at ", c.Broker().Metrics, "/metrics"}} {
+	}{{"the console is at ", c.Broker().Console, ""}, {"other machines can read metrics at ", c.Broker().Metrics, "/metrics"}} {
 		if place.l == nil || n.broker == nil {
 			continue
 		}
@@ -161,10 +161,10 @@ func (n *Node) pathAndAddressLines(listeners []broker.Listener) []string {
 func durabilityLine(c *config.Config) string {
 	switch value, _ := c.Value("barnabas.durable"); value {
 	case "on":
-		return "Records are on the disk before they are acknowledged (barnabas.durable=on)"
+		return "records are on the disk before they are acknowledged (barnabas.durable=on)"
 	case "auto":
-		return "Records are on the disk before they are acknowledged while no other replica is in sync (barnabas.durable=auto)"
+		return "records are on the disk before they are acknowledged while no other replica is in sync (barnabas.durable=auto)"
 	default:
-		return "Acknowledged records may be only in memory, as on Apache Kafka (barnabas.durable=off)"
+		return "acknowledged records may be only in memory, as on Apache Kafka (barnabas.durable=off)"
 	}
 }

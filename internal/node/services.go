@@ -40,7 +40,7 @@ func (n *Node) openServices() {
 	n.recorder = stats.New(stats.Options{Context: b.Context, Version: n.opts.Version, Logs: n.logs,
 		Interval: n.opts.Config.Broker().ConsoleHistoryInterval, Lags: n.eachLag, Readers: n.readersOf, Listeners: n.listenerStates,
 		Tenants: b.Tenants})
-	b.OnRefusal = n.recorder.RecordRefusal
+	b.OnRefusal = n.recorder.RecordDenial
 
 	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
 	reporter := &cruisecontrol.Reporter{Broker: b.Context, Load: b.Load, Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}
@@ -72,7 +72,7 @@ func (n *Node) startServices() (stop func()) {
 // Watch returns the watch for incidents, or nil on a node that is only a controller.
 func (n *Node) Watch() *health.Watch { return n.watch }
 
-// Problems returns the headlines of the broker's open incidents, for /readyz. Its readers have not shown any right on topics,
+// Problems returns the headlines of the broker's open incidents, for /readyz. Its readers have not shown any permission on topics,
 // groups or settings.
 func (n *Node) Problems() (headlines []string) {
 	for _, i := range n.watch.Open() {

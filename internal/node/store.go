@@ -75,7 +75,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	}
 	initial := sync.OnceValues(func() ([]metadata.Record, error) {
 		if copied != nil {
-			logger.Info("The cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
+			logger.Info("the cluster starts with the metadata that was copied from ZooKeeper", "file", copied.Path, "records", len(copied.Records))
 			return copied.Records, nil
 		}
 		records, err := n.importKRaft(ctx, c, filepath.Dir(dir), apache)
@@ -127,12 +127,12 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			return err
 		}
 		if err := lockOutApache(filepath.Dir(dir)); err != nil {
-			logger.Warn("Cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
+			logger.Warn("cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
 		}
 	}
 	if copied != nil { // the snapshot is in the store now, and must not seed another cluster
 		if err := os.Remove(copied.Path); err != nil {
-			logger.Warn("The copy of the metadata in ZooKeeper cannot be removed", "err", err)
+			logger.Warn("the copy of the metadata in ZooKeeper cannot be removed", "err", err)
 		}
 	}
 	return nil
@@ -153,7 +153,7 @@ func checkNoLocalMetadata(b *config.Broker) error {
 		if hasStore(dir) || (err == nil && p.MetadataDir != "") {
 			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}
-		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too
+		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka rejects this too
 			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): the partition metadata in ZooKeeper is out of date or belongs to another cluster. "+
 				"Remove zookeeper.connect, and start with --import to convert the directory", dir)
 		}

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// notifySystemd tells systemd of a change of the service's state, such as "READY=1"
+// notifySystemd sends systemd a change of the service's state, such as "READY=1"
 // (sd_notify(3)). Without NOTIFY_SOCKET, outside systemd, it does nothing.
 func notifySystemd(state string) error {
 	path := os.Getenv("NOTIFY_SOCKET")

@@ -17,7 +17,7 @@ import (
 // the metadata, so that a new leader knows all remote segments of the old one.
 func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error {
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
-		n.logger.Warn("The cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
+		n.logger.Warn("the cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
 	n.objects = objects
 	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Cluster: tieringCluster{n}, Logs: n.logs, Settings: n.tieringSettings,
@@ -67,21 +67,21 @@ func (c tieringCluster) HighWatermarks(ctx context.Context, partitions []protoco
 
 // listOffsets asks the leaders for the offsets at a special timestamp. The first failure ends it.
 func (c tieringCluster) listOffsets(ctx context.Context, partitions []protocol.TopicPartition, timestamp int64) (map[protocol.TopicPartition]int64, error) {
-	type answer struct {
+	type response struct {
 		partition protocol.TopicPartition
 		offset    int64
 		err       error
 	}
-	answers := make(chan answer, len(partitions))
+	responses := make(chan response, len(partitions))
 	searcher := c.n.broker.Parts().Offsets
 	for _, p := range partitions {
-		done := func(offset int64, err error) { answers <- answer{p, offset, err} }
+		done := func(offset int64, err error) { responses <- response{p, offset, err} }
 		searcher.Search(brokerclient.OffsetSearch{Partition: p, Timestamp: timestamp, Done: done})
 	}
 	offsets := make(map[protocol.TopicPartition]int64, len(partitions))
 	for range partitions {
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			if a.err != nil {
 				return nil, a.err
 			}

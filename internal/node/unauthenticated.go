@@ -33,7 +33,7 @@ func unauthenticatedLines(listeners []facts.Listener) (lines []string) {
 		case ip.IsLoopback():
 			reach = "only this machine can connect"
 		}
-		lines = append(lines, fmt.Sprintf("No authentication on %s (%s): %s", place, name, reach))
+		lines = append(lines, fmt.Sprintf("no authentication on %s (%s): %s", place, name, reach))
 	}
 	return lines
 }

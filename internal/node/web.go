@@ -175,11 +175,11 @@ func withMonitoringAccessCheck(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
-			web.Refuse(w, http.StatusMethodNotAllowed, "only GET and HEAD")
+			web.Reject(w, http.StatusMethodNotAllowed, "only GET and HEAD")
 			return
 		}
 		if !web.CallerOf(r).May(acl.Describe, acl.Cluster()) {
-			web.Refuse(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
+			web.Reject(w, http.StatusForbidden, "metrics and the state of the broker need the permission Describe on the cluster")
 			return
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -79,7 +79,7 @@ func allocateZooKeeperBrokerID(ctx context.Context, c *config.Config, logger *sl
 	if err != nil {
 		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", err)
 	}
-	logger.Info("This broker got its id from ZooKeeper", "broker", id)
+	logger.Info("this broker got its id from ZooKeeper", "broker", id)
 	return id, nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-func TestDamagedCopyOfZooKeeperIsRefused(t *testing.T) {
+func TestDamagedCopyOfZooKeeperIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	c, err := config.Load(config.Options{Overrides: []string{"log.dirs=" + dir}})
 	if err != nil {

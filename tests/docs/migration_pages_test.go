@@ -86,8 +86,8 @@ replace 1 barnabas start
 `),
 		walk.Before("barnabas start --import", "halt controller\nlaunch_on controller "),
 		walk.Before("barnabas cluster status", `
-eventually grep "The metadata has moved" 1.log
-eventually grep "The metadata has moved" 2.log
+eventually grep "the metadata has moved" 1.log
+eventually grep "the metadata has moved" 2.log
 `),
 		walk.AtEnd(`
 barnabas topic create later --replicas 2

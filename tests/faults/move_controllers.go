@@ -70,7 +70,7 @@ func moveControllers(r *run, _ *cluster.Node) (func() error, error) {
 		if err := r.c.StartAs(peers.Barnabas, all...); err != nil {
 			return err
 		}
-		err := r.waitForLogs("The metadata has moved")
+		err := r.waitForLogs("the metadata has moved")
 		fmt.Printf("   Apache Kafka stopped in %v, and all brokers had moved %v later\n", stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond))
 		return err
 	})

@@ -134,7 +134,7 @@ func (c *cluster) securityVisits() []visit {
 		get("/security", firstACLs...),
 		get("/security?find="+c.principals.name(c.principals.count-1), times(deleteLink, aclsEach)),
 		get("/security/principal?name=User:"+user, times(deleteLink, aclsEach)),
-		get("/security/refusals", has("Nothing that you may see has been refused")),
+		get("/security/denials", has("Nothing that you may see has been denied")),
 		get("/security/explain?operation=Read&type=topic&principal=User:"+user+"&name="+c.topics.name(0), has("an ACL allows it")),
 		get("/security/allow", has("barnabas acl create")),
 		get("/security/delete-acl?host=*&operation=Read&permission=Allow&type=Group&pattern=LITERAL&principal=User:"+user+

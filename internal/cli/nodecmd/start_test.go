@@ -31,7 +31,7 @@ func TestDefaultStartHasNoWarnings(t *testing.T) {
 		want      string
 	}{
 		{nil, ""},
-		{[]string{"listeners=PLAINTEXT://:9092"}, "Insecure: listener PLAINTEXT"},
+		{[]string{"listeners=PLAINTEXT://:9092"}, "insecure: listener PLAINTEXT"},
 		{[]string{"offsets.topic.replication.factor=3"}, "offsets.topic.replication.factor"},
 	} {
 		c, err := config.Load(config.Options{Overrides: tt.overrides})

@@ -80,7 +80,7 @@ func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 	lastError := ""
 	if err != nil && ctx.Err() == nil {
 		if lastError = err.Error(); lastError != b.lastError {
-			b.Logger.Warn("Cannot balance the cluster; it is tried again later", "err", lastError, "do", "`barnabas cluster balance` shows what would be moved")
+			b.Logger.Warn("cannot balance the cluster; it is tried again later", "err", lastError, "do", "`barnabas cluster balance` shows what would be moved")
 		}
 	}
 	b.lastError = lastError
@@ -130,20 +130,20 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 		return false, err
 	}
 	s.SetSizes(ops.LargestReplicas(replicas))
-	moves, why := replacementMoves(s, gone, room), "Re-creating the replicas of lost brokers on the remaining brokers"
+	moves, why := replacementMoves(s, gone, room), "re-creating the replicas of lost brokers on the remaining brokers"
 	if len(gone) == 0 {
 		if b.plan.needsPlan(s) {
 			if err := cluster.SetLoads(ctx, s, now); err != nil {
-				b.Logger.Info("The load of partitions is not known, so the plan ignores it", "err", err)
+				b.Logger.Info("the load of partitions is not known, so the plan ignores it", "err", err)
 			}
 		}
-		moves, why = b.plan.pendingBalanceMoves(s, now), "Moving replicas to balance the brokers"
+		moves, why = b.plan.pendingBalanceMoves(s, now), "moving replicas to balance the brokers"
 	}
 	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {
 		p := &s.Partitions[copying]
 		if b.plan.noteReplacementWaiting(now) {
-			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
+			b.Logger.Warn("lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
 					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
 		}
@@ -166,6 +166,6 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	if areMovesOutdated(s, later, next) {
 		return true, nil
 	}
-	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", ops.FormatIDs(gone))
+	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", ops.FormatIDs(gone)) //nolint:sloglint // One of two constants.
 	return true, cluster.Reassign(ctx, next)
 }

@@ -69,7 +69,7 @@ func TestChangesThatOutdateAPlan(t *testing.T) {
 		{"it is deleted", func(s *ops.State) { s.Partitions = s.Partitions[1:] }, true},
 		{"another one is being reassigned", func(s *ops.State) { s.Partitions[1].Moving = true }, true},
 		{"a broker is drained", func(s *ops.State) { s.Drained = []int32{2} }, true},
-		{"a broker is away", func(s *ops.State) { s.Brokers[1].Live = false }, true},
+		{"a broker is offline", func(s *ops.State) { s.Brokers[1].Live = false }, true},
 	} {
 		later := state()
 		tt.change(later)
@@ -80,7 +80,7 @@ func TestChangesThatOutdateAPlan(t *testing.T) {
 }
 
 // If such a copy did not count, each step would begin more of them, and compare each with the same free room.
-func TestCopyCountsThoughAnotherReplicaIsAway(t *testing.T) {
+func TestCopyCountsThoughAnotherReplicaIsOffline(t *testing.T) {
 	s := &ops.State{Brokers: []ops.Broker{{ID: 1, Live: true}, {ID: 3}, {ID: 4, Live: true}}}
 	p := &ops.Partition{Moving: true, Leader: 1, Replicas: []int32{1, 4, 3}, ISR: []int32{1}}
 	if !isCopying(s, p) {

@@ -98,7 +98,7 @@ func TestReplicaPlanKeepsRacksApart(t *testing.T) {
 	}
 }
 
-// Rack c was away, and its replicas were copied to the others. Even shares alone would give it only some of them back.
+// Rack c was offline, and its replicas were copied to the others. Even shares alone would give it only some of them back.
 func TestBalanceSpreadsOverRacksAgain(t *testing.T) {
 	var brokers []ops.Broker
 	for i, rack := range []string{"a", "a", "b", "b", "c", ""} {

@@ -53,10 +53,10 @@ func (r *Reporter) Run(ctx context.Context) {
 			case ctx.Err() != nil:
 				return
 			case err != nil && !isFailing:
-				r.Logger.Warn("Cannot write the metrics for Cruise Control; the broker tries again in each interval",
+				r.Logger.Warn("cannot write the metrics for Cruise Control; the broker tries again in each interval",
 					"topic", c.Broker().CruiseControl.Topic, "err", err)
 			case err == nil && isFailing:
-				r.Logger.Info("The metrics for Cruise Control are written again", "topic", c.Broker().CruiseControl.Topic)
+				r.Logger.Info("the metrics for Cruise Control are written again", "topic", c.Broker().CruiseControl.Topic)
 			}
 			isFailing = err != nil
 		}

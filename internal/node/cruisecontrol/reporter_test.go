@@ -15,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -117,11 +118,7 @@ func TestReportsBeginWhenTheClassIsNamed(t *testing.T) {
 func TestStopDoesNotWaitForAReportThatIsRetried(t *testing.T) {
 	b := brokertest.Start(t, quickReports, "metric.reporters="+config.CruiseControlReporter, "auto.create.topics.enable=true")
 	b.AddRule(brokertest.Rule{API: "Produce", Error: "NOT_ENOUGH_REPLICAS"})
-	for deadline := time.Now().Add(2 * time.Minute); b.Rules()[0].Applied == 0; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the broker has sent no report")
-		}
-	}
+	testkit.Eventually(t, "a report from the broker", func() bool { return b.Rules()[0].Applied > 0 }, testkit.Within(2*time.Minute))
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)

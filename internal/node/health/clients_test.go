@@ -8,13 +8,13 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 )
 
-func TestUnreadAnswersNameTheirPrincipal(t *testing.T) {
+func TestUnreadResponsesNameTheirPrincipal(t *testing.T) {
 	pressure := network.Pressure{Unread: 3, LastUnread: &network.Session{Principal: auth.User("shop")}}
 	w := New(Sources{Connections: func() network.Pressure { return pressure }})
-	if found := w.checkUnreadAnswers(); len(found) != 1 || !strings.Contains(found[0].cause, "User:shop") {
+	if found := w.checkUnreadResponses(); len(found) != 1 || !strings.Contains(found[0].cause, "User:shop") {
 		t.Errorf("%+v", found)
 	}
-	if found := w.checkUnreadAnswers(); len(found) != 0 {
+	if found := w.checkUnreadResponses(); len(found) != 0 {
 		t.Errorf("without further closes: %+v", found)
 	}
 }

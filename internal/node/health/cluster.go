@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// restartPatience is how long a broker that was shut down may be absent before that is logged. A restart takes less.
-	restartPatience = 5 * time.Minute
-	// electionPatience is how long there may be no controller before that is logged. An election takes less.
-	electionPatience = 5 * time.Second
+	// restartGracePeriod is how long a broker that was shut down may be absent before that is logged. A restart takes less.
+	restartGracePeriod = 5 * time.Minute
+	// electionGracePeriod is how long there may be no controller before that is logged. An election takes less.
+	electionGracePeriod = 5 * time.Second
 	// The clocks of two nodes may differ by up to mostSkew before that is logged. They are compared every clockInterval.
 	mostSkew      = 30 * time.Second
 	clockInterval = time.Minute
@@ -46,7 +46,7 @@ func (w *Watch) logControllerMove() {
 		return
 	}
 	if w.controller >= 0 {
-		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not answer in time", w.controller, id, w.controller),
+		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not respond in time", w.controller, id, w.controller),
 			"do", "nothing, unless it moves often; `barnabas cluster status` shows all nodes")
 	}
 	w.controller = id
@@ -87,12 +87,12 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 			cause: fmt.Sprintf("Broker %d is down. %s", id, effect),
 			do:    fmt.Sprintf("start it; if it is lost for good, `barnabas cluster drain %d --execute` copies its partitions to the others", id)}
 		if b := image.Broker(id); b != nil && b.InControlledShutdown {
-			f.cause, f.patience = fmt.Sprintf("Broker %d was shut down and is not back. %s", id, effect), restartPatience
+			f.cause, f.gracePeriod = fmt.Sprintf("Broker %d was shut down and is not back. %s", id, effect), restartGracePeriod
 		}
 		found = append(found, f)
 	}
 	if behind > 0 {
-		found = append(found, finding{key: incident.KindBehind, names: []acl.Resource{acl.Topic(firstBehind.Topic)}, patience: restartPatience,
+		found = append(found, finding{key: incident.KindBehind, names: []acl.Resource{acl.Topic(firstBehind.Topic)}, gracePeriod: restartGracePeriod,
 			over:  "All replicas are in sync again",
 			cause: fmt.Sprintf("%s a replica that is not in sync: the first is %s-%d", incident.Count(behind, "partition has", "partitions have"), firstBehind.Topic, firstBehind.Partition),
 			do:    "check that all brokers run and that their disks have room; `barnabas topic describe --under-replicated` lists the partitions"})
@@ -130,19 +130,19 @@ func (w *Watch) checkQuorum() []finding {
 		return nil
 	}
 	if _, ok := w.Store.(metadata.ZooKeeperStore); ok {
-		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, patience: electionPatience, over: "ZooKeeper is reached again",
+		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "ZooKeeper is reached again",
 			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
-				"a right that was revoked still holds there", w.NodeID),
-			do: "start ZooKeeper, or repair the network to it; to end a revoked right at once, stop this broker"}})
+				"a permission that was revoked still holds there", w.NodeID),
+			do: "start ZooKeeper, or repair the network to it; to enforce a revocation at once, stop this broker"}})
 	}
-	return []finding{{key: incident.KindQuorum, patience: electionPatience, over: "The metadata quorum has a leader again",
+	return []finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "The metadata quorum has a leader again",
 		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+
-			"A right that was revoked may still hold there. "+
+			"A permission that was revoked may still hold there. "+
 			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
 		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 
-// checkZnodes finds znodes with rights that cannot be used. Their paths have names that clients chose, so only the store's own
+// checkZnodes finds znodes with permissions that cannot be used. Their paths have names that clients chose, so only the store's own
 // log lines give them.
 func (w *Watch) checkZnodes() []finding {
 	store, ok := w.Store.(metadata.ZooKeeperStore)
@@ -154,7 +154,7 @@ func (w *Watch) checkZnodes() []finding {
 		return nil
 	}
 	return []finding{{key: incident.KindUnreadable, over: "All znodes with ACLs, users and quotas can be read again",
-		cause: incident.Count(count, "znode", "znodes") + " with ACLs, users or quotas cannot be read, and can grant no right",
+		cause: incident.Count(count, "znode", "znodes") + " with ACLs, users or quotas cannot be read, and grant no permissions",
 		do:    `repair or delete them in ZooKeeper; the broker's log names each in a line with "grants no permissions"`}}
 }
 
@@ -177,7 +177,7 @@ func (w *Watch) checkClockSkew(now func() time.Time) []finding {
 	w.clock.compared = after
 	i := slices.IndexFunc(q.Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == q.LeaderID })
 	if i < 0 || q.Voters[i].LastCaughtUp < 0 {
-		return w.clock.found // the controller did not answer
+		return w.clock.found // the controller did not respond
 	}
 	// The controller read its clock at some time in the interval [before, after].
 	theirs := time.UnixMilli(q.Voters[i].LastCaughtUp)

@@ -23,7 +23,7 @@ type quorumStore struct {
 
 func (s quorumStore) LocalQuorum() metadata.Quorum { return metadata.Quorum{LeaderID: s.leader} }
 
-func TestNodeThatIsCutOffSaysThatItsRightsAreOld(t *testing.T) {
+func TestIsolatedNodeReportsStaleACLs(t *testing.T) {
 	for _, store := range []metadata.Store{zooKeeperStore{}, quorumStore{leader: -1}} {
 		found := New(Sources{NodeID: 2, Store: store}).checkQuorum()
 		if len(found) != 1 {

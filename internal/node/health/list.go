@@ -16,7 +16,7 @@ func (f *finding) incident(since time.Time) incident.Incident {
 		Cause: fmt.Sprintf("%.*s", maxTextRunes, f.cause), Do: fmt.Sprintf("%.*s", maxTextRunes, f.do)}
 }
 
-// checkLocalState returns the findings that follow from the present state alone, and need no answer of another node. Any
+// checkLocalState returns the findings that follow from the present state alone, and need no response from another node. Any
 // goroutine may call it.
 func (w *Watch) checkLocalState(now time.Time) []finding {
 	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkMetadataImage(), w.checkMetadataBudget(), w.checkSettingsDrift(), w.checkServices(),

@@ -38,7 +38,7 @@ func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
 	}
 }
 
-func TestLongNameOfAGroupIsCut(t *testing.T) {
+func TestLongGroupNameIsTruncated(t *testing.T) {
 	if cause := stuckAt(t, Position{Group: strings.Repeat("g", 30_000), Topic: "t", End: 5}).cause; len(cause) > 1000 {
 		t.Errorf("the line has %d bytes", len(cause))
 	}

@@ -35,7 +35,7 @@ type Obstacle struct {
 	IsOver func() bool
 }
 
-// Headline returns the part of Cause that may be shown to a reader whose rights are not known.
+// Headline returns the part of Cause that may be shown to a reader whose permissions are not known.
 func (o Obstacle) Headline() string {
 	return "The next start of this node would fail because of " + o.Subject
 }
@@ -149,13 +149,13 @@ func (s *NextStart) Log(ctx context.Context, logger *slog.Logger) {
 		for _, o := range s.Obstacles() {
 			open[o.Subject] = logged[o.Subject]
 			if time.Since(logged[o.Subject]) >= repeatAfter {
-				logger.Warn(o.Cause(), "do", o.Advice())
+				logger.Warn(o.Cause(), "do", o.Advice()) //nolint:sloglint // The text of an incident.
 				open[o.Subject] = time.Now()
 			}
 		}
 		for subject := range logged {
 			if _, lasts := open[subject]; !lasts {
-				logger.Info(obstacleOverLine(subject))
+				logger.Info(obstacleOverLine(subject)) //nolint:sloglint // The text of an incident.
 			}
 		}
 		logged = open
@@ -212,7 +212,7 @@ func (c *runningCheck) run(ctx context.Context) {
 	}
 }
 
-// takeRequests returns the requests that wait, so that one run answers them all.
+// takeRequests returns the requests that wait, so that one run serves them all.
 func (c *runningCheck) takeRequests() (requests []chan struct{}) {
 	for {
 		select {

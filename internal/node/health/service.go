@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
-// refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
-const refreshPatience = 2 * time.Second
+// refreshTimeout is how long a request for the open incidents waits for the settings of other brokers.
+const refreshTimeout = 2 * time.Second
 
 // Register adds the methods that list the incidents and check the next start.
 func (w *Watch) Register(mux *adminapi.Mux) {
@@ -24,7 +24,7 @@ func (w *Watch) Register(mux *adminapi.Mux) {
 
 // list returns the open incidents and the notices, without those that name what the caller may not see.
 func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) ([]incident.Incident, error) {
-	ctx, cancel := context.WithTimeout(ctx, refreshPatience)
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
 	w.RefreshSettings(ctx)
 	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }

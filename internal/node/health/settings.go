@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 )
 
-// answerPatience is how long the settings of another broker may be unknown before that is an incident.
-const answerPatience = 30 * time.Second
+// responseGracePeriod is how long the settings of another broker may be unknown before that is an incident.
+const responseGracePeriod = 30 * time.Second
 
 // checkSettingsDrift finds the brokers whose settings differ from the cluster's, or are not known. It uses no state of the watch.
 func (w *Watch) checkSettingsDrift() (found []finding) {
@@ -34,7 +34,7 @@ func (w *Watch) checkSettingsDrift() (found []finding) {
 		return found
 	}
 	ids := slices.Sorted(maps.Keys(r.Unheard))
-	f := finding{key: fmt.Sprint(incident.KindUncompared, " ", w.NodeID), patience: answerPatience, tentative: true, over: "The settings of the other brokers are known",
+	f := finding{key: fmt.Sprint(incident.KindUncompared, " ", w.NodeID), gracePeriod: responseGracePeriod, tentative: true, over: "The settings of the other brokers are known",
 		cause: fmt.Sprintf("Settings cannot be compared: broker %d does not know those of brokers %v (broker %d: %s)", w.NodeID, ids, ids[0], incident.Reason(r.Unheard[ids[0]])),
 		do:    "start these brokers, or `barnabas cluster remove` those that are lost for good; with ACLs, the brokers' user needs DescribeConfigs on the cluster"}
 	if r.Waiting {

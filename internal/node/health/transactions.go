@@ -39,11 +39,11 @@ func (w *Watch) checkHangingTransactions(now time.Time) []finding {
 	}
 	if due {
 		s.looked, s.open = now, open
-		// If a coordinator does not answer, the last result stands. The cause is another incident, such as a broker that is gone.
+		// If a coordinator does not respond, the last result stands. The cause is another incident, such as a broker that is gone.
 		if found, err := w.FindHanging(candidates); err == nil {
 			s.hanging = found
 		} else {
-			w.Logger.Debug("Cannot tell whether open transactions hang", "err", err)
+			w.Logger.Debug("cannot determine whether open transactions hang", "err", err)
 		}
 	}
 	if s.hanging = slices.DeleteFunc(s.hanging, func(f hanging.Found) bool { return !open[f.Transaction] }); len(s.hanging) == 0 {

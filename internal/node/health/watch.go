@@ -68,10 +68,10 @@ type finding struct {
 	over   string         // the line that is logged when the incident ends
 	broker *int32         // see incident.Incident.Broker
 	names  []acl.Resource // the topics and groups that cause and do name
-	// patience is how long the problem must last before it is logged. linger is how long it must be absent before it counts
+	// gracePeriod is how long the problem must last before it is logged. linger is how long it must be absent before it counts
 	// as over.
-	patience, linger time.Duration
-	// tentative is true if the finding is normal at first, so that it is not even listed before patience has passed.
+	gracePeriod, linger time.Duration
+	// tentative is true if the finding is normal at first, so that it is not even listed before gracePeriod has passed.
 	tentative bool
 	// observed is true if the finding comes from Watch.Check alone, and not from Watch.checkLocalState.
 	observed bool
@@ -138,7 +138,7 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
-	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadAnswers(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
+	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
 	for i := range found {
 		found[i].observed = true
 	}
@@ -178,7 +178,7 @@ func (w *Watch) Check(now func() time.Time) {
 func (w *Watch) isDueForLogging(o *openIncident, now time.Time) bool {
 	switch {
 	case o.logged.IsZero():
-		return now.Sub(o.since) >= o.patience
+		return now.Sub(o.since) >= o.gracePeriod
 	case o.daily:
 		return now.Sub(o.logged) >= 24*time.Hour
 	}
@@ -192,6 +192,6 @@ func (w *Watch) countOtherLogLines() int64 { return w.Lines() - w.own }
 func (w *Watch) log(level slog.Level, message string, args ...any) {
 	if w.Logger.Enabled(context.Background(), level) {
 		w.own++
-		w.Logger.Log(context.Background(), level, message, args...)
+		w.Logger.Log(context.Background(), level, message, args...) //nolint:sloglint // The text of an incident, as the CLI and the console show it.
 	}
 }

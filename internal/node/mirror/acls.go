@@ -31,8 +31,8 @@ func (s *source) describeACLs(ctx context.Context, v *view) ([]kmsg.DescribeACLs
 	return resp.Resources, errorOf(resp.ErrorCode)
 }
 
-// syncACLs copies the ACLs that apply to the mirror's topics and groups. A right that the source removes is always
-// removed here too. The controller notes the rights to write among those, because they may be the fence of a switch;
+// syncACLs copies the ACLs that apply to the mirror's topics and groups. A permission that the source removes is always
+// removed here too. The controller notes the write permissions among those, because they may be the fence of a switch;
 // see metadata.TopicMirror.Fence.
 func (l *link) syncACLs(ctx context.Context, v *view) error {
 	m := l.mirror.Load()
@@ -61,7 +61,7 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 		return l.changeACLs(ctx, c)
 	}
 
-	// A list that lacks groups would remove their ACLs, and a removed DENY grants a right.
+	// A list that lacks groups would remove their ACLs, and a removed DENY grants a permission.
 	groups, err := l.source.listGroups(ctx, v, m.Groups)
 	if err == nil {
 		names[acl.GroupResource] = groupsWithACLs(m, l.Image(), resources, groups)
@@ -71,7 +71,7 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 		return nil
 	}
 
-	// Any user of the source can create groups. That must not stop the removal of its rights on topics.
+	// Any user of the source can create groups. That must not stop the removal of its permissions on topics.
 	delete(names, acl.GroupResource)
 	topicsErr := send(metadata.SyncTopicACLs)
 	return cmp.Or(topicsErr, err)
@@ -84,7 +84,7 @@ const maxAbsentGroups = 1000
 //
 // The listed groups are not enough. The source forgets a group without members and offsets, such as that of Kafka
 // Connect's workers, some minutes after it is stopped for a switch. So a group also counts if an ACL of the source has
-// its full name, or if it has a right here that the source still grants.
+// its full name, or if it has a permission here that the source still grants.
 func groupsWithACLs(m *metadata.Mirror, image *metadata.Image, resources []kmsg.DescribeACLsResponseResource,
 	listed map[string]sourceGroup) []string {
 	isAbsent := func(name string) bool {

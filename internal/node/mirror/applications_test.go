@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -84,7 +85,7 @@ func TestTopicsKeepTheirNumberOfReplicas(t *testing.T) {
 	source, target := startSite(t, "brokers=2"), startSite(t, "brokers=2", "default.replication.factor=1")
 	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Replicas: 2})
 	target.run(createLine(source, "orders"))
-	target.await("the topic", func() bool { return target.topic("orders") != nil })
+	testkit.Eventually(t, "the topic", func() bool { return target.topic("orders") != nil }, withinTimeout())
 	equal(t, "replicas", len(target.topic("orders").Partitions[0].Replicas), 2)
 	contains(t, startSite(t).run(createLine(source, "orders")), "has the replication factor 2 at the source, and 1 here")
 }
@@ -93,11 +94,11 @@ func TestDetachedGroupIsAProblemAndCanFollowAgain(t *testing.T) {
 	source, target := startJob(t, "")
 	awaitProblems := func(count string) {
 		t.Helper()
-		target.await(count+" problems", func() bool {
+		testkit.Eventually(t, count+" problems", func() bool {
 			var w exposition.Writer
 			inspect.Node(target.Broker).WriteMetrics(&w, false)
 			return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_problems{mirror="m"} `+count))
-		})
+		}, withinTimeout())
 	}
 	target.commit("billing", 3)
 	source.commit("billing", 2)
@@ -131,7 +132,7 @@ func TestFirstCopyAsksNoQuestionForEachPartition(t *testing.T) {
 	source.run("topic delete-records wide --all")
 	source.RecordRequests(t)
 	target.run(createLine(source, "wide --no-groups"))
-	target.await("the log start offsets", func() bool {
+	testkit.Eventually(t, "the log start offsets", func() bool {
 		starts, _ := target.admin.ListStartOffsets(t.Context(), "wide")
 		for n := range int32(partitions) {
 			if starts["wide"][n].Offset != 2 {
@@ -139,7 +140,7 @@ func TestFirstCopyAsksNoQuestionForEachPartition(t *testing.T) {
 			}
 		}
 		return true
-	})
+	}, withinTimeout())
 	if questions := source.countRequests("ListOffsets"); questions >= partitions {
 		t.Errorf("%d partitions have needed %d ListOffsets", partitions, questions)
 	}

@@ -46,7 +46,7 @@ func (l *link) assignLoop(ctx context.Context) {
 		l.replaceFetchers(ctx, image, routes, plan)
 		for op, topics := range plan.changes {
 			if err := l.changeTopics(ctx, op, topics); err != nil { // the next round tries again
-				l.Logger.Debug("A change of a mirror was not made", "mirror", l.name, "change", op, "err", err)
+				l.Logger.Debug("a change of a mirror was not made", "mirror", l.name, "change", op, "err", err)
 			}
 		}
 		pace.Sleep(ctx, 10*time.Millisecond) // collects a burst of changes
@@ -55,10 +55,10 @@ func (l *link) assignLoop(ctx context.Context) {
 	l.replaceFetchers(ctx, nil, routes, assignments{})
 }
 
-// awaitNextAssignment returns after two rounds, when the link is told of a change, or when a route needs other
+// awaitNextAssignment returns after two rounds, when the link is notified of a change, or when a route needs other
 // connections.
 //
-// The pass after two rounds retries what the controller has refused, even if nothing else happens.
+// The pass after two rounds retries what the controller has rejected, even if nothing else happens.
 func (l *link) awaitNextAssignment(ctx context.Context, routes map[string]*route) {
 	due, samples := time.NewTimer(2*l.interval()), time.NewTicker(sampleInterval/4)
 	defer due.Stop()
@@ -105,7 +105,7 @@ func (l *link) replaceFetchers(ctx context.Context, image *metadata.Image, route
 	var starting []*fetcher
 	for address, r := range routes {
 		r.partitions = len(plan.byAddress[address])
-		shares := spread(plan.byAddress[address], r.count.get())
+		shares := spreadOverConnections(plan.byAddress[address], r.count.get())
 		next := make([]*fetcher, len(shares))
 		for i, f := range r.fetchers {
 			if i < len(shares) && maps.Equal(f.assigned, shares[i]) {
@@ -135,11 +135,11 @@ func (l *link) replaceFetchers(ctx context.Context, image *metadata.Image, route
 	}
 }
 
-// spread deals partitions out to at most so many connections, so that those of one topic use as many as they can.
+// spreadOverConnections deals partitions out to at most so many connections, so that those of one topic use as many as they can.
 //
 // The order is fixed, so the same partitions and the same number of connections give the same shares, and no fetcher is
 // replaced.
-func spread(all map[*partition]assignment, connections int) []map[*partition]assignment {
+func spreadOverConnections(all map[*partition]assignment, connections int) []map[*partition]assignment {
 	shares := make([]map[*partition]assignment, min(connections, len(all)))
 	for i := range shares {
 		shares[i] = map[*partition]assignment{}
@@ -161,7 +161,7 @@ type assignments struct {
 	// waiting has the others, each with the reason. That is nil if the topic does not copy, or the mirror is paused.
 	waiting map[*partition]progress
 
-	// changes go to the controller. Each names the version of its topic, so one that comes late is refused.
+	// changes go to the controller. Each names the version of its topic, so one that comes late is rejected.
 	changes map[metadata.MirrorOp][]metadata.MirrorTopicChange
 }
 
@@ -225,7 +225,7 @@ func (l *link) assignTopic(plan *assignments, m *metadata.Mirror, t *metadata.To
 			c.Reason, c.Anew = fmt.Sprintf("in partition %d, %s", p.Partition, d.reason), d.anew
 		}
 
-		// The source's batches keep their leader epochs, and a follower refuses a batch from an epoch after its
+		// The source's batches keep their leader epochs, and a follower rejects a batch from an epoch after its
 		// leader's. So this partition's epoch has to be the higher one before the first fetch, and again after
 		// elections there.
 		if err == errRaisingEpoch {
@@ -268,7 +268,7 @@ func assignmentOf(v *view, t *metadata.Topic, n int32, last progress) (assignmen
 	switch {
 	case hasDiverged && last.assignment.localEpoch == a.localEpoch: // a repair begins a new epoch
 		return a, last.err
-	case err == nil && a.epoch >= a.localEpoch: // followers would refuse the batches
+	case err == nil && a.epoch >= a.localEpoch: // followers would reject the batches
 		return a, errRaisingEpoch
 	}
 	return a, err

@@ -14,7 +14,7 @@ import (
 )
 
 // What a mirror copies to the metadata is written to the audit log. Each such change is first sent with ValidateOnly, for two
-// reasons. A change that the controller refuses in each round then has no entries. And afterwards the image has all that the
+// reasons. A change that the controller rejects in each round then has no entries. And afterwards the image has all that the
 // controller knows, so it shows what the change will do.
 
 func (l *link) ownChange(changes []audit.Change) audit.OwnChange {
@@ -55,24 +55,24 @@ func describeACLChanges(verb string, bindings []*acl.Binding) (changes []audit.C
 }
 
 // copyTopics sends a change of the operation SyncTopics. Its results are those of [Service.change].
-func (l *link) copyTopics(ctx context.Context, c metadata.MirrorChange) (refused map[string]string, err error) {
+func (l *link) copyTopics(ctx context.Context, c metadata.MirrorChange) (rejected map[string]string, err error) {
 	if !l.Audit.Enabled() {
 		return l.change(ctx, c)
 	}
-	if refused, err = l.change(ctx, validationOf(c)); err != nil {
+	if rejected, err = l.change(ctx, validationOf(c)); err != nil {
 		return nil, err
 	}
-	c.Topics = slices.DeleteFunc(slices.Clone(c.Topics), func(t metadata.MirrorTopicChange) bool { return refused[t.Name] != "" })
-	var late map[string]string // what the controller refuses only now
+	c.Topics = slices.DeleteFunc(slices.Clone(c.Topics), func(t metadata.MirrorTopicChange) bool { return rejected[t.Name] != "" })
+	var late map[string]string // what the controller rejects only now
 	err = l.Audit.Administer(l.ownChange(describeTopicChanges(l.Image(), c.Topics)), func() (err error) {
 		late, err = l.change(ctx, c)
-		return firstRefusal(late, err)
+		return firstRejection(late, err)
 	})
 	if len(late) > 0 {
-		err = nil // the controller has answered
+		err = nil // the controller has responded
 	}
-	maps.Copy(refused, late)
-	return refused, err
+	maps.Copy(rejected, late)
+	return rejected, err
 }
 
 func describeTopicChanges(image *metadata.Image, topics []metadata.MirrorTopicChange) (changes []audit.Change) {
@@ -112,17 +112,17 @@ func (l *link) alterGroups(ctx context.Context, alterations []metadata.ConfigAlt
 	}
 	var command metadata.IncrementalAlterConfigs
 	var changes []audit.Change
-	var refused, results []metadata.ConfigResult
+	var rejected, results []metadata.ConfigResult
 	for i, a := range alterations {
 		if checked[i].Err != nil {
-			refused = append(refused, checked[i])
+			rejected = append(rejected, checked[i])
 			continue
 		}
 		command.Alterations = append(command.Alterations, a)
 		changes = append(changes, describeSettingChanges("Group:"+a.Resource.Name, a.Changes)...)
 	}
 	if len(changes) == 0 {
-		return refused, nil
+		return rejected, nil
 	}
 	err = l.Audit.Administer(l.ownChange(changes), func() (err error) {
 		results, err = l.Metadata.IncrementalAlterConfigs(ctx, command)
@@ -132,7 +132,7 @@ func (l *link) alterGroups(ctx context.Context, alterations []metadata.ConfigAlt
 		return err
 	})
 	if len(results) > 0 {
-		err = nil // the controller has answered
+		err = nil // the controller has responded
 	}
-	return append(refused, results...), err
+	return append(rejected, results...), err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
@@ -26,19 +27,19 @@ func TestRoundWithoutChangeHasNoAuditEntry(t *testing.T) {
 	// Each new ACL shows that a whole round has passed.
 	for _, principal := range []string{"User:first", "User:second"} {
 		source.allow(principal, acl.TopicResource, "orders", acl.Read)
-		target.await(principal, func() bool { return strings.Count(string(must(os.ReadFile(path))), principal) >= 2 })
+		testkit.Eventually(t, principal, func() bool { return strings.Count(string(must(os.ReadFile(path))), principal) >= 2 }, withinTimeout())
 	}
 	target.Stop()
 	log := string(must(os.ReadFile(path)))
 	equal(t, "entries of the first ACL", strings.Count(log, "User:first"), 2) // begun, and succeeded
 	for line := range strings.Lines(log) {
 		if strings.Contains(line, `"Mirror:m"`) && strings.Contains(line, "orders-taken") {
-			t.Errorf("a refused topic has an entry: %s", line)
+			t.Errorf("a rejected topic has an entry: %s", line)
 		}
 	}
 }
 
-func TestMirrorCopiesNoRightThatItCannotRecord(t *testing.T) {
+func TestMirrorCopiesNoPermissionThatItCannotRecord(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "audit")
 	must(0, os.Mkdir(dir, 0o700))
@@ -53,18 +54,18 @@ func TestMirrorCopiesNoRightThatItCannotRecord(t *testing.T) {
 		}
 		return found
 	}
-	target.await("the first ACL", func() bool { return has(anonymous) })
+	testkit.Eventually(t, "the first ACL", func() bool { return has(anonymous) }, withinTimeout())
 
 	log := inspect.Broker(target.Broker).Audit
 	must(0, os.Rename(dir, dir+".away"))
-	target.await("the log to fail", func() bool { return log.Record(audit.Event{}) != nil })
+	testkit.Eventually(t, "the log to fail", func() bool { return log.Record(audit.Event{}) != nil }, withinTimeout())
 	_, lostBefore := log.Counts()
 	source.allow("User:mallory", acl.TopicResource, "orders", acl.Read)
-	target.await("two attempts", func() bool {
+	testkit.Eventually(t, "two attempts", func() bool {
 		_, lost := log.Counts()
 		return lost >= lostBefore+2
-	})
-	equal(t, "the right is there", has("User:mallory"), false)
+	}, withinTimeout())
+	equal(t, "the permission is there", has("User:mallory"), false)
 	must(0, os.Rename(dir+".away", dir))
-	target.await("the right", func() bool { return has("User:mallory") })
+	testkit.Eventually(t, "the permission", func() bool { return has("User:mallory") }, withinTimeout())
 }

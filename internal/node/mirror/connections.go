@@ -17,14 +17,14 @@ const (
 	minConnectionRate = 200_000
 	// idleLimit is the time without a backlog after which the number of connections falls by one step.
 	idleLimit = 5 * time.Minute
-	// backlogMemory is how long a full answer counts as a backlog. It is longer than an answer takes.
-	backlogMemory = 3 * answerDuration
+	// backlogMemory is how long a full response counts as a backlog. It is longer than a response takes.
+	backlogMemory = 3 * responseDuration
 )
 
 // meter counts for the fetchers of one broker of the source. It is safe for concurrent use.
 type meter struct {
 	bytes       atomic.Int64 // received since the last sample
-	backlogAtNs atomic.Int64 // Unix time of the last answer that left records behind
+	backlogAtNs atomic.Int64 // Unix time of the last response that left records behind
 }
 
 // sample is what the connections to one broker have done for a time.
@@ -82,50 +82,50 @@ func (c *connectionCount) observe(s sample) (hasChanged bool) {
 }
 
 const (
-	// answerDuration is how long a full answer should take. Its records are appended only when it is complete, and are
+	// responseDuration is how long a full response should take. Its records are appended only when it is complete, and are
 	// fetched again if the connection ends before.
-	answerDuration = 2 * time.Second
+	responseDuration = 2 * time.Second
 
-	firstAnswerBytes = 256 << 10
-	minAnswerBytes   = 64 << 10
-	maxAnswerBytes   = 16 << 20
-	// maxBytesInFlight bounds the answers of all connections to one broker together.
+	firstResponseBytes = 256 << 10
+	minResponseBytes   = 64 << 10
+	maxResponseBytes   = 16 << 20
+	// maxBytesInFlight bounds the responses of all connections to one broker together.
 	maxBytesInFlight = 64 << 20
 )
 
-// answer describes the response to a fetch.
-type answer struct {
+// response describes the response to a fetch.
+type response struct {
 	bytes        int // of its records
 	largestBatch int
 	isFull       bool // it has left records behind
 	took         time.Duration
 }
 
-// fetchSize chooses the size of a connection's next answer.
+// fetchSize chooses the size of a connection's next response.
 //
-// The size follows the link between two limits. A small answer wastes a round trip for few bytes. A large one on a slow
+// The size follows the link between two limits. A small response wastes a round trip for few bytes. A large one on a slow
 // link delays all its records, and is lost as a whole if the connection breaks.
 type fetchSize struct {
-	budget int // what the connection carries in answerDuration
+	budget int // what the connection carries in responseDuration
 	next   int
 }
 
 // newFetchSize begins small, so that the first records arrive within seconds on any link.
-func newFetchSize() fetchSize { return fetchSize{firstAnswerBytes, firstAnswerBytes} }
+func newFetchSize() fetchSize { return fetchSize{firstResponseBytes, firstResponseBytes} }
 
-// observe sets next from the last answer. connections share maxBytesInFlight.
-func (s *fetchSize) observe(a answer, connections int) {
-	// An answer that is neither full nor slow has mostly waited for records, and says nothing of the link.
-	isMeasure := a.isFull || (a.bytes >= minAnswerBytes && a.took > answerDuration)
+// observe sets next from the last response. connections share maxBytesInFlight.
+func (s *fetchSize) observe(a response, connections int) {
+	// A response that is neither full nor slow has mostly waited for records, and says nothing of the link.
+	isMeasure := a.isFull || (a.bytes >= minResponseBytes && a.took > responseDuration)
 	if isMeasure {
-		// The time includes the round trip, so a small answer underrates the link. The next one is larger, and measures
+		// The time includes the round trip, so a small response underrates the link. The next one is larger, and measures
 		// it better.
-		carried := float64(a.bytes) * answerDuration.Seconds() / max(a.took.Seconds(), 0.001)
-		most := min(maxAnswerBytes, maxBytesInFlight/connections)
-		s.budget = max(minAnswerBytes, int(min(carried, float64(most))))
+		carried := float64(a.bytes) * responseDuration.Seconds() / max(a.took.Seconds(), 0.001)
+		most := min(maxResponseBytes, maxBytesInFlight/connections)
+		s.budget = max(minResponseBytes, int(min(carried, float64(most))))
 	}
 	s.next = s.budget
-	// A source fills the answer with a part of the next batch, which is sent again. If that would waste much, the fetch
+	// A source fills the response with a part of the next batch, which is sent again. If that would waste much, the fetch
 	// asks for less than one batch. It then gets exactly one.
 	if a.isFull && a.largestBatch > s.budget/8 {
 		s.next = a.largestBatch / 8

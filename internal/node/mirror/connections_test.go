@@ -13,10 +13,10 @@ func TestRequestFailsOnlyWhenNoBytesCome(t *testing.T) {
 		w := watchSilence(t.Context(), fetchSilence)
 		for range 100 {
 			time.Sleep(fetchSilence - time.Second)
-			w.hear(1)
+			w.onReceive(1)
 		}
 		if w.ctx.Err() != nil {
-			t.Fatal("a slow answer was ended")
+			t.Fatal("a slow response was canceled")
 		}
 		<-w.ctx.Done()
 		if err := w.end(w.ctx.Err()); !errors.Is(err, errSilent) {
@@ -25,19 +25,19 @@ func TestRequestFailsOnlyWhenNoBytesCome(t *testing.T) {
 	})
 }
 
-func TestAnswersTakeAFewSecondsOnAnyLink(t *testing.T) {
+func TestResponsesTakeAFewSecondsOnAnyLink(t *testing.T) {
 	for _, rate := range []float64{40e3, 400e3, 4e6, 400e6} {
 		size := newFetchSize()
 		var took time.Duration
 		for range 5 {
 			took = 80*time.Millisecond + time.Duration(float64(size.next)/rate*float64(time.Second))
-			if took > 4*answerDuration {
-				t.Fatalf("at %v bytes a second, an answer of %d bytes takes %v", rate, size.next, took)
+			if took > 4*responseDuration {
+				t.Fatalf("at %v bytes a second, a response of %d bytes takes %v", rate, size.next, took)
 			}
-			size.observe(answer{bytes: size.next, largestBatch: 1000, isFull: true, took: took}, 1)
+			size.observe(response{bytes: size.next, largestBatch: 1000, isFull: true, took: took}, 1)
 		}
-		if took < answerDuration/2 && size.next < maxAnswerBytes {
-			t.Errorf("at %v bytes a second, answers stay at %d bytes", rate, size.next)
+		if took < responseDuration/2 && size.next < maxResponseBytes {
+			t.Errorf("at %v bytes a second, responses stay at %d bytes", rate, size.next)
 		}
 	}
 }

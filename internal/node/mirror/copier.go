@@ -47,7 +47,7 @@ type localLog interface {
 	raiseStart(offset int64) error
 }
 
-// sourceLog answers the questions about a partition of the source that a fetch leaves open.
+// sourceLog looks up the facts about a source partition that a fetch response does not contain.
 type sourceLog interface {
 	leaderEpoch() int32
 
@@ -107,14 +107,14 @@ type conditions struct {
 //
 //	comparing  !compared    fetches from the log's last offset; an equal batch leads to copying
 //	copying    compared     fetches from the log's end, and appends
-//	skipping   skipTo > 0   fetches from the source's log start offset; the answer fills the hole
+//	skipping   skipTo > 0   fetches from the source's log start offset; the response fills the hole
 //	held       heldBelow>0  has a batch that lies beyond conditions.limit, and is not fetched until that rises
 //
 // A new connection leads back to comparing, because the source's broker may have been restarted.
 type copier struct {
 	compared               bool
-	sourceStart, sourceEnd int64 // from the last answer; sourceEnd is the high watermark, or -1
-	answeredMs, copiedMs   int64 // when the source last told its end, and when the last batch came
+	sourceStart, sourceEnd int64 // from the last response; sourceEnd is the high watermark, or -1
+	respondedMs, copiedMs  int64 // when the source last reported its end offset, and when the last batch came
 
 	// The log has all that the source had at caughtUpMs. goal is a high watermark of the source, seen at goalMs. When
 	// the log reaches goal, caughtUpMs becomes goalMs.
@@ -142,7 +142,7 @@ func (c *copier) reconnect() {
 
 // position returns the offset and the last epoch for the next fetch.
 //
-// With the epoch, the source checks that its log has that epoch up to the offset (KIP-595). If not, it answers with the
+// With the epoch, the source checks that its log has that epoch up to the offset (KIP-595). If not, it responds with the
 // epoch's end and without batches.
 func (c *copier) position(l localLog) (offset int64, lastEpoch int32) {
 	offset = l.LogEndOffset()
@@ -160,9 +160,9 @@ func (c *copier) needsComparison(l localLog) bool {
 	return !c.compared && l.LogEndOffset() > l.LocalStartOffset()
 }
 
-// step handles the answer to a fetch from position.
+// step handles the response to a fetch from position.
 //
-// It returns nil if the answer has brought nothing that it can use, such as half a batch. The next fetch then asks
+// It returns nil if the response has brought nothing that it can use, such as half a batch. The next fetch then asks
 // again.
 func (c *copier) step(l localLog, source sourceLog, a *kmsg.FetchResponseTopicPartition, now conditions) error {
 	switch code := protocol.ErrorCode(a.ErrorCode); {
@@ -177,10 +177,10 @@ func (c *copier) step(l localLog, source sourceLog, a *kmsg.FetchResponseTopicPa
 	c.sourceStart, c.sourceEnd = a.LogStartOffset, a.HighWatermark
 	batches := a.RecordBatches
 
-	// The answer is for the log's end, unless it is for the log's last batch or for the other side of a hole.
+	// The response is for the log's end, unless it is for the log's last batch or for the other side of a hole.
 	switch {
 	case c.skipTo > l.LogEndOffset():
-		if isPassed, err := c.passHole(l, a, now); !isPassed {
+		if isPassed, err := c.skipHole(l, a, now); !isPassed {
 			return err
 		}
 	case c.needsComparison(l) && len(batches) == 0 && a.HighWatermark < l.LogEndOffset():
@@ -217,7 +217,7 @@ func (c *copier) confirm(l localLog, atMs int64, now conditions) error {
 	if !c.compared || c.sourceEnd < 0 {
 		return nil
 	}
-	c.answeredMs = now.nowMs
+	c.respondedMs = now.nowMs
 	if end := l.LogEndOffset(); end >= c.sourceEnd {
 		c.caughtUpMs = max(c.caughtUpMs, atMs)
 	} else if end >= c.goal {
@@ -247,7 +247,7 @@ func (c *copier) followStart(l localLog, now conditions) error {
 	return nil
 }
 
-// handleOutOfRange tells a hole from a lost tail. One error code stands for both.
+// handleOutOfRange distinguishes a hole from a lost tail. One error code stands for both.
 //
 // It decides by where the log's end lies: below the source's log start is a hole, and above its high watermark is a
 // lost tail. If the end lies between them, the source has changed since the fetch, and that is tried again.
@@ -273,11 +273,11 @@ func (c *copier) handleOutOfRange(l localLog, source sourceLog, now conditions) 
 	return protocol.ErrOffsetOutOfRange
 }
 
-// passHole makes the log end where the answer to a fetch from skipTo begins. The records before the hole stay until
+// skipHole makes the log end where the response to a fetch from skipTo begins. The records before the hole stay until
 // followStart removes them.
 //
-// isPassed is false if the answer does not show yet where the source's first batch begins.
-func (c *copier) passHole(l localLog, a *kmsg.FetchResponseTopicPartition, now conditions) (isPassed bool, err error) {
+// isPassed is false if the response does not show yet where the source's first batch begins.
+func (c *copier) skipHole(l localLog, a *kmsg.FetchResponseTopicPartition, now conditions) (isPassed bool, err error) {
 	to := c.skipTo
 	first, ok, err := firstBatch(a.RecordBatches)
 	if ok {
@@ -309,7 +309,7 @@ func checkLastRecord(l localLog, source sourceLog) error {
 }
 
 // compareLastBatch compares the log's last batch with the first of batches. known is the size of that one, or 0 if
-// compaction has removed it at the source. An answer without batches proves nothing: it may have been full, or the
+// compaction has removed it at the source. A response without batches proves nothing: it may have been full, or the
 // source may be waiting for its object store.
 func compareLastBatch(l localLog, source sourceLog, batches []byte) (known int, isEqual bool, err error) {
 	theirs, ok, err := firstBatch(batches)
@@ -403,7 +403,7 @@ func (c *copier) appendSome(l localLog, source sourceLog, batches []byte, now co
 			ok = err == nil
 		}
 
-		// What is collected goes into the log at the end of the answer, or before a check that reads the log.
+		// What is collected goes into the log at the end of the response, or before a check that reads the log.
 		isEmptyMarker := h.IsControl() && h.RecordCount <= 0
 		needsLog := isEmptyMarker || isLate
 		switch {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -82,9 +83,9 @@ func TestTopicsPartitionsAndSettingsFollow(t *testing.T) {
 	}
 	source.CreateTopics(brokertest.Topic{Name: "taken"}, brokertest.Topic{Name: "_state"})
 	target.CreateTopics(brokertest.Topic{Name: "taken"})
-	target.refuses(createLine(source, "*"), "has a topic with that name")
-	target.refuses(createLine(source, "typo"), "has no topic 'typo'")
-	source.refuses(createLine(source, "orders"), "another cluster id")
+	target.rejects(createLine(source, "*"), "has a topic with that name")
+	target.rejects(createLine(source, "typo"), "has no topic 'typo'")
+	source.rejects(createLine(source, "orders"), "another cluster id")
 	target.run("mirror create m orders --from " + source.Bootstrap())
 	contains(t, target.run("mirror describe"), "no mirrors")
 	target.run(createLine(source, "* --exclude taken"))
@@ -96,9 +97,9 @@ func TestTopicsPartitionsAndSettingsFollow(t *testing.T) {
 	source.write("larger than max.message.bytes")
 	source.CreateTopics(brokertest.Topic{Name: "later"})
 	must(source.admin.UpdatePartitions(t.Context(), 3, "orders"))
-	target.await("the changes", func() bool {
+	testkit.Eventually(t, "the changes", func() bool {
 		return target.topic("later") != nil && len(target.topic("orders").Partitions) == 3 && target.setting("retention.ms") == "3600000"
-	})
+	}, withinTimeout())
 	target.awaitEqual(source)
 	equal(t, "own setting", target.setting("retention.bytes"), "1000000")
 	equal(t, "_state", target.topic("_state"), nil)
@@ -107,8 +108,8 @@ func TestTopicsPartitionsAndSettingsFollow(t *testing.T) {
 	equal(t, "a write", code, protocol.ErrPolicyViolation)
 	equal[error](t, "more partitions", must(target.admin.UpdatePartitions(t.Context(), 9, "orders"))["orders"].Err, kerr.PolicyViolation)
 	contains(t, alter(target, "remote.storage.enable", "true").ErrMessage, "is a mirror")
-	target.refuses(createLine(source, "orders --replace"), "leave out later")
-	target.refuses("mirror delete m", "still a mirror")
+	target.rejects(createLine(source, "orders --replace"), "leave out later")
+	target.rejects("mirror delete m", "still a mirror")
 
 	must(target.admin.DeleteTopic(t.Context(), "later"))
 	target.run("mirror promote m orders --still 0s -x")
@@ -121,12 +122,12 @@ func TestLagIsReportedUnderARateLimit(t *testing.T) {
 	source, target := startPair(t)
 	source.write(strings.Repeat("a", 1000), "b", "c")
 	target.run(createLine(source, "orders --rate 1"))
-	target.await("the lag", func() bool {
+	testkit.Eventually(t, "the lag", func() bool {
 		var w exposition.Writer
 		inspect.Node(target.Broker).WriteMetrics(&w, false)
 		return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_lag_records{mirror="m",topic="orders"} 2`))
-	})
-	target.refuses("mirror promote m --wait 1ms -x", "the source has the offsets 0 to 3, and the copy 0 to 1")
+	}, withinTimeout())
+	target.rejects("mirror promote m --wait 1ms -x", "the source has the offsets 0 to 3, and the copy 0 to 1")
 	target.run("mirror throttle m 0")
 	target.awaitEqual(source)
 }
@@ -162,7 +163,7 @@ func TestDivergenceStopsTheTopicUntilItsRecordsAreSaved(t *testing.T) {
 			target.run("mirror resume m")
 			target.awaitIncident("has stopped")
 			contains(t, target.run("mirror describe m"), reason)
-			target.refuses("mirror promote m -x", "differs from the source")
+			target.rejects("mirror promote m -x", "differs from the source")
 			target.run("mirror recopy m")
 			equal(t, "the copy", contentOf(target.Broker), before)
 
@@ -173,7 +174,7 @@ func TestDivergenceStopsTheTopicUntilItsRecordsAreSaved(t *testing.T) {
 			source.client = source.connect()
 			source.write("later")
 			source.commit("g", 1)
-			target.await("the new copy", func() bool { return strings.Contains(contentOf(target.Broker), "later") && target.committed("g") == 1 })
+			testkit.Eventually(t, "the new copy", func() bool { return strings.Contains(contentOf(target.Broker), "later") && target.committed("g") == 1 }, withinTimeout())
 		})
 	}
 }
@@ -196,12 +197,12 @@ func TestConsoleShowsTheLag(t *testing.T) {
 	source, target := startPair(t, "barnabas.console.listener=HTTP://"+address)
 	source.write(strings.Repeat("a", 1000), "b", "c")
 	target.run(createLine(source, "orders --rate 1"))
-	target.await("the lag", func() bool {
+	testkit.Eventually(t, "the lag", func() bool {
 		resp := must(http.Get("http://" + address + "/mirrors"))
 		defer resp.Body.Close()
 		equal(t, "status", resp.StatusCode, http.StatusOK)
 		return bytes.Contains(must(io.ReadAll(resp.Body)), []byte(`<td class="n">2</td>`))
-	})
+	}, withinTimeout())
 }
 
 // Rule 3.
@@ -231,7 +232,7 @@ func TestCompactedTopicNotesItsProgress(t *testing.T) {
 	target.run(createLine(source, "table"))
 	now := target.Now().Add(5 * time.Hour).UnixMilli() // read first: the note may be taken in the very moment of the jump
 	target.Advance(5 * time.Hour)
-	target.await("the note", func() bool { return target.topic("table").Mirror.Partitions[0].CaughtUpMs >= now })
+	testkit.Eventually(t, "the note", func() bool { return target.topic("table").Mirror.Partitions[0].CaughtUpMs >= now }, withinTimeout())
 }
 
 func TestTieredSourceIsCopiedWhole(t *testing.T) {
@@ -240,14 +241,14 @@ func TestTieredSourceIsCopiedWhole(t *testing.T) {
 		"barnabas.remote.storage.verify.delay.ms=1", "remote.log.manager.task.interval.ms=20"), startSite(t)
 	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Configs: map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1", "segment.ms": "1"}})
 	source.write("in the store")
-	source.await("the deletion of the local segment", func() bool {
+	testkit.Eventually(t, "the deletion of the local segment", func() bool {
 		source.write("later")
 		must(logOf(source.Broker).DeleteOldSegments())
 		return logOf(source.Broker).LocalStartOffset() > 0
-	})
+	}, withinTimeout())
 	contains(t, target.run(createLine(source, "orders")), "remote.storage.enable")
 	target.run("mirror promote m --still 0s -x")
 	contains(t, contentOf(target.Broker), "in the store")
 	equal(t, "settings", target.setting("remote.storage.enable")+target.setting("local.retention.ms"), "")
-	source.refuses(createLine(target, "orders --reverse --save-to "+t.TempDir()), "it is tiered here")
+	source.rejects(createLine(target, "orders --reverse --save-to "+t.TempDir()), "it is tiered here")
 }

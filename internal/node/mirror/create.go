@@ -24,7 +24,7 @@ const shortTombstoneLife = time.Hour
 
 // creation is the plan of a new or replaced mirror.
 //
-// The plan and the creation run the same code, so the plan shows each refusal. Only the brokers can make it: they have
+// The plan and the creation run the same code, so the plan shows each rejection. Only the brokers can make it: they have
 // the files of the login, and the operator's machine may have no route to the source.
 type creation struct {
 	*Service
@@ -52,11 +52,11 @@ func (s *Service) create(ctx context.Context, d mirrorapi.Definition, isDryRun b
 	// The controller checks the topics against names, limits and tenants of this cluster. It creates none yet: the link
 	// does that, as for later topics.
 	put := metadata.MirrorChange{Op: metadata.PutMirror, Mirror: c.Mirror, Topics: c.synced, ValidateOnly: true}
-	refused, err := s.change(ctx, put)
+	rejected, err := s.change(ctx, put)
 	if err != nil {
 		return c.report, err
 	}
-	maps.Copy(c.report.Skipped, refused)
+	maps.Copy(c.report.Skipped, rejected)
 	if isDryRun || len(c.report.Skipped) > 0 {
 		return c.report, nil
 	}
@@ -64,7 +64,7 @@ func (s *Service) create(ctx context.Context, d mirrorapi.Definition, isDryRun b
 	if _, err := s.change(ctx, put); err != nil {
 		return c.report, err
 	}
-	return c.report, firstRefusal(s.change(ctx, changeOf(metadata.ReverseTopics, c.Mirror.Name, c.reversed)))
+	return c.report, firstRejection(s.change(ctx, changeOf(metadata.ReverseTopics, c.Mirror.Name, c.reversed)))
 }
 
 func (c *creation) notef(format string, args ...any) {
@@ -106,7 +106,7 @@ func (c *creation) plan(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkDefinition checks what needs no answer of the source.
+// checkDefinition checks what needs no response from the source.
 //
 // A replaced mirror must go on selecting its read-only topics. Nothing would copy them, and no plan would name them.
 func (c *creation) checkDefinition() error {
@@ -166,7 +166,7 @@ func (c *creation) planGroups(ctx context.Context) error {
 		return fmt.Errorf("cannot list the groups of the source: %w", err)
 	}
 	if !c.isDryRun {
-		return nil // the rest refuses nothing, and only the plan shows it
+		return nil // the rest rejects nothing, and only the plan shows it
 	}
 	offsets, err := c.source.readOffsets(ctx, c.view, listed)
 	if err != nil {
@@ -211,7 +211,7 @@ func (c *creation) planACLs(ctx context.Context) error {
 	return nil
 }
 
-// checkEachPatternSelects refuses a pattern that selects no topic, because it may be mistyped or lack a right.
+// checkEachPatternSelects rejects a pattern that selects no topic, because it may be mistyped or lack a permission.
 func (c *creation) checkEachPatternSelects(chosen []string) error {
 	for _, pattern := range c.Mirror.Topics {
 		matches := func(name string) bool { return mirrorapi.Matches([]string{pattern}, name) }
@@ -240,7 +240,7 @@ func (c *creation) planTopics(ctx context.Context) error {
 	}
 	var states map[string]mirrorapi.TopicState
 	if c.Reverse {
-		// A topic without a description is skipped below. The lack of a right on it would fail the call for all topics.
+		// A topic without a description is skipped below. The lack of a permission on it would fail the call for all topics.
 		readable := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return descriptions[name].err != nil })
 		if states, err = c.source.topicStates(ctx, c.view.from, readable); err != nil {
 			return err
@@ -257,7 +257,7 @@ func (c *creation) planTopics(ctx context.Context) error {
 		}
 		c.report.TopicStates = append(c.report.TopicStates, c.describePlanned(change, descriptions[name]))
 	}
-	c.noteWhatIsGivenUp(ctx, states)
+	c.noteDiscardedRecords(ctx, states)
 	positions := slices.DeleteFunc(names, func(name string) bool { return rankOf(m, name) != positionsRank })
 	if len(positions) > 1 {
 		c.notef("%d topics count as having positions, and do not wait for each other: "+
@@ -266,20 +266,20 @@ func (c *creation) planTopics(ctx context.Context) error {
 	return nil
 }
 
-// planTopic returns why a topic cannot be copied. theirs is its state at the source, if the mirror is a way back.
+// planTopic returns why a topic cannot be copied. theirs is its state at the source, if the mirror is a failback.
 //
 // A topic with the source's id that takes writes here has been on both sites. It may become the copy only if the source
 // has taken it over later than this cluster, because the copy gives up its own records.
 func (c *creation) planTopic(change metadata.MirrorTopicChange, theirs mirrorapi.TopicState) error {
-	rights := c.view.topics[change.Name].AuthorizedOperations
-	if rights != request.OperationsNotAsked && rights&(1<<acl.Read) == 0 {
+	permissions := c.view.topics[change.Name].AuthorizedOperations
+	if permissions != request.OperationsNotAsked && permissions&(1<<acl.Read) == 0 {
 		return errors.New("the mirror's user lacks Read on it")
 	}
 	t := c.image.Topic(change.Name)
 	takesWrites := t != nil && t.ID == change.ID && !t.IsMirror()
 	staysWritable := t.BelongsTo(c.Mirror.Name) && !c.Reverse
 	switch {
-	case !takesWrites || staysWritable: // the controller refuses another topic with this name
+	case !takesWrites || staysWritable: // the controller rejects another topic with this name
 		c.synced = append(c.synced, change)
 		return nil
 	case !c.Reverse:
@@ -325,11 +325,11 @@ func (c *creation) describePlanned(change metadata.MirrorTopicChange, d describe
 	return row
 }
 
-// noteWhatIsGivenUp says how much each reversed partition has beyond the point at which the source took it over.
+// noteDiscardedRecords says how much each reversed partition has beyond the point at which the source took it over.
 //
 // It is an estimate from the ends that the source's switch has noted. The topics still take writes here, so the exact
-// cut is planned only when they are read-only.
-func (c *creation) noteWhatIsGivenUp(ctx context.Context, states map[string]mirrorapi.TopicState) {
+// truncation is planned only when they are read-only.
+func (c *creation) noteDiscardedRecords(ctx context.Context, states map[string]mirrorapi.TopicState) {
 	asked, isReversed := map[protocol.TopicPartition]bool{}, map[string]bool{}
 	for _, change := range c.reversed {
 		isReversed[change.Name] = true
@@ -353,7 +353,7 @@ func (c *creation) noteWhatIsGivenUp(ctx context.Context, states map[string]mirr
 			if end, ok := ends[tp]; ok && end > from {
 				c.notef("%v gives up the offsets %d to %d", tp, from, end-1)
 			} else if !ok && asked[tp] {
-				c.notef("%v has no leader that answers, so it is unknown what it gives up", tp)
+				c.notef("%v has no reachable leader, so it is unknown what it gives up", tp)
 			}
 		}
 	}

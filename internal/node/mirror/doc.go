@@ -3,10 +3,10 @@
 // A [Service] runs a link for each mirror of the metadata. On every broker, the link
 //
 //   - fetches the partitions that the broker leads (assign.go, fetcher.go). A copier decides what becomes of each
-//     answer. It has no clock, goroutine or connection, and a simulation steps it;
+//     response. It has no clock, goroutine or connection, and a simulation steps it;
 //   - copies the offsets of the groups that the broker coordinates (groups.go), but only when all topics have what the
 //     source had when these offsets were read (hold.go);
-//   - carries out its part of an operator's command (steps.go).
+//   - executes its part of an operator's command (steps.go).
 //
 // On one broker, it also creates topics, and copies their settings and ACLs (topics.go, acls.go).
 //
@@ -28,7 +28,7 @@
 //     batches that the source had when it was read.
 //  3. Log start offsets. They wait for offsets that were read after the source had moved its log start.
 //
-// The waits need no agreement of clocks. Brokers tell each other ages, and no time of the source is used.
+// The waits need no agreement of clocks. Brokers exchange ages, and no time of the source is used.
 //
 // The source is another cluster, and is not trusted. Its names, settings, ACLs, groups, brokers and batches have
 // bounds, which stand beside the code that reads them. docs/reference/threat-model.md says what it can still do.

@@ -22,11 +22,11 @@ const (
 	fetchMaxWait = 500 * time.Millisecond
 	// fetchSilence is how long a fetch may bring no byte. It may take any time while bytes arrive.
 	fetchSilence = 30 * time.Second
-	// fetchInterval is the least time between two fetches while answers are smaller than smallAnswerBytes. It lets the
-	// source collect batches, which saves most of the processor time on both sides.
-	fetchInterval    = 15 * time.Millisecond
-	smallAnswerBytes = 256 << 10
-	// emptyFetchInterval takes its place while a session has no partition, because the source then answers at once.
+	// fetchInterval is the least time between two fetches while responses are smaller than smallResponseBytes. It lets the
+	// source collect batches, which saves most of the CPU time on both sides.
+	fetchInterval      = 15 * time.Millisecond
+	smallResponseBytes = 256 << 10
+	// emptyFetchInterval takes its place while a session has no partition, because the source then responds at once.
 	emptyFetchInterval = 50 * time.Millisecond
 	// confirmInterval is how often quiet partitions are visited.
 	confirmInterval = time.Second
@@ -45,7 +45,7 @@ type partition struct {
 	protocol.TopicPartition
 	ledSinceMs int64
 	limit      atomic.Int64 // conditions.limit, if its topic has progress; raised by link.limitLoop
-	// listedEnd is where that loop has last seen the source end, or 0. No fetch tells that while the partition is held.
+	// listedEnd is the source's end offset as that loop last saw it, or 0. No fetch reports it while the partition is held.
 	listedEnd atomic.Int64
 
 	// Used only by link.assign.
@@ -84,7 +84,7 @@ func (p *partition) load() progress {
 	return p.progress
 }
 
-// store publishes the progress. errSince stays while one error follows another, so the status can tell a lasting
+// store publishes the progress. errSince stays while one error follows another, so the status can distinguish a lasting
 // problem from a short one.
 func (p *partition) store(c copier, a assignment, err error) {
 	p.mu.Lock()
@@ -96,7 +96,7 @@ func (p *partition) store(c copier, a assignment, err error) {
 	p.progress = progress{copier: c, assignment: a, err: err, errSince: since}
 }
 
-// handOver tells the next fetcher until when the last comparison is known to hold; see handOverLimit.
+// handOver passes to the next fetcher the time until which the last comparison is known to hold; see handOverLimit.
 func (p *partition) handOver(heardAt time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +120,7 @@ type fetched struct {
 	failures  int // in a row
 	notBefore time.Time
 	stopped   bool // it has diverged
-	confirmed bool // the source has answered for it in this session, without an error
+	confirmed bool // the source has responded for it in this session, without an error
 }
 
 func (p *fetched) sessionKey() replication.FetchKey {
@@ -130,11 +130,11 @@ func (p *fetched) sessionKey() replication.FetchKey {
 // fetcher copies a fixed set of partitions from one broker of the source, in an incremental fetch session on one
 // connection. link.assignLoop replaces it when the set changes.
 //
-// In a session (KIP-227), a request names only the partitions that have changed, and an answer only those with news. So
+// In a session (KIP-227), a request names only the partitions that have changed, and a response only those with news. So
 // a quiet partition costs nothing. A partition is in one of three states:
 //
 //   - in the session and confirmed: silence means that the source has nothing new;
-//   - in the session and not confirmed: the source has yet to answer for it;
+//   - in the session and not confirmed: the source has yet to respond for it;
 //   - outside the session: it has failed, pauses after an error, or is held. It stays dirty, so each request looks at
 //     it.
 type fetcher struct {
@@ -221,7 +221,7 @@ func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
 	return err
 }
 
-// fetch sends one request, handles its answer, and waits until the next one is due.
+// fetch sends one request, handles its response, and waits until the next one is due.
 func (f *fetcher) fetch(ctx context.Context, conn *interbroker.Conn) error {
 	sent, sentMs := time.Now(), f.link.nowMs()
 	req := f.nextRequest(sent)
@@ -230,10 +230,10 @@ func (f *fetcher) fetch(ctx context.Context, conn *interbroker.Conn) error {
 		interval = emptyFetchInterval
 	}
 
-	// Bytes count as they arrive, not when the answer is complete. So the watch and the meter also work on a slow link.
+	// Bytes count as they arrive, not when the response is complete. So the watch and the meter also work on a slow link.
 	watch := watchSilence(ctx, fetchSilence)
 	conn.OnReceive = func(bytes int) {
-		watch.hear(bytes)
+		watch.onReceive(bytes)
 		f.heardAt = time.Now()
 		f.meter.bytes.Add(int64(bytes))
 	}
@@ -255,7 +255,7 @@ func (f *fetcher) fetch(ctx context.Context, conn *interbroker.Conn) error {
 
 	// The next fetch waits for the source's quota (KIP-219), for more batches to collect, and for the mirror's rate.
 	rest := min(time.Duration(resp.ThrottleMillis)*time.Millisecond, time.Minute)
-	if a.bytes < smallAnswerBytes && !a.isFull {
+	if a.bytes < smallResponseBytes && !a.isFull {
 		rest = max(rest, interval-time.Since(sent))
 	}
 	pace.Sleep(ctx, rest)
@@ -278,7 +278,7 @@ func (f *fetcher) nextRequest(now time.Time) *kmsg.FetchRequest {
 	req.MinBytes, req.MaxBytes = 1, int32(f.size.next)
 	req.MaxWaitMillis = int32(fetchMaxWait.Milliseconds())
 
-	// Under a rate limit, the answers of all connections are worth a quarter of a second, so that the pauses stay
+	// Under a rate limit, the responses of all connections are worth a quarter of a second, so that the pauses stay
 	// short.
 	if rate := f.link.mirror.Load().BytesPerSecond; rate > 0 {
 		req.MaxBytes = int32(min(rate/4/int64(f.connections)+1, int64(req.MaxBytes)))
@@ -310,7 +310,7 @@ func (f *fetcher) nextRequest(now time.Time) *kmsg.FetchRequest {
 
 // stateOf returns what the next request asks for a partition.
 //
-// A held partition is left out, and not fetched in vain. Its next batch would be sent again with every answer.
+// A held partition is left out, and not fetched in vain. Its next batch would be sent again with every response.
 func (f *fetcher) stateOf(p *fetched, now time.Time) replication.FetchState {
 	notFetched := replication.FetchState{TopicID: p.topic.ID, IsNotFetched: true}
 	if p.stopped {
@@ -323,16 +323,16 @@ func (f *fetcher) stateOf(p *fetched, now time.Time) replication.FetchState {
 	}
 
 	// After an error a partition leaves the session for at least one request. The source reports a partition that comes
-	// back even if it has no news, and that answer confirms it.
+	// back even if it has no news, and that response confirms it.
 	_, isInSession := f.session.Sent(p.sessionKey())
 	hasFailedInSession := isInSession && !p.confirmed && p.failures > 0
 	isHeld := p.state.heldBelow > p.presentLimit()
 	if now.Before(p.notBefore) || hasFailedInSession || isHeld {
 		return notFetched
 	}
-	// One partition may fill the answer. The source then puts it last in the session.
+	// One partition may fill the response. The source then puts it last in the session.
 	state := replication.FetchState{TopicID: p.topic.ID, LeaderEpoch: p.assigned.epoch,
-		LogStartOffset: -1, MaxBytes: maxAnswerBytes}
+		LogStartOffset: -1, MaxBytes: maxResponseBytes}
 	state.Offset, state.LastEpoch = p.state.position(l)
 	return state
 }
@@ -357,18 +357,18 @@ func (f *fetcher) conditionsOf(p *fetched) conditions {
 	}
 }
 
-// handleResponse passes the answer for each partition to its copier.
+// handleResponse passes the response for each partition to its copier.
 //
 // An error of a partition stays with that partition. The returned error is one of the session, and ends the connection.
 func (f *fetcher) handleResponse(ctx context.Context, resp *kmsg.FetchResponse,
-	sentMs int64) (whole answer, err error) {
+	sentMs int64) (whole response, err error) {
 	wasNew := f.session.IsNew()
 	if isServed, err := f.session.HandleResponse(resp); !isServed {
 		return whole, err
 	}
-	isThrottled := resp.ThrottleMillis > 0 // such an answer leaves out the news
+	isThrottled := resp.ThrottleMillis > 0 // such a response leaves out the news
 
-	// The first answer of a session must name every partition. If the source's quota has emptied it, none would ever be
+	// The first response of a session must name every partition. If the source's quota has emptied it, none would ever be
 	// confirmed, so the session begins again.
 	if wasNew && isThrottled && len(resp.Topics) == 0 {
 		f.session.Restart(true)
@@ -397,7 +397,7 @@ func (f *fetcher) handleResponse(ctx context.Context, resp *kmsg.FetchResponse,
 }
 
 // add counts the batches of one partition. isBehind says that the source has more.
-func (a *answer) add(batches []byte, isBehind bool) {
+func (a *response) add(batches []byte, isBehind bool) {
 	if len(batches) == 0 {
 		return
 	}
@@ -453,7 +453,7 @@ func (f *fetcher) tombstoneLifeMs(ctx context.Context, topic string) (int64, err
 
 // confirmAll visits the partitions for which the source has no news.
 //
-// An answer that leaves a confirmed partition out says that its high watermark and its log start are unchanged. That
+// A response that leaves a confirmed partition out says that its high watermark and its log start are unchanged. That
 // keeps the lag in time low for a quiet partition, and lets a log start offset that has waited take effect.
 func (f *fetcher) confirmAll(sentMs int64) {
 	f.confirmedAt = time.Now()
@@ -469,7 +469,7 @@ func (f *fetcher) confirmAll(sentMs int64) {
 	}
 }
 
-// confirm also tells link.startLoop if a log start offset is left waiting.
+// confirm also notifies link.startLoop if a log start offset is left waiting.
 func (f *fetcher) confirm(p *fetched, l *leaderLog, sentMs int64) error {
 	err := p.state.confirm(l, sentMs, f.conditionsOf(p))
 	if p.state.nextStart > l.LocalStartOffset() {
@@ -478,7 +478,7 @@ func (f *fetcher) confirm(p *fetched, l *leaderLog, sentMs int64) error {
 	return err
 }
 
-// step handles the answer for one partition. isBehind reports that the source has more, which may be copied now.
+// step handles the response for one partition. isBehind reports that the source has more, which may be copied now.
 func (f *fetcher) step(p *fetched, logs *sourceLogs, fetchOffset int64, a *kmsg.FetchResponseTopicPartition,
 	sentMs int64) (isBehind bool, err error) {
 	l, err := f.link.leaderLogOf(p.topic, p.Partition)
@@ -486,7 +486,7 @@ func (f *fetcher) step(p *fetched, logs *sourceLogs, fetchOffset int64, a *kmsg.
 		return false, err
 	}
 
-	// The answer counts only for the log from which the fetch was made, and only from a leader that is not older than
+	// The response counts only for the log from which the fetch was made, and only from a leader that is not older than
 	// it.
 	if offset, _ := p.state.position(l); offset != fetchOffset {
 		return false, errors.New("retention has emptied the log during a fetch")
@@ -505,7 +505,7 @@ func (f *fetcher) step(p *fetched, logs *sourceLogs, fetchOffset int64, a *kmsg.
 	known := p.state.lastHole
 	err = p.state.step(l, logs.of(p.TopicPartition, p.assigned.leader), a, f.conditionsOf(p))
 	if h := p.state.lastHole; h != known {
-		f.link.Logger.Warn("The source of a mirror has deleted records before they were copied", "mirror", f.link.name,
+		f.link.Logger.Warn("the source of a mirror has deleted records before they were copied", "mirror", f.link.name,
 			"topic", p.Topic, "partition", p.Partition, "firstOffset", h.from, "lastOffset", h.to-1)
 		signal(f.link.changed)
 	}
@@ -516,7 +516,7 @@ func (f *fetcher) step(p *fetched, logs *sourceLogs, fetchOffset int64, a *kmsg.
 	return lacksRecords && p.state.heldBelow == 0, f.confirm(p, l, sentMs)
 }
 
-// noteResult publishes the state of a partition. After an error it leaves the session, so that the source later answers
+// noteResult publishes the state of a partition. After an error it leaves the session, so that the source later responds
 // for it again.
 func (f *fetcher) noteResult(p *fetched, err error) {
 	p.store(p.state, p.assigned, err)
@@ -530,7 +530,7 @@ func (f *fetcher) noteResult(p *fetched, err error) {
 	f.dirty[p] = true
 	_, p.stopped = errors.AsType[*divergence](err)
 	if p.stopped || err == errStaleKeys {
-		signal(f.link.changed) // link.assign tells the controller
+		signal(f.link.changed) // link.assign notifies the controller
 	} else {
 		signal(f.link.stale) // the partition may have another leader
 	}

@@ -24,7 +24,7 @@ const (
 	commitsAtOnce = 32
 	// offsetsInCommit keeps the records of a commit without metadata within a batch of the default size.
 	offsetsInCommit = 1000
-	// maxLoweredNotes bounds the answer of a step. The log has all lowered offsets.
+	// maxLoweredNotes bounds the response of a step. The log has all lowered offsets.
 	maxLoweredNotes = 100
 	// maxGroupsWithSettings and maxNameBytes bound what a source can add to the metadata through its groups. No
 	// settings are copied to a further group once the cluster has so many. A group with a longer name gets no settings
@@ -124,7 +124,7 @@ func (l *link) takesOffsets(t *metadata.Topic, v *view) bool {
 // readGroups reads the groups that this broker coordinates, with their offsets in the topics of only, or in all if that
 // is nil.
 //
-// It returns what it could read, and the first error in failure. One broker of the source that does not answer then
+// It returns what it could read, and the first error in failure. One broker of the source that does not respond then
 // delays only its own groups.
 func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int32]int64) *reading {
 	m := l.mirror.Load()
@@ -317,7 +317,7 @@ func (l *link) keptReports(r *reading) map[string]mirrorapi.Group {
 var errMetadataTooLarge = errors.New("the metadata of an offset is longer than offset.metadata.max.bytes: raise that here, " +
 	"or leave the group out with `barnabas mirror create --replace --group '*' --group '!NAME'`")
 
-// hasTooLargeMetadata reports whether the coordinator would refuse an offset of the group.
+// hasTooLargeMetadata reports whether the coordinator would reject an offset of the group.
 func (l *link) hasTooLargeMetadata(g *readGroup) bool {
 	most := l.Config().Broker().Group.OffsetMetadataMaxBytes
 	return slices.ContainsFunc(g.offsets, func(o sourceOffset) bool {
@@ -426,7 +426,7 @@ func (l *link) commitGroup(ctx context.Context, r *reading, g *readGroup, ends m
 	} else {
 		g.InUse, err = l.commitOffsets(g.Name, offsets)
 	}
-	// The group would skip the records below a left-over offset. Their results were given up with the way back.
+	// The group would skip the records below a left-over offset. Their results were discarded by the failback.
 	if len(g.leftOver) > 0 && !g.InUse && err == nil {
 		g.InUse, err = l.Groups.DeleteMirrored(g.Name, g.leftOver)
 	}
@@ -494,10 +494,10 @@ func (l *link) commitShareOffsets(name string, offsets []group.MirroredOffset,
 }
 
 // copyGroupSettings gives the groups that follow the source its settings. A key that only this cluster has stays. A
-// setting that this cluster refuses becomes the problem of its group.
+// setting that this cluster rejects becomes the problem of its group.
 //
 // Settings come after the offsets and only with them. A group that is in use here, or whose offsets the coordinator has
-// refused, gets none.
+// rejected, gets none.
 func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error {
 	image, byName := l.Image(), map[string]*readGroup{}
 	room := maxGroupsWithSettings - len(image.ConfigNames(metadata.GroupResource))
@@ -531,7 +531,7 @@ func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error
 	results, err := l.alterGroups(ctx, alterations)
 	for _, result := range results {
 		if g := byName[result.Resource.Name]; g != nil && result.Err != nil {
-			g.Problem = "this cluster refuses its settings: " + describe(result.Err)
+			g.Problem = "this cluster rejects its settings: " + describe(result.Err)
 		}
 	}
 	return err
@@ -553,7 +553,7 @@ func (l *link) lowerOffsets(image *metadata.Image, ends map[string]map[int32]int
 		tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 		limit := group.MirroredOffset{TopicPartition: tp, TopicID: image.Topic(o.Topic).ID, Offset: end, IsLimit: true}
 		limits[o.Group] = append(limits[o.Group], limit)
-		l.Logger.Warn("A mirror lowers a committed offset to the end of the log", "mirror", l.name, "group", o.Group,
+		l.Logger.Warn("a mirror lowers a committed offset to the end of the log", "mirror", l.name, "group", o.Group,
 			"topic", o.Topic, "partition", o.Partition, "from", o.Offset, "offset", end)
 		count++
 		if count <= maxLoweredNotes {

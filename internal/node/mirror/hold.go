@@ -89,22 +89,22 @@ func (l *link) setHold(what rank, h *hold) {
 	l.holds[what] = *h
 }
 
-// awaitResults carries out the steps 2 to 4 for progress that has just been read.
+// awaitResults runs steps 2 to 4 for progress that has just been read.
 //
 // It returns nil when the progress counts, and errHeld if the caller has to drop it and read again. It may wait for any
 // time.
 func (l *link) awaitResults(ctx context.Context, what rank) error {
-	return l.awaitResultsTelling(ctx, what, func(h *hold) { l.setHold(what, h) })
+	return l.awaitResultsAndNotify(ctx, what, func(h *hold) { l.setHold(what, h) })
 }
 
-// awaitResultsTelling passes each reason for waiting to tell, and nil at the end.
-func (l *link) awaitResultsTelling(ctx context.Context, what rank, tell func(*hold)) error {
+// awaitResultsAndNotify passes each reason for waiting to notify, and nil at the end.
+func (l *link) awaitResultsAndNotify(ctx context.Context, what rank, notify func(*hold)) error {
 	first := l.Image()
 	for tries := 1; ; tries++ {
 		before, listedAt := l.Image(), time.Now()
 		ends, err := l.listEnds(ctx, what)
 		if h, ok := errors.AsType[*hold](err); ok {
-			tell(h)
+			notify(h)
 			return errHeld
 		}
 		if err != nil {
@@ -113,12 +113,12 @@ func (l *link) awaitResultsTelling(ctx context.Context, what rank, tell func(*ho
 
 		// A partition that never had a record holds nothing back, even if it does not exist here yet.
 		maps.DeleteFunc(ends, func(_ protocol.TopicPartition, end int64) bool { return end == 0 })
-		if err := l.awaitEnds(ctx, what, first, maps.Clone(ends), tell); err != nil {
+		if err := l.awaitEnds(ctx, what, first, maps.Clone(ends), notify); err != nil {
 			return err
 		}
 		q := mirrorapi.SkipsQuestion{Mirror: l.name, Hurry: tries > 1 && what > changelogsRank}
 		h := l.findSkip(ctx, q, before, listedAt, ends)
-		tell(h)
+		notify(h)
 		if h == nil {
 			return nil
 		}
@@ -130,7 +130,7 @@ func (l *link) awaitResultsTelling(ctx context.Context, what rank, tell func(*ho
 
 // awaitEnds is step 3. It removes the partitions from missing as they reach their ends. first is the image of step 1.
 func (l *link) awaitEnds(ctx context.Context, what rank, first *metadata.Image,
-	missing map[protocol.TopicPartition]int64, tell func(*hold)) error {
+	missing map[protocol.TopicPartition]int64, notify func(*hold)) error {
 	listedAt := time.Now()
 	for tries := 1; ; tries++ {
 		h := l.removeReached(ctx, missing)
@@ -141,7 +141,7 @@ func (l *link) awaitEnds(ctx context.Context, what rank, first *metadata.Image,
 		if len(missing) == 0 {
 			return nil
 		}
-		tell(h)
+		notify(h)
 		if err := pace.Sleep(ctx, min(holdBackoff.After(tries), l.interval())); err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (l *link) noteSkip(topic string) {
 // skips returns what noteSkip has noted.
 func (l *link) skips(q mirrorapi.SkipsQuestion) (all []mirrorapi.Skip) {
 	if q.Hurry {
-		l.hurry()
+		l.speedUpRounds()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,9 +203,9 @@ func (l *link) findSkip(ctx context.Context, q mirrorapi.SkipsQuestion, before *
 		skips, err := l.askForSkips(ctx, id, q)
 		if err != nil {
 			return &hold{topic: sortedKeys(topics)[0],
-				reason: fmt.Sprintf("its leader, broker %d, does not answer: %s", id, describe(err))}
+				reason: fmt.Sprintf("its leader, broker %d, does not respond: %s", id, describe(err))}
 		}
-		// Ages need no agreement of the brokers' clocks. The time that the answer has taken makes a skip seem newer,
+		// Ages need no agreement of the brokers' clocks. The time that the response has taken makes a skip seem newer,
 		// which is safe.
 		for _, skip := range skips {
 			if topics[skip.Topic] && skip.AgeMs <= time.Since(listedAt).Milliseconds() {
@@ -283,7 +283,7 @@ func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicParti
 	for tp := range leaders {
 		o, ok := listed[tp]
 		if !ok {
-			return nil, &hold{topic: tp.Topic, reason: fmt.Sprintf("the source does not tell where partition %d ends: %s",
+			return nil, &hold{topic: tp.Topic, reason: fmt.Sprintf("the source does not report the end offset of partition %d: %s",
 				tp.Partition, describe(err))}
 		}
 
@@ -366,12 +366,12 @@ func (l *link) removeReached(ctx context.Context, missing map[protocol.TopicPart
 		return cmp.Or(cmp.Compare(ranks[a.Topic], ranks[b.Topic]), cmp.Compare(a.Topic, b.Topic),
 			cmp.Compare(a.Partition, b.Partition))
 	})
-	offset, hasAnswered := stable[tp]
+	offset, hasResponded := stable[tp]
 	reason := fmt.Sprintf("partition %d is copied, without an open transaction, up to offset %d of %d",
 		tp.Partition, offset, missing[tp])
 	if !asked[tp] {
 		reason = fmt.Sprintf("partition %d does not exist here yet", tp.Partition)
-	} else if !hasAnswered {
+	} else if !hasResponded {
 		reason = fmt.Sprintf("partition %d has no leader here", tp.Partition)
 	}
 	return &hold{topic: tp.Topic, reason: reason}
@@ -415,11 +415,11 @@ func (l *link) limitInterval() time.Duration {
 	return min(l.interval(), max(l.interval()/10, time.Duration(partitions)*time.Millisecond))
 }
 
-// hurry lets the rounds of limitLoop follow each other without a pause for some seconds.
+// speedUpRounds lets the rounds of limitLoop follow each other without a pause for some seconds.
 //
 // A promotion waits for partitions that are a round behind, also for those of other brokers and of topics that go on
 // copying. Each of its steps goes to all brokers, so they all hurry.
-func (l *link) hurry() {
+func (l *link) speedUpRounds() {
 	l.hurriesUntilNs.Store(time.Now().Add(2 * resultsWait).UnixNano())
 	for _, due := range l.limitsDue {
 		signal(due)
@@ -435,7 +435,7 @@ func (l *link) raiseLimits(ctx context.Context, what rank) error {
 			leaders[p.TopicPartition], held[p.TopicPartition] = a.leader, p
 		}
 	}
-	// Each partition reports its own trouble with the source, so those without an answer are only left out.
+	// Each partition reports its own trouble with the source, so those without a response are only left out.
 	ends, _ := l.source.listOffsets(ctx, leaders, log.TimestampLatest, readUncommitted)
 	for tp, p := range held {
 		if end, ok := ends[tp]; ok {
@@ -498,7 +498,7 @@ func (l *link) startLoop(ctx context.Context) {
 	}
 }
 
-// askForOldestOffsets returns the highest age among the live brokers. ok is false unless their answers cover all
+// askForOldestOffsets returns the highest age among the live brokers. ok is false unless their responses cover all
 // groups.
 //
 // A fenced broker is left out. Its groups are covered once their new coordinators have made a complete round.
@@ -513,7 +513,7 @@ func (l *link) askForOldestOffsets(ctx context.Context) (ageMs int64, ok bool) {
 			age, err = adminapi.MirrorPeerOffsetsAge.Call(ctx, l.peers.of(b.ID), mirrorapi.Name{Mirror: l.name})
 		}
 		if err != nil {
-			l.Logger.Debug("A broker has not told the age of its copied offsets", "mirror", l.name, "broker", b.ID, "err", err)
+			l.Logger.Debug("a broker has not reported the age of its copied offsets", "mirror", l.name, "broker", b.ID, "err", err)
 		}
 		if err != nil || age.AgeMs < 0 {
 			return 0, false

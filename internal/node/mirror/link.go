@@ -41,7 +41,7 @@ const (
 //   - one limitLoop lets changelogs advance, and one the topics that have positions;
 //   - startLoop lets log start offsets advance.
 //
-// They do not wait for each other, so a source that refuses one kind of request stops one of them only. All that must
+// They do not wait for each other, so a source that rejects one kind of request stops one of them only. All that must
 // survive a restart is in the metadata and in the logs.
 type link struct {
 	*Service
@@ -135,11 +135,11 @@ func (l *link) logStateChanges(before, after *metadata.Image) {
 		}
 		switch {
 		case t.IsMirror():
-			logger.Info("A mirror topic has a new state", "reason", t.Mirror.Reason)
+			logger.Info("a mirror topic has a new state", "reason", t.Mirror.Reason)
 		case t.Mirror.Planned:
-			logger.Info("A mirror topic was promoted", "ends", ends)
+			logger.Info("a mirror topic was promoted", "ends", ends)
 		default:
-			logger.Warn("A mirror topic was failed over", "ends", ends, "sourceEnds", sourceEnds, "abortedTransactions", aborted)
+			logger.Warn("a mirror topic was failed over", "ends", ends, "sourceEnds", sourceEnds, "abortedTransactions", aborted)
 		}
 	}
 }
@@ -197,16 +197,16 @@ func (l *link) changeTopics(ctx context.Context, op metadata.MirrorOp, topics []
 	if len(topics) == 0 {
 		return nil
 	}
-	return firstRefusal(l.change(ctx, changeOf(op, l.name, topics)))
+	return firstRejection(l.change(ctx, changeOf(op, l.name, topics)))
 }
 
-// firstRefusal makes one error of the results of Service.change.
-func firstRefusal(refused map[string]string, err error) error {
-	if err != nil || len(refused) == 0 {
+// firstRejection makes one error of the results of Service.change.
+func firstRejection(rejected map[string]string, err error) error {
+	if err != nil || len(rejected) == 0 {
 		return err
 	}
-	topic := sortedKeys(refused)[0]
-	return fmt.Errorf("%s: %s", topic, refused[topic])
+	topic := sortedKeys(rejected)[0]
+	return fmt.Errorf("%s: %s", topic, rejected[topic])
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
@@ -264,7 +264,7 @@ func (l *link) refresh(ctx context.Context, withSettings bool) bool {
 
 // throttle counts fetched bytes, and waits until the rate limit allows more.
 //
-// All fetchers of this broker share the limit. An answer is paid for after it has come, so the first one is never held
+// All fetchers of this broker share the limit. A response is paid for after it has come, so the first one is never held
 // back.
 func (l *link) throttle(ctx context.Context, size int) {
 	l.limiter.Pay(ctx, int64(size), func() float64 { return float64(l.mirror.Load().BytesPerSecond) })

@@ -79,7 +79,7 @@ func (l *leaderLog) openProducers() (ids []int64) {
 	return ids
 }
 
-// abortMarker returns a marker in the producer's own epoch. The log would refuse a lower epoch of the producer or of
+// abortMarker returns a marker in the producer's own epoch. The log would reject a lower epoch of the producer or of
 // its coordinator.
 func abortMarker(p log.ActiveProducer, nowMs int64) []byte {
 	return protocol.AppendEndTxnBatch(nil, p.ProducerID, p.ProducerEpoch, nowMs,

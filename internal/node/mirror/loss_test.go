@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -25,7 +26,7 @@ func TestPromotionDoesNotOpenALogThatHasLostItsTail(t *testing.T) {
 		Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version, Values: map[int32]int64{0: 3}}}}
 	must((&mirrorctl.Client{Kafka: target.client, Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: first}))
 	l := logOf(target.Broker)
-	target.await("the stop", func() bool { return l.LeaderEpoch() >= 1000 })
+	testkit.Eventually(t, "the stop", func() bool { return l.LeaderEpoch() >= 1000 }, withinTimeout())
 	must(0, l.BecomeFollower(l.LeaderEpoch()))
 	must(l.TruncateTo(2, l.LeaderEpoch())) // as a power cut does
 	target.Restart()
@@ -33,11 +34,11 @@ func TestPromotionDoesNotOpenALogThatHasLostItsTail(t *testing.T) {
 	// The command that has compared the logs goes on with this step.
 	first.Op, first.Topics[0].Version = mirrorctl.Settle, target.topic("orders").Mirror.Version
 	first.Topics[0].Values = nil
-	target.await("the failure", func() bool {
+	testkit.Eventually(t, "the failure", func() bool {
 		(&mirrorctl.Client{Kafka: target.connect(), Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: first})
 		return target.topic("orders").Mirror.State == metadata.MirrorFailed
-	})
-	target.refuses("mirror promote m --still 0s -x", "has lost the offsets 2 to 2")
+	}, withinTimeout())
+	target.rejects("mirror promote m --still 0s -x", "has lost the offsets 2 to 2")
 	target.run("mirror recopy m -x --save-to " + t.TempDir())
 	target.run("mirror promote m --still 0s -x")
 	target.awaitEqual(source)
@@ -63,7 +64,7 @@ func TestOnlyAnOwnRetentionDeletesWhatTheSourceKeeps(t *testing.T) {
 	target.set("retention.ms", "1000")
 	equal(t, "start of a failed topic", start(), 0)
 	target.run("mirror recopy m -x --save-to " + t.TempDir())
-	target.await("the own retention", func() bool { return start() == 1 })
+	testkit.Eventually(t, "the own retention", func() bool { return start() == 1 }, withinTimeout())
 	target.run("mirror resume m")
 	contains(t, target.run("mirror promote m"), "only the source has the offsets 0 to 0")
 }
@@ -74,10 +75,10 @@ func TestRecordsThatTheSourceDeletesLeaveTheDisk(t *testing.T) {
 	target.run(createLine(source, "orders"))
 	target.awaitEqual(source)
 	source.deleteRecords(1)
-	target.await("the deletion", func() bool {
+	testkit.Eventually(t, "the deletion", func() bool {
 		must(logOf(target.Broker).DeleteOldSegments())
 		return logOf(target.Broker).Size() == 0
-	})
+	}, withinTimeout())
 	source.write("b")
 	target.run("mirror promote m --still 0s -x")
 }
@@ -91,10 +92,10 @@ func TestMirrorInTheOtherDirectionDoesNotRewindGroups(t *testing.T) {
 	must(old.admin.DeleteTopic(t.Context(), "orders"))
 	old.run(createLine(next, "orders --rate 1"))
 	old.run("mirror ignore m orders")
-	old.await("the lowered offset", func() bool { return old.committed("g") == 1 || next.committed("g") != 3 })
+	testkit.Eventually(t, "the lowered offset", func() bool { return old.committed("g") == 1 || next.committed("g") != 3 }, withinTimeout())
 	for round := range int64(2) {
 		old.commit("rounds", round+1)
-		next.await("a round", func() bool { return next.committed("rounds") == round+1 })
+		testkit.Eventually(t, "a round", func() bool { return next.committed("rounds") == round+1 }, withinTimeout())
 	}
 	equal(t, "offset at the site that takes the writes", next.committed("g"), 3)
 }
@@ -108,7 +109,7 @@ func TestSiteThatTookOverLastDoesNotBecomeTheCopy(t *testing.T) {
 	east.run(createLine(west, "orders --reverse --save-to "+t.TempDir()))
 	east.run("mirror promote m --still 0s -x")
 	east.run("mirror delete m")
-	east.refuses(createLine(west, "orders --reverse --save-to "+t.TempDir()), "has the newer records")
+	east.rejects(createLine(west, "orders --reverse --save-to "+t.TempDir()), "has the newer records")
 	west.run(createLine(east, "orders --reverse --save-to "+t.TempDir()))
 }
 
@@ -119,5 +120,5 @@ func TestRecordInANewPartitionOfAPromotedSourceIsAnIncident(t *testing.T) {
 	target.run("mirror promote m --still 0s -x")
 	must(source.admin.CreatePartitions(t.Context(), 1, "orders"))
 	must(source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).First())
-	target.await("the late record", func() bool { return strings.Contains(target.topic("orders").Mirror.Reason, "in partition 1") })
+	testkit.Eventually(t, "the late record", func() bool { return strings.Contains(target.topic("orders").Mirror.Reason, "in partition 1") }, withinTimeout())
 }

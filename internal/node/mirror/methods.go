@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// probeTimeout is what a source that is lost without a trace adds to a failover.
+// probeTimeout limits how long a failover waits for an unreachable source.
 const probeTimeout = 2 * time.Second
 
 // Register adds the methods of mirrors. The changes that are listed here are the only ones that a tool can send to the
@@ -30,7 +30,7 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.ListMirror, command(s, s.list))
 	adminapi.HandlePaged(mux, adminapi.SyncMirror, command(s, s.syncNow))
 	adminapi.HandlePaged(mux, adminapi.InspectMirrorGroups, command(s, s.groupsAtEnds))
-	adminapi.Handle(mux, adminapi.ApplyMirrorCuts, command(s, s.applyCuts))
+	adminapi.Handle(mux, adminapi.ApplyMirrorCuts, command(s, s.applyTruncations))
 	for op, method := range mirrorctl.MirrorChanges {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Name) (adminapi.None, error) {
 			return s.changeForTool(ctx, changeOf(op, in.Mirror, nil))
@@ -67,9 +67,9 @@ func changeOf(op metadata.MirrorOp, mirror string, topics []metadata.MirrorTopic
 	return metadata.MirrorChange{Op: op, Mirror: metadata.Mirror{Name: mirror}, Topics: topics}
 }
 
-// changeForTool fails if the controller refuses a topic. The other topics of the change are changed all the same.
+// changeForTool fails if the controller rejects a topic. The other topics of the change are changed all the same.
 func (s *Service) changeForTool(ctx context.Context, c metadata.MirrorChange) (adminapi.None, error) {
-	return adminapi.None{}, firstRefusal(s.change(ctx, c))
+	return adminapi.None{}, firstRejection(s.change(ctx, c))
 }
 
 func (s *Service) throttle(ctx context.Context, in mirrorapi.Rate) (adminapi.None, error) {
@@ -87,7 +87,7 @@ func (s *Service) ignore(ctx context.Context, in mirrorapi.Ignored) (adminapi.No
 	return s.changeForTool(ctx, c)
 }
 
-func (s *Service) applyCuts(ctx context.Context, in mirrorapi.Cuts) (mirrorapi.Report, error) {
+func (s *Service) applyTruncations(ctx context.Context, in mirrorapi.Cuts) (mirrorapi.Report, error) {
 	return s.runStep(ctx, mirrorctl.ApplyCuts, in)
 }
 
@@ -100,7 +100,7 @@ func (s *Service) check(ctx context.Context, d mirrorapi.Definition) ([]mirrorap
 // put fails if a topic cannot be copied, because the mirror is then not created.
 func (s *Service) put(ctx context.Context, d mirrorapi.Definition) (adminapi.None, error) {
 	r, err := s.create(ctx, d, false)
-	return adminapi.None{}, firstRefusal(r.Skipped, err)
+	return adminapi.None{}, firstRejection(r.Skipped, err)
 }
 
 // list returns this broker's view with all names. Its caller may change mirrors, so nothing is hidden from it.
@@ -128,7 +128,7 @@ func (s *Service) syncNow(ctx context.Context, in mirrorapi.Name) ([]mirrorapi.P
 	return mirrorapi.Split(st.report), st.syncACLs(ctx, v)
 }
 
-// probe reports whether the source answers now.
+// probe reports whether the source is reachable now.
 func (s *Service) probe(ctx context.Context, in mirrorapi.Name) (bool, error) {
 	l, _, err := s.existingLink(in.Mirror)
 	if err != nil {
@@ -136,7 +136,7 @@ func (s *Service) probe(ctx context.Context, in mirrorapi.Name) (bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return l.source.answers(ctx), nil
+	return l.source.isReachable(ctx), nil
 }
 
 func (s *Service) offsetsAgeOf(_ context.Context, in mirrorapi.Name) (mirrorapi.OffsetsAge, error) {

@@ -92,7 +92,7 @@ func (l *link) localOffsets(ctx context.Context, image *metadata.Image, partitio
 }
 
 // listLocalOffsets asks the leaders of this cluster for high watermarks, or with readCommitted for last stable offsets.
-// The partitions of a leader that does not answer are missing.
+// The partitions of a leader that does not respond are missing.
 //
 // A new leader is left out until it has caught up with its epoch, because its high watermark may be too low. An offset
 // that was lowered to it would make its group repeat work for no reason.

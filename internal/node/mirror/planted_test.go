@@ -21,20 +21,20 @@ type plantedBug struct {
 }
 
 const (
-	switchFile  = "../../client/mirrorctl/switch.go"
-	wayBackFile = "../../client/mirrorctl/failback.go"
+	switchFile   = "../../client/mirrorctl/switch.go"
+	failbackFile = "../../client/mirrorctl/failback.go"
 )
 
 var plantedBugs = []plantedBug{
 	{"copy: the last batch is not compared", "copier.go", "!isSameBatch(&ours, &theirs)", "false", ""},
-	{"copy: an empty answer counts as a match", "copier.go",
+	{"copy: an empty response counts as a match", "copier.go",
 		"if !ok {\n\t\treturn 0, false, err", "if !ok {\nreturn 0, true, err", ""},
 	{"copy: a gap hides a lost record", "copier.go", "err = checkLastRecord(l, source)", "", ""},
 	{"copy: a hole is not reported", "copier.go", "c.lastHole = hole{from, to}", "", ""},
 	{"copy: a hole removes the records before", "copier.go", "l.LatestEpoch() < 0 && start != end", "start > end", ""},
 	{"copy: the log start stays", "copier.go", "return l.raiseStart(start)", "return nil", ""},
 	{"copy: tombstones are missed", "copier.go", "err = errStaleKeys", "", ""},
-	{"copy: any answer counts as caught up", "copier.go", "end >= c.sourceEnd", "true", ""},
+	{"copy: any response counts as caught up", "copier.go", "end >= c.sourceEnd", "true", ""},
 
 	{"failover: a group finds its records deleted", "copier.go", "now.offsetsReadMs <= c.nextStartMs", "false", ""},
 	{"failover: offsets have not waited for a hole", "copier.go",
@@ -55,17 +55,17 @@ var plantedBugs = []plantedBug{
 	{"promote: a second run does not copy", switchFile, "err != nil || len(names) == 0", "err != nil || len(names) >= 0",
 		"TestSecondPromotionCopiesWhatIsNew"},
 
-	{"undo: the markers of the failover stay", "cut.go", "min(common, theirEnd, ourEnd)", "min(common, theirEnd)", ""},
-	{"undo: own epochs are compared", "cut.go", "l.LatestEpoch() <= sourceEpoch", "true", ""},
-	{"undo: deleted records stay away", "cut.go", "common <= start && wasWritable", "false && wasWritable", ""},
-	{"undo: writes need no file", "cut.go", "\tif common < end {", "\tif false {", ""},
-	{"undo: the command saves nothing", wayBackFile, "!isToSave || w.saved[key]", "isToSave || w.saved[key]",
+	{"undo: the markers of the failover stay", "truncation.go", "min(common, theirEnd, ourEnd)", "min(common, theirEnd)", ""},
+	{"undo: own epochs are compared", "truncation.go", "l.LatestEpoch() <= sourceEpoch", "true", ""},
+	{"undo: deleted records are not copied again", "truncation.go", "common <= start && wasWritable", "false && wasWritable", ""},
+	{"undo: writes need no file", "truncation.go", "\tif common < end {", "\tif false {", ""},
+	{"undo: the command saves nothing", failbackFile, "!isToSave || w.saved[key]", "isToSave || w.saved[key]",
 		"TestRehearsalIsSavedAndUndone"},
 
-	{"way back: the lost tail stays", "cut.go", "min(common, theirEnd, ourEnd)", "min(common, ourEnd)", ""},
-	{"way back: a compacted log is truncated", "cut.go", "isCompacted && common", "false && common", ""},
-	{"way back: both sites become copies", "steps.go", "theirs.SourceCluster == s.image.ClusterID()", "false",
-		"TestUndoIsRefusedWhileTheSourceFollows"},
+	{"failback: the lost tail stays", "truncation.go", "min(common, theirEnd, ourEnd)", "min(common, ourEnd)", ""},
+	{"failback: a compacted log is truncated", "truncation.go", "isCompacted && common", "false && common", ""},
+	{"failback: both sites become copies", "steps.go", "theirs.SourceCluster == s.image.ClusterID()", "false",
+		"TestUndoIsRejectedWhileTheSourceFollows"},
 }
 
 func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
@@ -83,9 +83,9 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 	}
 	for _, bug := range plantedBugs {
 		t.Run(bug.name, func(t *testing.T) {
-			args := []string{"copier.go", "cut.go", "simulation_test.go", "-run", "Simulated", "-seed", "1", "-seeds", "20000"}
+			args := []string{"copier.go", "truncation.go", "simulation_test.go", "-run", "Simulated", "-seed", "1", "-seeds", "20000"}
 			if bug.test != "" {
-				args = []string{".", "-run", "^" + bug.test + "$", "-patience", "5s"}
+				args = []string{".", "-run", "^" + bug.test + "$", "-wait-timeout", "5s"}
 			}
 			args = append([]string{"test", "-vet=off", "-overlay", writeOverlay(t, bug)}, args...)
 			out, _ := exec.Command("go", args...).CombinedOutput()

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -65,7 +66,7 @@ func TestOffsetsPositionsAndLogStartWaitForATransaction(t *testing.T) {
 	source.writeTo("connect-offsets", "line 3")
 	source.writeTo("bookmarks", "line 3")
 	source.write("d")
-	target.await("the later record", func() bool { return target.endOf("orders") == 4 })
+	testkit.Eventually(t, "the later record", func() bool { return target.endOf("orders") == 4 }, withinTimeout())
 	target.awaitDescribed("the topics that have positions wait for invoices")
 	target.awaitDescribed("old records, wait for invoices")
 	equal(t, "offset", target.committed("billing"), 1)
@@ -74,16 +75,16 @@ func TestOffsetsPositionsAndLogStartWaitForATransaction(t *testing.T) {
 
 	must(0, results.EndTransaction(t.Context(), kgo.TryCommit))
 	target.awaitOffset("billing", 3)
-	target.await("the positions and the log start", func() bool {
+	testkit.Eventually(t, "the positions and the log start", func() bool {
 		return target.endOf("connect-offsets")+target.endOf("bookmarks") == 2 && target.startOf("orders") == 3
-	})
+	}, withinTimeout())
 }
 
 // Rule 23. The job has two stages, and purges the topic between them when the second has written its results.
 func TestOffsetsWaitForTheResultsOfPurgedRecords(t *testing.T) {
 	source, target := startJob(t, "")
 	source.writeTo("repartition", "a")
-	target.await("the first record", func() bool { return target.endOf("repartition") == 1 })
+	testkit.Eventually(t, "the first record", func() bool { return target.endOf("repartition") == 1 }, withinTimeout())
 	source.AddRule(brokertest.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR"})
 	target.awaitDescribed("KAFKA_STORAGE_ERROR")
 	target.pause()
@@ -135,13 +136,13 @@ func TestPurgedRecordsAreReportedAndPassed(t *testing.T) {
 	target.awaitEqual(source)
 	target.pause()
 	must(0, open.EndTransaction(t.Context(), kgo.TryCommit))
-	source.await("the marker", func() bool { return logOf(source.Broker).LastStableOffset() == 3 })
+	testkit.Eventually(t, "the marker", func() bool { return logOf(source.Broker).LastStableOffset() == 3 }, withinTimeout())
 	source.write("purged")
 	source.deleteRecords(4)
 	source.write("later")
 	target.run("mirror resume m")
 	target.awaitDescribed("the source deleted the offsets 2 to 3 before they were copied")
-	target.await("the log start", func() bool { return target.startOf("orders") == 4 })
+	testkit.Eventually(t, "the log start", func() bool { return target.startOf("orders") == 4 }, withinTimeout())
 	target.run("mirror promote m --still 0s -x")
 	equal(t, "last stable offset", logOf(target.Broker).LastStableOffset(), 5)
 }
@@ -169,7 +170,7 @@ func TestTopicWithShortLivedTombstonesCanBeMoved(t *testing.T) {
 	target.run("mirror resume m")
 	target.awaitEqual(source)
 	target.awaitIncident("may have keys that the source has deleted")
-	target.refuses("mirror promote m --still 0s -x", "--accept-stale-keys")
+	target.rejects("mirror promote m --still 0s -x", "--accept-stale-keys")
 	contains(t, target.run("mirror failover m"), "may have keys that the source has deleted: orders")
 	target.run("mirror promote m --still 0s --accept-stale-keys -x")
 	contains(t, target.run("mirror describe"), "may have missed tombstones")
@@ -201,7 +202,7 @@ func TestPlanNamesGroupsWhoseResultsWereGivenUp(t *testing.T) {
 }
 
 // No broker lists a group while it moves to another coordinator. Here it has been deleted, which looks the same.
-func TestUnlistedGroupHoldsTheLogStartUntilItsCoordinatorAnswers(t *testing.T) {
+func TestUnlistedGroupHoldsTheLogStartUntilItsCoordinatorResponds(t *testing.T) {
 	source, target := startJob(t, "")
 	source.AddRule(brokertest.Rule{API: "FindCoordinator", ClientID: "barnabas-mirror-m", Error: "COORDINATOR_NOT_AVAILABLE"})
 	// A round that has listed the group must not learn from its coordinator that it is gone.
@@ -212,7 +213,7 @@ func TestUnlistedGroupHoldsTheLogStartUntilItsCoordinatorAnswers(t *testing.T) {
 	target.awaitDescribed("COORDINATOR_NOT_AVAILABLE")
 	equal(t, "log start", target.startOf("orders"), 0)
 	source.RemoveRules()
-	target.await("the log start", func() bool { return target.startOf("orders") == 3 })
+	testkit.Eventually(t, "the log start", func() bool { return target.startOf("orders") == 3 }, withinTimeout())
 }
 
 // A job has kept an order in a store. It now writes the invoice, and removes the order from the store.
@@ -221,14 +222,14 @@ func TestChangelogsWaitForResultsAndPositionsForChangelogs(t *testing.T) {
 	source, target := startJob(t, "")
 	source.CreateTopics(brokertest.Topic{Name: changelog, Partitions: 1})
 	source.writeTo(changelog, "kept")
-	target.await("the changelog", func() bool { return target.endOf(changelog) == 1 })
+	testkit.Eventually(t, "the changelog", func() bool { return target.endOf(changelog) == 1 }, withinTimeout())
 
 	results := source.beginTransactionIn("invoices") // it stands for results that are slow to arrive
 	source.writeTo(changelog, "removed")
 	target.awaitDescribed("the changelogs wait for invoices")
 	equal(t, "end of the changelog", target.endOf(changelog), 1)
 	must(0, results.EndTransaction(t.Context(), kgo.TryCommit))
-	target.await("the changelog", func() bool { return target.endOf(changelog) == 2 })
+	testkit.Eventually(t, "the changelog", func() bool { return target.endOf(changelog) == 2 }, withinTimeout())
 
 	// A connector may write to a topic that only has such a name.
 	source.beginTransactionIn(changelog)
@@ -252,7 +253,7 @@ func TestPlanNamesGroupsWithoutAnOffsetInANewPartition(t *testing.T) {
 	source, target := startJob(t, "")
 	const remark = "it has no offset in a partition with records"
 	must(0, must(source.admin.CreatePartitions(t.Context(), 1, "orders")).Error())
-	target.await("the partition", func() bool { return len(target.topic("orders").Partitions) == 2 })
+	testkit.Eventually(t, "the partition", func() bool { return len(target.topic("orders").Partitions) == 2 }, withinTimeout())
 	equal(t, "a warning for an empty partition", strings.Contains(target.run("mirror failover m"), remark), false)
 	must(source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).First())
 	target.awaitPrinted("mirror failover m", remark)
@@ -285,13 +286,13 @@ func TestPlanNamesOnlyTheReadersOfAHole(t *testing.T) {
 	var offsets kadm.Offsets
 	offsets.AddOffset("invoices", 0, 0, -1)
 	must(0, source.admin.CommitAllOffsets(t.Context(), "other", offsets))
-	target.await("the other group", func() bool {
+	testkit.Eventually(t, "the other group", func() bool {
 		all, _ := target.admin.FetchOffsets(t.Context(), "other")
 		return len(all) > 0
-	})
-	target.await("a round after the creation of all topics", func() bool {
+	}, withinTimeout())
+	testkit.Eventually(t, "a round after the creation of all topics", func() bool {
 		return !strings.Contains(target.run("mirror failover m"), "may not be the source's")
-	})
+	}, withinTimeout())
 	source.beginTransactionIn("bookmarks")
 	target.awaitDescribed("wait for bookmarks") // no newer offsets count
 	target.pause()

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -35,29 +36,29 @@ func (s *site) allow(principal string, kind acl.ResourceType, pattern string, op
 	}
 }
 
-func TestMirrorsNeedBothRightsOnTheCluster(t *testing.T) {
+func TestMirrorsNeedBothPermissionsOnTheCluster(t *testing.T) {
 	for _, only := range []acl.Operation{acl.Alter, acl.AlterConfigs} {
 		t.Run(only.String(), func(t *testing.T) {
 			source, target := startPair(t, withACLs...)
 			target.allow(anonymous, acl.ClusterResource, "kafka-cluster", only, acl.DescribeConfigs)
-			target.refuses(createLine(source, "orders"), "CLUSTER_AUTHORIZATION_FAILED")
-			target.refuses("mirror create m orders --from "+source.Bootstrap(), "CLUSTER_AUTHORIZATION_FAILED")
+			target.rejects(createLine(source, "orders"), "CLUSTER_AUTHORIZATION_FAILED")
+			target.rejects("mirror create m orders --from "+source.Bootstrap(), "CLUSTER_AUTHORIZATION_FAILED")
 		})
 	}
 }
 
 // Rule 20.
-func TestRightsAreCheckedAndACLsFollow(t *testing.T) {
+func TestPermissionsAreCheckedAndACLsFollow(t *testing.T) {
 	t.Parallel()
 	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
 	source.CreateTopics(brokertest.Topic{Name: "orders"})
 	source.allow("User:app", acl.GroupResource, "*", acl.Read)
 	source.allow("User:app", acl.TopicResource, "ord*", acl.Write)
 	create := createLine(source, "orders --acls --group *")
-	target.refuses(create, "lacks Describe on the groups")
+	target.rejects(create, "lacks Describe on the groups")
 	source.allow(anonymous, acl.GroupResource, "*", acl.Describe)
 	for _, lacking := range []acl.Operation{acl.Describe, acl.DescribeConfigs, acl.Read} {
-		target.refuses(create, map[acl.Operation]string{acl.Describe: "has Describe", acl.DescribeConfigs: "needs DescribeConfigs", acl.Read: "lacks Read"}[lacking])
+		target.rejects(create, map[acl.Operation]string{acl.Describe: "has Describe", acl.DescribeConfigs: "needs DescribeConfigs", acl.Read: "lacks Read"}[lacking])
 		source.allow(anonymous, acl.TopicResource, "orders", lacking)
 	}
 	target.allow("User:own", acl.TopicResource, "orders", acl.Read)
@@ -70,9 +71,9 @@ func TestRightsAreCheckedAndACLsFollow(t *testing.T) {
 		}
 		return names
 	}
-	target.await("the ACL", func() bool { return namesOf("User:app") == "orders" })
+	testkit.Eventually(t, "the ACL", func() bool { return namesOf("User:app") == "orders" }, withinTimeout())
 	must(source.admin.DeleteACLs(t.Context(), kadm.NewACLs().Topics().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow("User:app").AllowHosts()))
-	target.await("its removal", func() bool { return namesOf("User:app") == "" })
+	testkit.Eventually(t, "its removal", func() bool { return namesOf("User:app") == "" }, withinTimeout())
 	equal(t, "own ACL", namesOf("User:own"), "orders")
 }
 
@@ -84,20 +85,20 @@ func TestEncryptedTopicAndLoginStaySecret(t *testing.T) {
 	source := startSite(t, "barnabas.encryption.key.file="+key)
 	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Configs: map[string]string{metadata.EncryptionKey: "true"}})
 	source.write("top-secret")
-	startSite(t).refuses(createLine(source, "orders"), "Encryption needs a key")
+	startSite(t).rejects(createLine(source, "orders"), "Encryption needs a key")
 
 	target := startSite(t, "barnabas.encryption.key.file="+key, "log.dirs="+filepath.Join(data, "logs"), "barnabas.audit.log.file="+filepath.Join(data, "audit"))
 	must(0, os.WriteFile(login, []byte("sasl.oauthbearer.token.endpoint.url=file://"+key), 0o600))
-	target.refuses(createLine(source, "orders --from-config "+login), "a file of the broker")
+	target.rejects(createLine(source, "orders --from-config "+login), "a file of the broker")
 	must(0, os.WriteFile(login, []byte("sasl.oauthbearer.assertion.file="+key), 0o600))
-	target.refuses(createLine(source, "orders --from-config "+login), "a mirror cannot use the client property sasl.oauthbearer.assertion.file")
+	target.rejects(createLine(source, "orders --from-config "+login), "a mirror cannot use the client property sasl.oauthbearer.assertion.file")
 	must(0, os.WriteFile(login, []byte("ssl.key.password=top-secret"), 0o600))
 	target.run(createLine(source, "orders --from-config "+login))
 	target.awaitEqual(source)
 	target.Restart()
 	source.write("top-secret")
 	target.awaitEqual(source)
-	target.refuses("mirror recopy m orders -x --save-to "+dir, "--save-in-clear")
+	target.rejects("mirror recopy m orders -x --save-to "+dir, "--save-in-clear")
 	shown := target.run("mirror describe -o json")
 	target.Stop()
 	contains(t, filesIn(data), "mirror.put ssl.key.password=[redacted]")
@@ -110,7 +111,7 @@ func startRegistry(t *testing.T) (s *site, registry *sr.Client, url string) {
 }
 
 // Both sites give the same id to another schema. The site that goes back must forget its own.
-func TestRegistryFollowsAWayBack(t *testing.T) {
+func TestRegistryFollowsAFailback(t *testing.T) {
 	t.Parallel()
 	east, eastRegistry, _ := startRegistry(t)
 	west, westRegistry, _ := startRegistry(t)
@@ -119,10 +120,10 @@ func TestRegistryFollowsAWayBack(t *testing.T) {
 	}
 	awaitSchema := func(s *site, registry *sr.Client, id int, want string) {
 		t.Helper()
-		s.await(want, func() bool {
+		testkit.Eventually(t, want, func() bool {
 			got, _ := registry.SchemaByID(t.Context(), id)
 			return got.Schema == want
-		})
+		}, withinTimeout())
 	}
 	first := register(eastRegistry, "a", `"int"`)
 	west.run(createLine(east, "_schemas"))
@@ -152,10 +153,10 @@ func TestRegistryIsNotEmptyWhileItsTopicIsDropped(t *testing.T) {
 	west.pause() // so the topic does not come back
 	west.changeTopic("_schemas", metadata.FailTopics, nil)
 	west.changeTopic("_schemas", metadata.DropTopics, nil)
-	impatient := http.Client{Timeout: 300 * time.Millisecond}
-	if response, err := impatient.Get(url + "/schemas/ids/1"); err == nil {
+	shortCtx := http.Client{Timeout: 300 * time.Millisecond}
+	if response, err := shortCtx.Get(url + "/schemas/ids/1"); err == nil {
 		response.Body.Close()
-		t.Errorf("it answers %s", response.Status)
+		t.Errorf("it responds with %s", response.Status)
 	}
 }
 
@@ -167,10 +168,10 @@ func TestSchemasKeepTheirIDs(t *testing.T) {
 	for _, line := range []string{createLine(source, "_schemas"), "mirror schemas orders* -x --from-registry " + from} {
 		target, registry, _ := startRegistry(t)
 		target.run(line)
-		target.await("the schema", func() bool {
+		testkit.Eventually(t, "the schema", func() bool {
 			s, _ := registry.SchemaByID(t.Context(), id)
 			return s.Schema == `"string"`
-		})
+		}, withinTimeout())
 		if target.topic("_schemas").IsMirror() {
 			_, err := registry.CreateSchema(t.Context(), "new", sr.Schema{Schema: `"long"`})
 			contains(t, fmt.Sprint(err), "read-only")
@@ -180,7 +181,7 @@ func TestSchemasKeepTheirIDs(t *testing.T) {
 
 func TestACLsOfGroupsAreNotCopiedByDefault(t *testing.T) {
 	source, target := startPair(t, withACLs...)
-	target.refuses(createLine(source, "orders --acls"), "--acls needs --group or --no-groups")
+	target.rejects(createLine(source, "orders --acls"), "--acls needs --group or --no-groups")
 }
 
 // startWithACLs starts a mirror of orders and of all groups, with their ACLs.
@@ -198,7 +199,7 @@ func startWithACLs(t *testing.T, groups ...string) (source, target *site) {
 
 func TestGroupWithoutNameDoesNotHoldUpACLs(t *testing.T) {
 	_, target := startWithACLs(t, "", "named")
-	target.await("the ACL", func() bool { return len(slices.Collect(inspect.Store(target.Broker).Image().ACLs())) == 1 })
+	testkit.Eventually(t, "the ACL", func() bool { return len(slices.Collect(inspect.Store(target.Broker).Image().ACLs())) == 1 }, withinTimeout())
 }
 
 func TestExpandedACLsAreBoundedInBytes(t *testing.T) {
@@ -238,19 +239,19 @@ func (s *site) aclsOf(principal string) string {
 
 func (s *site) awaitACLs(principal, want string) {
 	s.t.Helper()
-	s.await(fmt.Sprintf("the ACLs %q of %s", want, principal), func() bool { return s.aclsOf(principal) == want })
+	testkit.Eventually(s.t, fmt.Sprintf("the ACLs %q of %s", want, principal), func() bool { return s.aclsOf(principal) == want }, withinTimeout())
 }
 
 func (s *site) revoke(principal string) {
 	s.run("acl delete --force --operation All --topic orders --allow-principal " + principal)
 }
 
-// startWithRights starts a mirror of orders, on which the principals have all rights.
-func startWithRights(t *testing.T, principals ...string) (source, target *site) {
+// startWithPermissions starts a mirror of orders, on which the principals have all permissions.
+func startWithPermissions(t *testing.T, principals ...string) (source, target *site) {
 	source, target = startWithACLs(t)
 	for _, principal := range append([]string{anonymous}, principals...) {
 		source.allow(principal, acl.TopicResource, "orders", acl.All)
-		target.await("the ACL", func() bool { return strings.HasSuffix(target.aclsOf(principal), "ALLOW ALL") })
+		testkit.Eventually(t, "the ACL", func() bool { return strings.HasSuffix(target.aclsOf(principal), "ALLOW ALL") }, withinTimeout())
 	}
 	return source, target
 }
@@ -275,38 +276,38 @@ func TestRestoredWritesAreOnlyThoseOfTheFence(t *testing.T) {
 	equal(t, "a DENY of all operations", target.aclsOf("User:banned"), "DENY ALL")
 }
 
-func TestRevocationsArriveAfterAWayBack(t *testing.T) {
-	old, next := startWithRights(t, "User:x")
+func TestRevocationsArriveAfterAFailback(t *testing.T) {
+	old, next := startWithPermissions(t, "User:x")
 	next.run("mirror failover m -x")
 	old.run(createLine(next, "orders --reverse --acls --no-groups --save-to "+t.TempDir()))
 	next.revoke("User:x")
 	old.awaitACLs("User:x", "")
 }
 
-func TestDeletedTopicLosesItsCopiedRights(t *testing.T) {
-	_, target := startWithRights(t, "User:x")
+func TestDeletedTopicLosesItsCopiedPermissions(t *testing.T) {
+	_, target := startWithPermissions(t, "User:x")
 	must(target.admin.DeleteTopic(t.Context(), "orders"))
 	target.awaitACLs("User:x", "")
 }
 
-func TestTopicThatIsCopiedAnewLosesItsCopiedRights(t *testing.T) {
-	_, target := startWithRights(t, "User:x")
+func TestTopicThatIsCopiedAnewLosesItsCopiedPermissions(t *testing.T) {
+	_, target := startWithPermissions(t, "User:x")
 	target.run("mirror pause m") // so the topic does not come back, as if the source had deleted it
 	target.change(metadata.FailTopics, nil)
-	target.await("the failure", func() bool { return target.topic("orders").Mirror.State == metadata.MirrorFailed })
+	testkit.Eventually(t, "the failure", func() bool { return target.topic("orders").Mirror.State == metadata.MirrorFailed }, withinTimeout())
 	target.change(metadata.DropTopics, nil)
 	target.awaitACLs("User:x", "")
 }
 
 func TestPlanQuotesPrincipalsAndNamesHosts(t *testing.T) {
-	source, target := startWithRights(t, "User:o'neil")
+	source, target := startWithPermissions(t, "User:o'neil")
 	source.revoke("User:o'neil")
 	target.awaitPrinted("mirror failover m", `--restore-writes 'User:o'\''neil' gives it back`)
 	contains(t, target.run("mirror promote m"), "from User:o'neil at all hosts")
 }
 
 func TestGroupsDoNotHoldUpRevocationsOnTopics(t *testing.T) {
-	source, target := startWithRights(t, "User:x")
+	source, target := startWithPermissions(t, "User:x")
 	source.AddRule(brokertest.Rule{API: "ListGroups", Error: "COORDINATOR_NOT_AVAILABLE"})
 	source.revoke("User:x")
 	target.awaitACLs("User:x", "")
@@ -322,7 +323,7 @@ func TestSettingsOfGroupsAreBounded(t *testing.T) {
 	equal(t, "groups with settings", len(inspect.Store(target.Broker).Image().ConfigNames(metadata.GroupResource)), 0)
 }
 
-func TestRefusedPatternOfGroupsIsNotInTheStatus(t *testing.T) {
+func TestRejectedPatternOfGroupsIsNotInTheStatus(t *testing.T) {
 	t.Parallel()
 	source, target := startSite(t, withACLs...), startSite(t)
 	source.CreateTopics(brokertest.Topic{Name: "orders"})
@@ -333,7 +334,7 @@ func TestRefusedPatternOfGroupsIsNotInTheStatus(t *testing.T) {
 }
 
 // The source deletes the group of Kafka Connect's workers some minutes after they have stopped.
-func TestGroupThatTheSourceForgetsKeepsItsRights(t *testing.T) {
+func TestGroupThatTheSourceForgetsKeepsItsPermissions(t *testing.T) {
 	source, target := startWithACLs(t, "workers")
 	source.allow(anonymous, acl.GroupResource, "*", acl.Delete)
 	source.allow("User:connect", acl.GroupResource, "work*", acl.Read)
@@ -341,7 +342,7 @@ func TestGroupThatTheSourceForgetsKeepsItsRights(t *testing.T) {
 	source.run("group delete workers")
 	source.allow("User:later", acl.GroupResource, "never-listed", acl.Read)
 	target.awaitACLs("User:later", "ALLOW READ")
-	equal(t, "rights", target.aclsOf("User:connect"), "ALLOW READ")
+	equal(t, "permissions", target.aclsOf("User:connect"), "ALLOW READ")
 	source.run("acl delete --force --operation Read --group work --resource-pattern-type prefixed --allow-principal User:connect")
 	target.awaitACLs("User:connect", "")
 }

@@ -100,15 +100,15 @@ func (s *Service) nowMs() int64 { return s.Clock.Now().UnixMilli() }
 // change sends a change to the controller, and returns the errors of its topics by name.
 //
 // The error is for the whole change. With it, the change may or may not have been made; all changes can be sent again.
-func (s *Service) change(ctx context.Context, c metadata.MirrorChange) (refused map[string]string, err error) {
+func (s *Service) change(ctx context.Context, c metadata.MirrorChange) (rejected map[string]string, err error) {
 	results, err := s.Metadata.ChangeMirror(ctx, c)
-	refused = map[string]string{}
+	rejected = map[string]string{}
 	for i, err := range results {
 		if err != nil {
-			refused[c.Topics[i].Name] = describe(err)
+			rejected[c.Topics[i].Name] = describe(err)
 		}
 	}
-	return refused, err
+	return rejected, err
 }
 
 // describe returns the text of an error. The source may have chosen a part of it.

@@ -130,7 +130,7 @@ func (m *modelLog) truncate(offset int64) {
 	m.epochs.TruncateFromEnd(offset)
 }
 
-// fetch answers as a broker does. The last batch may be cut.
+// fetch responds as a broker does. The last batch may be truncated.
 func (m *modelLog) fetch(offset int64, lastEpoch int32, maxBytes int) *kmsg.FetchResponseTopicPartition {
 	a := kmsg.NewFetchResponseTopicPartition()
 	a.HighWatermark, a.LogStartOffset = m.end, m.start
@@ -281,13 +281,13 @@ func (h *history) failOver() error {
 		t.truncate(t.end) // a log that becomes a mirror forgets an epoch without batches
 	}
 	wasEmptied := isUndone && t.start == t.end
-	cut, err := h.recopy(false)
+	truncation, err := h.recopy(false)
 	switch {
 	case err != nil:
 		return err
-	case h.isHarmless && !t.compacted && cut.Anew:
+	case h.isHarmless && !t.compacted && truncation.Anew:
 		return errors.New("a rehearsal needs a new copy")
-	case h.isHarmless && writes == 0 && cut.HasOnlyCopy:
+	case h.isHarmless && writes == 0 && truncation.HasOnlyCopy:
 		return errors.New("a failover without writes cannot be undone without files")
 	case wasEmptied && t.start > h.source.start:
 		return errors.New("what a rehearsal has deleted is not copied again")
@@ -310,7 +310,7 @@ func (h *history) fetch(maxBytes int) error {
 		return err
 	}
 	if epoch >= 0 && t.start > start {
-		return errors.New("an answer has removed records")
+		return errors.New("a response has removed records")
 	}
 	if err != nil || a.ErrorCode != 0 || !h.copier.compared || h.copier.skipTo > 0 {
 		return err
@@ -341,32 +341,32 @@ func (h *history) fetch(maxBytes int) error {
 // saving it.
 func (h *history) recopy(anew bool) (mirrorapi.Cut, error) {
 	s, t := h.source, h.target
-	cut, err := planCut(t, s, s.compacted)
-	cut.Anew = cut.Anew || anew
+	truncation, err := planTruncation(t, s, s.compacted)
+	truncation.Anew = truncation.Anew || anew
 	before := t.from(s.start)
 	h.copier.reconnect()
 	switch {
-	case cut.Anew:
+	case truncation.Anew:
 		t.restartAt(0)
 		h.copier = copier{}
-	case cut.Empty:
-		t.restartAt(cut.Offset)
+	case truncation.Empty:
+		t.restartAt(truncation.Offset)
 	default:
-		t.truncate(cut.Offset)
+		t.truncate(truncation.Offset)
 	}
 	isLost := func(b protocol.RecordBatch) bool {
 		return !b.IsControl() && !slices.Contains(t.batches, b) && !slices.Contains(s.batches, b)
 	}
-	isSaved := cut.Anew || cut.HasOnlyCopy
+	isSaved := truncation.Anew || truncation.HasOnlyCopy
 	switch {
 	case err != nil:
-		return cut, err
+		return truncation, err
 	case t.LatestEpoch() > s.epoch:
-		return cut, errors.New("the copy keeps an epoch that the source does not have")
+		return truncation, errors.New("the copy keeps an epoch that the source does not have")
 	case !isSaved && slices.ContainsFunc(before, isLost):
-		return cut, errors.New("the only copy of a record is given up without a file")
+		return truncation, errors.New("the only copy of a record is given up without a file")
 	}
-	return cut, nil
+	return truncation, nil
 }
 
 func (h *history) run() error {

@@ -21,13 +21,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var patience = flag.Duration("patience", time.Minute, "how long a test waits for a state")
+var waitTimeout = flag.Duration("wait-timeout", time.Minute, "how long a test waits for a state")
 
 // site is a cluster of a test. The numbers of rules in the tests are those of docs/decisions/0009-mirror.md.
 type site struct {
@@ -41,6 +42,15 @@ func startSite(t *testing.T, options ...string) *site {
 	s := &site{Broker: brokertest.Start(t, append(options, "auto.create.topics.enable=false", "offsets.topic.num.partitions=3")...), t: t}
 	s.client = s.connect()
 	s.admin = kadm.NewClient(s.client)
+	bootstrap := s.Bootstrap()
+	t.Cleanup(func() {
+		if !t.Failed() {
+			return
+		}
+		// The timeout is short, because the test may have stopped this site.
+		args := []string{"mirror", "describe", "-o", "json", "-b", bootstrap, "--timeout", "2s"}
+		cli.Run(args, cli.Streams{Stdout: t.Output(), Stderr: t.Output(), Getenv: func(string) string { return "" }})
+	})
 	return s
 }
 
@@ -94,7 +104,7 @@ func (s *site) run(line string) string {
 	return out
 }
 
-func (s *site) refuses(line, reason string) {
+func (s *site) rejects(line, reason string) {
 	s.t.Helper()
 	out, ok := s.try(line)
 	contains(s.t, out, reason)
@@ -105,28 +115,21 @@ func createLine(source *site, more string) string {
 	return "mirror create m --from " + source.Bootstrap() + " --refresh 50ms --wait 1m -x " + more
 }
 
-func (s *site) await(what string, reached func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(*patience); !reached(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			state, _ := s.try("mirror describe -o json")
-			s.t.Fatalf("waited in vain for %s:\n%s", what, state)
-		}
-	}
-}
+// withinTimeout applies -wait-timeout, which TestPlantedBugsAreCaught shortens.
+func withinTimeout() testkit.Option { return testkit.Within(*waitTimeout) }
 
 func (s *site) awaitIncident(text string) {
 	s.t.Helper()
-	s.await(text, func() bool { return strings.Contains(fmt.Sprint(inspect.Node(s.Broker).Watch().Open()), text) })
+	testkit.Eventually(s.t, text, func() bool { return strings.Contains(fmt.Sprint(inspect.Node(s.Broker).Watch().Open()), text) }, withinTimeout())
 }
 
 // awaitPrinted waits until the output of a command has a text.
 func (s *site) awaitPrinted(line, text string) {
 	s.t.Helper()
-	s.await(text, func() bool {
+	testkit.Eventually(s.t, text, func() bool {
 		out, _ := s.try(line)
 		return strings.Contains(out, text)
-	})
+	}, withinTimeout())
 }
 
 func (s *site) awaitDescribed(text string) {
@@ -148,10 +151,10 @@ func (s *site) changeTopic(name string, op metadata.MirrorOp, values map[int32]i
 // pause returns when no fetcher runs any more.
 func (s *site) pause() {
 	s.run("mirror pause m")
-	s.await("the pause", func() bool {
+	testkit.Eventually(s.t, "the pause", func() bool {
 		out, _ := s.try("mirror describe -o json")
 		return !strings.Contains(out, `"compared": true`)
-	})
+	}, withinTimeout())
 }
 
 func (s *site) topic(name string) *metadata.Topic { return inspect.Store(s.Broker).Image().Topic(name) }
@@ -178,8 +181,8 @@ func (s *site) send(p protocol.Producer, timestamp int64, count int) (offset int
 	}
 	req := &kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{{Topic: "orders", TopicID: s.topic("orders").ID,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: must(b.Finish())}}}}}
-	answer := must(req.RequestWith(s.t.Context(), s.client.SeedBrokers()[0])).Topics[0].Partitions[0]
-	return answer.BaseOffset, protocol.ErrorCode(answer.ErrorCode)
+	response := must(req.RequestWith(s.t.Context(), s.client.SeedBrokers()[0])).Topics[0].Partitions[0]
+	return response.BaseOffset, protocol.ErrorCode(response.ErrorCode)
 }
 
 func (s *site) beginTransaction() *kgo.Client { return s.beginTransactionIn("orders") }
@@ -205,10 +208,10 @@ func (s *site) committed(group string) int64 {
 
 func (s *site) awaitOffset(group string, offset int64) {
 	s.t.Helper()
-	s.await(fmt.Sprint("the offset ", offset, " of ", group), func() bool { return s.committed(group) == offset })
+	testkit.Eventually(s.t, fmt.Sprint("the offset ", offset, " of ", group), func() bool { return s.committed(group) == offset }, withinTimeout())
 }
 
-// startOf and endOf return offsets of partition 0, or -1 if its leader does not answer.
+// startOf and endOf return offsets of partition 0, or -1 if its leader does not respond.
 func (s *site) startOf(topic string) int64 { return s.listed(s.admin.ListStartOffsets, topic) }
 func (s *site) endOf(topic string) int64   { return s.listed(s.admin.ListEndOffsets, topic) }
 
@@ -254,10 +257,10 @@ func contentOf(b *brokertest.Broker) string {
 // awaitEqual waits until all replicas of both sites are equal.
 func (s *site) awaitEqual(source *site) {
 	s.t.Helper()
-	s.await("equal replicas", func() bool {
+	testkit.Eventually(s.t, "equal replicas", func() bool {
 		want := contentOf(source.Broker)
 		return !slices.ContainsFunc(append(s.Brokers(), source.Brokers()...), func(b *brokertest.Broker) bool { return contentOf(b) != want })
-	})
+	}, withinTimeout())
 }
 
 // filesIn returns the content of all files below dir.

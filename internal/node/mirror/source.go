@@ -66,7 +66,7 @@ type source struct {
 // It comes from one broker, and may be out of date. So nothing is deleted because a view lacks it, and each request
 // names the leader epoch that the view has.
 type view struct {
-	from      string // the address that has answered
+	from      string // the address that has responded
 	clusterID string
 	brokers   map[int32]string
 	topics    map[string]*kmsg.MetadataResponseTopic // with the partitions in order
@@ -91,8 +91,8 @@ func (s *Service) newSource(m *metadata.Mirror) *source {
 		}}
 }
 
-// newDialer makes the login from a mirror's properties. The brokers use it with their own rights on files and their own
-// environment, so it refuses the properties that would hand a secret of the broker to the source.
+// newDialer makes the login from a mirror's properties. The brokers use it with their own permissions on files and their own
+// environment, so it rejects the properties that would hand a secret of the broker to the source.
 func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	var props []config.Property
 	for name, value := range m.Client {
@@ -123,7 +123,7 @@ func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	return interbroker.NewForeignDialer(cmp.Or(c.ClientID, "barnabas-mirror-"+m.Name), c.TLS, c.HostRule, c.Mechanism), nil
 }
 
-// checkStrictLogin refuses what security.profile=strict does not allow on this cluster's own listeners either.
+// checkStrictLogin rejects what security.profile=strict does not allow on this cluster's own listeners either.
 func checkStrictLogin(m *metadata.Mirror, settings *tls.Config, tokenEndpoint string) error {
 	algorithm, isSet := m.Client["ssl.endpoint.identification.algorithm"]
 	skipsHostNames := isSet && strings.TrimSpace(algorithm) == ""
@@ -181,7 +181,7 @@ func brokersRequest() *kmsg.MetadataRequest {
 	return &kmsg.MetadataRequest{Version: metadataVersion, Topics: []kmsg.MetadataRequestTopic{}}
 }
 
-// silenceWatch ends a request when no bytes come. A deadline for the whole answer would end every large one on a slow
+// silenceWatch ends a request when no bytes come. A deadline for the whole response would end every large one on a slow
 // link.
 type silenceWatch struct {
 	ctx    context.Context // for the request
@@ -190,7 +190,7 @@ type silenceWatch struct {
 	limit  time.Duration
 }
 
-var errSilent = errors.New("the source does not answer")
+var errSilent = errors.New("the source does not respond")
 
 // watchSilence starts a watch. Its caller must call end.
 func watchSilence(ctx context.Context, limit time.Duration) *silenceWatch {
@@ -200,8 +200,8 @@ func watchSilence(ctx context.Context, limit time.Duration) *silenceWatch {
 	return w
 }
 
-// hear serves as interbroker.Conn.OnReceive.
-func (w *silenceWatch) hear(int) { w.timer.Reset(w.limit) }
+// onReceive serves as interbroker.Conn.OnReceive.
+func (w *silenceWatch) onReceive(int) { w.timer.Reset(w.limit) }
 
 // end takes the error of the request, and returns it in plain words if the watch has caused it.
 func (w *silenceWatch) end(err error) error {
@@ -230,7 +230,7 @@ func ask[T kmsg.Response](ctx context.Context, s *source, address string, req km
 // request tries an idle connection, and then a new one. The request may so arrive twice.
 func (s *source) request(watch *silenceWatch, address string, req kmsg.Request) (kmsg.Response, error) {
 	try := func(conn *interbroker.Conn) (kmsg.Response, error) {
-		conn.OnReceive = watch.hear
+		conn.OnReceive = watch.onReceive
 		resp, err := conn.Request(watch.ctx, req)
 		if err != nil {
 			conn.Close()
@@ -302,32 +302,32 @@ func (s *source) addresses() []string {
 	return append(known[:min(len(known), 3)], shuffled(slices.Clone(s.bootstrap))...)
 }
 
-// answers reports whether a broker of the source answers before ctx ends.
+// isReachable reports whether a broker of the source responds before ctx ends.
 //
-// It asks several at once. After a disaster most addresses answer nothing at all, and asking them in turn would delay
+// It asks several at once. After a disaster most addresses do not respond at all, and asking them in turn would delay
 // the failover.
-func (s *source) answers(ctx context.Context) bool {
+func (s *source) isReachable(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var hasAnswered atomic.Bool
+	var hasResponded atomic.Bool
 	addresses := s.addresses()
 	inParallel(len(addresses), requestsAtOnce, func(i int) {
 		if _, err := ask[*kmsg.MetadataResponse](ctx, s, addresses[i], brokersRequest()); err == nil {
-			hasAnswered.Store(true)
+			hasResponded.Store(true)
 			cancel()
 		}
 	})
-	return hasAnswered.Load()
+	return hasResponded.Load()
 }
 
 // refresh reads the source's metadata.
 //
-// It asks one address after another, and publishes the first useful answer. withRights asks for the operations that the
+// It asks one address after another, and publishes the first useful response. withPermissions asks for the operations that the
 // mirror's user may do on each topic (KIP-430).
-func (s *source) refresh(ctx context.Context, withRights bool) (v *view, err error) {
+func (s *source) refresh(ctx context.Context, withPermissions bool) (v *view, err error) {
 	for _, address := range s.addresses() {
 		var resp *kmsg.MetadataResponse
-		req := &kmsg.MetadataRequest{Version: metadataVersion, IncludeTopicAuthorizedOperations: withRights}
+		req := &kmsg.MetadataRequest{Version: metadataVersion, IncludeTopicAuthorizedOperations: withPermissions}
 		if resp, err = ask[*kmsg.MetadataResponse](ctx, s, address, req); err != nil {
 			continue
 		}
@@ -366,11 +366,11 @@ type leader struct {
 	epoch   int32
 }
 
-var errNoView = errors.New("the source has not answered yet")
+var errNoView = errors.New("the source has not responded yet")
 
 // leaderOf returns the leader of the source's partition that belongs to partition n of t.
 //
-// A topic that the source does not list is only an error: it may be a lost right, or an old view. A topic with another
+// A topic that the source does not list is only an error: it may be a revoked permission, or an old view. A topic with another
 // id is a divergence.
 func (v *view) leaderOf(t *metadata.Topic, n int32) (leader, error) {
 	if v == nil {
@@ -398,7 +398,7 @@ func (v *view) leaderByName(topic string, n int32) (leader, error) {
 
 type listedOffset = kmsg.ListOffsetsResponseTopicPartition
 
-// listOffsetsRequest names the leader epoch of each partition, so that a deposed leader answers with an error and not
+// listOffsetsRequest names the leader epoch of each partition, so that a deposed leader responds with an error and not
 // with an old offset.
 func listOffsetsRequest(epochs map[protocol.TopicPartition]int32, timestamp int64,
 	isolation int8) *kmsg.ListOffsetsRequest {

@@ -53,7 +53,7 @@ func (s *source) listGroups(ctx context.Context, v *view,
 		return nil, nil
 	}
 	groups = map[string]sourceGroup{}
-	failure = s.checkGroupRights(ctx, v, patterns)
+	failure = s.checkGroupPermissions(ctx, v, patterns)
 	for _, address := range v.brokers {
 		resp, err := ask[*kmsg.ListGroupsResponse](ctx, s, address, &kmsg.ListGroupsRequest{Version: 4})
 		if err != nil {
@@ -78,7 +78,7 @@ func (s *source) listGroups(ctx context.Context, v *view,
 // findGroups asks where the coordinators of groups are (KIP-699). It leaves out the groups that the mirror's user may no
 // longer see.
 func (s *source) findGroups(ctx context.Context, v *view, names []string) (addresses map[string]string, err error) {
-	answers, err := askInParts(ctx, names, groupsInRequest,
+	responses, err := askInParts(ctx, names, groupsInRequest,
 		func(ctx context.Context, part []string) (map[string]kmsg.FindCoordinatorResponseCoordinator, error) {
 			req := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: part}
 			resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, s, v.from, req)
@@ -96,7 +96,7 @@ func (s *source) findGroups(ctx context.Context, v *view, names []string) (addre
 	}
 	addresses = map[string]string{}
 	for _, name := range names {
-		c, ok := answers[name]
+		c, ok := responses[name]
 		if errorOf(c.ErrorCode) == protocol.ErrGroupAuthorizationFailed {
 			continue
 		}
@@ -108,7 +108,7 @@ func (s *source) findGroups(ctx context.Context, v *view, names []string) (addre
 	return addresses, nil
 }
 
-// hiddenGroups says that the source refuses the groups of a pattern. The text goes into the status unfiltered, so only
+// hiddenGroups says that the source denies access to the groups of a pattern. The text goes into the status unfiltered, so only
 // the plan adds the pattern.
 type hiddenGroups struct{ pattern string }
 
@@ -116,34 +116,34 @@ func (*hiddenGroups) Error() string {
 	return "the mirror's user lacks Describe on the groups of a pattern: grant it, or use --group or --no-groups"
 }
 
-// checkGroupRights asks for one group of each pattern. A list without rights looks like a list without groups.
+// checkGroupPermissions asks for one group of each pattern. A list without permissions looks like a list without groups.
 //
-// The group need not exist: the source checks the right before it looks for the group. A right on only some groups of a
+// The group need not exist: the source checks the permission before it looks for the group. A permission on only some groups of a
 // pattern cannot be found in this way.
-func (s *source) checkGroupRights(ctx context.Context, v *view, patterns []string) error {
+func (s *source) checkGroupPermissions(ctx context.Context, v *view, patterns []string) error {
 	for _, pattern := range patterns {
 		if strings.HasPrefix(pattern, "!") {
 			continue
 		}
 		example := strings.NewReplacer("*", "barnabas-mirror", "?", "x").Replace(pattern)
-		answers, err := s.fetchOffsets(ctx, v.from, []string{example})
+		responses, err := s.fetchOffsets(ctx, v.from, []string{example})
 		if err != nil {
 			return err
 		}
-		if answers[example].err == protocol.ErrGroupAuthorizationFailed {
+		if responses[example].err == protocol.ErrGroupAuthorizationFailed {
 			return &hiddenGroups{pattern}
 		}
 	}
 	return nil
 }
 
-// groupAnswer is what the source says of one group. With an error, offsets may be missing.
-type groupAnswer struct {
+// groupResponse is what the source says of one group. With an error, offsets may be missing.
+type groupResponse struct {
 	offsets []sourceOffset
 	err     error
 }
 
-func (a *groupAnswer) add(o sourceOffset, code int16) {
+func (a *groupResponse) add(o sourceOffset, code int16) {
 	if code != 0 {
 		a.err = errorOf(code)
 	} else if o.offset >= 0 && o.Partition >= 0 {
@@ -153,7 +153,7 @@ func (a *groupAnswer) add(o sourceOffset, code int16) {
 
 // readOffsets returns the offsets of groups. After an error it goes on with the other groups.
 //
-// A group without an answer is missing from the result. It keeps its older offsets here, which is safe.
+// A group without a response is missing from the result. It keeps its older offsets here, which is safe.
 func (s *source) readOffsets(ctx context.Context, v *view,
 	groups map[string]sourceGroup) (offsets map[string][]sourceOffset, failure error) {
 	type kind struct {
@@ -167,16 +167,16 @@ func (s *source) readOffsets(ctx context.Context, v *view,
 	}
 	offsets = map[string][]sourceOffset{}
 	for k, names := range byKind {
-		fetch := func(ctx context.Context, part []string) (map[string]groupAnswer, error) {
+		fetch := func(ctx context.Context, part []string) (map[string]groupResponse, error) {
 			if k.isShare {
 				return s.readShareOffsets(ctx, v, k.address, part)
 			}
 			return s.fetchOffsets(ctx, k.address, part)
 		}
-		answers, err := askInParts(ctx, names, groupsInRequest, fetch)
+		responses, err := askInParts(ctx, names, groupsInRequest, fetch)
 		failure = cmp.Or(failure, err)
 		for _, name := range names {
-			a, ok := answers[name]
+			a, ok := responses[name]
 			if !ok {
 				failure = cmp.Or(failure, errIncomplete)
 				continue
@@ -191,7 +191,7 @@ func (s *source) readOffsets(ctx context.Context, v *view,
 }
 
 // askInParts asks one broker about many names, with a few requests at a time, since each costs a round trip. It stops
-// at the first error, and returns the answers that it has got for these names.
+// at the first error, and returns the responses that it has got for these names.
 func askInParts[T any](ctx context.Context, names []string, size int,
 	ask func(context.Context, []string) (map[string]T, error)) (map[string]T, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -202,14 +202,14 @@ func askInParts[T any](ctx context.Context, names []string, size int,
 		if ctx.Err() != nil {
 			return
 		}
-		answers, err := ask(ctx, parts[i])
+		responses, err := ask(ctx, parts[i])
 		if err != nil {
 			cancel(err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range parts[i] {
-			if a, ok := answers[name]; ok {
+			if a, ok := responses[name]; ok {
 				all[name] = a
 			}
 		}
@@ -218,8 +218,8 @@ func askInParts[T any](ctx context.Context, names []string, size int,
 }
 
 // fetchOffsets asks for all committed offsets of consumer groups (KIP-709). It does not ask for stable offsets: a job
-// that is always in a transaction would never get an answer, and its last committed offsets are what counts.
-func (s *source) fetchOffsets(ctx context.Context, address string, groups []string) (map[string]groupAnswer, error) {
+// that is always in a transaction would never get a response, and its last committed offsets are what counts.
+func (s *source) fetchOffsets(ctx context.Context, address string, groups []string) (map[string]groupResponse, error) {
 	req := &kmsg.OffsetFetchRequest{Version: 8}
 	for _, name := range groups {
 		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: name})
@@ -228,18 +228,18 @@ func (s *source) fetchOffsets(ctx context.Context, address string, groups []stri
 	if err != nil {
 		return nil, err
 	}
-	answers := map[string]groupAnswer{}
+	responses := map[string]groupResponse{}
 	for _, g := range resp.Groups {
-		a := groupAnswer{err: errorOf(g.ErrorCode)}
+		a := groupResponse{err: errorOf(g.ErrorCode)}
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
 				tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 				a.add(sourceOffset{TopicPartition: tp, offset: p.Offset, metadata: text(p.Metadata)}, p.ErrorCode)
 			}
 		}
-		answers[g.Group] = a
+		responses[g.Group] = a
 	}
-	return answers, nil
+	return responses, nil
 }
 
 // readShareOffsets returns the offsets at which share groups go on (KIP-932).
@@ -249,10 +249,10 @@ func (s *source) fetchOffsets(ctx context.Context, address string, groups []stri
 // that was listed before the lag was asked for. With any other lag, the finished records need not be the first ones,
 // and are delivered again.
 func (s *source) readShareOffsets(ctx context.Context, v *view, address string,
-	groups []string) (map[string]groupAnswer, error) {
-	answers, err := s.fetchShareOffsets(ctx, address, groups)
+	groups []string) (map[string]groupResponse, error) {
+	responses, err := s.fetchShareOffsets(ctx, address, groups)
 	leaders := map[protocol.TopicPartition]leader{}
-	for _, a := range answers {
+	for _, a := range responses {
 		for _, o := range a.offsets {
 			if !o.isDone || v.topics[o.Topic] == nil {
 				continue
@@ -263,23 +263,23 @@ func (s *source) readShareOffsets(ctx context.Context, v *view, address string,
 		}
 	}
 	if len(leaders) == 0 {
-		return answers, err
+		return responses, err
 	}
 	ends, _ := s.listOffsets(ctx, leaders, log.TimestampLatest, readCommitted) // without an end, the start offset stays
-	answers, err = s.fetchShareOffsets(ctx, address, groups)
-	for _, a := range answers {
+	responses, err = s.fetchShareOffsets(ctx, address, groups)
+	for _, a := range responses {
 		for i, o := range a.offsets {
 			if o.isDone {
 				a.offsets[i].offset = max(o.offset, ends[o.TopicPartition].Offset)
 			}
 		}
 	}
-	return answers, err
+	return responses, err
 }
 
 // fetchShareOffsets asks for the stored start offsets of share groups.
 func (s *source) fetchShareOffsets(ctx context.Context, address string,
-	groups []string) (map[string]groupAnswer, error) {
+	groups []string) (map[string]groupResponse, error) {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1}
 	for _, name := range groups {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
@@ -288,18 +288,18 @@ func (s *source) fetchShareOffsets(ctx context.Context, address string,
 	if err != nil {
 		return nil, err
 	}
-	answers := map[string]groupAnswer{}
+	responses := map[string]groupResponse{}
 	for _, g := range resp.Groups {
-		a := groupAnswer{err: errorOf(g.ErrorCode)}
+		a := groupResponse{err: errorOf(g.ErrorCode)}
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
 				tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 				a.add(sourceOffset{TopicPartition: tp, offset: p.StartOffset, isDone: p.Lag == 0}, p.ErrorCode)
 			}
 		}
-		answers[g.GroupID] = a
+		responses[g.GroupID] = a
 	}
-	return answers, nil
+	return responses, nil
 }
 
 // isCopiedGroupKey reports whether a setting of a group is copied. Those for dead letters are not: with them, the
@@ -309,7 +309,7 @@ func isCopiedGroupKey(key string) bool {
 	return slices.Contains([]string{"consumer", "share", "streams"}, kind)
 }
 
-// describeGroups returns the own settings of groups. A source that has no such settings answers with errors, which are
+// describeGroups returns the own settings of groups. A source that has no such settings responds with errors, which are
 // left out.
 func (s *source) describeGroups(ctx context.Context, address string, names []string) (map[string]described, error) {
 	return askInParts(ctx, names, resourcesInRequest, func(ctx context.Context, part []string) (map[string]described, error) {

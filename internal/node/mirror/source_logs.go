@@ -15,11 +15,11 @@ import (
 )
 
 var (
-	errIncomplete = errors.New("the source's answer is incomplete")
+	errIncomplete = errors.New("the source's response is incomplete")
 	errCollected  = errors.New("the source has not been asked yet")
 )
 
-// sourceLogs answers the questions of many partitions with few requests. The first question of a kind is asked for all
+// sourceLogs resolves the questions of many partitions with few requests. The first question of a kind is asked for all
 // partitions that are expected to ask it. It serves one response or one step, and is not safe for concurrent use.
 //
 // A copier asks as if it were alone. On a long link, a request for each of 200 partitions would take most of a minute.
@@ -32,7 +32,7 @@ type sourceLogs struct {
 	starts, ends   map[protocol.TopicPartition]listedOffset
 	boundsErr      error
 
-	// collectsEpochs makes a new question about an epoch fail with errCollected, until askCollected has asked it.
+	// collectsEpochs makes a new question about an epoch fail with errCollected, until sendCollectedQueries has asked it.
 	collectsEpochs bool
 	expectedEpochs map[string][]epochQuestion // by address; not asked for yet
 	epochEnds      map[epochQuestion]epochEnd
@@ -45,7 +45,7 @@ type epochQuestion struct {
 	epoch  int32
 }
 
-// epochEnd answers an epochQuestion: the source's newest epoch up to the asked one, and its end. Both are -1 if the
+// epochEnd is the result of an epochQuestion: the source's newest epoch up to the asked one, and its end. Both are -1 if the
 // source knows no such epoch.
 type epochEnd struct {
 	epoch  int32
@@ -115,8 +115,8 @@ func (p sourcePartition) endOfEpoch(epoch int32) (int32, int64, error) {
 	return end.epoch, end.offset, end.err
 }
 
-// askCollected asks all leaders the collected questions, and reports whether there were any.
-func (s *sourceLogs) askCollected() bool {
+// sendCollectedQueries asks all leaders the collected questions, and reports whether there were any.
+func (s *sourceLogs) sendCollectedQueries() bool {
 	addresses := sortedKeys(s.expectedEpochs)
 	for _, address := range addresses {
 		s.askForEpochs(address)
@@ -127,7 +127,7 @@ func (s *sourceLogs) askCollected() bool {
 // askForEpochs asks one broker all that is expected of it. A request can have one question for each partition, so the
 // last counts.
 //
-// Each asked question gets an answer or an error, so none is asked twice, and the passes of step.planCuts end.
+// Each asked question gets a response or an error, so none is asked twice, and the passes of step.planTruncations end.
 func (s *sourceLogs) askForEpochs(address string) {
 	questions := map[protocol.TopicPartition]epochQuestion{}
 	for _, q := range s.expectedEpochs[address] {

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func TestUnsafeLoginsAreRefused(t *testing.T) {
+func TestUnsafeLoginsAreRejected(t *testing.T) {
 	t.Setenv("KRB5CCNAME", filepath.Join(t.TempDir(), "of-the-broker"))
 	for reason, more := range map[string]map[string]string{
 		"needs a keytab": {"sasl.kerberos.service.name": "kafka",

@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// staleAfterMs is the time without an answer after which the source's end of a partition is only a lower bound.
+	// staleAfterMs is the time without a response after which the source's end of a partition is only a lower bound.
 	staleAfterMs = 10_000
 	// startTime is how long a new partition may take to begin, before that is shown as a problem.
 	startTime = 5 * time.Second
 )
 
-// patience is how long an error must last before it is an incident: three rounds, and 15 seconds at most.
-func (l *link) patience() time.Duration { return min(3*l.interval(), 15*time.Second) }
+// gracePeriod is how long an error must last before it is an incident: three rounds, and 15 seconds at most.
+func (l *link) gracePeriod() time.Duration { return min(3*l.interval(), 15*time.Second) }
 
 // report returns this broker's view of a mirror. Errors that are younger than minAge are left out.
 //
-// It asks neither the source nor another broker, so it also answers during a disaster. mirrorapi.Merge adds up the
+// It asks neither the source nor another broker, so it also works during a disaster. mirrorapi.Merge adds up the
 // views.
 func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Report {
 	r := mirrorapi.Report{Mirror: *image.Mirror(l.name)}
@@ -67,7 +67,7 @@ func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Rep
 	// Each round waits for a moment. A hold is shown only if it lasts, and is a problem only after longHold.
 	for _, what := range slices.Sorted(maps.Keys(l.holds)) {
 		h := l.holds[what]
-		if age := time.Since(h.since); age >= l.patience() || (h.isLasting && age >= minAge) {
+		if age := time.Since(h.since); age >= l.gracePeriod() || (h.isLasting && age >= minAge) {
 			r.Holds = append(r.Holds, mirrorapi.Hold{What: what.String(), Topic: h.topic, Reason: h.reason,
 				IsProblem: h.isLasting || age >= longHold})
 		}
@@ -113,13 +113,13 @@ func (l *link) describeLed(t *metadata.Topic, minAge time.Duration) (led []mirro
 		}
 		if p := copied[partitionID{t.ID, n}]; p != nil { // it is nil if this broker has only just begun to lead
 			last := p.load()
-			state.SourceEnd, state.IsStale = last.sourceEnd, last.err != nil || nowMs-last.answeredMs > staleAfterMs
+			state.SourceEnd, state.IsStale = last.sourceEnd, last.err != nil || nowMs-last.respondedMs > staleAfterMs
 			state.CaughtUpMs, state.CopiedMs = last.caughtUpMs, last.copiedMs
 			if last.heldBelow > 0 {
 				state.SourceEnd = max(state.SourceEnd, p.listedEnd.Load())
 			}
 
-			// The lag in time needs no answer of the source, so it grows while the link is down.
+			// The lag in time needs no response from the source, so it grows while the link is down.
 			state.LagMs = max(0, nowMs-cmp.Or(last.caughtUpMs, p.ledSinceMs))
 			isCopying := err == nil && last.err == nil && last.assignment.localEpoch == plog.epoch
 			state.Compared = isCopying && last.compared
@@ -165,9 +165,9 @@ func (s *Service) reports(report func(*link, *metadata.Image) mirrorapi.Report) 
 	return all
 }
 
-// patientReport leaves out the errors that may still pass.
-func (l *link) patientReport(image *metadata.Image) mirrorapi.Report {
-	return l.report(image, l.patience())
+// reportWithoutTransientErrors leaves out the errors that may still pass.
+func (l *link) reportWithoutTransientErrors(image *metadata.Image) mirrorapi.Report {
+	return l.report(image, l.gracePeriod())
 }
 
 // status returns this broker's view of all mirrors, without the topics and groups that the caller may not see.
@@ -195,7 +195,7 @@ func hideNames(r *mirrorapi.Report, may adminapi.Filter) {
 	maps.DeleteFunc(r.Skipped, func(name, _ string) bool { return isHidden(acl.Topic(name)) })
 	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return isHidden(acl.Topic(t.Name)) })
 	for i := range r.TopicStates {
-		r.TopicStates[i].Fence = nil // ACLs need another right
+		r.TopicStates[i].Fence = nil // ACLs need another permission
 	}
 	r.GroupStates = slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return isHidden(acl.Group(g.Name)) })
 	for i, g := range r.GroupStates {
@@ -213,7 +213,7 @@ func hideNames(r *mirrorapi.Report, may adminapi.Filter) {
 // There is one for each topic with a state that needs an operator, and at most one more for each mirror. A link that is
 // down would otherwise open one for each partition.
 func (s *Service) Incidents() (open []incident.Incident) {
-	for _, r := range s.reports((*link).patientReport) {
+	for _, r := range s.reports((*link).reportWithoutTransientErrors) {
 		key := incident.KindMirror + " " + r.Name
 		for _, t := range r.TopicStates {
 			if cause, do := topicIncident(r.Name, t); cause != "" {
@@ -286,7 +286,7 @@ func firstStall(r mirrorapi.Report) (cause string, names []acl.Resource) {
 // A broker reports the lag of the partitions that it leads. So the lag in records is summed over the brokers, and the
 // lag in time is their maximum.
 func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
-	reports := s.reports((*link).patientReport)
+	reports := s.reports((*link).reportWithoutTransientErrors)
 	byTopic := func(value func(mirrorapi.Topic) float64) {
 		for _, r := range reports {
 			for _, t := range r.TopicStates {
@@ -300,7 +300,7 @@ func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
 		"Offsets that the source was last seen to have and that cannot be read here, in the mirror partitions that this broker leads.")
 	byTopic(func(t mirrorapi.Topic) float64 { return float64(t.Lag()) })
 	w.Gauge("barnabas_mirror_lag_seconds",
-		"Time since these partitions were last known to have all records of the source. It grows while the source does not answer.")
+		"Time since these partitions were last known to have all records of the source. It grows while the source does not respond.")
 	byTopic(func(t mirrorapi.Topic) float64 { return t.LagTime().Seconds() })
 	w.Gauge("barnabas_mirror_problems",
 		"Topics of a mirror that differ from the source, groups that no longer follow it, and tasks that keep failing on this broker.")

@@ -25,7 +25,7 @@ import (
 //
 //	promote   compare, copy-offsets, compare, [promote], compare, settle, copy-offsets, [open]
 //	failover  inspect, [failover], settle, lower-offsets, [open]
-//	way back  plan-cuts, [fail or return], plan-cuts, apply-cuts, lower-offsets, [restart or drop]
+//	failback  plan-cuts, [fail or return], plan-cuts, apply-cuts, lower-offsets, [restart or drop]
 //
 // A step hardly waits. It starts what is needed, and reports a problem until that is done; the command asks again.
 type step struct {
@@ -46,7 +46,7 @@ func (s *Service) existingLink(name string) (*link, *metadata.Image, error) {
 
 // beginStep checks that the topics are in the states on which a command is based, and describes them.
 //
-// A broker whose metadata is behind refuses the step, and the command tries again. So no step acts on a state that
+// A broker whose metadata is behind rejects the step, and the command tries again. So no step acts on a state that
 // another command has left.
 func (s *Service) beginStep(in mirrorapi.Topics) (*step, error) {
 	l, image, err := s.existingLink(in.Mirror)
@@ -64,13 +64,13 @@ func (s *Service) beginStep(in mirrorapi.Topics) (*step, error) {
 		maps.Copy(st.values[t.Name], asked.Values)
 		topic := describeTopic(&st.report.Mirror, t)
 		topic.Led = l.describeLed(t, 0)
-		topic.Fence = nil // the source decides its size, and this answer has no pages
+		topic.Fence = nil // the source decides its size, and this response has no pages
 		st.report.TopicStates = append(st.report.TopicStates, topic)
 	}
 	return st, nil
 }
 
-// runStep answers with the topics that the request names. The lists of the whole mirror are left to Service.list, which
+// runStep responds with the topics that the request names. The lists of the whole mirror are left to Service.list, which
 // has pages.
 func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorapi.Cuts) (mirrorapi.Report, error) {
 	if len(in.Topics.Topics) == 0 {
@@ -92,9 +92,9 @@ func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorap
 	case mirrorctl.LowerOffsets:
 		err = st.forGroups(st.lower)
 	case mirrorctl.PlanCuts:
-		err = st.planCuts(ctx)
+		err = st.planTruncations(ctx)
 	case mirrorctl.ApplyCuts:
-		st.eachLed(func(p ledPartition) error { return applyCut(p, in.Cuts) })
+		st.eachLed(func(p ledPartition) error { return applyTruncation(p, in.Cuts) })
 	}
 	return st.report, err
 }
@@ -190,7 +190,7 @@ func (s *step) settle(ctx context.Context, p ledPartition) error {
 		}
 	}
 	for _, open := range p.log.openTransactions() {
-		s.Logger.Warn("A failover aborts a transaction", "mirror", s.name, "topic", p.topic.Name, "partition", n,
+		s.Logger.Warn("a failover aborts a transaction", "mirror", s.name, "topic", p.topic.Name, "partition", n,
 			"producerId", open.ProducerID, "offset", open.TxnStartOffset)
 	}
 	if err := p.log.abortTransactions(s.nowMs()); err != nil {
@@ -216,10 +216,10 @@ type sourceOffsets struct{ start, stable, end int64 }
 
 // compare asks the source for its offsets now. A partition has a problem unless it can be promoted.
 //
-// It asks the source's leaders themselves, and not what the fetchers have last seen. Their answer may be seconds old,
+// It asks the source's leaders themselves, and not what the fetchers have last seen. Their response may be seconds old,
 // and a switching topic has no fetcher.
 func (s *step) compare(ctx context.Context) error {
-	s.hurry()
+	s.speedUpRounds()
 	v, err := s.refreshView(ctx)
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func (s *step) compare(ctx context.Context) error {
 	}
 	for _, t := range s.report.TopicStates {
 		for i := range t.Led {
-			t.Led[i].SourceEnd = -1 // what a fetcher has seen is no answer to this question
+			t.Led[i].SourceEnd = -1 // what a fetcher has seen may be stale
 		}
 	}
 	logs := &sourceLogs{ctx: ctx, source: s.source}
@@ -284,7 +284,7 @@ func (s *step) compare(ctx context.Context) error {
 // comparePartition returns why a partition cannot be promoted. copied is nil if this broker has only just begun to lead
 // it.
 //
-// Equal offsets are not enough. The fetcher must have compared the last batch with the leader that has just answered.
+// Equal offsets are not enough. The fetcher must have compared the last batch with the leader that has just responded.
 func (s *step) comparePartition(p ledPartition, theirs sourceOffsets, at leader, copied *partition) error {
 	var last progress
 	if copied != nil {
@@ -331,7 +331,7 @@ func (s *step) forGroups(f func() error) error {
 // copyOffsets copies the offsets in topics that are being promoted. For topics that still copy, the step only checks
 // that the offsets can be read and written.
 func (s *step) copyOffsets(ctx context.Context) error {
-	s.hurry()
+	s.speedUpRounds()
 	v, err := s.refreshView(ctx)
 	if err != nil {
 		return err
@@ -370,7 +370,7 @@ func (s *step) checkResults(ctx context.Context) error {
 	defer cancel()
 	var last *hold
 	var timer *time.Timer // it starts with the first reason to wait, because the questions alone may take longer
-	err := s.awaitResultsTelling(ctx, offsetsRank, func(h *hold) {
+	err := s.awaitResultsAndNotify(ctx, offsetsRank, func(h *hold) {
 		last = h
 		if h != nil && timer == nil {
 			timer = time.AfterFunc(resultsWait, cancel)
@@ -392,8 +392,8 @@ func (s *step) lower() (err error) {
 	return err
 }
 
-// planCuts says for each partition what it must give up to follow the source again. The topics may be in any state.
-func (s *step) planCuts(ctx context.Context) error {
+// planTruncations says for each partition what it must give up to follow the source again. The topics may be in any state.
+func (s *step) planTruncations(ctx context.Context) error {
 	v, err := s.refreshView(ctx)
 	if err != nil {
 		return err
@@ -421,14 +421,14 @@ func (s *step) planCuts(ctx context.Context) error {
 	})
 
 	// Each pass takes every partition up to its next question about an epoch. One request then asks for all of them.
-	for isOpen := true; isOpen; isOpen = logs.askCollected() {
+	for isOpen := true; isOpen; isOpen = logs.sendCollectedQueries() {
 		s.eachLed(func(p ledPartition) error {
-			cut, err := s.planPartition(p, v, logs)
+			truncation, err := s.planPartition(p, v, logs)
 			if err != nil {
-				return err // the cut means nothing then, and the command must not refuse it
+				return err // the truncation means nothing then, and the command must not reject it
 			}
-			p.Cut = cut
-			p.Cut.Refusal = s.refusalOfCut(p, states[p.topic.Name])
+			p.Cut = truncation
+			p.Cut.Refusal = s.reasonToRejectTruncation(p, states[p.topic.Name])
 			// A read-only log takes no marker, so it would never learn that the transaction was committed.
 			if !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
 				return errors.New("a transaction is open: stop the applications that write here")
@@ -439,7 +439,7 @@ func (s *step) planCuts(ctx context.Context) error {
 	return nil
 }
 
-// planPartition is planCut, after the cases in which the whole topic must be copied anew. Partitions cannot be removed,
+// planPartition is planTruncation, after the cases in which the whole topic must be copied anew. Partitions cannot be removed,
 // so those that were added here are such a case.
 func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrorapi.Cut, error) {
 	t := p.topic
@@ -455,19 +455,19 @@ func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrora
 	}
 	// The registry cannot follow a truncation, but reads its topic again when that is copied anew.
 	isCompacted := p.log.Config().Compact || t.Name == metadata.SchemasTopic
-	cut, err := planCut(p.log, logs.of(p.name(), at), isCompacted)
+	truncation, err := planTruncation(p.log, logs.of(p.name(), at), isCompacted)
 
 	// A log is emptied if the source has deleted the batches that would show where the logs part. So the source may
 	// never have had its records.
-	cut.HasOnlyCopy = cut.HasOnlyCopy || (cut.Empty && t.Mirror.Differs)
-	return cut, err
+	truncation.HasOnlyCopy = truncation.HasOnlyCopy || (truncation.Empty && t.Mirror.Differs)
+	return truncation, err
 }
 
-// refusalOfCut says why a partition may not make its planned cut, or returns "". theirs is the state of its topic at
+// reasonToRejectTruncation says why a partition may not be truncated as planned, or returns "". theirs is the state of its topic at
 // the source.
 //
-// A refusal is final, unlike a problem: the command ends before it has changed anything.
-func (s *step) refusalOfCut(p ledPartition, theirs mirrorapi.TopicState) string {
+// A rejection is final, unlike a problem: the command ends before it has changed anything.
+func (s *step) reasonToRejectTruncation(p ledPartition, theirs mirrorapi.TopicState) string {
 	t := p.topic
 	switch {
 	case theirs.SourceCluster == s.image.ClusterID():
@@ -478,25 +478,25 @@ func (s *step) refusalOfCut(p ledPartition, theirs mirrorapi.TopicState) string 
 	return ""
 }
 
-// applyCut truncates a partition of a failed topic, unless that is done. It returns an error until the followers have
+// applyTruncation truncates a partition of a failed topic, unless that is done. It returns an error until the followers have
 // done so too, because one of them may be the next leader.
 //
-// It trusts the command with the cut, and with having saved the records. The version of the topic's state proves that
-// the log has not grown since the cut was planned.
-func applyCut(p ledPartition, cuts map[string]map[int32]mirrorapi.Cut) error {
+// It trusts the command with the truncation offset, and with having saved the records. The version of the topic's state proves that
+// the log has not grown since the truncation was planned.
+func applyTruncation(p ledPartition, truncations map[string]map[int32]mirrorapi.Cut) error {
 	if state := p.topic.Mirror.State; state != metadata.MirrorFailed {
 		return fmt.Errorf("the state is %s", state)
 	}
-	cut, ok := cuts[p.topic.Name][p.Partition.Partition]
-	if !ok || cut.Offset < 0 || cut.Offset > maxOffset {
+	truncation, ok := truncations[p.topic.Name][p.Partition.Partition]
+	if !ok || truncation.Offset < 0 || truncation.Offset > maxOffset {
 		return errors.New("the command has no valid cut for it")
 	}
-	isDone := p.End <= cut.Offset
-	if cut.Empty {
-		isDone = p.Start == cut.Offset && p.End == cut.Offset && p.log.LatestEpoch() < 0
+	isDone := p.End <= truncation.Offset
+	if truncation.Empty {
+		isDone = p.Start == truncation.Offset && p.End == truncation.Offset && p.log.LatestEpoch() < 0
 	}
 	if !isDone {
-		if err := p.log.partition.CutMirror(p.log.epoch, cut.Offset, cut.Empty); err != nil {
+		if err := p.log.partition.CutMirror(p.log.epoch, truncation.Offset, truncation.Empty); err != nil {
 			return err
 		}
 		readOffsets(p.Partition, p.log)

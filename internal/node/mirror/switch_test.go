@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -54,7 +55,7 @@ func TestNoAcknowledgedRecordIsDroppedAfterAFailover(t *testing.T) {
 	}
 }
 
-// Rule 13. The broker's timestamps cannot tell a retry from the batch of another producer, so both are stored.
+// Rule 13. The broker's timestamps cannot distinguish a retry from the batch of another producer, so both are stored.
 func TestSharedProducerIDLosesNoRecordWithLogAppendTime(t *testing.T) {
 	source, target := startPair(t)
 	source.set("message.timestamp.type", "LogAppendTime")
@@ -89,11 +90,11 @@ func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	source.write("a")
 	source.commit("ahead", 9)
 	target.run(createLine(source, "orders"))
-	target.await("the lowered offset", func() bool { return target.committed("ahead") == 1 })
+	testkit.Eventually(t, "the lowered offset", func() bool { return target.committed("ahead") == 1 }, withinTimeout())
 	source.beginTransaction()
 	target.awaitEqual(source)
 	target.commit("switched", 7)
-	target.refuses("mirror promote m --wait 1ms -x", "a transaction is open at offset 1")
+	target.rejects("mirror promote m --wait 1ms -x", "a transaction is open at offset 1")
 	source.Stop()
 	target.awaitIncident("cannot reach the source")
 	contains(t, target.run("mirror failover m"), "from offset 1")
@@ -126,7 +127,7 @@ func TestGroupsOfTheTargetAreLeftAlone(t *testing.T) {
 	source.commit("members", 3)
 	for offset := range int64(2) {
 		source.commit("team/copied", offset+1)
-		target.await("the offset", func() bool { return target.committed("team/copied") == offset+1 })
+		testkit.Eventually(t, "the offset", func() bool { return target.committed("team/copied") == offset+1 }, withinTimeout())
 	}
 	equal(t, "own offset", target.committed("own"), 1)
 	equal(t, "offset of a group with members", target.committed("members"), 0)
@@ -168,7 +169,7 @@ func TestOldSourceFollowsFromWhereTheLogsPart(t *testing.T) {
 	next.awaitEqual(old)
 	dir := t.TempDir()
 	back := createLine(next, "orders --reverse --save-to "+dir)
-	old.refuses(back, "has not promoted it")
+	old.rejects(back, "has not promoted it")
 	next.run("mirror failover m -x")
 	old.write("given up")
 	old.Cause(brokertest.Event{Kind: brokertest.NewLeader, Topic: "orders"})
@@ -178,7 +179,7 @@ func TestOldSourceFollowsFromWhereTheLogsPart(t *testing.T) {
 	next.write("new")
 	next.commit("g", 2)
 
-	old.refuses(createLine(next, "orders"), "--reverse")
+	old.rejects(createLine(next, "orders"), "--reverse")
 	old.Cause(brokertest.Event{Kind: brokertest.BrokerDown, Broker: 3})
 	old.run(back)
 	old.Cause(brokertest.Event{Kind: brokertest.BrokerUp, Broker: 3})

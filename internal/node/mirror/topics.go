@@ -63,11 +63,11 @@ type sourceBroker struct {
 	address string
 }
 
-// Request implements kmsg.Requestor. The source is not trusted, so the JSON of its answer must be short.
+// Request implements kmsg.Requestor. The source is not trusted, so the JSON of its response must be short.
 func (b sourceBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := ask[*protocol.AdminResponse](ctx, b.source, b.address, req)
 	if err == nil && len(resp.Body) > adminapi.PageBytes {
-		return nil, errors.New("the answer of the source is too long")
+		return nil, errors.New("the response of the source is too long")
 	}
 	return resp, err
 }
@@ -181,11 +181,11 @@ func (l *link) syncTopics(ctx context.Context, v *view, withSettings bool) (skip
 		}
 	}
 	if len(c.Topics) > 0 || m.Barrier > 0 { // any change lets the controller remove the barrier
-		refused, err := l.copyTopics(ctx, c)
+		rejected, err := l.copyTopics(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(skipped, refused)
+		maps.Copy(skipped, rejected)
 	}
 	l.setSkipped(skipped)
 	return skipped, nil
@@ -193,7 +193,7 @@ func (l *link) syncTopics(ctx context.Context, v *view, withSettings bool) (skip
 
 // topicsToSync returns the topics of the source that are missing here, and those that may have to change.
 //
-// A topic that was skipped is tried again in each round, so that the mirror goes on as soon as its cause is mended.
+// A topic that was skipped is tried again in each round, so that the mirror goes on as soon as its cause is fixed.
 func (l *link) topicsToSync(image *metadata.Image, v *view, withSettings bool) []string {
 	m := image.Mirror(l.name)
 	l.mu.Lock()
@@ -222,7 +222,7 @@ func (l *link) setSkipped(skipped map[string]string) {
 	l.skipped = skipped
 }
 
-// watchPromoted reports records that the source has got after a promotion. A source that does not answer is no problem
+// watchPromoted reports records that the source has got after a promotion. A source that does not respond is no problem
 // any more.
 //
 // A producer that was forgotten at the source gets acknowledgements there, and nothing copies its records any more.

@@ -61,7 +61,7 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 	options := s3.Options{
 		Region:  cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 		Retryer: aws.NopRetryer{},
-		// By default the SDK sends chunks with a checksum at their end. Some servers refuse these, or store the framing.
+		// By default the SDK sends chunks with a checksum at their end. Some servers reject these, or store the framing.
 		RequestChecksumCalculation:   aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation:   aws.ResponseChecksumValidationWhenRequired,
 		ContinueHeaderThresholdBytes: -1,
@@ -127,7 +127,7 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 	span := fmt.Sprintf("%d-%d", pos, pos+size-1)
 	input := &s3.GetObjectInput{Bucket: &b.name, Key: new(b.prefix + key), Range: new("bytes=" + span)}
 	return b.explain("read", key, b.retry(ctx, func(ctx context.Context, r *request) error {
-		r.maxAnswerSize += size
+		r.maxResponseSize += size
 		out, err := b.client.GetObject(ctx, input, r.option)
 		if errorCode(err) == codeNoSuchKey {
 			return ErrNotFound
@@ -137,7 +137,7 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 			return err
 		}
 		defer out.Body.Close()
-		// An answer without Content-Range is the whole object. The status does not tell: some servers send a range with 200.
+		// A response without Content-Range is the whole object. The status does not show that: some servers send a range with 200.
 		gotRange, gotSize := aws.ToString(out.ContentRange), aws.ToInt64(out.ContentLength)
 		isWhole := gotRange == "" && pos == 0 && gotSize == size
 		_, totalText, _ := strings.Cut(gotRange, "/")
@@ -151,7 +151,7 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 			return fmt.Errorf("got %d of %d bytes: %v", n, size, err)
 		}
 		if _, err := io.ReadFull(out.Body, make([]byte, 1)); err != io.EOF {
-			return fmt.Errorf("the answer does not end after the bytes %s", span)
+			return fmt.Errorf("the response does not end after the bytes %s", span)
 		}
 		return nil
 	}))

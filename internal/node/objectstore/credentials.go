@@ -28,7 +28,7 @@ type credentials struct {
 	chain aws.CredentialsProvider // made for the first request, because making it can ask a name server
 }
 
-// credentialsError does not unwrap, so that the answer of a service for credentials is not taken for the store's.
+// credentialsError does not unwrap, so that the response of a service for credentials is not taken for the store's.
 type credentialsError struct{ error }
 
 // Retrieve implements aws.CredentialsProvider.

@@ -16,8 +16,8 @@ func TestCallThatHangsEndsAtItsDeadlineOrWithItsContext(t *testing.T) {
 	root := t.TempDir()
 	pipe := filepath.Join(root, "k")
 	must(t, syscall.Mkfifo(pipe, 0o600))
-	impatient := open(t, Options{URL: "file://" + root, StallTimeout: 10 * time.Millisecond})
-	wantFailure(t, impatient.Read(t.Context(), "k", 0, make([]byte, 1)), "no progress")
+	shortCtx := open(t, Options{URL: "file://" + root, StallTimeout: 10 * time.Millisecond})
+	wantFailure(t, shortCtx.Read(t.Context(), "k", 0, make([]byte, 1)), "no progress")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()

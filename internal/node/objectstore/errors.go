@@ -12,7 +12,7 @@ import (
 
 var (
 	errStalled = errors.New("no progress")
-	errNotS3   = errors.New("the answer is not that of an S3 server")
+	errNotS3   = errors.New("the response is not that of an S3 server")
 )
 
 // codeNoSuchKey alone says that an object is missing. The status 404 also comes for a missing bucket, and from proxies.
@@ -26,7 +26,7 @@ func errorCode(err error) string {
 	return ""
 }
 
-// httpStatus returns 0 if there was no answer.
+// httpStatus returns 0 if there was no response.
 func httpStatus(err error) int {
 	if e, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
 		return e.HTTPStatusCode()
@@ -45,7 +45,7 @@ func isPermanent(err error) bool {
 	}
 }
 
-// explain replaces the SDK's chain of errors with the call, the cause and what to mend.
+// explain replaces the SDK's chain of errors with the call, the cause and what to fix.
 func (b *bucket) explain(verb, key string, err error) error {
 	if err == nil {
 		return nil

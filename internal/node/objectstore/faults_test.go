@@ -52,12 +52,12 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	}
 
 	o.StallTimeout = 100 * time.Millisecond
-	impatient := open(t, o)
+	shortCtx := open(t, o)
 	only(faultystore.Hang)
-	wantFailure(t, impatient.Put(ctx, "hangs", body), "no progress")
+	wantFailure(t, shortCtx.Put(ctx, "hangs", body), "no progress")
 	only(faultystore.HangInBody)
-	wantFailure(t, impatient.Read(ctx, "whole", 0, got), "no progress")
-	wantFailure(t, listError(List(ctx, impatient, "")), "no progress")
+	wantFailure(t, shortCtx.Read(ctx, "whole", 0, got), "no progress")
+	wantFailure(t, listError(List(ctx, shortCtx, "")), "no progress")
 
 	// With all faults by chance, a read fails or is right.
 	chances := faultystore.Chances{}
@@ -66,7 +66,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	}
 	proxy.Set(chances)
 	for pos := range int64(20) {
-		if err := impatient.Read(ctx, "whole", pos, got); err != nil {
+		if err := shortCtx.Read(ctx, "whole", pos, got); err != nil {
 			wantFailure(t, err, "whole")
 		} else if !bytes.Equal(got, body[pos:pos+100]) {
 			t.Errorf("wrong bytes at %d", pos)

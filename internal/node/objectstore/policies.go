@@ -41,11 +41,11 @@ func ReadPolicies(ctx context.Context, s Store, folders ...string) (p Policies, 
 		for _, rule := range rules {
 			p.addRule(rule, b.prefix+folder)
 		}
-		if err := p.addAnswerToWrite(ctx, b, folder); err != nil {
+		if err := p.addFromWriteResponse(ctx, b, folder); err != nil {
 			return p, err
 		}
 	}
-	// Servers answer with an error if the bucket has no lock, if they have no such feature, and if the right is missing.
+	// Servers respond with an error if the bucket has no lock, if they have no such feature, and if the permission is missing.
 	_ = b.retry(ctx, func(ctx context.Context, r *request) error {
 		out, err := b.client.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b.name}, r.option)
 		if err == nil && out.ObjectLockConfiguration != nil {
@@ -105,8 +105,8 @@ func canSelect(rule types.LifecycleRule, folder string) bool {
 	return strings.HasPrefix(folder, prefix) || strings.HasPrefix(prefix, folder)
 }
 
-// addAnswerToWrite notes what the server says about a new object in a folder.
-func (p *Policies) addAnswerToWrite(ctx context.Context, b *bucket, folder string) error {
+// addFromWriteResponse notes what the server says about a new object in a folder.
+func (p *Policies) addFromWriteResponse(ctx context.Context, b *bucket, folder string) error {
 	key := folder + "check-" + rand.Text()
 	out, err := b.put(ctx, key, []byte("barnabas doctor"))
 	if err != nil {

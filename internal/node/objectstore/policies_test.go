@@ -45,7 +45,7 @@ func TestOnlyRulesForOurCurrentObjectsAreReported(t *testing.T) {
 	}
 }
 
-func TestAnswerToAWriteTellsOfRulesThatCannotBeRead(t *testing.T) {
+func TestWriteResponseRevealsUnreadableRules(t *testing.T) {
 	s := open(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", `"1"`)
 		w.Header().Set("X-Amz-Expiration", "soon")

@@ -51,7 +51,7 @@ func newTransport(caFile string, hostRule tlsconf.HostRule) (*http.Transport, er
 	}), nil
 }
 
-// retry tries up to three times. The first tries have less patience, because one connection hangs more often than a store.
+// retry tries up to three times. The first tries have a shorter timeout, because one connection hangs more often than a store.
 func (b *bucket) retry(ctx context.Context, send func(context.Context, *request) error) error {
 	backoff := pace.Backoff{First: retryPause, Max: time.Second}
 	for try := 1; ; try++ {
@@ -84,9 +84,9 @@ func (b *bucket) try(parent context.Context, stallTimeout time.Duration, send fu
 
 // request is the SDK's HTTP client for one try. It follows no redirect.
 type request struct {
-	transport     *http.Transport
-	maxAnswerSize int64
-	onProgress    func()
+	transport       *http.Transport
+	maxResponseSize int64
+	onProgress      func()
 }
 
 func (r *request) option(o *s3.Options) { o.HTTPClient = r }
@@ -101,7 +101,7 @@ func (r *request) Do(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	r.onProgress()
-	resp.Body = &progressReader{ReadCloser: http.MaxBytesReader(nil, resp.Body, r.maxAnswerSize), onProgress: r.onProgress}
+	resp.Body = &progressReader{ReadCloser: http.MaxBytesReader(nil, resp.Body, r.maxResponseSize), onProgress: r.onProgress}
 	return resp, nil
 }
 

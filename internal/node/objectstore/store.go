@@ -78,7 +78,7 @@ func parseURL(text string) *url.URL {
 	return u
 }
 
-// checkKey refuses keys that could name something outside of the store. Keys can come from the store's own content.
+// checkKey rejects keys that could name something outside of the store. Keys can come from the store's own content.
 func checkKey(key string) error {
 	if !fs.ValidPath(key) || key[0] == '.' || strings.Contains(key, `\`) {
 		return fmt.Errorf("%q is not a valid key of an object", key)

@@ -51,7 +51,7 @@ func testServer(t *testing.T, kind peers.ObjectStoreKind) {
 		noCA, wrongKey, noBucket := optionsFor(server), optionsFor(server), optionsFor(server)
 		noCA.CAFile, wrongKey.CredentialsFile, noBucket.URL = "", writeCredentials(t, server.AccessKey, rand.Text()), "s3://missing"
 		wantFailure(t, Check(t.Context(), open(t, noCA)), "ca.file")
-		wantFailure(t, listError(List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a refused PUT
+		wantFailure(t, listError(List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a rejected PUT
 		wantFailure(t, listError(List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
 		wantFailure(t, open(t, noBucket).Read(t.Context(), "k", 0, make([]byte, 1)), "create the bucket")
 	})

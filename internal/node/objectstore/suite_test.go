@@ -63,7 +63,7 @@ func TestDirectory(t *testing.T) {
 
 // runSuite holds every store to the contract of Store.
 func runSuite(t *testing.T, emptyStore func() Options) {
-	for name, test := range map[string]func(*testing.T, Store){"ranges": testRanges, "lists": testLists, "refusals": testRefusals, "check": testCheck} {
+	for name, test := range map[string]func(*testing.T, Store){"ranges": testRanges, "lists": testLists, "rejections": testRejections, "check": testCheck} {
 		t.Run(name, func(t *testing.T) { test(t, open(t, emptyStore())) })
 	}
 }
@@ -107,7 +107,7 @@ func testLists(t *testing.T, s Store) {
 	wantList(t, s, "")
 }
 
-func testRefusals(t *testing.T, s Store) {
+func testRejections(t *testing.T, s Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	for _, key := range []string{"", ".", "../k", "/k", "a//k", "a/../../k", "a/"} {
 		wantFailure(t, s.Put(ctx, key, nil), "not a valid")

@@ -1,14 +1,14 @@
 // Package stats keeps the information about one broker that the console shows but Kafka's protocol has no request for:
-// metrics of the last few hours, authorization failures (refusals) of the last hour, and the broker's version, connections
+// metrics of the last few hours, authorization failures (denials) of the last hour, and the broker's version, connections
 // and certificates. It also counts and searches topics, and has the figures by which topics and groups are sorted.
 //
 // Every broker has a [Recorder]. The console of any broker sends it a [statsapi.Question] on behalf of a user, and gets an
-// answer that contains only what this user may see at that moment. The required rights are:
+// response that contains only what this user may see at that moment. The required permissions are:
 //
 //	a topic and its metrics  Describe on the topic
 //	lag in a partition       Describe on the group and on the topic
 //	a reader of a topic      Describe on the group and on the topic
-//	a refusal                Describe on the cluster and on the resource that was refused
+//	a denial                Describe on the cluster and on the resource that was denied
 //	the marks of a topic     DescribeConfigs on the topic
 //	tenants                  Describe and DescribeConfigs on the cluster
 //	everything else          Describe on the cluster

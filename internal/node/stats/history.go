@@ -16,13 +16,13 @@ const (
 	lagSeries   = 6000
 	topicSeries = 3000
 
-	// MaxBytes is an upper bound on the memory of the history and the refusals, not counting the names of groups and
+	// MaxBytes is an upper bound on the memory of the history and the denials, not counting the names of groups and
 	// topics.
 	MaxBytes = 10 << 20
 )
 
 const (
-	// liveBrokers follows the metrics of Answer.Curves. It counts the brokers that are not fenced; see Answer.LiveBrokers.
+	// liveBrokers follows the metrics of Response.Curves. It counts the brokers that are not fenced; see Response.LiveBrokers.
 	liveBrokers = statsapi.DiskUsed + 1
 	figures     = liveBrokers + 1
 )

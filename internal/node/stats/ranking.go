@@ -7,10 +7,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
-// To sort topics or groups with Kafka's requests, a client has to read the sizes or the offsets of all partitions. The answers
+// To sort topics or groups with Kafka's requests, a client has to read the sizes or the offsets of all partitions. The responses
 // in this file have one figure for each topic or group.
 
-// measure returns Answer.Measures.
+// measure returns Response.Measures.
 func (r *Recorder) measure(s *statsapi.Search, may accessCheck) map[string]int64 {
 	image, own := r.opts.Context.Image(), map[string]int64{}
 	switch s.Measure {
@@ -42,7 +42,7 @@ func (r *Recorder) measure(s *statsapi.Search, may accessCheck) map[string]int64
 	return found
 }
 
-// newestRates returns RecordsIn of the last sample, by topic. It checks no rights.
+// newestRates returns RecordsIn of the last sample, by topic. It checks no permissions.
 func (h *history) newestRates() map[string]int64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -55,7 +55,7 @@ func (h *history) newestRates() map[string]int64 {
 	return rates
 }
 
-// readers returns Answer.Readers.
+// readers returns Response.Readers.
 func (r *Recorder) readers(topic string, may accessCheck) []string {
 	if !may(acl.Describe, acl.Topic(topic)) {
 		return nil
@@ -68,7 +68,7 @@ func (r *Recorder) readers(topic string, may accessCheck) []string {
 	return groups[:min(len(groups), statsapi.MaxReaders)]
 }
 
-// groupLags returns Answer.Lags.
+// groupLags returns Response.Lags.
 func (h *history) groupLags(most int, may accessCheck) (all []statsapi.GroupLag) {
 	byTopic := map[seriesKey]int64{} // the keys have no partition
 	h.mu.RLock()

@@ -36,17 +36,17 @@ type Options struct {
 	Tenants func() []tenant.Status
 }
 
-// Recorder records one broker's metric history and its authorization failures (refusals).
+// Recorder records one broker's metric history and its authorization failures (denials).
 type Recorder struct {
-	opts     Options
-	history  *history
-	refusals refusalLog
+	opts    Options
+	history *history
+	denials denialLog
 
 	wanted chan struct{} // closed by EnableHistory
 	begin  sync.Once
 }
 
-// New returns a recorder. It records refusals immediately, but takes samples only after both Run and EnableHistory have been
+// New returns a recorder. It records denials immediately, but takes samples only after both Run and EnableHistory have been
 // called.
 func New(o Options) *Recorder {
 	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{})}
@@ -68,8 +68,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// Register adds the method that answers the console's questions.
-func (r *Recorder) Register(mux *adminapi.Mux) { adminapi.Handle(mux, adminapi.Statistics, r.answer) }
+// Register adds the method that serves the console's queries.
+func (r *Recorder) Register(mux *adminapi.Mux) { adminapi.Handle(mux, adminapi.Statistics, r.query) }
 
 // Incidents returns nothing: clients do not depend on the recorder.
 func (r *Recorder) Incidents() []incident.Incident { return nil }

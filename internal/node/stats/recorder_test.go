@@ -18,7 +18,7 @@ func everything(acl.Operation, acl.Resource) bool { return true }
 
 func ask(h *history, q statsapi.Question, may accessCheck) *statsapi.Answer {
 	a := new(statsapi.Answer)
-	h.addToAnswer(a, &q, may)
+	h.addToResponse(a, &q, may)
 	return a
 }
 
@@ -40,7 +40,7 @@ func TestSmallNumbersAreClose(t *testing.T) {
 func TestHistoryIsARing(t *testing.T) {
 	h := newHistory()
 	h.add([]reading{lag("g", "t", 0, 5)})
-	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not answer
+	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not respond
 	h.add(nil)
 	if got := ask(h, statsapi.Question{Group: "g"}, everything); !slices.Equal(got.Curves[statsapi.Lag], statsapi.Series{0, 5, 5}) || len(got.Partitions) != 1 {
 		t.Errorf("%+v", got)
@@ -56,7 +56,7 @@ func TestHistoryIsARing(t *testing.T) {
 	}
 }
 
-func TestAnswersLeaveOutWhatIsHidden(t *testing.T) {
+func TestResponsesLeaveOutWhatIsHidden(t *testing.T) {
 	h := newHistory()
 	h.add([]reading{lag("open", "open", 0, 1), lag("open", "hidden", 0, 10), lag("hidden", "open", 0, 100), lag(strings.Repeat("x", 600), "open", 0, 1000),
 		{seriesKey{figure: statsapi.RecordsIn, topic: "open"}, 2}, {seriesKey{figure: statsapi.RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: statsapi.DiskUsed}, 50}})
@@ -65,7 +65,7 @@ func TestAnswersLeaveOutWhatIsHidden(t *testing.T) {
 		t.Errorf("the totals are %v", c)
 	}
 	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves; c[statsapi.Lag][0] != 1111 || c[statsapi.RecordsIn][0] != 22 || c[statsapi.DiskUsed][0] != 50 {
-		t.Errorf("the totals with all rights are %v", c)
+		t.Errorf("the totals with all permissions are %v", c)
 	}
 	if a := ask(h, statsapi.Question{Group: "open"}, open); a.Curves[statsapi.Lag][0] != 1 || len(a.Partitions) != 1 || !a.Incomplete {
 		t.Errorf("a group: %+v", a)
@@ -82,8 +82,8 @@ func action(user, topic string) acl.Action {
 	return acl.Action{Principal: auth.User(user), Host: netip.MustParseAddr("10.0.0.1"), Operation: acl.Read, Resource: acl.Topic(topic)}
 }
 
-func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
-	var table refusalLog
+func TestClientCannotPushOutDenialsOfOthers(t *testing.T) {
+	var table denialLog
 	now := time.Unix(1_800_000_000, 0)
 	table.add(action("bob", "orders"), false, now)
 	table.add(action("bob", "orders"), false, now)
@@ -97,10 +97,10 @@ func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
 		})
 	}
 	if !has(time.Hour, "bob", "orders", 2) || !has(time.Hour, "carl", "orders", 1) || !has(time.Hour, "flood", "9999", 1) {
-		t.Error("a refusal is missing")
+		t.Error("a denial is missing")
 	}
 	if has(time.Hour+time.Second, "bob", "orders", 2) || len(table.all(now.Add(2*time.Hour))) > 0 || len(table.byClient) > 0 || table.places.Len() > 0 {
-		t.Error("old refusals are kept")
+		t.Error("old denials are kept")
 	}
 }
 
@@ -120,10 +120,10 @@ func TestMemoryIsBounded(t *testing.T) {
 	r := New(Options{})
 	r.history.add(sample)
 	for n := range 2000 {
-		r.RecordRefusal(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
+		r.RecordDenial(action(fmt.Sprintf("%0500d", n), fmt.Sprintf("%0500d", n)), acl.Decision{})
 	}
 	grown := heap() - before
-	t.Logf("%d series and %d refusals take %d KiB", len(r.history.series), len(r.refusals.byKey), grown>>10)
+	t.Logf("%d series and %d denials take %d KiB", len(r.history.series), len(r.denials.byKey), grown>>10)
 	if grown > MaxBytes {
 		t.Errorf("that is more than %d KiB", MaxBytes>>10)
 	}

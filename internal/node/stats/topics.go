@@ -10,8 +10,8 @@ import (
 )
 
 // Kafka's protocol can neither count nor search topics, so a client has to list all partitions. With 50,000 partitions that
-// takes a quarter of a second. TopicCounts and Search are therefore answered directly from the metadata, and need the same
-// Describe right as a listing.
+// takes a quarter of a second. TopicCounts and Search are therefore served directly from the metadata, and need the same
+// Describe permission as a listing.
 
 func countProblem(t *statsapi.ProblemCount, topic string, partition int) {
 	t.Count++

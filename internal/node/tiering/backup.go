@@ -221,7 +221,7 @@ func (m *Manager) backUp(ctx context.Context, p ledPartition) error {
 	return m.commitBackup(ctx, p, change)
 }
 
-// commitBackup commits an upload. The leader's notes change only afterwards, so a refusal leaves a full backup due.
+// commitBackup commits an upload. The leader's notes change only afterwards, so a rejection leaves a full backup due.
 func (m *Manager) commitBackup(ctx context.Context, p ledPartition, change metadata.RemoteLogChange) error {
 	if err := m.commit(ctx, change); err != nil {
 		return err

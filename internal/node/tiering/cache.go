@@ -12,7 +12,7 @@ import (
 const (
 	// claimTime is how long a frame is kept for a reader that is not known to be slow.
 	claimTime = 5 * time.Second
-	// failureTime is how long a failed download is the answer, before the store is asked again.
+	// failureTime is how long reads get the error of a failed download before the store is asked again.
 	failureTime = 500 * time.Millisecond
 	// roomWait is how long a reader waits if the cache has no room.
 	roomWait = 50 * time.Millisecond
@@ -78,7 +78,7 @@ type entry struct {
 	id    frameID
 	size  int64
 	ready chan struct{}
-	// earlierErr is the failure of the download before. It stays the answer until this one has ended, so that a fetch
+	// earlierErr is the failure of the previous download. Reads get it until this one has ended, so that a fetch
 	// that waits does not lose its error.
 	earlierErr error
 
@@ -88,25 +88,25 @@ type entry struct {
 	err    error
 
 	// Guarded by cache.mu.
-	arrived   time.Time     // zero during the download
-	used      time.Time     // its arrival, or the last request for it
-	place     *list.Element // nil once it has left the cache
-	users     int
-	principal string
-	isClaimed bool
-	patience  time.Duration // how long the claim lasts after used
-	isAhead   bool          // no reader has waited for it
-	wake      func()        // nil unless a reader waits
+	arrived      time.Time     // zero during the download
+	used         time.Time     // its arrival, or the last request for it
+	place        *list.Element // nil once it has left the cache
+	users        int
+	principal    string
+	isClaimed    bool
+	claimTimeout time.Duration // how long the claim lasts after used
+	isAhead      bool          // no reader has waited for it
+	wake         func()        // nil unless a reader waits
 }
 
 // download describes a frame to the cache.
 type download struct {
-	id        frameID
-	size      int64
-	principal string
-	wake      func()        // called when the frame has arrived; nil to read ahead
-	patience  time.Duration // after which the reader counts as gone
-	run       func(buf []byte) (frame, error)
+	id           frameID
+	size         int64
+	principal    string
+	wake         func()        // called when the frame has arrived; nil to read ahead
+	claimTimeout time.Duration // after which the reader counts as gone
+	run          func(buf []byte) (frame, error)
 }
 
 func newCache(limit int64, spawn func(func())) *cache {
@@ -121,7 +121,7 @@ func (c *cache) get(d download) (*entry, error) {
 	defer c.mu.Unlock()
 	e, isAhead := c.entries[d.id], d.wake == nil
 	var earlierErr error
-	// A failure is the answer for failureTime. That of a read ahead is never the answer for a reader that waits.
+	// A failure is returned for failureTime. The failure of a read-ahead is never returned to a waiting reader.
 	hasFailed := e != nil && e.err != nil
 	isFirstWait := hasFailed && e.isAhead && !isAhead
 	isFailureOld := hasFailed && time.Since(e.arrived) > failureTime
@@ -143,7 +143,7 @@ func (c *cache) get(d download) (*entry, error) {
 	}
 	c.order.MoveToBack(e.place)
 	e.used = time.Now()
-	e.patience = max(e.patience, d.patience)
+	e.claimTimeout = max(e.claimTimeout, d.claimTimeout)
 	if e.arrived.IsZero() && !isAhead {
 		e.wake, e.isAhead = d.wake, false
 	}
@@ -257,8 +257,8 @@ func (c *cache) makeRoomLocked(next *entry) bool {
 		if e.arrived.IsZero() {
 			continue
 		}
-		if away := now.Sub(e.used); e.isClaimed && away > claimTime {
-			if away > e.patience || e.size > roomForSlow {
+		if offline := now.Sub(e.used); e.isClaimed && offline > claimTime {
+			if offline > e.claimTimeout || e.size > roomForSlow {
 				c.endClaimLocked(e)
 			} else {
 				roomForSlow -= e.size

@@ -20,9 +20,9 @@ func newFrameReader(frames int64) *frameReader {
 	return &frameReader{cache: newCache(frames*int64(bufferSize), func(run func()) { go run() })}
 }
 
-func (r *frameReader) ask(object, pos int64, wake func(), patience time.Duration) (*entry, error) {
+func (r *frameReader) ask(object, pos int64, wake func(), claimTimeout time.Duration) (*entry, error) {
 	id := frameID{object: objectRef{name: objectName{base: object}}, pos: pos}
-	return r.get(download{id: id, size: blockSize, wake: wake, patience: patience, run: func([]byte) (frame, error) {
+	return r.get(download{id: id, size: blockSize, wake: wake, claimTimeout: claimTimeout, run: func([]byte) (frame, error) {
 		r.downloads.Add(1)
 		time.Sleep(20 * time.Millisecond)
 		return frame{}, r.err
@@ -72,11 +72,11 @@ func TestSlowConsumerGetsItsFrames(t *testing.T) {
 				fast++
 			}
 			if tick%600 == 0 { // once a minute
-				patience := visits.note(position{offset: slow})
-				if e, err := r.ask(2, slow, func() {}, patience); err == nil {
+				claimTimeout := visits.note(position{offset: slow})
+				if e, err := r.ask(2, slow, func() {}, claimTimeout); err == nil {
 					r.release(e, true)
 					slow++
-					visits.expect(position{offset: slow}, patience)
+					visits.expect(position{offset: slow}, claimTimeout)
 				}
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -87,8 +87,8 @@ func TestSlowConsumerGetsItsFrames(t *testing.T) {
 	})
 }
 
-// A fetch holds its error until its deadline, and reads again before it answers.
-func TestFailureIsTheAnswerUntilADownloadSucceeds(t *testing.T) {
+// A fetch holds its error until its deadline, and reads again before it responds.
+func TestFailureIsReturnedUntilADownloadSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFrameReader(16)
 		r.err = io.ErrUnexpectedEOF

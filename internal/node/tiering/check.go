@@ -237,7 +237,7 @@ type checker struct {
 	predecessor *metadata.Image // nil until a partition needs it
 }
 
-// check finds what the store has lost of a partition, and mends it in the first way that works:
+// check finds what the store has lost of a partition, and repairs it in the first way that works:
 //
 //  1. After a takeover, it adopts objects that the metadata had forgotten.
 //  2. It uploads again what the disk still has.
@@ -256,7 +256,7 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 	// The log has all that a backup needs, so a backup is replaced and never has lost ranges.
 	if remote.Backup != nil {
 		if len(losses) > 0 {
-			m.opts.Logger.Warn("The object store has lost a part of a backup, which will be made again",
+			m.opts.Logger.Warn("the object store has lost a part of a backup, which will be made again",
 				"partition", p.log.Partition())
 			p.needsFullBackup.Store(true)
 		}
@@ -300,7 +300,7 @@ func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (
 func splitLosses(l *log.Log, losses []loss, localStart int64) (gone, onDisk []loss) {
 	for _, whole := range losses {
 		border := min(max(whole.From, localStart), whole.To)
-		if border < whole.To && isCleanedAway(l, border, whole.To) {
+		if border < whole.To && isRemovedByCleaner(l, border, whole.To) {
 			border = whole.To
 		}
 		if whole.From < border {
@@ -313,9 +313,9 @@ func splitLosses(l *log.Log, losses []loss, localStart int64) (gone, onDisk []lo
 	return gone, onDisk
 }
 
-// isCleanedAway reports whether the next stable batch of a log comes after a range. Another replica may have uploaded
+// isRemovedByCleaner reports whether the next stable batch of a log comes after a range. Another replica may have uploaded
 // records there, if the topic was once compacted. No object can stand for a range without a batch.
-func isCleanedAway(l *log.Log, from, to int64) bool {
+func isRemovedByCleaner(l *log.Log, from, to int64) bool {
 	data, err := l.ReadLocal(from, 1, log.UpToLastStable, true)
 	if err != nil {
 		return false // the repair reports it
@@ -324,7 +324,7 @@ func isCleanedAway(l *log.Log, from, to int64) bool {
 	return data.Region.Size() > 0 && data.NextOffset > to
 }
 
-// noteLost puts the losses that the disk cannot mend into the metadata.
+// noteLost puts the losses that cannot be repaired from the disk into the metadata.
 // It replaces the whole list, so a range whose objects are back is no longer lost. The list opens the incident, and
 // bounds what an operator can accept. Consumers do not need it: their own reads fail at a loss.
 func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss) error {
@@ -346,14 +346,14 @@ func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata
 		return nil
 	}
 	if len(lost) > 0 {
-		m.opts.Logger.Error("Records are neither in the object store nor on the disk, and consumers stop before them",
+		m.opts.Logger.Error("records are neither in the object store nor on the disk, and consumers stop before them",
 			"partition", p.log.Partition(), "offset", lost[0].From, "end", lost[0].To, "object", firstKey)
 	}
 	return m.commit(ctx, p.newChange(remote, metadata.RemoteLogRecord{Lost: &lost}))
 }
 
 // beginRepair uploads losses that the disk has, as a pending rewrite.
-// The local segments of a missing object stay until that is committed, because seeInStore stops at the object.
+// The local segments of a missing object stay until that is committed, because verifyRemoteSegments stops at the object.
 func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss) error {
 	if len(losses) == 0 {
 		return nil
@@ -370,7 +370,7 @@ func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metad
 		}
 		next = replaceRange(next, patch)
 	}
-	m.opts.Logger.Warn("The object store has lost records, which were uploaded again", "partition", p.log.Partition(),
+	m.opts.Logger.Warn("the object store has lost records, which were uploaded again", "partition", p.log.Partition(),
 		"offset", u.written[0].BaseOffset, "objects", len(u.written))
 	m.holdRewrite(p, remote, next, u)
 	return nil
@@ -415,7 +415,7 @@ func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 	}
 	next, end := remote.Objects, int64(0)
 	for _, l := range losses {
-		if patch := cutAll(donor.Objects, max(l.From, donor.StartOffset), min(l.To, limit)); len(patch) > 0 {
+		if patch := sliceObjects(donor.Objects, max(l.From, donor.StartOffset), min(l.To, limit)); len(patch) > 0 {
 			next = replaceRange(next, patch)
 			end = patch[len(patch)-1].EndOffset
 		}
@@ -430,7 +430,7 @@ func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 			change.Epochs = append(change.Epochs, e)
 		}
 	}
-	m.opts.Logger.Info("Adopting objects from the newest checkpoint before the takeover",
+	m.opts.Logger.Info("adopting objects from the newest checkpoint before the takeover",
 		"partition", p.log.Partition())
 	return m.commit(ctx, change)
 }

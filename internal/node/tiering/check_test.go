@@ -193,7 +193,7 @@ func TestRewriteWhoseObjectIsLostIsNotCommitted(t *testing.T) {
 	p.wantRecords(want)
 }
 
-// Each history has manifests, retention, losses that the disk can mend, and garbage collections.
+// Each history has manifests, retention, losses that can be repaired from the disk, and garbage collections.
 func TestRandomHistoriesKeepAllRecords(t *testing.T) {
 	for range 4 {
 		seed := rand.Uint64()

@@ -18,8 +18,8 @@ import (
 // SilentCheckpoints is how many metadata snapshots a cluster must have missed before it counts as stopped.
 const SilentCheckpoints = 3
 
-// refusal turns an error into one whose text reaches the operator.
-func refusal(err error) error {
+// rejection turns an error into one whose text reaches the operator.
+func rejection(err error) error {
 	if _, hasMessage := errors.AsType[*protocol.Error](err); err == nil || hasMessage {
 		return err
 	}
@@ -54,7 +54,7 @@ func newestOfOthers(f ownershipFacts) *snapshotName {
 }
 
 // Status asks this broker's store who owns it. It changes nothing.
-// The answer is that of one broker. If brokers have different stores by mistake, their answers differ.
+// The response is that of one broker. If brokers have different stores by mistake, their responses differ.
 func (m *Manager) Status(ctx context.Context) adminapi.RemoteStoreStatus {
 	image := m.image.Load()
 	b := image.BucketOwnership()
@@ -161,7 +161,7 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 		if err != nil {
 			return b.Predecessor, err
 		}
-		// A twin that has forked from this metadata has other records. If it is too far ahead to tell, this cluster has
+		// A twin that has forked from this metadata has other records. If it is too far ahead to compare, this cluster has
 		// seen its snapshots from the start, and has written nothing since the fork.
 		if token, isKnown := s.image.BucketOwnership().TokenOf(b.Revision); isKnown && token != ownToken {
 			break
@@ -206,14 +206,14 @@ func (m *Manager) checkNothingIsLeftOut(ctx context.Context, predecessor metadat
 	if len(newerEnds) == 0 {
 		return nil
 	}
-	// The text names no topic, because the caller needs no right on topics.
+	// The text names no topic, because the caller needs no permission on topics.
 	return fmt.Errorf("the store has newer records of %d partitions, which this cluster lacks, as after a start from a "+
 		"backup. To get them, run `barnabas cluster restore --before %s` on empty disks. To go on without them, and use "+
 		"their offsets again, add --leave-out-newer", len(newerEnds), s.time.Add(time.Second).UTC().Format(time.RFC3339))
 }
 
 // Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in
-// it. The controller also refuses it while a topic is tiered, so a topic that is created at the same time is safe.
+// it. The controller also rejects it while a topic is tiered, so a topic that is created at the same time is safe.
 func (m *Manager) Leave(ctx context.Context, in adminapi.RemoteLeave) error {
 	if err := m.opts.Metadata.CatchUp(ctx); err != nil {
 		return err
@@ -257,7 +257,7 @@ func (m *Manager) losses(_ context.Context, may adminapi.Filter, _ adminapi.None
 }
 
 // AcceptLoss lets consumers pass over a range of lost offsets. The objects that are left of it become garbage.
-// The controller refuses a range that is not within a lost one. No command takes an acceptance back.
+// The controller rejects a range that is not within a lost one. No command takes an acceptance back.
 func (m *Manager) AcceptLoss(ctx context.Context, in adminapi.RemoteLoss) error {
 	t := m.image.Load().Topic(in.Topic)
 	p := t.Partition(in.Partition)

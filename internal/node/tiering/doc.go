@@ -18,14 +18,14 @@
 //
 //		uploaded --> committed --> settled --> dropped --> garbage --> deleted
 //		    |                                                 ^
-//		    +--(its change is refused, or its leader stops)---+
+//		    +--(its change is rejected, or its leader stops)--+
 //
 //	  - Uploaded: the store has it, and only the leader knows of it. A merge or a repair stays here for VerifyDelay
 //	    (maintain.go), and a backup of committed offsets until the other topics have caught up (hold_back.go).
 //	  - Committed: the controller has put it into the remote log. Its records count as the truth from now on.
 //	  - Settled: it is older than VerifyDelay, and a metadata snapshot has its offsets. Local segments may go.
 //	  - Dropped: it has expired or was replaced. A metadata snapshot may still reach it, so it stays for a restore.
-//	  - Garbage: neither the GC snapshot nor the metadata reaches it, and the controller would refuse to commit it.
+//	  - Garbage: neither the GC snapshot nor the metadata reaches it, and the controller would reject its commit.
 //
 // The store may lose a committed object. The leader then uploads its records again, or notes the offsets as lost
 // (check.go). Consumers stop before lost offsets until the object is back, or an operator accepts the loss.
@@ -63,7 +63,7 @@
 //
 //   - Records are in the remote log before local retention takes them from the disk. So code that needs both reads
 //     the local start offset first, and the image afterwards.
-//   - Only the controller changes a remote log. It refuses an old leader epoch, and new objects if the entries at their
+//   - Only the controller changes a remote log. It rejects an old leader epoch, and new objects if the entries at their
 //     offsets have changed since. So an upload may be planned from an old image: at worst it becomes garbage.
 //   - An object that is garbage never comes back into a remote log.
 //   - A list of the store may be late or end early. An object that it lacks is missing only if a read says so too.

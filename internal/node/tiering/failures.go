@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	failurePatience = time.Minute     // a task that fails for less time is no incident
-	hangPatience    = 5 * time.Minute // longer than all tries of one call of the store
-	readFailureLife = 2 * time.Minute // longer than all tries of a read from a store that hangs
+	failureGracePeriod = time.Minute     // a task that fails for less time is no incident
+	hangTimeout        = 5 * time.Minute // longer than all tries of one call of the store
+	readFailureLife    = 2 * time.Minute // longer than all tries of a read from a store that hangs
 
 	readTask = "read" // stands for the downloads of all consumers
 )
@@ -35,17 +35,17 @@ func (f Failure) isStale(now time.Time) bool {
 	return f.Task == readTask && now.Sub(f.Last) > readFailureLife
 }
 
-// isLasting reports whether a failure needs an operator. Reads must have failed over a whole failurePatience, because a
-// single failed read may never be repeated. A refused ownership that no retry can mend counts at once.
+// isLasting reports whether a failure needs an operator. Reads must have failed over a whole failureGracePeriod, because a
+// single failed read may never be repeated. A rejected ownership that no retry can fix counts at once.
 func (f Failure) isLasting(now time.Time) bool {
 	if f.Task == readTask {
-		return !f.isStale(now) && f.Last.Sub(f.Since) >= failurePatience
+		return !f.isStale(now) && f.Last.Sub(f.Since) >= failureGracePeriod
 	}
-	refusal, isRefusal := errors.AsType[ownership](f.Err)
-	return now.Sub(f.Since) >= failurePatience || (isRefusal && refusal.needsOperator())
+	rejection, isRejection := errors.AsType[ownership](f.Err)
+	return now.Sub(f.Since) >= failureGracePeriod || (isRejection && rejection.needsOperator())
 }
 
-// taskRun is one pass of a task. Its context has it, so that each answer of the store counts as progress.
+// taskRun is one pass of a task. Its context has it, so that each response of the store counts as progress.
 type taskRun struct {
 	now      func() time.Time
 	progress atomic.Pointer[time.Time]
@@ -115,7 +115,7 @@ func (m *Manager) report(task string, since time.Time, err error) {
 	if !isKnown || f.isStale(now) {
 		f = Failure{Task: task, Since: since}
 		if !errors.Is(err, awaitsClaim) { // that is a part of each first start
-			m.opts.Logger.Warn("Work with the object store has failed, and will be tried again",
+			m.opts.Logger.Warn("work with the object store has failed, and will be tried again",
 				"task", task, "err", err)
 		}
 	}
@@ -135,7 +135,7 @@ func (m *Manager) LastingFailures() []Failure {
 	all := maps.Clone(m.failures)
 	// A pass that hangs never reports, so it is found by the time of its last progress.
 	for task, run := range m.runs {
-		if since := *run.progress.Load(); all[task].Err == nil && now.Sub(since) >= hangPatience {
+		if since := *run.progress.Load(); all[task].Err == nil && now.Sub(since) >= hangTimeout {
 			all[task] = Failure{Task: task, Since: since, Last: now, Err: errHangs}
 		}
 	}

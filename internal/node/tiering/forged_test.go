@@ -117,7 +117,7 @@ func TestForgedSegmentCannotHaveTheOffsetsOfASealedOne(t *testing.T) {
 	}
 }
 
-func TestForgedSizesAreRefusedBeforeMemoryIsAllocated(t *testing.T) {
+func TestForgedSizesAreRejectedBeforeMemoryIsAllocated(t *testing.T) {
 	for name, child := range map[string]metadata.RemoteObject{
 		"a manifest with blocks": {Height: 1, EndOffset: 1, IndexPos: 1 << 60, ObjectSize: 1<<60 + 1},
 		"a large manifest":       {Height: 1, EndOffset: 1, ObjectSize: 1 << 20},
@@ -138,7 +138,7 @@ func TestForgedSizesAreRefusedBeforeMemoryIsAllocated(t *testing.T) {
 }
 
 // The name of a topic becomes that of a directory.
-func TestRestoreRefusesATopicNameThatIsAPath(t *testing.T) {
+func TestRestoreRejectsATopicNameThatIsAPath(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.record(&metadata.TopicRecord{Name: "../outside", ID: protocol.UUID{2}})
 	_, err := p.WriteMetadataSnapshot(t.Context())

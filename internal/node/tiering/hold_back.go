@@ -36,7 +36,7 @@ func hasPositions(topic string) bool {
 type heldBackup struct {
 	change  metadata.RemoteLogChange
 	since   time.Time
-	results *resultOffsets // nil until the leaders have answered; shared by the backups of one pass
+	results *resultOffsets // nil until the leaders have responded; shared by the backups of one pass
 }
 
 // resultOffsets has the high watermarks that the remote logs have yet to reach.
@@ -134,7 +134,7 @@ func (r *resultOffsets) dropReached(image *metadata.Image, restored []protocol.T
 	r.ends = left
 }
 
-// lowerTo returns the lower of the offsets in r and in a later answer. A partition may have lost records or been
+// lowerTo returns the lower of the offsets in r and in a later response. A partition may have lost records or been
 // emptied since, and would then never reach its offset. r may be nil.
 func (r *resultOffsets) lowerTo(later *resultOffsets) *resultOffsets {
 	if r == nil {

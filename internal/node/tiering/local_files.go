@@ -80,10 +80,10 @@ func (m *Manager) settledEnds(s *settling) *remoteEnds {
 	return s.settled
 }
 
-// hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the
+// snapshotIfDeletionWaits writes a metadata snapshot if local files wait for nothing else. With the default intervals, the
 // regular snapshots come first. Any broker may do this, not only the keeper. freesMore reports whether more files could
 // go if other ends were the settled ones.
-func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore func(*remoteEnds) bool) error {
+func (m *Manager) snapshotIfDeletionWaits(ctx context.Context, s *settling, freesMore func(*remoteEnds) bool) error {
 	image := m.image.Load()
 	b := image.BucketOwnership()
 	lacksOnlySnapshot := m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version < s.candidate.version
@@ -96,11 +96,11 @@ func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore fun
 	return m.writeSnapshot(ctx, ownerOf(b), false)
 }
 
-// readBackSettled reads new remote segments once more, because most small stores do not sync. So a loss is mended
+// readBackSettled reads new remote segments once more, because most small stores do not sync. So a loss is repaired
 // within minutes, although the local files may stay for days.
 // It proves nothing for a deletion, which reads the segments again.
 func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *remoteEnds) error {
-	seen, err := m.seeInStore(ctx, p.id, p.readBack, settled.end[p.id], func(int64) bool { return true })
+	seen, err := m.verifyRemoteSegments(ctx, p.id, p.readBack, settled.end[p.id], func(int64) bool { return true })
 	p.readBack = max(p.readBack, seen)
 	if isLoss(err) {
 		p.readBack = settled.end[p.id] // the check takes over
@@ -108,13 +108,13 @@ func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *
 	return err
 }
 
-// seeInStore reads the indexes of the remote segments from one offset to another, and returns the offset up to which
+// verifyRemoteSegments reads the indexes of the remote segments from one offset to another, and returns the offset up to which
 // it has seen all. It stops at an error, at a gap, and at an object that is too young to be trusted. After
 // segmentsPerProof it also stops at the first offset for which isEnough is true.
 //
 // It walks the present remote log and uses no cache. Offsets below the start offset and accepted losses count as seen.
 // The result is also valid together with an error.
-func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from, to int64,
+func (m *Manager) verifyRemoteSegments(ctx context.Context, id metadata.PartitionID, from, to int64,
 	isEnough func(seen int64) bool) (seen int64, _ error) {
 	image := m.image.Load()
 	remote := image.RemoteLog(id)
@@ -169,7 +169,7 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 		readErr := m.forEach(some, forSmallRequests(m.opts.Settings().CopyThreads), func(p ledPartition) error {
 			start := p.log.LocalStartOffset()
 			_, firstEnd := p.log.SegmentAround(start)
-			seen, err := m.seeInStore(ctx, p.id, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
+			seen, err := m.verifyRemoteSegments(ctx, p.id, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
 			mu.Lock()
 			defer mu.Unlock()
 			proven[p.id] = min(seen, wanted[p.id])

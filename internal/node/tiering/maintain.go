@@ -87,7 +87,7 @@ func (m *Manager) beginRewrite(ctx context.Context, p ledPartition) error {
 	merge := func(parts []*metadata.RemoteObject) ([]*metadata.RemoteObject, error) {
 		return u.merge(ctx, p, &remote, parts)
 	}
-	next, err := u.carryOut(ctx, planRewrite(remote.Objects, mergeLimitsOf(p.log.Config(), &remote)), merge)
+	next, err := u.executeRewrite(ctx, planRewrite(remote.Objects, mergeLimitsOf(p.log.Config(), &remote)), merge)
 	if err == nil {
 		m.holdRewrite(p, &remote, next, u)
 	}
@@ -105,9 +105,9 @@ func (m *Manager) holdRewrite(p ledPartition, remote *metadata.RemoteLog, next [
 // mergeFunc returns the segments that take the place of parts.
 type mergeFunc func(parts []*metadata.RemoteObject) ([]*metadata.RemoteObject, error)
 
-// carryOut uploads what a plan needs, and returns the new entries of the remote log.
+// executeRewrite uploads what a plan needs, and returns the new entries of the remote log.
 // Nothing is committed here, so after an error all that it has uploaded is garbage.
-func (u *uploader) carryOut(ctx context.Context, plan rewritePlan, merge mergeFunc) (
+func (u *uploader) executeRewrite(ctx context.Context, plan rewritePlan, merge mergeFunc) (
 	_ []*metadata.RemoteObject, err error) {
 	var folded, kept []*metadata.RemoteObject
 	for i, segments := range plan.groups {
@@ -174,14 +174,14 @@ func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.R
 	}
 	// Batches without a timestamp keep the time of their first upload.
 	var all metadata.RemoteObject
-	sumUp(&all, parts)
+	summarizeChildren(&all, parts)
 	for _, o := range merged {
 		o.OldestMs, o.NewestMs = all.OldestMs, all.NewestMs
 	}
 	return merged, nil
 }
 
-// commitRewrite ends the pending rewrite of a partition, unless the store does not answer.
+// commitRewrite ends the pending rewrite of a partition, unless the store does not respond.
 // The next pass then goes on with the objects that are left. If the store has lost one, the rewrite is given up, and
 // the old objects stay in the remote log.
 func (m *Manager) commitRewrite(ctx context.Context, p ledPartition) error {

@@ -20,7 +20,7 @@ import (
 // Options of a Manager. Store, OperatorKeys and Rand may be nil. Without a Store, so may Metadata and Cluster.
 type Options struct {
 	NodeID int32
-	// Store is nil on a broker that has none. Such a broker still knows the remote logs, so it gives no wrong answers.
+	// Store is nil on a broker that has none. Such a broker still knows the remote logs, so its responses are never wrong.
 	Store        objectstore.Store
 	Metadata     metadata.TieringCommands
 	Cluster      Cluster

@@ -239,9 +239,9 @@ func Walk(ctx context.Context, store objectstore.Store, image *metadata.Image, r
 	return nil
 }
 
-// sumUp sets the figures of a manifest to those of its children, of which there is at least one.
+// summarizeChildren sets the figures of a manifest to those of its children, of which there is at least one.
 // Retention and searches by time decide by these figures, and so pass over a manifest without reading it.
-func sumUp(manifest *metadata.RemoteObject, children []*metadata.RemoteObject) {
+func summarizeChildren(manifest *metadata.RemoteObject, children []*metadata.RemoteObject) {
 	first := children[0]
 	manifest.OldestMs, manifest.NewestMs = first.OldestMs, first.NewestMs
 	manifest.MaxTimestamp = first.MaxTimestamp

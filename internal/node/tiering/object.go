@@ -29,7 +29,7 @@ func Folders() []string { return []string{dataPrefix, statePrefix, ownerPrefix} 
 // errDamaged says that the store has returned other bytes than it was given.
 var errDamaged = errors.New("the object is damaged")
 
-// isLoss reports whether the store has answered, and no longer has the object as it was written.
+// isLoss reports whether the store has responded, and no longer has the object as it was written.
 // Any other error, such as a timeout or a missing bucket, says nothing about the object. It must lead to another try,
 // and never to a repair or a lost range.
 func isLoss(err error) bool {
@@ -241,7 +241,7 @@ func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 	return x, nil
 }
 
-// checkBlock refuses batches outside the offsets of their object. Forged ones would hide those of a sealed object.
+// checkBlock rejects batches outside the offsets of their object. Forged ones would hide those of a sealed object.
 func checkBlock(batches []byte, o *metadata.RemoteObject) error {
 	name := nameOf(o)
 	within, err := batchesBetween(batches, name.base, name.end)

@@ -169,7 +169,7 @@ var ownershipTexts = map[ownership][2]string{
 
 func (o ownership) Error() string { return ownershipTexts[o][1] }
 
-// unlessIntended returns nil for a cluster that an operator has told not to write to its store.
+// unlessIntended returns nil for a cluster that an operator has instructed not to write to its store.
 // Such a cluster has no incident for the work that it leaves undone.
 func unlessIntended(err error) error {
 	if err == readsOnly || err == hasLeft {
@@ -195,7 +195,7 @@ type ownershipFacts struct {
 // The first case that applies decides, so each group of cases relies on those above it.
 //
 // A rival is another cluster with its own claim. A twin has the same claim as this cluster, because both come from the
-// same disks. Only the names of its snapshots tell it apart.
+// same disks. Only the names of its snapshots distinguish it.
 func decideOwnership(f ownershipFacts) ownership {
 	b, own, owners := f.bucket, ownerOf(f.bucket), f.store.owners()
 	hasRival := slices.ContainsFunc(owners, func(o owner) bool { return o.isRivalOf(own) })
@@ -303,7 +303,7 @@ func (m *Manager) checkOwnership(ctx context.Context) error {
 			if decision == owned {
 				return nil
 			}
-			err = m.actOn(ctx, decision, f)
+			err = m.applyOwnership(ctx, decision, f)
 		} else if image.BucketOwnership().State == metadata.BucketLeft {
 			err = hasLeft // the store may be gone
 		}
@@ -314,12 +314,12 @@ func (m *Manager) checkOwnership(ctx context.Context) error {
 	return awaitsClaim
 }
 
-// actOn takes the step that a decision allows, after which the caller looks again. If there is none, it returns the
+// applyOwnership takes the step that a decision allows, after which the caller looks again. If there is none, it returns the
 // decision.
 //
 // A claim takes three steps: the metadata gets the new generation, the store gets the claim, and the metadata notes
 // that. After a crash between two of them, decideOwnership finds the next one from the metadata and the store.
-func (m *Manager) actOn(ctx context.Context, decision ownership, f ownershipFacts) error {
+func (m *Manager) applyOwnership(ctx context.Context, decision ownership, f ownershipFacts) error {
 	b := f.bucket
 	switch decision {
 	case mayBeginClaim:
@@ -368,7 +368,7 @@ func (m *Manager) changeBucket(ctx context.Context, own owner, change func(*meta
 			return awaitsClaim
 		}
 		change(&b)
-		// A refusal brings a broker that was behind up to date.
+		// A rejection brings a broker that was behind up to date.
 		err := m.opts.Metadata.ChangeBucketOwnership(ctx, b.Next(m.random()))
 		if !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
 			return err

@@ -34,7 +34,7 @@ type tieredPartition struct {
 	log      *log.Log
 	now      time.Time
 	settings Settings
-	// results is the answer of the other leaders to HighWatermarks.
+	// results is the response of the other leaders to HighWatermarks.
 	results map[protocol.TopicPartition]int64
 	// isOvertaken lets another change of the bucket's ownership come just before the next one.
 	isOvertaken bool
@@ -106,7 +106,8 @@ func (p *tieredPartition) record(records ...metadata.Record) {
 	draft = metadata.NewDraft(p.empty)
 	for r := range image.Records() {
 		r, _, err := metadata.ParseRecord(metadata.AppendRecord(nil, r))
-		p.must(errors.Join(err, draft.Apply(r)))
+		p.must(err)
+		p.must(draft.Apply(r))
 	}
 	image, _ = draft.Finish(image.Version())
 	p.Apply(nil, image)

@@ -17,7 +17,7 @@ import (
 )
 
 // ledPartition is a partition that this broker leads.
-// It is a view for one pass, and the leadership may end during that pass. The controller and the log then refuse its
+// It is a view for one pass, and the leadership may end during that pass. The controller and the log then reject its
 // leader epoch.
 type ledPartition struct {
 	id  metadata.PartitionID
@@ -141,7 +141,7 @@ func (m *Manager) requestCheck(id metadata.PartitionID) {
 }
 
 // newChange returns a change of the remote log from which it was planned.
-// The end offset of that remote log is a condition of the change, so an append that arrives twice is refused.
+// The end offset of that remote log is a condition of the change, so an append that arrives twice is rejected.
 func (p ledPartition) newChange(planned *metadata.RemoteLog, r metadata.RemoteLogRecord) metadata.RemoteLogChange {
 	r.PartitionID = p.id
 	return metadata.RemoteLogChange{RemoteLogRecord: r, LeaderEpoch: p.leaderEpoch, PreviousEnd: planned.EndOffset()}

@@ -85,9 +85,9 @@ func (l mergeLimits) firstRun(segments []*metadata.RemoteObject) (count int, isO
 	return len(segments), true
 }
 
-// mergedNow returns how many of the newest segments of an open run are merged now. The oldest of them must at least
+// countToMergeNow returns how many of the newest segments of an open run are merged now. The oldest of them must at least
 // double, so a batch is uploaded a logarithmic number of times. Nothing is merged whose run will be closed soon anyway.
-func (l mergeLimits) mergedNow(run []*metadata.RemoteObject) (count int) {
+func (l mergeLimits) countToMergeNow(run []*metadata.RemoteObject) (count int) {
 	var newer int64
 	for n := 1; n <= len(run); n++ {
 		size := run[len(run)-n].Size
@@ -125,7 +125,7 @@ func planRewrite(objects []*metadata.RemoteObject, limits mergeLimits) rewritePl
 	for len(rest) > 0 && merges < maxMerges {
 		count, isOpen := limits.firstRun(rest)
 		if isOpen {
-			newest = limits.mergedNow(rest)
+			newest = limits.countToMergeNow(rest)
 			break
 		}
 		if count > 1 {
@@ -166,11 +166,11 @@ func replaceRange(objects, patch []*metadata.RemoteObject) []*metadata.RemoteObj
 		return objects
 	}
 	from, to := patch[0].BaseOffset, patch[len(patch)-1].EndOffset
-	return slices.Concat(cutAll(objects, 0, from), patch, cutAll(objects, to, math.MaxInt64))
+	return slices.Concat(sliceObjects(objects, 0, from), patch, sliceObjects(objects, to, math.MaxInt64))
 }
 
-// cutAll returns the parts of objects from one offset to below another.
-func cutAll(objects []*metadata.RemoteObject, from, to int64) (parts []*metadata.RemoteObject) {
+// sliceObjects returns the parts of objects from one offset to below another.
+func sliceObjects(objects []*metadata.RemoteObject, from, to int64) (parts []*metadata.RemoteObject) {
 	for _, o := range objects {
 		if part := o.Cut(from, to); part != nil {
 			parts = append(parts, part)

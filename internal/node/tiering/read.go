@@ -58,9 +58,9 @@ func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, principal string
 		return nil, log.ErrRemoteUnavailable // the records were deleted a moment ago, which the next read says
 	}
 	r := &reader{m: m, store: s, remote: &remote, localStart: localStart, minTimestamp: minTimestamp,
-		principal: principal, wake: l.WakeReaders, patience: claimTime}
+		principal: principal, wake: l.WakeReaders, claimTimeout: claimTime}
 	if r.isConsumer() {
-		r.patience = m.visits.note(position{remote.PartitionID, offset})
+		r.claimTimeout = m.visits.note(position{remote.PartitionID, offset})
 	}
 	return r.findBlock(offset)
 }
@@ -74,9 +74,9 @@ type reader struct {
 	minTimestamp int64 // [log.AnyTimestamp] for a consumer
 
 	// For the caches; see download.
-	principal string
-	wake      func()
-	patience  time.Duration
+	principal    string
+	wake         func()
+	claimTimeout time.Duration
 }
 
 func (r *reader) isConsumer() bool { return r.minTimestamp == log.AnyTimestamp }
@@ -163,7 +163,7 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 // release ends the use of a block. A consumer that has not read all of it will come back for the rest.
 func (r *reader) release(e *entry, block *log.RemoteBlock) {
 	if r.isConsumer() {
-		r.m.visits.expect(position{r.store.id, block.NextOffset}, r.patience)
+		r.m.visits.expect(position{r.store.id, block.NextOffset}, r.claimTimeout)
 	}
 	r.m.blocks.release(e, block.NextOffset >= block.EndOffset)
 }
@@ -261,7 +261,7 @@ func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, e
 		}
 		return f, nil
 	}
-	return download{id: id, size: size, principal: r.principal, wake: r.wake, patience: r.patience, run: reported}
+	return download{id: id, size: size, principal: r.principal, wake: r.wake, claimTimeout: r.claimTimeout, run: reported}
 }
 
 // readFrame downloads a frame within the limit of the rate.

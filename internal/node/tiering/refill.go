@@ -46,7 +46,7 @@ func (m *Manager) Refill(ctx context.Context) error {
 			return err
 		}
 	}
-	m.opts.Logger.Info("Restoring compacted partitions from the object store", "partitions", len(waiting))
+	m.opts.Logger.Info("restoring compacted partitions from the object store", "partitions", len(waiting))
 	return inParallel(waiting, m.opts.Settings().ReaderThreads, func(l *metadata.RemoteLog) error {
 		s, err := m.partitionStore(image, l.PartitionID)
 		if err != nil {

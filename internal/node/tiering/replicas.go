@@ -33,7 +33,7 @@ type spareRange struct {
 	follower *log.Log
 	aside    *log.SetAside
 
-	// The result of the look into the store: it has the offsets below seen, and err has stopped the look there.
+	// Set by verifySpareRange: the store has the offsets below seen, and err stopped the verification there.
 	seen int64
 	err  error
 }
@@ -48,7 +48,7 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 	for some := range slices.Chunk(spare, partitionsPerProof) {
 		// A loss is no failure here, so that lost objects of some partitions do not hold back the others.
 		readErr := inParallel(some, forSmallRequests(m.opts.Settings().CopyThreads), func(r *spareRange) error {
-			m.seeSpare(ctx, r, settled)
+			m.verifySpareRange(ctx, r, settled)
 			if isLoss(r.err) {
 				return nil
 			}
@@ -66,11 +66,11 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 		if m.image.Load().BucketOwnership().Generation != settled.generation {
 			return false, err
 		}
-		hasMore, freeErr := m.freeProven(some)
+		hasMore, freeErr := m.deleteVerifiedRanges(some)
 		more = more || hasMore
 		err = cmp.Or(err, freeErr)
 	}
-	snapshotErr := m.hastenSnapshot(ctx, &m.spareSettling, func(present *remoteEnds) bool {
+	snapshotErr := m.snapshotIfDeletionWaits(ctx, &m.spareSettling, func(present *remoteEnds) bool {
 		waits := func(r *spareRange) bool { return r.endIn(present) > max(r.from, r.endIn(settled)) }
 		return slices.ContainsFunc(spare, waits)
 	})
@@ -108,13 +108,13 @@ func (m *Manager) spareRanges() (spare []*spareRange) {
 // endIn returns the end of that part of the range which the remote log covers.
 func (r *spareRange) endIn(ends *remoteEnds) int64 { return min(r.to, ends.next[r.id]) }
 
-// seeSpare looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a
-// whole: the look waits until all of it has settled, and does not stop after segmentsPerProof.
-func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *remoteEnds) {
+// verifySpareRange looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a
+// whole: the verification waits until all of it has settled, and does not stop after segmentsPerProof.
+func (m *Manager) verifySpareRange(ctx context.Context, r *spareRange, settled *remoteEnds) {
 	to := r.endIn(settled)
 	canFreePart := r.follower != nil && to > r.from
 	if to == r.to || canFreePart {
-		r.seen, r.err = m.seeInStore(ctx, r.id, r.from, to, func(int64) bool { return r.follower != nil })
+		r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, r.from, to, func(int64) bool { return r.follower != nil })
 		r.seen = min(r.seen, to)
 	}
 	// The leader has found a gap after the last object. The operator must learn of this copy before giving the gap up.
@@ -124,11 +124,11 @@ func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *remoteEn
 	}
 }
 
-// hasResult reports whether freeProven has something to do or to report for a range.
+// hasResult reports whether deleteVerifiedRanges has something to do or to report for a range.
 func (r *spareRange) hasResult() bool { return r.seen > r.from || isLoss(r.err) }
 
-// freeProven deletes what the store was seen to have. The caller has checked the ownership since.
-func (m *Manager) freeProven(ranges []*spareRange) (more bool, err error) {
+// deleteVerifiedRanges deletes what the store was seen to have. The caller has checked the ownership since.
+func (m *Manager) deleteVerifiedRanges(ranges []*spareRange) (more bool, err error) {
 	var starts []log.StartChange
 	for _, r := range ranges {
 		if r.aside != nil {
@@ -186,7 +186,7 @@ func (m *Manager) saveUntieredAsides() error {
 func (m *Manager) saveAside(aside log.SetAside) error {
 	path, err := m.opts.Logs.SaveAside(aside)
 	if err == nil {
-		m.opts.Logger.Error("The object store lacks records that a replica has given up, so their files are kept",
+		m.opts.Logger.Error("the object store lacks records that a replica has given up, so their files are kept",
 			"offset", aside.From, "end", aside.To, "savedTo", path)
 	}
 	return err

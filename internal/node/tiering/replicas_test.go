@@ -65,7 +65,7 @@ func TestFollowerDeletesOnlyWhileTheClusterOwnsTheStore(t *testing.T) {
 
 func TestFollowerAppliesRetentionWithoutTheStore(t *testing.T) {
 	p := uploadedSegments(t, 4)
-	p.objects.err = errors.New("the store is away")
+	p.objects.err = errors.New("the store is offline")
 	p.follow(4)
 	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: 3})
 	p.passMinute()
@@ -84,18 +84,18 @@ func (p *tieredPartition) reopenedLogs() *log.Manager {
 
 func TestLogThatBeginsAgainDeletesOnlyOnProof(t *testing.T) {
 	beginnings := map[string]func(*tieredPartition){
-		"a leader with a short log": (*tieredPartition).elect,
-		"a follower that was away":  func(p *tieredPartition) { p.must(p.log.TruncateFullyAndStartAt(4, p.log.LeaderEpoch())) },
+		"a leader with a short log":   (*tieredPartition).elect,
+		"a follower that was offline": func(p *tieredPartition) { p.must(p.log.TruncateFullyAndStartAt(4, p.log.LeaderEpoch())) },
 	}
 	fates := map[string]struct {
 		happen         func(*tieredPartition)
 		waiting, saved int
 	}{
-		"the store is whole":  {func(*tieredPartition) {}, 0, 0},
-		"the store is away":   {func(p *tieredPartition) { p.objects.err = errors.New("away") }, 1, 0},
-		"an object is lost":   {func(p *tieredPartition) { delete(p.objects.all, p.segmentKey(1)) }, 0, 1},
-		"a later one is lost": {func(p *tieredPartition) { delete(p.objects.all, p.segmentKey(3)) }, 0, 0},
-		"tiering has ended":   {func(p *tieredPartition) { p.setTiered("false") }, 0, 1},
+		"the store is whole":   {func(*tieredPartition) {}, 0, 0},
+		"the store is offline": {func(p *tieredPartition) { p.objects.err = errors.New("offline") }, 1, 0},
+		"an object is lost":    {func(p *tieredPartition) { delete(p.objects.all, p.segmentKey(1)) }, 0, 1},
+		"a later one is lost":  {func(p *tieredPartition) { delete(p.objects.all, p.segmentKey(3)) }, 0, 0},
+		"tiering has ended":    {func(p *tieredPartition) { p.setTiered("false") }, 0, 1},
 	}
 	for beginning, begin := range beginnings {
 		for fate, tt := range fates {

@@ -248,7 +248,7 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 func withoutLosses(remote metadata.RemoteLog, losses []loss) *metadata.RemoteLog {
 	if remote.Backup != nil {
 		end := losses[0].From
-		remote.Objects, remote.CompleteMs = cutAll(remote.Objects, 0, end), 0
+		remote.Objects, remote.CompleteMs = sliceObjects(remote.Objects, 0, end), 0
 		remote.Epochs = slices.DeleteFunc(slices.Clone(remote.Epochs), func(e metadata.EpochStart) bool {
 			return e.StartOffset >= end
 		})

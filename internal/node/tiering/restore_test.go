@@ -182,7 +182,7 @@ func TestRestoreUndoesADeletionForADay(t *testing.T) {
 	}
 }
 
-func TestRestoreThatWouldFailIsRefusedByItsPlan(t *testing.T) {
+func TestRestoreThatWouldFailIsRejectedByItsPlan(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()
 	p.objects.all[p.image.Load().BucketOwnership().Newest.Key] = make([]byte, maxRestoreSize+1)

@@ -62,9 +62,9 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 		}
 	}
 	if len(changes) > 0 {
-		_, err = m.opts.Metadata.ChangeRemoteLogs(ctx, changes) // the next pass repeats what is refused
+		_, err = m.opts.Metadata.ChangeRemoteLogs(ctx, changes) // the next pass repeats what is rejected
 	}
-	// The logs follow the new image and not the changes, of which the controller may have refused some.
+	// The logs follow the new image and not the changes, of which the controller may have rejected some.
 	var starts []log.StartChange
 	for _, p := range led {
 		start := min(m.remoteLog(p.id).StartOffset, p.log.HighWatermark())
@@ -138,7 +138,7 @@ func (m *Manager) expireInManifest(ctx context.Context, p ledPartition) error {
 		return nil
 	}
 	part := first.Cut(start, first.EndOffset)
-	sumUp(part, kept) // Cut has only estimated the size, and has kept the times of the whole
+	summarizeChildren(part, kept) // Cut has only estimated the size, and has kept the times of the whole
 	defer p.log.WakeReaders()
 	record := metadata.RemoteLogRecord{StartOffset: start, Objects: []*metadata.RemoteObject{part}}
 	change := p.newChange(&remote, record)

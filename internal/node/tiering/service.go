@@ -31,7 +31,7 @@ func (m *Manager) Register(mux *adminapi.Mux) {
 
 func asHandler[In any](command func(context.Context, In) error) adminapi.Handler[In, adminapi.None] {
 	return func(ctx context.Context, _ adminapi.Filter, in In) (adminapi.None, error) {
-		return adminapi.None{}, refusal(command(ctx, in))
+		return adminapi.None{}, rejection(command(ctx, in))
 	}
 }
 

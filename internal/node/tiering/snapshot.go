@@ -147,7 +147,7 @@ func (s snapshot) write(ctx context.Context, store objectstore.Store, operatorKe
 }
 
 // putAndReadBack writes an object, and compares its end.
-// That finds a store that has cut the object short, or does not serve what it has acknowledged.
+// That finds a store that has truncated the object, or does not serve what it has acknowledged.
 func putAndReadBack(ctx context.Context, store objectstore.Store, key string, body []byte) error {
 	if err := store.Put(ctx, key, body); err != nil {
 		return err
@@ -237,7 +237,7 @@ func isUnusable(err error) bool {
 	return isLoss(err) || lacksKey || errors.Is(err, errInClear)
 }
 
-// keyReadTimeout leaves time for the answer to `barnabas key status` while the store does not answer.
+// keyReadTimeout leaves time for the response to `barnabas key status` while the store does not respond.
 const keyReadTimeout = 5 * time.Second
 
 // MetadataSnapshotKey asks the store which operator's key a restore would need now. It returns nil if the cluster

@@ -17,7 +17,7 @@ import (
 // waits for DeleteDelay, and deletes the objects that neither that snapshot nor the present metadata reaches. Then it
 // writes the next GC snapshot. This is safe for three reasons:
 //
-//   - An object's key has the GC round in which its upload began. The controller refuses to commit an object from a
+//   - An object's key has the GC round in which its upload began. The controller rejects the commit of an object from a
 //     round below Floor. So such an object is garbage for ever unless the GC snapshot reaches it.
 //   - For the same reason, each snapshot after the GC snapshot stays complete. The earlier ones are deleted first.
 //     One that the store keeps may lack objects, which a restore finds out.
@@ -173,7 +173,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 	if err := s.readHeirs(ctx, view); err != nil {
 		return err
 	}
-	// From now on the controller refuses objects of earlier owners, so one that no remote log reaches stays garbage.
+	// From now on the controller rejects objects of earlier owners, so one that no remote log reaches stays garbage.
 	if m.image.Load().BucketOwnership().Predecessor.Key != "" {
 		forget := func(b *metadata.BucketOwnership) { b.Predecessor = metadata.SnapshotRef{} }
 		if err := m.changeBucket(ctx, s.own, forget); err != nil {
@@ -194,7 +194,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 	}
 	s.checkListEnds(ctx)
 	if s.unknown > 0 {
-		m.opts.Logger.Info("Objects that only an earlier owner of the store has known are kept", "objects", s.unknown,
+		m.opts.Logger.Info("objects that only an earlier owner of the store has known are kept", "objects", s.unknown,
 			"do", "set barnabas.remote.storage.delete.older.generations=true to delete them")
 	}
 	return s.deleteGarbage(ctx)

@@ -36,7 +36,7 @@ type uploader struct {
 
 // newUploader first gets the topic's key, in a cluster that has an operator's key.
 // The caller has checked the ownership, so the generation and the round are recent. If they are outdated by the time of
-// the commit, the controller refuses the objects.
+// the commit, the controller rejects the objects.
 func (m *Manager) newUploader(ctx context.Context, id metadata.PartitionID) (*uploader, error) {
 	image := m.image.Load()
 	if t := image.TopicByID(id.TopicID); t != nil && t.ObjectKey == nil && image.OperatorKey() != "" {
@@ -95,7 +95,7 @@ func (u *uploader) uploadManifest(ctx context.Context, from int64, children []*m
 	*metadata.RemoteObject, error) {
 	return u.upload(ctx, from, func(o *metadata.RemoteObject, f framer) ([]byte, error) {
 		o.Height, o.EndOffset = height, children[len(children)-1].EndOffset
-		sumUp(o, children)
+		summarizeChildren(o, children)
 		return f.appendFrame(nil, encodeManifest(children)), nil
 	})
 }
@@ -132,7 +132,7 @@ type logRange struct {
 
 // uploadFromLog writes one remote segment with the first batches of a range. The result is nil if there are none.
 //
-// It holds no lock of the log between its reads. If an election comes in between, the controller refuses the segment.
+// It holds no lock of the log between its reads. If an election comes in between, the controller rejects the segment.
 func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*metadata.RemoteObject, error) {
 	return u.uploadSegment(ctx, r.from, func(w *segmentWriter) (err error) {
 		// This is read before the batches. If it covers the range, an empty read means that the log has no more batches

@@ -32,9 +32,9 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	moreToUpload, uploadErr := m.uploadInTurns(ctx, led, settled)
+	moreToUpload, uploadErr := m.uploadRoundRobin(ctx, led, settled)
 	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
-	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(present *remoteEnds) bool {
+	snapshotErr := m.snapshotIfDeletionWaits(ctx, &m.settling, func(present *remoteEnds) bool {
 		return slices.ContainsFunc(led, func(p ledPartition) bool {
 			return deletableOffset(p, present) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
 		})
@@ -46,14 +46,14 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 // wait for the pass, which a backlog or uploads that hang would stretch to hours.
 const maxUploadTime = 2 * time.Minute
 
-// uploadInTurns gives each partition a turn. If the time runs out, the next call goes on with those that have had none.
-func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled *remoteEnds) (more bool, err error) {
+// uploadRoundRobin gives each partition a turn. If the time runs out, the next call goes on with those that have had none.
+func (m *Manager) uploadRoundRobin(ctx context.Context, led []ledPartition, settled *remoteEnds) (more bool, err error) {
 	began := m.opts.Now()
 	waiting := slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool { return p.hasHadTurn })
-	var hasMore, isCutShort atomic.Bool
+	var hasMore, isTruncated atomic.Bool
 	err = m.forEach(waiting, m.opts.Settings().CopyThreads, func(p ledPartition) error {
 		if ctx.Err() != nil || m.hasPassed(maxUploadTime, began) {
-			isCutShort.Store(true)
+			isTruncated.Store(true)
 			return ctx.Err()
 		}
 		p.hasHadTurn = true
@@ -66,7 +66,7 @@ func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled
 		}
 		return cmp.Or(err, readErr, expireErr)
 	})
-	if isCutShort.Load() {
+	if isTruncated.Load() {
 		return true, err
 	}
 	for _, p := range led {

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func TestClientsGetTheSameAnswersFromCopies(t *testing.T) {
+func TestClientsGetTheSameResponsesFromCopies(t *testing.T) {
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -33,7 +33,7 @@ func TestClientsGetTheSameAnswersFromCopies(t *testing.T) {
 			}
 			p.append(protocol.BatchOptions{}, protocol.Record{Timestamp: int64(i + r.IntN(30)), Value: bytes.Repeat([]byte("secret"), size)})
 		}
-		answers := func() (all [150]log.TimestampOffset, ends [4]int64) {
+		responses := func() (all [150]log.TimestampOffset, ends [4]int64) {
 			for i := range all {
 				all[i] = p.search(log.TimestampMax + int64(i))
 			}
@@ -43,12 +43,12 @@ func TestClientsGetTheSameAnswersFromCopies(t *testing.T) {
 			return all, ends
 		}
 		records, _ := p.readAll(1 << 20)
-		found, ends := answers()
+		found, ends := responses()
 		p.offload()
 		if got, err := p.readAll(r.IntN(2 << 20)); err != nil || !bytes.Equal(got, records) {
 			t.Errorf("%s: %d bytes for %d, %v", kind, len(got), len(records), err)
 		}
-		if gotFound, gotEnds := answers(); gotFound != found || gotEnds != ends {
+		if gotFound, gotEnds := responses(); gotFound != found || gotEnds != ends {
 			t.Errorf("%s: searches give\n%v %v, and gave\n%v %v", kind, gotFound, gotEnds, found, ends)
 		}
 		first := p.objects.all[p.segmentKey(0)]
@@ -165,7 +165,9 @@ func TestNewReplicaKnowsTheProducersOfCopies(t *testing.T) {
 	p.append(opts, record)
 	p.offload()
 	snapshot, err := p.log.ProducersBelow(1)
-	p.must(errors.Join(err, p.log.BecomeFollower(p.log.LeaderEpoch()), p.log.StartWithProducers(1, snapshot, p.log.LeaderEpoch())))
+	p.must(err)
+	p.must(p.log.BecomeFollower(p.log.LeaderEpoch()))
+	p.must(p.log.StartWithProducers(1, snapshot, p.log.LeaderEpoch()))
 	p.elect()
 	if info := p.append(opts, record); !info.Duplicate {
 		t.Errorf("the retry is written again: %+v", info)

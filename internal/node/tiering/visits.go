@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// maxPatience is twice the default of max.poll.interval.ms.
-	maxPatience = 10 * time.Minute
-	// minVisitPause tells two fetches from the repeated reads of one.
+	// maxClaimTimeout is twice the default of max.poll.interval.ms.
+	maxClaimTimeout = 10 * time.Minute
+	// minVisitPause distinguishes two fetches from the repeated reads of one.
 	minVisitPause = time.Second
 	// visitsPerMap bounds the memory of a visitLog at about 4 MB.
 	visitsPerMap = 16 << 10
@@ -23,8 +23,8 @@ type position struct {
 }
 
 type visit struct {
-	at       time.Time     // of the last read at the position, or of the response that ended there
-	patience time.Duration // how long frames wait for this consumer; it moves along with the position
+	at           time.Time     // of the last read at the position, or of the response that ended there
+	claimTimeout time.Duration // how long frames wait for this consumer; it moves along with the position
 }
 
 // visitLog learns how long consumers take between two fetches, so that the cache keeps their frames for that long. A
@@ -43,26 +43,26 @@ func (v *visitLog) note(p position) time.Duration {
 	if !isKnown {
 		last, isKnown = v.older[p]
 	}
-	patience := max(last.patience, claimTime)
+	claimTimeout := max(last.claimTimeout, claimTime)
 	pause := time.Since(last.at)
-	isBetweenFetches := isKnown && pause >= minVisitPause && pause < maxPatience
+	isBetweenFetches := isKnown && pause >= minVisitPause && pause < maxClaimTimeout
 	if isBetweenFetches {
-		patience = min(max(2*pause, claimTime), maxPatience)
+		claimTimeout = min(max(2*pause, claimTime), maxClaimTimeout)
 	}
-	v.putLocked(p, patience)
-	return patience
+	v.putLocked(p, claimTimeout)
+	return claimTimeout
 }
 
 // expect records that a consumer has got the records before a position.
-func (v *visitLog) expect(p position, patience time.Duration) {
+func (v *visitLog) expect(p position, claimTimeout time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.putLocked(p, patience)
+	v.putLocked(p, claimTimeout)
 }
 
-func (v *visitLog) putLocked(p position, patience time.Duration) {
+func (v *visitLog) putLocked(p position, claimTimeout time.Duration) {
 	if v.recent == nil || len(v.recent) >= visitsPerMap {
 		v.older, v.recent = v.recent, map[position]visit{}
 	}
-	v.recent[p] = visit{time.Now(), patience}
+	v.recent[p] = visit{time.Now(), claimTimeout}
 }

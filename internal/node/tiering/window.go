@@ -38,7 +38,7 @@ func (w *window) entries(manifest *metadata.RemoteObject) (objects []*metadata.R
 		}
 	}
 	appendPart(w.from, w.passed, math.MinInt64)
-	objects = append(objects, cutAll(w.segments, manifest.BaseOffset, manifest.EndOffset)...)
+	objects = append(objects, sliceObjects(w.segments, manifest.BaseOffset, manifest.EndOffset)...)
 	appendPart(w.to, manifest.EndOffset, w.later)
 	return objects
 }

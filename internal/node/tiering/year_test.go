@@ -139,9 +139,9 @@ func (p *plannedPartition) pass(size int64) {
 		return
 	}
 	p.u.written = nil
-	next, err := p.u.carryOut(p.t.Context(), plan, func(parts []*metadata.RemoteObject) ([]*metadata.RemoteObject, error) {
+	next, err := p.u.executeRewrite(p.t.Context(), plan, func(parts []*metadata.RemoteObject) ([]*metadata.RemoteObject, error) {
 		merged := metadata.RemoteObject{BaseOffset: parts[0].BaseOffset, EndOffset: parts[len(parts)-1].EndOffset}
-		sumUp(&merged, parts)
+		summarizeChildren(&merged, parts)
 		return []*metadata.RemoteObject{p.addSegment(merged)}, nil
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // addresses is a listener to which one client after the other connects. Then it is closed.
@@ -108,7 +109,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 			}
 			served <- err
 		}()
-		answered := make(chan error, 1)
+		responded := make(chan error, 1)
 		go func() {
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM(ca.Certificate())
@@ -118,15 +119,16 @@ func TestHandshakesTakeTurns(t *testing.T) {
 				c.Write([]byte("x"))
 				_, err = io.ReadFull(c, make([]byte, 1))
 			}
-			answered <- err
+			responded <- err
 		}()
-		for deadline := time.Now().Add(time.Minute); h.turns.Waiting() == 0; time.Sleep(time.Millisecond) {
-			if len(answered) > 0 || time.Now().After(deadline) {
-				t.Fatalf("%s: the handshake waits for no turn", name)
+		testkit.Eventually(t, "the handshake to be queued", func() bool {
+			if len(responded) > 0 {
+				t.Fatalf("%s: the handshake was not queued", name)
 			}
-		}
+			return h.turns.Waiting() > 0
+		})
 		h.turns.Release()
-		if err := <-answered; err != nil {
+		if err := <-responded; err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := <-served; err != nil {

@@ -38,7 +38,7 @@ func (s *Server) digest(header string) (d [sha256.Size]byte) {
 	return d
 }
 
-// httpError is the HTTP error that a client gets when its request or login is refused.
+// httpError is the HTTP error that a client gets when its request or login is rejected.
 type httpError struct {
 	status  int
 	message string
@@ -49,12 +49,12 @@ func (f *httpError) write(w http.ResponseWriter) {
 	if f.retry {
 		w.Header().Set("Retry-After", "1")
 	}
-	Refuse(w, f.status, f.message)
+	Reject(w, f.status, f.message)
 }
 
 var errUnrecorded = &httpError{http.StatusServiceUnavailable, "the login cannot be recorded", false}
 
-// authenticate returns the caller of a request. If it returns nil, it has already refused the request.
+// authenticate returns the caller of a request. If it returns nil, it has already rejected the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
 	if header := r.Header.Get("Authorization"); s.isLogin(header) {
 		if who, ok := s.authenticateByHeader(w, r, c, header); ok {
@@ -81,7 +81,7 @@ func (s *Server) isLogin(header string) bool {
 }
 
 // brokerHasLogins reports whether the broker has a SCRAM user, or a Kafka listener with TLS or SASL. It does not matter whether
-// this listener accepts those logins: a client must not take an anonymous answer for a sign that its password is right.
+// this listener accepts those logins: a client must not take an anonymous response for a sign that its password is right.
 func (s *Server) brokerHasLogins() bool {
 	for range s.opts.Context.Image().ScramCredentials() {
 		return true
@@ -121,7 +121,7 @@ func (s *Server) authChallenge(w http.ResponseWriter, message string) {
 	if s.opts.Tokens != nil {
 		w.Header().Add("WWW-Authenticate", `Bearer realm="barnabas"`)
 	}
-	Refuse(w, http.StatusUnauthorized, message)
+	Reject(w, http.StatusUnauthorized, message)
 }
 
 // describeLoginMethods describes the accepted ways to log in, for error messages.
@@ -159,7 +159,7 @@ func (s *Server) authenticateByHeader(w http.ResponseWriter, r *http.Request, c 
 		wait, succeeded := s.guesses.countDistinctAttempt(limit.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
 		if wait > 0 {
 			s.recordFailedLogin(c, "Basic", errTooManyGuesses)
-			Refuse(w, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
+			Reject(w, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
 			return auth.Principal{}, false
 		}
 		if next.Login, failure = s.checkPassword(r, c, "Basic", user, password); failure == nil {
@@ -232,7 +232,7 @@ func (s *Server) recordFailureAndDelay(r *http.Request, c *connection, mechanism
 }
 
 // auditLogin writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each
-// connection. If the log fails and is configured to fail closed, record refuses the login.
+// connection. If the log fails and is configured to fail closed, record rejects the login.
 func (s *Server) auditLogin(c *connection, mechanism string, who security.Login) *httpError {
 	if c.login.known {
 		return nil
@@ -268,7 +268,7 @@ func (s *Server) loginAuditEvent(c *connection, mechanism string, outcome audit.
 		Serial: c.certificate.Serial, Issuer: c.certificate.Issuer}
 }
 
-// isFromOtherSite reports whether a browser sends the request for a page of another site. Such requests are refused,
+// isFromOtherSite reports whether a browser sends the request for a page of another site. Such requests are rejected,
 // because the browser automatically adds the password that its user has entered for this server, so the other site could
 // act as that user (cross-site request forgery).
 func isFromOtherSite(r *http.Request) bool {

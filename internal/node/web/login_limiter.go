@@ -22,7 +22,7 @@ type loginAttemptKey struct {
 }
 
 // loginLimiter limits how fast passwords can be tried. Each failed login adds a fixed amount of time to its key's debt, and the
-// debt shrinks as time passes. While the debt is too high, logins are refused without checking the password. The zero value
+// debt shrinks as time passes. While the debt is too high, logins are rejected without checking the password. The zero value
 // is ready to use.
 type loginLimiter struct {
 	mu    sync.Mutex
@@ -41,7 +41,7 @@ func (g *loginLimiter) countAttempt(network netip.Addr, user string, now time.Ti
 }
 
 // countDistinctAttempt is like countAttempt, but for programs, which send the same credentials on many connections and again after each
-// refusal. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
+// rejection. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
 // with an old password locks the user out. If the login succeeds, the caller must call the returned function. The argument
 // credentials must not equal any user name, because both are used as keys in the same map.
 func (g *loginLimiter) countDistinctAttempt(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {

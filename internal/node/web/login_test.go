@@ -12,6 +12,6 @@ func TestShortNamesServeOtherMachines(t *testing.T) {
 	r := httptest.NewRequest("GET", "http://kafka:8081/subjects", nil)
 	r = r.WithContext(context.WithValue(r.Context(), connectionKey{}, &connection{peer: netip.MustParseAddr("172.17.0.1")}))
 	if !new(Server).isKnownHostHeader(r) {
-		t.Error("the name kafka is refused")
+		t.Error("the name kafka is rejected")
 	}
 }

@@ -185,9 +185,9 @@ func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	case len(body) > maxProviderBytes:
 		return nil, fmt.Errorf("the provider's response has more than %d bytes", maxProviderBytes)
 	case resp.StatusCode != http.StatusOK:
-		var refused struct{ Error string }
-		json.Unmarshal(body, &refused)
-		return nil, fmt.Errorf("the provider answers with status %d %.40q", resp.StatusCode, refused.Error)
+		var rejected struct{ Error string }
+		json.Unmarshal(body, &rejected)
+		return nil, fmt.Errorf("the provider responds with status %d %.40q", resp.StatusCode, rejected.Error)
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	resp.Header.Set("Content-Type", "application/json") // OpenID Connect has only JSON, and oauth2 reads text/plain as a form
@@ -203,8 +203,8 @@ func redactProviderError(err error) error {
 	if mismatch, ok := errors.AsType[*oidc.IssuerMismatchError](err); ok {
 		return fmt.Errorf("the provider reports the issuer %.200q, which differs from barnabas.console.oidc.issuer", mismatch.Discovered)
 	}
-	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return fmt.Errorf("the provider answers with the error %.40q", refused.ErrorCode)
+	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return fmt.Errorf("the provider responds with the error %.40q", rejected.ErrorCode)
 	}
 	return errors.New("the provider did not return valid OpenID Connect JSON")
 }

@@ -142,7 +142,7 @@ func (s *Server) completeOIDCLogin(w http.ResponseWriter, r *http.Request, c *co
 // redeemCodeWithSlot calls providerIdentity in one of the maxRedeeming slots, and records a failure.
 func (s *Server) redeemCodeWithSlot(r *http.Request, c *connection, a *loginAttempt, q url.Values) (security.Login, error) {
 	turns := s.opts.Site.Provider.redeeming
-	turns.Acquire(c.client()) // never refuses: the limit on requests in progress bounds the queue
+	turns.Acquire(c.client()) // never rejects: the limit on requests in progress bounds the queue
 	defer turns.Release()
 	who, err := s.providerIdentity(r, c, a, q)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // Each response is given to discovery, and then to the exchange of a code.
-func TestBadResponsesOfAProviderAreRefusedAndNotQuoted(t *testing.T) {
+func TestBadResponsesOfAProviderAreRejectedAndNotQuoted(t *testing.T) {
 	for _, tt := range []struct {
 		name                string
 		status              int
@@ -22,8 +22,8 @@ func TestBadResponsesOfAProviderAreRefusedAndNotQuoted(t *testing.T) {
 		discovery, exchange string // parts of the errors
 	}{
 		{"a redirect", 307, "sesame", "status 307", "status 307"},
-		{"a refusal", 400, `{"error":"invalid_grant","error_description":"sesame"}`, "invalid_grant", "invalid_grant"},
-		{"a refusal with status 200", 200, `{"error":"invalid_grant","error_description":"sesame"}`, "issuer", "invalid_grant"},
+		{"a rejection", 400, `{"error":"invalid_grant","error_description":"sesame"}`, "invalid_grant", "invalid_grant"},
+		{"a rejection with status 200", 200, `{"error":"invalid_grant","error_description":"sesame"}`, "issuer", "invalid_grant"},
 		{"too large", 200, `{"access_token":"sesame"}` + strings.Repeat(" ", maxProviderBytes), "more than", "more than"},
 		{"a form", 200, "access_token=sesame&id_token=sesame", "JSON", "JSON"},
 		{"another issuer", 200, `{"issuer":"https://other.example"}`, "other.example", "JSON"},

@@ -10,7 +10,7 @@ func TestOnlyTrustedProxiesForwardAnAddress(t *testing.T) {
 	for _, tt := range []struct {
 		name, peer string
 		header     []string
-		want       string // empty: refused
+		want       string // empty: rejected
 	}{
 		{"a client's own header", "192.0.2.1", []string{"192.0.2.2"}, "192.0.2.1"},
 		{"the proxy's own request", "10.0.0.1", nil, "10.0.0.1"},

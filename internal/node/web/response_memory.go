@@ -90,5 +90,5 @@ func (w *countedWriter) reject() {
 	w.Header().Del("Content-Length")
 	w.Header().Del("Content-Disposition")
 	w.Header().Set("Retry-After", "1")
-	Refuse(w.ResponseWriter, http.StatusServiceUnavailable, errNoResponseMemory.Error())
+	Reject(w.ResponseWriter, http.StatusServiceUnavailable, errNoResponseMemory.Error())
 }

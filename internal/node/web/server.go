@@ -285,7 +285,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if isFromOtherSite(r) {
-		Refuse(w, http.StatusForbidden, "cross-site requests are not allowed")
+		Reject(w, http.StatusForbidden, "cross-site requests are not allowed")
 		return
 	}
 	c := connectionOf(r)
@@ -305,7 +305,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	defer end()
 	if err := s.serveWithinMemory(w, r, who); err != nil {
 		s.opts.Context.Logger.Error("a request over HTTP failed", "method", r.Method, "err", err)
-		Refuse(w, http.StatusInternalServerError, "the request failed; the broker's log says why")
+		Reject(w, http.StatusInternalServerError, "the request failed; the broker's log says why")
 	}
 }
 
@@ -342,8 +342,8 @@ func serveRecoveringPanic(h http.Handler, w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-// Refuse answers a request with an error in the JSON format of Confluent's APIs.
-func Refuse(w http.ResponseWriter, status int, message string) {
+// Reject responds to a request with an error in the JSON format of Confluent's APIs.
+func Reject(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	json.NewEncoder(w).Encode(struct {

@@ -33,14 +33,14 @@ const (
 // sends with every request. Clients with a certificate, and those that need not log in, have no session.
 //
 // To prevent cross-site request forgery, every form carries the value of FormToken in a field named "token". Other sites
-// cannot read that value, and all POST requests without it are refused.
+// cannot read that value, and all POST requests without it are rejected.
 type Site struct {
-	// Public answers requests from clients that have not logged in. It serves the assets that the login form needs, and the
+	// Public handles requests from clients that have not logged in. It serves the assets that the login form needs, and the
 	// form itself for any other path. After a failed login, status and problem describe the failure; otherwise they are 0
 	// and "".
 	Public func(w http.ResponseWriter, r *http.Request, status int, problem string)
-	// Refuse answers a rejected request with an error page.
-	Refuse func(w http.ResponseWriter, r *http.Request, status int, problem string)
+	// Reject responds to a rejected request with an error page.
+	Reject func(w http.ResponseWriter, r *http.Request, status int, problem string)
 	// Provider is an OpenID Connect provider at which users can also log in, or nil. It requires Options.Tokens.
 	Provider *Provider
 }
@@ -92,22 +92,22 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(name, value)
 	}
 	site, c := s.opts.Site, connectionOf(r)
-	refuse := func(f *httpError) {
+	reject := func(f *httpError) {
 		if f.retry {
 			w.Header().Set("Retry-After", "1")
 		}
-		site.Refuse(w, r, f.status, f.message)
+		site.Reject(w, r, f.status, f.message)
 	}
 	badOrigin := s.checkOriginAndHost(r)
 	badAddress := s.setClientAddress(r, c)
 	if f := cmp.Or(badOrigin, badAddress); f != nil {
-		refuse(f)
+		reject(f)
 		return
 	}
 	key, token := s.browserSession(w, r)
 	who, hasSession, f := s.siteCaller(r, c, key)
 	if f != nil {
-		refuse(f)
+		reject(f)
 		return
 	}
 	table, from := &s.logins, c.client()
@@ -116,18 +116,18 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	end, ok := s.beginRequest(table, from)
 	if !ok {
-		refuse(errTooMany)
+		reject(errTooMany)
 		return
 	}
 	defer end()
 	r = r.WithContext(context.WithValue(r.Context(), siteRequestKey{}, siteRequest{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
 	if f := readForm(w, r, who != nil); f != nil {
-		refuse(f)
+		reject(f)
 		return
 	}
 	if r.Method == http.MethodPost {
 		if !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
-			refuse(&httpError{http.StatusForbidden, "the form is out of date: load its page again", false})
+			reject(&httpError{http.StatusForbidden, "the form is out of date: load its page again", false})
 			return
 		}
 		switch r.URL.Path {
@@ -157,7 +157,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	if err := s.serveWithinMemory(w, r, who); err != nil {
 		s.opts.Context.Logger.Error("a page of the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
-		site.Refuse(w, r, http.StatusInternalServerError, "the page failed; the broker's log says why")
+		site.Reject(w, r, http.StatusInternalServerError, "the page failed; the broker's log says why")
 	}
 }
 
@@ -186,7 +186,7 @@ func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *httpError {
 	return nil
 }
 
-// checkOriginAndHost refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
+// checkOriginAndHost rejects requests that a browser sends on behalf of another site's page, unless the user is following a link.
 // Without TLS it also checks the Host header, because another site may have made its own name resolve to this server. With
 // TLS the browser has already verified the name.
 func (s *Server) checkOriginAndHost(r *http.Request) *httpError {
@@ -249,7 +249,7 @@ func browserUsesTLS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }
 
-// logIn answers a login form.
+// logIn handles a login form.
 func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, before sessionKey) {
 	site := s.opts.Site
 	user, password := r.PostForm.Get("user"), r.PostForm.Get("password")
@@ -278,7 +278,7 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 	s.beginSession(w, r, before, who, r.PostForm.Get("next"))
 }
 
-// beginSession answers a successful login. It gives the browser a new cookie, because an attacker may have planted the old
+// beginSession completes a successful login. It gives the browser a new cookie, because an attacker may have planted the old
 // one (session fixation). If the browser has sent a certificate, the session ends when that is revoked.
 func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who security.Login, next string) {
 	certificate, isValid := CertificateValidity(r), who.IsValid

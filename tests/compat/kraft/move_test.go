@@ -93,7 +93,7 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	})
 	start(controller, peers.Barnabas)
 	for id := int32(1); id <= 2; id++ {
-		c.WaitUntil(fmt.Sprintf("broker %d to move", id), func() bool { return strings.Contains(c.log(id), "The metadata has moved") })
+		c.WaitUntil(fmt.Sprintf("broker %d to move", id), func() bool { return strings.Contains(c.log(id), "the metadata has moved") })
 	}
 	if after := c.describeLeaders("orders", 2); after != before {
 		t.Errorf("the leaders were %sand are %s", before, after)

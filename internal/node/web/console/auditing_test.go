@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // auditedBroker is a broker whose users log in, with an audit log.
@@ -52,11 +53,12 @@ func (b auditedBroker) changes() string {
 func (b auditedBroker) awaitChange(by, pattern string) {
 	b.t.Helper()
 	wanted := regexp.MustCompile("(?m)^" + by + ".*" + pattern)
-	for end := time.Now().Add(patience); !wanted.MatchString(b.changes()); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("no entry matches %s:\n%s", wanted, b.changes())
+	testkit.Eventually(b.t, "an entry that matches "+wanted.String(), func() error {
+		if changes := b.changes(); !wanted.MatchString(changes) {
+			return fmt.Errorf("the changes are:\n%s", changes)
 		}
-	}
+		return nil
+	})
 }
 
 // commitFirstOffset gives the group g an offset in the topic t.

@@ -60,15 +60,15 @@ func (v *pageRequest) brokersPage() error {
 	if err != nil {
 		return err
 	}
-	v.askIncidents(info) // finds the brokers that do not answer
+	v.askIncidents(info) // finds the brokers that do not respond
 	p := &brokersPage{Cluster: info}
-	answers := v.queryStats(info, statsapi.Question{Broker: true, Size: true})
+	responses := v.queryStats(info, statsapi.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
 		row := brokerRow{brokerInfo: b, Bytes: -1}
 		if load := own.Census.Brokers[b.ID]; load != nil {
 			row.Load = *load
 		}
-		if a := answers[b.ID]; a != nil {
+		if a := responses[b.ID]; a != nil {
 			row.Bytes, row.Version, row.Listeners = a.Bytes, a.Version, a.Listeners
 		}
 		p.Rows = append(p.Rows, row)
@@ -76,7 +76,7 @@ func (v *pageRequest) brokersPage() error {
 	if p.Disks, err = v.disks(info); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
-	p.Certificates = answers.certificates(time.Now())
+	p.Certificates = responses.certificates(time.Now())
 	p.More = max(0, len(p.Certificates)-certificatesOnPage)
 	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
 	p.Quorum = v.quorum()

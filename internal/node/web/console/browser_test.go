@@ -17,7 +17,7 @@ import (
 )
 
 // Two people use the console in a real browser. The browser reports scripts that fail and content that the policy
-// refuses, which fails the test. With -pictures it saves what docs/guides/console.md shows.
+// rejects, which fails the test. With -pictures it saves what docs/guides/console.md shows.
 func TestBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	issuer := startProvider(t, httptest.NewServer)
@@ -38,7 +38,7 @@ func TestBrowser(t *testing.T) {
 	sortAndOpenRecords(t, alice)
 	useSchemasAndQuotas(t, b, alice)
 	browseAndResetOffsets(t, alice)
-	grantRefusedRights(t, b, alice, browser.open(address(b)))
+	grantDeniedPermissions(t, b, alice, browser.open(address(b)))
 	checkPhoneLayout(t, alice)
 }
 
@@ -207,11 +207,11 @@ func browseAndResetOffsets(t *testing.T, alice *tab) {
 	alice.picture("brokers")
 }
 
-// grantRefusedRights logs carol in at the provider. She lacks a right, and alice grants it from the list of refusals.
-func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
+// grantDeniedPermissions logs carol in at the provider. She lacks a permission, and alice grants it from the list of denials.
+func grantDeniedPermissions(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	carol.leave("document.querySelector('.login .button').click()")
 	carol.wants("User:carol")
-	pages := []string{"/", "/topics", "/groups", "/security", "/security/refusals", "/security/explain?principal=User:erik&name=x", "/security/new-user",
+	pages := []string{"/", "/topics", "/groups", "/security", "/security/denials", "/security/explain?principal=User:erik&name=x", "/security/new-user",
 		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", inspect.Broker(b).NodeID),
 		"/topics?sort=-size", "/topics?sort=-rate", "/groups?sort=-lag", "/schemas", "/schema?subject=payments-value", "/quotas", "/reassignments", "/security/principal?name=User:billing"}
 	for _, path := range pages {
@@ -226,15 +226,15 @@ func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	}
 	for _, operation := range []string{"Describe", "Read"} {
 		carol.visit("/topics/orders/records")
-		carol.wants("You lack the right " + operation)
-		carol.picture("refusal")
-		alice.visit("/security/refusals")
+		carol.wants("You lack the permission " + operation)
+		carol.picture("denial")
+		alice.visit("/security/denials")
 		alice.wants("barnabas acl create --allow-principal User:carol --operation " + operation + " --topic orders")
-		alice.picture("refusals")
+		alice.picture("denials")
 		alice.visit("/security/explain?principal=User:carol&name=orders&operation=" + operation)
 		alice.wants("User:carol may not " + operation)
 		alice.picture("explain")
-		alice.visit("/security/refusals?find=orders")
+		alice.visit("/security/denials?find=orders")
 		alice.leave("document.querySelector('.remedy a').click()")
 		alice.picture("allow")
 		alice.send("/security/allow")
@@ -252,7 +252,7 @@ func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 // checkPhoneLayout checks that pages of each kind fit a phone, and that each of their fields has a label.
 func checkPhoneLayout(t *testing.T, alice *tab) {
 	alice.size(390, 1100, true)
-	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing",
+	for n, path := range []string{"/", "/security/denials", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing",
 		"/topics", "/topics/orders", "/groups", "/brokers", "/security", "/schemas", "/schema?subject=payments-value", "/quotas",
 		"/schemas/register", "/schema/compare?subject=payments-value&from=1&to=2"} {
 		alice.visit(path)

@@ -42,7 +42,7 @@ func (v *pageRequest) registerSchema() error {
 		if !isKnown {
 			return inputError(fmt.Sprintf("%q is not a type of schema", kind))
 		}
-		if subject == "" || strings.TrimSpace(text) == "" { // for an empty schema, a registry answers with the newest version
+		if subject == "" || strings.TrimSpace(text) == "" { // for an empty schema, a registry responds with the newest version
 			return inputError("the form needs a subject and a schema")
 		}
 		s := sr.Schema{Schema: text, Type: schemaType}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
@@ -55,13 +56,16 @@ func run(t *testing.T, b *brokertest.Broker, commands string) string {
 // until loads a page until it has the texts.
 func (p *person) until(path string, texts ...string) {
 	p.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	testkit.Eventually(p.t, "the page "+path, func() error {
 		p.get(path)
-		if page := html.UnescapeString(p.page); !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(page, s) }) {
-			return
+		page := html.UnescapeString(p.page)
+		for _, text := range texts {
+			if !strings.Contains(page, text) {
+				return fmt.Errorf("status %d, and no %q in\n%s", p.status, text, page)
+			}
 		}
-	}
-	p.wants(path, 200, texts...)
+		return nil
+	}, testkit.Every(20*time.Millisecond))
 }
 
 // link returns the address of the first link that begins with a text.
@@ -74,8 +78,8 @@ func (p *person) link(start string) string {
 	return html.UnescapeString(m[1])
 }
 
-// Two brokers begin the same. One gets each form, the other one the command line that the form shows. A user without rights
-// is refused.
+// Two brokers begin the same. One gets each form, the other one the command line that the form shows. A user without permissions
+// is rejected.
 func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	byForm, byCommand := brokertest.Start(t, secured(withSCRAM...)...), brokertest.Start(t, secured(withSCRAM...)...)
 	for _, b := range []*brokertest.Broker{byForm, byCommand} {
@@ -119,7 +123,7 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 		alice.post(tt.path, append(tt.fields, "do", "command")...)
 		command := alice.page
 		bob.post(tt.path, tt.fields...)
-		bob.wants(tt.path+" without a right", 200, "You lack the right")
+		bob.wants(tt.path+" without permission", 200, "You lack the permission")
 		if strings.Contains(command, "fourth") || state(byForm) != before {
 			t.Fatalf("%s: the command has the password, or a look at the form has changed something: %s", tt.path, command)
 		}
@@ -127,15 +131,12 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 		alice.wants(tt.path, 200)
 		alice.lacks(tt.path, `role="alert"`)
 		run(t, byCommand, command)
-		for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-			got, want := state(byForm), state(byCommand)
-			if got == want && got != before {
-				break
+		testkit.Eventually(t, "the same change on both brokers", func() error {
+			if got, want := state(byForm), state(byCommand); got != want || got == before {
+				return fmt.Errorf("%s has made\n%s\nof\n%s\n%s has made\n%s", tt.path, got, before, command, want)
 			}
-			if time.Now().After(end) {
-				t.Fatalf("%s has made\n%s\nof\n%s\n%s has made\n%s", tt.path, got, before, command, want)
-			}
-		}
+			return nil
+		})
 	}
 
 	logIn(t, byForm, "dora", "fourth")

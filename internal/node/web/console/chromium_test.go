@@ -4,6 +4,7 @@ package console_test
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,19 +16,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // browser is a headless Chromium, driven by the DevTools protocol over a pipe.
 type browser struct {
-	t       *testing.T
-	in      io.Writer
-	answers chan answer
-	last    int
+	t         *testing.T
+	in        io.Writer
+	responses chan response
+	last      int
 }
 
-// answer is a message of the browser: the response to a command, or an event.
-type answer struct {
+// response is a message of the browser: the response to a command, or an event.
+type response struct {
 	ID     int             `json:"id"`
 	Method string          `json:"method"`
 	Params json.RawMessage `json:"params"`
@@ -61,18 +63,18 @@ func startBrowser(t *testing.T) *browser {
 	}
 	toBrowser.Close()
 	fromBrowser.Close()
-	b := &browser{t: t, in: in, answers: make(chan answer, 1000)}
+	b := &browser{t: t, in: in, responses: make(chan response, 1000)}
 	go func() {
-		defer close(b.answers)
+		defer close(b.responses)
 		r := bufio.NewReader(out)
 		for {
 			message, err := r.ReadBytes(0)
 			if err != nil {
 				return
 			}
-			var a answer
+			var a response
 			if json.Unmarshal(message[:len(message)-1], &a) == nil && (a.ID != 0 || a.Method == "Runtime.exceptionThrown" || a.Method == "Log.entryAdded") {
-				b.answers <- a
+				b.responses <- a
 			}
 		}
 	}()
@@ -89,8 +91,9 @@ func startBrowser(t *testing.T) *browser {
 		in.Close()
 		out.Close()
 		// Processes of the browser may write there a little longer.
-		for end := time.Now().Add(10 * time.Second); os.RemoveAll(dir) != nil && time.Now().Before(end); {
-			time.Sleep(50 * time.Millisecond)
+		err := testkit.Poll(context.Background(), "the removal of "+dir, func() error { return os.RemoveAll(dir) }, testkit.Within(10*time.Second))
+		if err != nil {
+			t.Log(err)
 		}
 	})
 	return b
@@ -104,10 +107,10 @@ func (b *browser) call(session, method string, params any, result any) {
 	}
 }
 
-// errLeft says that the page of a command has been left before the answer.
+// errLeft says that the page of a command has been left before the response.
 var errLeft = errors.New("the page has been left")
 
-// try is call for commands that may fail because a page is left. Errors of scripts and refused content that the browser
+// try is call for commands that may fail because a page is left. Errors of scripts and rejected content that the browser
 // reports fail the test.
 func (b *browser) try(session, method string, params any, result any) error {
 	b.t.Helper()
@@ -122,15 +125,15 @@ func (b *browser) try(session, method string, params any, result any) error {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	late := time.After(patience)
+	late := time.After(waitTimeout)
 	for {
 		select {
-		case a, open := <-b.answers:
+		case a, open := <-b.responses:
 			switch {
 			case !open:
 				b.t.Fatalf("the browser ended at %s", method)
 			case a.ID == 0:
-				// Of the log, only what the content security policy refuses is an error here.
+				// Of the log, only what the content security policy rejects is an error here.
 				if a.Method != "Log.entryAdded" || strings.Contains(string(a.Params), `"source":"security"`) {
 					b.t.Errorf("the browser reports %s: %s", a.Method, a.Params)
 				}
@@ -146,7 +149,7 @@ func (b *browser) try(session, method string, params any, result any) error {
 			}
 			return json.Unmarshal(a.Result, result)
 		case <-late:
-			b.t.Fatalf("%s: no answer", method)
+			b.t.Fatalf("%s: no response", method)
 		}
 	}
 }
@@ -223,13 +226,12 @@ func (p *tab) evaluate(script string) (value string, left bool) {
 // waitFor waits until a condition of the page is true.
 func (p *tab) waitFor(condition string) {
 	p.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		if now, _ := p.evaluate("Boolean(document.readyState == 'complete' && (" + condition + "))"); now == "true" {
-			return
-		}
-		if time.Now().After(end) {
-			p.t.Fatalf("the page never had %s:\n%s", condition, p.text())
-		}
+	err := testkit.Poll(p.t.Context(), condition, func() bool {
+		now, _ := p.evaluate("Boolean(document.readyState == 'complete' && (" + condition + "))")
+		return now == "true"
+	}, testkit.Every(20*time.Millisecond))
+	if err != nil {
+		p.t.Fatalf("%v\n%s", err, p.text())
 	}
 }
 

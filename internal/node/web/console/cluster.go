@@ -65,7 +65,7 @@ func (c *cluster) connTo(broker int32) *brokerConn {
 	return l
 }
 
-// anyBroker is the broker id to use when any broker can answer. The request goes to the broker that serves the page.
+// anyBroker is the broker id to use when any broker can respond. The request goes to the broker that serves the page.
 const anyBroker = -1
 
 // sendRequest sends a request to a broker and returns its response.
@@ -98,7 +98,7 @@ func withLatestVersion[R kmsg.Request](req R) R {
 	return req
 }
 
-// deniedError says that the person lacks a right.
+// deniedError says that the person lacks a permission.
 type deniedError struct {
 	operation acl.Operation
 	resource  acl.Resource
@@ -106,7 +106,7 @@ type deniedError struct {
 
 // Error implements error.
 func (e *deniedError) Error() string {
-	return fmt.Sprintf("you lack the right %s on %s", e.operation.Name(), resourceText(e.resource))
+	return fmt.Sprintf("you lack the permission %s on %s", e.operation.Name(), resourceText(e.resource))
 }
 
 func resourceText(r acl.Resource) string {
@@ -123,7 +123,7 @@ func resourceWord(t acl.ResourceType) string {
 	return strings.ToLower(t.Name())
 }
 
-// responseError converts the error code of a response to an error. For an authorization failure, the error names the missing right.
+// responseError converts the error code of a response to an error. For an authorization failure, the error names the missing permission.
 func responseError(code int16, message *string, op acl.Operation, resource acl.Resource) error {
 	switch c := protocol.ErrorCode(code); {
 	case c == protocol.None:
@@ -171,7 +171,7 @@ type brokerInfo struct {
 	ID      int32
 	Address string
 	Rack    string
-	Away    bool // the controller has fenced it, or askIncidents got no answer from it
+	Offline bool // the controller has fenced it, or askIncidents got no response from it
 }
 
 // clusterInfo is the information about the cluster that every user may see.
@@ -186,7 +186,7 @@ type clusterInfo struct {
 func requestPerLiveBroker[T any](c *clusterInfo, req *T) map[int32]*T {
 	requests := map[int32]*T{}
 	for _, b := range c.Brokers {
-		if !b.Away {
+		if !b.Offline {
 			own := *req
 			requests[b.ID] = &own
 		}

@@ -20,12 +20,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// patience is how long a page may take. It is long because test machines can be slow.
-const patience = time.Minute
+// waitTimeout is how long a page may take. It is long because test machines can be slow.
+const waitTimeout = time.Minute
 
 // pictures is where the browser test writes pictures of the pages.
 var pictures = flag.String("pictures", "", "directory for pictures of the pages")
@@ -272,7 +273,7 @@ func TestOffsetsMoveAsPreviewed(t *testing.T) {
 	p.wants("a damaged plan", 200, "The plan is damaged")
 }
 
-// Answers come from records, groups and clients of other people. None of it may become a part of a page.
+// Responses have data from records, groups and clients of other people. None of it may become a part of a page.
 func TestPagesEscapeWhatClientsWrite(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=1")
 	const mark = `"'><b id=x>`
@@ -322,22 +323,22 @@ func TestPagesShowWhatACLsAllow(t *testing.T) {
 	}
 	bob.get("/topics/treasury")
 	known := bob.page
-	bob.wants("a topic without a right", 403, "barnabas acl create --allow-principal User:bob --operation Describe --topic treasury")
+	bob.wants("a topic without permission", 403, "barnabas acl create --allow-principal User:bob --operation Describe --topic treasury")
 	bob.get("/topics/absent")
 	if bob.status != 403 || strings.ReplaceAll(bob.page, "absent", "treasury") != known {
 		t.Error("the page reveals whether a hidden topic exists")
 	}
 	bob.get("/group?id=treasury")
-	bob.wants("a group without a right", 403, "--group treasury")
+	bob.wants("a group without permission", 403, "--group treasury")
 	bob.get("/topics/orders/records")
-	bob.wants("records without a right", 403, "--operation Read --topic orders")
+	bob.wants("records without permission", 403, "--operation Read --topic orders")
 	bob.get("/new-topic")
 	bob.post("/new-topic", "name", "mine")
-	bob.wants("a topic without a right to create it", 200, "You lack the right Create")
+	bob.wants("a topic without permission to create it", 200, "You lack the permission Create")
 	bob.post("/topics/orders/write", "value", "x")
-	bob.wants("a record without a right to write", 200, "You lack the right Write")
+	bob.wants("a record without permission to write", 200, "You lack the permission Write")
 	bob.post("/security/allow", "principal", "User:bob", "operation", "All", "type", "Topic", "name", "*")
-	bob.wants("an ACL without a right to alter", 200, "You lack the right Alter")
+	bob.wants("an ACL without permission to alter", 200, "You lack the permission Alter")
 
 	admin := logIn(t, b, "alice", "secret")
 	admin.post("/security/allow", "principal", "User:bob", "operation", "Read", "type", "Topic", "name", "orders")
@@ -359,7 +360,7 @@ func TestConsoleReadsFromEveryBroker(t *testing.T) {
 	}
 	p := visitor(t, brokers[0])
 	p.get("/topics/t/records")
-	p.wants("bob without a right", 403, "User:bob")
+	p.wants("bob without permission", 403, "User:bob")
 	for _, operation := range []acl.Operation{acl.Read, acl.Describe} {
 		if errs, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:bob", Host: "127.0.0.0/8", Operation: operation, Permission: 3}}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
@@ -367,16 +368,15 @@ func TestConsoleReadsFromEveryBroker(t *testing.T) {
 	}
 	for _, b := range brokers {
 		p := visitor(t, b)
-		for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // the other broker learns of the ACLs later
+		// The other broker learns of the ACLs later.
+		testkit.Eventually(t, "the records of both partitions", func() error {
 			p.get("/topics/t/records")
 			if p.status == 200 && strings.Contains(p.page, "from 0.") && strings.Contains(p.page, "from 1.") {
-				break
+				return nil
 			}
-			if time.Now().After(end) {
-				t.Fatalf("status %d\n%s", p.status, p.page)
-			}
-		}
+			return fmt.Errorf("status %d\n%s", p.status, p.page)
+		}, testkit.Every(20*time.Millisecond))
 		p.get("/brokers")
-		p.wants("the brokers", 200, "You lack the right Describe on the cluster")
+		p.wants("the brokers", 200, "You lack the permission Describe on the cluster")
 	}
 }

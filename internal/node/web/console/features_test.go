@@ -52,7 +52,7 @@ func TestMirrorShowsThatItsSourceIsDown(t *testing.T) {
 	p.lacks("the mirror", "dial tcp", "context deadline", "not known", ">–<")
 }
 
-func TestMarksAndKeysNeedTheirRights(t *testing.T) {
+func TestMarksAndKeysNeedTheirPermissions(t *testing.T) {
 	options, key := withKeyAndStore(t)
 	b := brokertest.Start(t, secured(append(options, "log.cleanup.policy=compact")...)...)
 	run(t, b, "barnabas topic create cards -c barnabas.encryption=true -c cleanup.policy=delete && barnabas topic create customers && "+
@@ -74,7 +74,7 @@ func TestMarksAndKeysNeedTheirRights(t *testing.T) {
 	alice.until("/keys", "<dd>"+key+"</dd>", "has the key in use")
 	for _, operation := range []string{"DescribeConfigs", "Alter"} {
 		bob.get("/keys")
-		bob.wants("the keys", 403, "You lack the right "+operation+" on the cluster")
+		bob.wants("the keys", 403, "You lack the permission "+operation+" on the cluster")
 		bob.lacks("the keys", key)
 		run(t, b, "barnabas acl create --allow-principal User:bob --cluster --operation "+operation)
 	}
@@ -92,24 +92,24 @@ func TestTenantsShowTheirUseBesideTheirLimits(t *testing.T) {
 	alice.until("/tenants", "shop.", `chip bad">1 of 1<`, `chip warn">9 of 10<`, "of 1.0 GiB", "max.retention.ms=2592000000 (30d)", "locked=segment.ms")
 	for _, operation := range []string{"DescribeConfigs", "Describe"} {
 		bob.get("/tenants")
-		bob.wants("the tenants", 403, "You lack the right "+operation+" on the cluster")
+		bob.wants("the tenants", 403, "You lack the permission "+operation+" on the cluster")
 		run(t, b, "barnabas acl create --allow-principal User:bob --cluster --operation "+operation)
 	}
 	bob.until("/tenants", "shop.")
 }
 
-func TestLookAtPagesLeavesNoRefusals(t *testing.T) {
+func TestViewingPagesRecordsNoDenials(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
 	run(t, b, "barnabas topic create orders && barnabas acl create --allow-principal User:bob --operation Describe --topic orders")
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	for _, path := range []string{"/", "/topics", "/topics/orders", "/groups", "/brokers", "/schemas"} {
 		bob.get(path)
 		bob.wants(path, 200)
-		alice.get("/security/refusals")
-		alice.wants("the refusals after "+path, 200, "Nothing that you may see has been refused")
+		alice.get("/security/denials")
+		alice.wants("the denials after "+path, 200, "Nothing that you may see has been denied")
 	}
 	bob.get("/")
-	bob.wants("the overview", 200, "You lack the right DescribeConfigs on the cluster", "You lack the right Describe on the cluster")
+	bob.wants("the overview", 200, "You lack the permission DescribeConfigs on the cluster", "You lack the permission Describe on the cluster")
 }
 
 func TestOverviewCountsTheTopicsOfTheList(t *testing.T) {
@@ -125,7 +125,7 @@ func TestOverviewCountsTheTopicsOfTheList(t *testing.T) {
 	}
 }
 
-func TestDeniedUserIsNotToldToAskForAnAllowingACL(t *testing.T) {
+func TestDeniedUserIsNotAdvisedToAskForAnAllowingACL(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
 	run(t, b, "barnabas acl create --deny-principal User:* --operation All --topic pi --resource-pattern-type prefixed")
 	bob := logIn(t, b, "bob", "other")
@@ -161,13 +161,13 @@ func TestSchemasAreRegisteredAndCompared(t *testing.T) {
 	alice.wants("no schema", 200, "needs a subject and a schema")
 	second := withField(`{"name":"note","type":"string","default":"</textarea><b id=x>"}`)
 	send(bob, "orders-value", second)
-	bob.wants("a version without the right", 200, "denied operation Write")
+	bob.wants("a version without the permission", 200, "denied operation Write")
 	forger := *alice
 	forger.token = bob.token
 	send(&forger, "orders-value", second)
 	forger.wants("a form without its token", 403)
 	alice.get("/schema?subject=orders-value")
-	alice.wants("refused versions", 200, "<dt>Version</dt><dd>1</dd>")
+	alice.wants("rejected versions", 200, "<dt>Version</dt><dd>1</dd>")
 
 	send(alice, "orders-value", second)
 	alice.wants("the second version", 200, "Compare with version 1")

@@ -219,16 +219,16 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	if p.Order, err = v.readOrder("topic", "committed", "end", "lag"); err != nil {
 		return err
 	}
-	p.Order.path = "/group" // the page may be the answer to a form, which has another address
+	p.Order.path = "/group" // the page may be the response to a form, which has another address
 	p.Order.query.Set("id", p.ID)
 	sortRows(p.Order, p.Positions, func(a, b committedOffsetRow) int { return comparePositions(p.Order.Column, &a.Position, &b.Position) })
 	info, err := v.describe()
 	if err != nil {
 		return err
 	}
-	answers := v.queryStats(info, statsapi.Question{Group: p.ID})
-	p.Charts, p.Incomplete, p.Live = answers.charts(), answers.incomplete(), v.r.Method == http.MethodGet
-	lags, times := answers.lagCurves(), answers.timeline()
+	responses := v.queryStats(info, statsapi.Question{Group: p.ID})
+	p.Charts, p.Incomplete, p.Live = responses.charts(), responses.incomplete(), v.r.Method == http.MethodGet
+	lags, times := responses.lagCurves(), responses.timeline()
 	for i := range p.Positions {
 		o := &p.Positions[i]
 		if curve := lags[o.TopicPartition]; len(curve) > 0 {

@@ -26,7 +26,7 @@ func (leaderless) Request(_ context.Context, req kmsg.Request) (kmsg.Response, e
 	return resp, nil
 }
 
-// The leader stops after the page has asked for the positions of the group. Without its answer, a plan must not move the
+// The leader stops after the page has asked for the positions of the group. Without its response, a plan must not move the
 // group to the end of the partition, as it does if no record is as young as the time that was asked for.
 func TestNoPlanWithoutALeader(t *testing.T) {
 	for _, to := range []string{"earliest", "latest", "time"} {

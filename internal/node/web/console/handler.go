@@ -26,7 +26,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// pageTimeout is how long the brokers have to answer the requests of one page.
+// pageTimeout is how long the brokers have to respond to the requests of one page.
 const pageTimeout = 20 * time.Second
 
 // Options of a Handler. All are required.
@@ -77,7 +77,7 @@ func NewHandler(o Options) *Handler {
 	}
 	h.routes.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { h.serveAsset(w, r, r.PathValue("name")) })
 	h.routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		h.Refuse(w, r, http.StatusNotFound, "there is no such page")
+		h.Reject(w, r, http.StatusNotFound, "there is no such page")
 	})
 	return h
 }
@@ -113,7 +113,7 @@ func pageRoutes() map[string]func(*pageRequest) error {
 		"GET /security":                                          (*pageRequest).securityPage,
 		"GET /security/allow":                                    (*pageRequest).showAddACLForm,
 		"POST /security/allow":                                   (*pageRequest).submitAddACLForm,
-		"GET /security/refusals":                                 (*pageRequest).refusalsPage,
+		"GET /security/denials":                                  (*pageRequest).denialsPage,
 		"GET /security/explain":                                  (*pageRequest).serveExplainAccess,
 		// These routes serve forms of type changeForm, and accept both GET and POST.
 		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
@@ -137,7 +137,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.routes.S
 // served.
 func (h *Handler) Site(provider *web.Provider) *web.Site {
 	h.provider = provider != nil
-	return &web.Site{Public: h.servePublic, Refuse: h.Refuse, Provider: provider}
+	return &web.Site{Public: h.servePublic, Reject: h.Reject, Provider: provider}
 }
 
 func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int, problem string) {
@@ -158,8 +158,8 @@ func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int
 		"Provider": h.provider, "Passwords": web.TakesPasswords(r) || !h.provider})
 }
 
-// Refuse answers with an error page.
-func (h *Handler) Refuse(w http.ResponseWriter, r *http.Request, status int, problem string) {
+// Reject responds with an error page.
+func (h *Handler) Reject(w http.ResponseWriter, r *http.Request, status int, problem string) {
 	h.render(w, r, status, "error", titleOf(status), "", displayedError{Text: toSentence(problem)})
 }
 
@@ -236,7 +236,7 @@ func titleOf(status int) string {
 	case http.StatusNotFound:
 		return "Not found"
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
-		return "The brokers do not answer"
+		return "The brokers do not respond"
 	}
 	return http.StatusText(status)
 }
@@ -271,7 +271,7 @@ type displayedError struct {
 	Text    string
 	Command string // a command with which an administrator can fix the problem
 	Link    string // URL of a form that does the same as Command
-	// IsDenial says that an ACL denies the right. Command then only finds that ACL.
+	// IsDenial says that an ACL denies the permission. Command then only finds that ACL.
 	IsDenial bool
 }
 
@@ -283,18 +283,18 @@ func (e inputError) Error() string { return string(e) }
 
 // explainError returns the status and the text for an error.
 func (v *pageRequest) explainError(err error) (int, displayedError) {
-	var refused *deniedError
+	var denied *deniedError
 	var input inputError
 	var code protocol.ErrorCode
 	f := displayedError{Text: toSentence(incident.Reason(err))}
 	switch {
-	case errors.As(err, &refused):
-		f = v.describeMissingRight(refused)
+	case errors.As(err, &denied):
+		f = v.describeMissingPermission(denied)
 		return http.StatusForbidden, f
 	case errors.As(err, &input):
 		return http.StatusBadRequest, f
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Text = "The brokers did not answer in time. The overview shows whether they are running."
+		f.Text = "The brokers did not respond in time. The overview shows whether they are running."
 		return http.StatusGatewayTimeout, f
 	case errors.Is(err, protocol.ErrUnknownTopicOrPartition):
 		f.Text = "There is no such topic or partition."

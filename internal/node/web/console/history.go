@@ -13,28 +13,28 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// brokerStats maps a broker id to the answer of that broker's [stats.Recorder]. An answer can contain curves: lists of
+// brokerStats maps a broker id to the response of that broker's [stats.Recorder]. A response can contain curves: lists of
 // samples of one metric, newest first.
 type brokerStats map[int32]*statsapi.Answer
 
-// queryStats queries the recorders of all unfenced brokers. Brokers that do not answer, such as Apache Kafka's, are left out
+// queryStats queries the recorders of all unfenced brokers. Brokers that do not respond, such as Apache Kafka's, are left out
 // of the result, because a page is still useful without them.
 func (c *cluster) queryStats(info *clusterInfo, q statsapi.Question) brokerStats {
-	answers, errs := make([]*statsapi.Answer, len(info.Brokers)), make([]error, len(info.Brokers))
+	responses, errs := make([]*statsapi.Answer, len(info.Brokers)), make([]error, len(info.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range info.Brokers {
-		if !b.Away {
+		if !b.Offline {
 			asking.Go(func() {
 				defer fault.Recover(&errs[i])
-				answers[i], errs[i] = adminapi.Statistics.Call(c.ctx, brokerRequestor{c, b.ID}, q)
+				responses[i], errs[i] = adminapi.Statistics.Call(c.ctx, brokerRequestor{c, b.ID}, q)
 			})
 		}
 	}
 	asking.Wait()
 	all := brokerStats{}
-	for i, a := range answers {
-		hasAnswered := errs[i] == nil && a != nil
-		if hasAnswered && a.Interval > 0 {
+	for i, a := range responses {
+		hasResponded := errs[i] == nil && a != nil
+		if hasResponded && a.Interval > 0 {
 			all[info.Brokers[i].ID] = a
 		}
 	}
@@ -50,7 +50,7 @@ func (all brokerStats) incomplete() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *statsapi.Answer) bool { return a.Incomplete })
 }
 
-// interval returns the longest sampling interval among the brokers that answered.
+// interval returns the longest sampling interval among the brokers that responded.
 func (all brokerStats) interval() (longest time.Duration) {
 	for _, a := range all {
 		longest = max(longest, a.Interval)
@@ -122,7 +122,7 @@ func (all brokerStats) charts() (charts []chart) {
 				top = 100
 			}
 			own := times
-			if f.figure == statsapi.UnderReplicated { // one broker's answer is enough
+			if f.figure == statsapi.UnderReplicated { // one broker's response is enough
 				own.partial = nil
 			}
 			charts = append(charts, chartOf(f.title, sum, top, own, f.text))
@@ -158,21 +158,21 @@ func (all brokerStats) groupLags() (lags []statsapi.GroupLag) {
 }
 
 // timeline returns the times of the samples, and which samples lack the part of a broker. A broker that has restarted or does
-// not answer has no samples for a time at which the others have counted it as live. A broker that has joined later leaves no gap.
+// not respond has no samples for a time at which the others have counted it as live. A broker that has joined later leaves no gap.
 func (all brokerStats) timeline() timeline {
 	t := timeline{step: all.interval()}
-	var live, answered [statsapi.Samples]int64
+	var live, responded [statsapi.Samples]int64
 	for _, a := range all {
 		if a.Newest.After(t.newest) {
 			t.newest = a.Newest
 		}
 		for age, n := range mergeSeries(nil, a.LiveBrokers, statsapi.Lag, t.step, a.Interval) {
 			live[age] = max(live[age], n)
-			answered[age]++
+			responded[age]++
 		}
 	}
 	for age := range live {
-		t.partial = append(t.partial, answered[age] < live[age])
+		t.partial = append(t.partial, responded[age] < live[age])
 	}
 	return t
 }

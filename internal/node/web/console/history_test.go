@@ -29,7 +29,7 @@ func TestChartsJoinTheBrokers(t *testing.T) {
 }
 
 func TestLostHistoryIsAGap(t *testing.T) {
-	answer := func(lag, live statsapi.Series) *statsapi.Answer {
+	response := func(lag, live statsapi.Series) *statsapi.Answer {
 		return &statsapi.Answer{Interval: time.Minute, Newest: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), LiveBrokers: live,
 			Curves: map[statsapi.Metric]statsapi.Series{statsapi.Lag: lag}}
 	}
@@ -39,11 +39,11 @@ func TestLostHistoryIsAGap(t *testing.T) {
 		samples string
 		line    string
 	}{
-		{"broker 2 has restarted", brokerStats{1: answer(statsapi.Series{0, 0, 0, 5}, statsapi.Series{2, 2, 2, 2}), 2: answer(statsapi.Series{1700, 1700}, statsapi.Series{2, 2})},
+		{"broker 2 has restarted", brokerStats{1: response(statsapi.Series{0, 0, 0, 5}, statsapi.Series{2, 2, 2, 2}), 2: response(statsapi.Series{1700, 1700}, statsapi.Series{2, 2})},
 			"11:57 UTC: at least 5|11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M2 1L3 1"},
-		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: answer(statsapi.Series{1700, 1700, 0}, statsapi.Series{1, 1, 2})},
+		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: response(statsapi.Series{1700, 1700, 0}, statsapi.Series{1, 1, 2})},
 			"11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M1 1L2 1"},
-		{"broker 2 is new", brokerStats{1: answer(statsapi.Series{7, 7, 7}, statsapi.Series{2, 1, 1}), 2: answer(statsapi.Series{0}, statsapi.Series{2})},
+		{"broker 2 is new", brokerStats{1: response(statsapi.Series{7, 7, 7}, statsapi.Series{2, 1, 1}), 2: response(statsapi.Series{0}, statsapi.Series{2})},
 			"11:58 UTC: 7|11:59 UTC: 7|12:00 UTC: 7", "M0 1L2 1"},
 	} {
 		if c := tt.all.charts()[0]; c.Samples() != tt.samples || c.Line != tt.line {

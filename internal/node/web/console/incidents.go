@@ -29,24 +29,24 @@ func (r brokerRequestor) Request(_ context.Context, req kmsg.Request) (kmsg.Resp
 
 // askIncidents returns the open incidents of all brokers, and whether the user may not see them.
 //
-// It also sets Away for the brokers that do not answer. The metadata does not show that: a dead broker is fenced only after
+// It also sets Offline for the brokers that do not respond. The metadata does not show that: a dead broker is fenced only after
 // some seconds, and never while the quorum is lost.
-func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, refused bool) {
+func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, denied bool) {
 	// A machine that is switched off must not use up the time of the page. A broker may take two seconds for its list.
 	ctx, cancel := context.WithTimeout(c.ctx, 2*ops.BrokerTimeout)
 	defer cancel()
 	bounded := &cluster{ctx: ctx, options: c.options, who: c.who, conns: map[int32]*brokerConn{}}
 	defer bounded.close()
 
-	refused = c.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil
+	denied = c.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil
 	lists := make([][]incident.Incident, len(info.Brokers))
 	errs := make([]error, len(info.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range info.Brokers {
-		if !b.Away {
+		if !b.Offline {
 			asking.Go(func() {
 				defer fault.Recover(&errs[i])
-				if refused { // a question that needs no right shows whether the broker answers
+				if denied { // a request that needs no permission shows whether the broker responds
 					_, errs[i] = adminapi.Statistics.Call(ctx, brokerRequestor{bounded, b.ID}, statsapi.Question{})
 					return
 				}
@@ -56,20 +56,20 @@ func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, ref
 	}
 	asking.Wait()
 
-	answers := map[int32][]incident.Incident{}
+	responses := map[int32][]incident.Incident{}
 	for i := range info.Brokers {
 		var code *kerr.Error
 		switch b := &info.Brokers[i]; {
-		case b.Away:
+		case b.Offline:
 		case errs[i] == nil, errors.Is(errs[i], adminapi.ErrNotSupported):
-			answers[b.ID] = lists[i]
+			responses[b.ID] = lists[i]
 		case errors.As(errs[i], &code):
-			refused = refused || code == kerr.ClusterAuthorizationFailed
+			denied = denied || code == kerr.ClusterAuthorizationFailed
 		default:
-			b.Away = true
+			b.Offline = true
 		}
 	}
-	return incident.Merge(answers), refused
+	return incident.Merge(responses), denied
 }
 
 // problemsOf returns the incidents as the overview shows them. Those with the same headline and advice become one problem.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // large is the number of topics of TestLargeCluster, each with ten partitions.
@@ -24,7 +25,7 @@ var large = flag.Int("large", 0, "topics of the test of a large cluster; 0 leave
 const overviewRefresh = 15 * time.Second
 
 // TestLargeCluster measures what the console costs in a cluster with many topics and a fifth as many groups, and fails above
-// the limits of docs/guides/console.md. Processor time is that of the whole process: the broker, its garbage collector and the client.
+// the limits of docs/guides/console.md. CPU time is that of the whole process: the broker, its garbage collector and the client.
 func TestLargeCluster(t *testing.T) {
 	if *large == 0 {
 		t.Skip("make console-large runs it")
@@ -54,15 +55,16 @@ func TestLargeCluster(t *testing.T) {
 	commitAll(t, b, names[:groups], 0)
 	p := visitor(t, b)
 	lag := fmt.Sprintf("Lag <strong>%d<", len(records))
-	for end := time.Now().Add(5 * time.Minute); !strings.Contains(strings.ReplaceAll(p.page, "\u202f", ""), lag); p.get("/") {
-		time.Sleep(5 * time.Second)
-		if time.Now().After(end) {
-			t.Fatalf("the history does not have the lag:\n%s", p.page)
+	testkit.Eventually(t, "the lag in the history", func() error {
+		p.get("/")
+		if !strings.Contains(strings.ReplaceAll(p.page, "\u202f", ""), lag) {
+			return fmt.Errorf("the page is:\n%s", p.page)
 		}
-	}
+		return nil
+	}, testkit.Within(5*time.Minute), testkit.Every(5*time.Second))
 	var slowest, overview time.Duration
 	for _, path := range []string{"/", "/topics", "/topics?find=4999", "/topics?only=trouble", "/topics/topic-00001", "/topics/topic-00001/records",
-		"/topics/topic-00001/settings", "/groups", "/group?id=topic-00001", "/brokers", "/brokers/all/settings", "/security", "/security/refusals",
+		"/topics/topic-00001/settings", "/groups", "/group?id=topic-00001", "/brokers", "/brokers/all/settings", "/security", "/security/denials",
 		"/topics?sort=-size", "/topics?sort=-rate", "/topics?sort=-replicas", "/groups?sort=-lag", "/schemas", "/quotas", "/reassignments"} {
 		used := measure(p, path)
 		slowest = max(slowest, used)
@@ -80,7 +82,7 @@ func TestLargeCluster(t *testing.T) {
 
 	grown, share := float64(heap-heapBefore)/1e6, 100*overview.Seconds()/overviewRefresh.Seconds()
 	t.Logf("%d topics, %d partitions, %d groups", *large, *large*10, groups)
-	t.Logf("slowest page:  %.0f ms of a processor (limit 300)", ms(slowest))
+	t.Logf("slowest page:  %.0f ms of CPU time (limit 300)", ms(slowest))
 	t.Logf("memory:        %+.1f MB in use after a collection (limit 20), of %.0f MB; %+.1f MB with what the collector keeps free", grown, float64(heap)/1e6, float64(total-totalBefore)/1e6)
 	t.Logf("open overview: %.2f %% of a core (limit 1); the whole broker with it and the history takes %.2f %%", share, whole)
 	if slowest > 300*time.Millisecond || grown > 20 || share >= 1 {
@@ -110,7 +112,7 @@ func commitAll(t *testing.T, b *brokertest.Broker, topics []string, at int64) {
 	all.Wait()
 }
 
-// measure prints what a page takes, and returns its mean processor time.
+// measure prints what a page takes, and returns its mean CPU time.
 func measure(p *person, path string) time.Duration {
 	p.t.Helper()
 	const loads = 20
@@ -124,7 +126,7 @@ func measure(p *person, path string) time.Duration {
 	used := (processorTime(p.t) - start) / loads
 	p.wants(path, 200)
 	slices.Sort(times)
-	p.t.Logf("%-30s %6.1f ms of a processor; by the clock %6.1f ms median, %6.1f ms longest; %3d KiB", path, ms(used), ms(times[loads/2]), ms(times[loads-1]), len(p.page)>>10)
+	p.t.Logf("%-30s %6.1f ms of CPU time; by the clock %6.1f ms median, %6.1f ms longest; %3d KiB", path, ms(used), ms(times[loads/2]), ms(times[loads-1]), len(p.page)>>10)
 	return used
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func dial(t *testing.T, b *brokertest.Broker) net.Conn {
@@ -24,7 +25,7 @@ func dial(t *testing.T, b *brokertest.Broker) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(3 * patience))
+	c.SetDeadline(time.Now().Add(3 * waitTimeout))
 	return c
 }
 
@@ -70,15 +71,13 @@ func TestConnectionsOfOneClientAreLimited(t *testing.T) {
 		t.Fatalf("one address has %d connections, want %d", open, web.MaxFiles/2)
 	}
 	first.Close()
-	for end := time.Now().Add(patience); !served; _, served = connect() {
-		time.Sleep(100 * time.Millisecond)
-		if time.Now().After(end) {
-			t.Fatal("a closed connection keeps its place")
-		}
-	}
+	testkit.Eventually(t, "a closed connection to free its slot", func() bool {
+		_, served = connect()
+		return served
+	}, testkit.Every(100*time.Millisecond))
 }
 
-// The server answers when a request has passed its limit. It does not wait for the size that the client declares.
+// The server responds when a request has passed its limit. It does not wait for the size that the client declares.
 func TestRequestSizesAreLimited(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
 	alice := logIn(t, b, "alice", "secret")

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
@@ -72,7 +73,7 @@ func TestListsAreSortedOverAllPages(t *testing.T) {
 		bob.lacks(path, "treasur", "few-")
 	}
 	bob.get("/topics?sort=-size")
-	bob.wants("an order that tells of sizes", 403, "You lack the right Describe on the cluster")
+	bob.wants("an order that reveals sizes", 403, "You lack the permission Describe on the cluster")
 }
 
 const paymentSchema = `{"type":"record","name":"Payment","fields":[{"name":"cents","type":"long"},{"name":"note","type":["null","string"]}]}`
@@ -137,14 +138,13 @@ func TestRunningMoveIsListed(t *testing.T) {
 	brokers[2].Stop()
 	var move kadm.AlterPartitionAssignmentsReq
 	move.Assign("t", 0, []int32{to})
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) { // the stopped broker may have been the controller
+	// The stopped broker may have been the controller.
+	testkit.Eventually(t, "the reassignment to be accepted", func() error {
 		moved, err := kadm.NewClient(c).AlterPartitionAssignments(t.Context(), move)
-		if err == nil && moved.Error() == nil {
-			break
+		if err != nil {
+			return err
 		}
-		if time.Now().After(end) {
-			t.Fatal(err, moved.Error())
-		}
-	}
+		return moved.Error()
+	}, testkit.Every(20*time.Millisecond))
 	p.until("/reassignments", fmt.Sprintf("<td>%d</td><td>%d</td>", from, to), "</meter> 0%")
 }

@@ -54,7 +54,7 @@ func (s mirrorSection) StateOf(t mirrorapi.Topic) chip {
 	return chip{string(t.State), "good"}
 }
 
-// HasLag reports whether any leader has told its lag.
+// HasLag reports whether any leader has reported its lag.
 func (s mirrorSection) HasLag() bool {
 	return slices.ContainsFunc(s.TopicStates, func(t mirrorapi.Topic) bool { return len(t.Led) > 0 })
 }

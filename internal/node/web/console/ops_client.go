@@ -69,7 +69,7 @@ func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.
 	return shards
 }
 
-// split returns the parts of a request. Each has the broker that must answer it, or the reason why there is none.
+// split returns the parts of a request. Each has the broker that must handle it, or the reason why there is none.
 func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 	switch req := req.(type) {
 	case *kmsg.ListOffsetsRequest:
@@ -184,7 +184,7 @@ func (t *topicMetadata) leader(partition int32) (int32, error) {
 }
 
 // groupError converts the first error of an operation of package ops on a group into the errors that pages explain. For an
-// authorization failure it names the missing right: op on the group, or on the topic that failed.
+// authorization failure it names the missing permission: op on the group, or on the topic that failed.
 func groupError(err error, op acl.Operation, group string) error {
 	var failed *ops.Error
 	var code *kerr.Error

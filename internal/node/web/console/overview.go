@@ -16,7 +16,7 @@ import (
 
 // clusterProblem is a current problem of the cluster, with advice on how to fix it.
 type clusterProblem struct {
-	Severe  bool    // clients are refused or records are at risk
+	Severe  bool    // clients are rejected or records are at risk
 	Text    string  // a sentence that says what is wrong, without its full stop
 	Brokers []int32 // that have the problem; none for a problem of the whole cluster
 	Details []incident.Detail
@@ -79,9 +79,9 @@ func (v *pageRequest) overviewPage() error {
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
-	answers := v.queryStats(info, statsapi.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
-	o.Behind, _ = pageOf(answers.groupLags(), 0, groupsOnOverview)
-	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
+	responses := v.queryStats(info, statsapi.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
+	o.Behind, _ = pageOf(responses.groupLags(), 0, groupsOnOverview)
+	o.Charts, o.Incomplete = responses.charts(), responses.incomplete()
 	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
 		switch {
 		case a.Severe == b.Severe:
@@ -102,8 +102,8 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 		return err
 	}
 	o.Topics, o.Internal, o.Partitions = a.Census.Topics, a.Census.Internal, a.Census.Partitions
-	reported, refused := v.askIncidents(o.Cluster)
-	if refused {
+	reported, denied := v.askIncidents(o.Cluster)
+	if denied {
 		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
 	}
 	tallyOf := func(c statsapi.ProblemCount) ops.PartitionTally {
@@ -111,7 +111,7 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 	}
 	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind)}
 	for _, b := range o.Cluster.Brokers {
-		if b.Away {
+		if b.Offline {
 			seen.Down = append(seen.Down, b.ID)
 		} else {
 			o.Live++

@@ -32,7 +32,7 @@ type provider struct {
 
 	mu         sync.Mutex
 	codes      map[string]url.Values // the requests that they were given for
-	id, access claims                // in place of the right ones
+	id, access claims                // in place of the correct ones
 	unsigned   bool                  // the ID token has another token's signature
 }
 
@@ -156,7 +156,7 @@ func TestLoginAtAProvider(t *testing.T) {
 
 	other := newVisitor()
 	other.get(back)
-	other.wants("the answer in another browser", 400, "started in another browser")
+	other.wants("the response in another browser", 400, "started in another browser")
 	stolen, _ := url.Parse(carol.callback())
 	own, _ := url.Parse(other.callback())
 	other.get(own.Path + "?" + url.Values{"state": {own.Query().Get("state")}, "code": {stolen.Query().Get("code")}}.Encode())
@@ -168,9 +168,9 @@ func TestLoginAtAProvider(t *testing.T) {
 		t.Error("a value that was known before the login is the session")
 	}
 	carol.get("/security")
-	carol.wants("a page without a right", 200, "You lack the right Describe")
+	carol.wants("a page without permission", 200, "You lack the permission Describe")
 	carol.get(back)
-	carol.wants("the same answer again", 400)
+	carol.wants("the same response again", 400)
 
 	past := time.Now().Add(-time.Hour).Unix()
 	for name, tt := range map[string]struct {
@@ -203,8 +203,7 @@ func TestLoginAtAProvider(t *testing.T) {
 			continue
 		}
 		p.wants("a short token", 200)
-		for ; time.Now().Unix() <= ends; time.Sleep(100 * time.Millisecond) {
-		}
+		time.Sleep(time.Until(time.Unix(ends+1, 0)))
 		p.get("/")
 		p.wants("after the token", 401)
 		return
@@ -216,9 +215,9 @@ func TestFailedLoginsAtAProviderLockNoOtherPersonOut(t *testing.T) {
 	b := brokertest.Start(t, secured(issuer.settings(t)...)...)
 	stranger := visitor(t, b)
 	back, _ := url.Parse(stranger.callback())
-	for _, answer := range []string{"&error=access_denied", "&code=wrong"} {
+	for _, response := range []string{"&error=access_denied", "&code=wrong"} {
 		for range 11 {
-			stranger.get(back.Path + "?state=" + back.Query().Get("state") + answer)
+			stranger.get(back.Path + "?state=" + back.Query().Get("state") + response)
 			stranger.wants("a failed login", 401)
 		}
 	}
@@ -238,7 +237,7 @@ func TestSessionHasTheGroupsOfItsToken(t *testing.T) {
 	member.get("/security")
 	member.wants("a session with the group", 200, "Group:ops")
 	other.get("/security")
-	other.wants("a session of the same user without it", 200, "You lack the right Describe")
+	other.wants("a session of the same user without it", 200, "You lack the permission Describe")
 	member.get("/security/explain?principal=User:dora&operation=Alter&type=Cluster&groups=dev|ops")
 	member.wants("an explanation", 200, "User:dora may Alter", "--member-of ops")
 	member.post("/security/new-user", "name", "dora", "password", "short")

@@ -91,12 +91,12 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 		return nil, nil
 	}
-	answer := resp.Topics[0].Partitions[0]
-	if len(answer.RecordBatches) == 0 && answer.ErrorCode == 0 && r.isRemote(from) {
+	response := resp.Topics[0].Partitions[0]
+	if len(response.RecordBatches) == 0 && response.ErrorCode == 0 && r.isRemote(from) {
 		return nil, errors.New("the records are in the object store, which has not sent them yet: load the page again")
 	}
-	*r.budget -= len(answer.RecordBatches)
-	return answer.RecordBatches, responseError(answer.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
+	*r.budget -= len(response.RecordBatches)
+	return response.RecordBatches, responseError(response.ErrorCode, nil, acl.Read, acl.Topic(r.topic))
 }
 
 // remoteWaitMs is how long a fetch waits for the object store. It asks for no minimum of bytes, so it waits for nothing else.

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 const fastHistory = "barnabas.console.history.interval.ms=200"
@@ -49,8 +50,8 @@ func TestHistoryShowsWhatACLsAllowNow(t *testing.T) {
 	behind(t, c, "billing", "orders", 3)
 	behind(t, c, "billing", "treasury", 40)
 	behind(t, c, "treasurers", "orders", 0)
-	const rights = " --allow-principal User:bob --operation Describe --topic orders --group billing"
-	run(t, b, "barnabas acl create"+rights)
+	const permissions = " --allow-principal User:bob --operation Describe --topic orders --group billing"
+	run(t, b, "barnabas acl create"+permissions)
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	alice.until("/", lagIs(46), "Fullest disk")
 	bob.get("/")
@@ -64,7 +65,7 @@ func TestHistoryShowsWhatACLsAllowNow(t *testing.T) {
 	alice.get("/brokers")
 	alice.wants("the brokers", 200, "SASL_PLAINTEXT ", "CONSOLE ")
 
-	run(t, b, "barnabas acl delete --force"+rights)
+	run(t, b, "barnabas acl delete --force"+permissions)
 	bob.until("/", lagIs(0), "at most 0<")
 	if n := strings.Count(bob.page, "at most 0"); n != 2*5 { // in each chart, and in its label
 		t.Errorf("%d of 10 peaks are zero:\n%s", n, bob.page)
@@ -85,38 +86,40 @@ func TestHistoryIsOfAllBrokers(t *testing.T) {
 	}
 	for _, b := range brokers {
 		p := visitor(t, b)
-		for end := time.Now().Add(patience); !strings.Contains(p.page, "Records written <strong>") || strings.Contains(p.page, "Records written: 0/s now, at most 0/s"); p.get("/topics/a") {
+		testkit.Eventually(t, "a write rate of the topic", func() error {
 			produce(t, c, &kgo.Record{Topic: "a"})
-			if time.Now().After(end) {
-				t.Fatalf("the topic has no rate:\n%s", p.page)
+			p.get("/topics/a")
+			if !strings.Contains(p.page, "Records written <strong>") || strings.Contains(p.page, "Records written: 0/s now, at most 0/s") {
+				return fmt.Errorf("the page is:\n%s", p.page)
 			}
-		}
+			return nil
+		}, testkit.Every(time.Millisecond))
 	}
 }
 
-func TestRefusalsShowWhatACLsAllow(t *testing.T) {
+func TestDenialsShowWhatACLsAllow(t *testing.T) {
 	b := brokertest.Start(t, secured()...)
 	produce(t, asAlice(t, b), &kgo.Record{Topic: "treasury"}, &kgo.Record{Topic: "orders"})
 	run(t, b, "barnabas acl create --deny-principal User:bob --operation Describe --topic closed")
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
-	for _, path := range []string{"/topics/treasury", "/topics/orders", "/topics/closed", "/group?id=*", "/group?id=%22%3E%3Cb+id%3Dx%3E", "/security/refusals"} {
+	for _, path := range []string{"/topics/treasury", "/topics/orders", "/topics/closed", "/group?id=*", "/group?id=%22%3E%3Cb+id%3Dx%3E", "/security/denials"} {
 		bob.get(path)
 		bob.wants(path, 403)
 	}
-	bob.lacks("refusals without a right", "treasury")
+	bob.lacks("denials without permission", "treasury")
 	bob.get("/security/explain?principal=User:alice&name=closed")
-	bob.wants("an explanation without a right", 200, "You lack the right Describe on the cluster")
-	bob.lacks("an explanation without a right", "super", "must not")
+	bob.wants("an explanation without permission", 200, "You lack the permission Describe on the cluster")
+	bob.lacks("an explanation without permission", "super", "must not")
 
-	alice.get("/security/refusals")
-	alice.wants("the refusals", 200, "topic treasury", "barnabas acl create --allow-principal User:bob --operation Describe --topic orders",
+	alice.get("/security/denials")
+	alice.wants("the denials", 200, "topic treasury", "barnabas acl create --allow-principal User:bob --operation Describe --topic orders",
 		"barnabas acl delete --deny-principal User:bob", "No ACL can allow just this request", "127.0.0.1")
 	if strings.Contains(alice.page, "<b ") || strings.Contains(alice.page, "name=%2A") {
 		t.Errorf("a client's name is a part of the page, or gets an ACL for all:\n%s", alice.page)
 	}
-	alice.get("/security/refusals?find=orders")
+	alice.get("/security/denials?find=orders")
 	alice.post(alice.link("/security/allow"))
-	alice.until("/security/refusals?find=orders", "allowed now")
+	alice.until("/security/denials?find=orders", "allowed now")
 	for question, want := range map[string]string{
 		"principal=User:bob&operation=Describe&name=orders":           "User:bob may Describe on topic orders: an ACL allows it",
 		"principal=User:bob&name=orders&host=10.0.0.1":                "none: it is for Describe",
@@ -129,10 +132,10 @@ func TestRefusalsShowWhatACLsAllow(t *testing.T) {
 		alice.wants(question, 200, want)
 	}
 
-	// Describe on the cluster shows the refusals of only those resources that the person may describe.
+	// Describe on the cluster shows the denials of only those resources that the person may describe.
 	run(t, b, "barnabas acl create --allow-principal User:bob --operation Describe --cluster")
-	bob.until("/security/refusals", "topic orders")
-	bob.lacks("the refusals", "treasury", "closed")
+	bob.until("/security/denials", "topic orders")
+	bob.lacks("the denials", "treasury", "closed")
 	bob.get("/security/explain?principal=User:alice&name=orders")
 	bob.wants("an explanation without Alter", 200, "This is what the ACLs say")
 	bob.lacks("an explanation without Alter", "is in super.users")
@@ -145,7 +148,7 @@ func TestKafkaClientCannotAskTheRecorder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	c, err := interbroker.Attach(ctx, conn, interbroker.Represented{})
 	if err != nil {
@@ -165,7 +168,10 @@ func TestCertificateThatExpiresSoonIsATrouble(t *testing.T) {
 	}
 	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "shop", Hosts: []string{"127.0.0.1"}, Server: true, Validity: 84 * time.Hour})
 	store := filepath.Join(t.TempDir(), "server.pem")
-	if err = errors.Join(err, os.WriteFile(store, pair.Joined(), 0o600)); err != nil {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(store, pair.Joined(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	b := brokertest.Start(t, secured("barnabas.metrics.listener=HTTPS://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location="+store)...)
@@ -265,5 +271,5 @@ func TestTopicsAreCountedAndSearched(t *testing.T) {
 	p.until("/topics?only=trouble", "1 partition without a leader", "1 partition under-replicated")
 	p.until("/topics/safe", "not in sync on broker 3")
 	p.get("/brokers")
-	p.wants("the brokers", 200, "away")
+	p.wants("the brokers", 200, ">offline<")
 }

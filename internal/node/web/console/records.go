@@ -265,7 +265,7 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 			continue
 		}
 		if !known || !ended {
-			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not answer.", part.Partition))
+			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not respond.", part.Partition))
 			continue
 		}
 		s := offsetRange{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}

@@ -77,7 +77,7 @@ func (v *pageRequest) securityPage() error {
 	if p.Users, err = v.users(); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
-	// Users and ACLs need the same right, so report a denial only once.
+	// Users and ACLs need the same permission, so report a denial only once.
 	all, err := v.acls(acl.Everything)
 	if err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
@@ -211,7 +211,7 @@ func (p *addACLPage) expandPreset(b acl.Binding) (all []acl.Binding) {
 	return all
 }
 
-// check refuses fields that do not go together.
+// check rejects fields that do not go together.
 func (p *addACLPage) check() error {
 	switch consumer := p.Operation == "consumer"; {
 	case (consumer || p.Operation == "producer") && acl.ParseResourceType(p.Type) != acl.TopicResource:

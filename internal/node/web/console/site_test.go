@@ -3,14 +3,12 @@ package console_test
 import (
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -83,11 +82,10 @@ func TestNewPasswordEndsSessions(t *testing.T) {
 	if err != nil || changed.Error() != nil {
 		t.Fatal(err, changed.Error())
 	}
-	for end := time.Now().Add(time.Minute); dora.status != http.StatusUnauthorized; dora.get("/") {
-		if time.Now().After(end) {
-			t.Fatal("the session goes on")
-		}
-	}
+	testkit.Eventually(t, "the session to end", func() bool {
+		dora.get("/")
+		return dora.status == http.StatusUnauthorized
+	})
 	bob.get("/")
 	bob.wants("another user", 200)
 	logIn(t, b, "dora", "fifth")
@@ -137,12 +135,10 @@ func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
 	if err != nil || changed[0].Err != nil {
 		t.Fatal(err, changed)
 	}
-	for end := time.Now().Add(time.Minute); bob.status != http.StatusUnauthorized; bob.get("/") {
-		if time.Now().After(end) {
-			t.Fatal("the session of a removed user goes on")
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the session of the removed user to end", func() bool {
+		bob.get("/")
+		return bob.status == http.StatusUnauthorized
+	})
 	carl.get("/")
 	carl.wants("a user with another password", 401)
 	alice.get("/")
@@ -158,17 +154,17 @@ func TestGuessingPasswordsIsSlow(t *testing.T) {
 	p := visitor(t, b)
 	p.get("/login")
 	tries := 0
-	for refused := false; !refused; { // a slow machine gives time for another guess, even between these two
+	for denied := false; !denied; { // a slow machine gives time for another guess, even between these two
 		for ; p.status != http.StatusTooManyRequests; tries++ {
 			p.post("/login", "user", "alice", "password", "guess")
 		}
 		p.post("/login", "user", "alice", "password", "secret")
-		if refused = p.status == http.StatusTooManyRequests; refused {
-			p.wants("the right password after the guesses", 429, "try again in")
+		if denied = p.status == http.StatusTooManyRequests; denied {
+			p.wants("the correct password after the guesses", 429, "try again in")
 		}
 	}
 	if tries < 11 {
-		t.Errorf("the guess number %d is refused", tries)
+		t.Errorf("the guess number %d is rejected", tries)
 	}
 	for range 15 {
 		logIn(t, b, "bob", "other")
@@ -238,7 +234,7 @@ func withTLS(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	store := filepath.Join(t.TempDir(), "server.pem")
-	if err := errors.Join(os.WriteFile(store, pair.Joined(), 0o600)); err != nil {
+	if err := os.WriteFile(store, pair.Joined(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return []string{"barnabas.console.listener=HTTPS://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM", "listener.name.console.ssl.keystore.location=" + store}

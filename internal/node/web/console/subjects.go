@@ -38,16 +38,16 @@ func (s subjectRow) Topic() string {
 	return ""
 }
 
-// registryStatus returns the HTTP status with which the registry has refused a request, or 0 for another error.
+// registryStatus returns the HTTP status with which the registry has rejected a request, or 0 for another error.
 func registryStatus(err error) int {
-	var refused *sr.ResponseError
-	if errors.As(err, &refused) {
-		return refused.StatusCode
+	var denied *sr.ResponseError
+	if errors.As(err, &denied) {
+		return denied.StatusCode
 	}
 	return 0
 }
 
-// newestSchemas returns the newest version of those subjects that exist. A registry that does not answer takes only a part of
+// newestSchemas returns the newest version of those subjects that exist. A registry that does not respond takes only a part of
 // the page's time.
 func (v *pageRequest) newestSchemas(subjects ...string) (rows []subjectRow, err error) {
 	registry, err := v.options.Registry(v.who)

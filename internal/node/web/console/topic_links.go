@@ -24,12 +24,12 @@ type topicLinks struct {
 const aclsOfTopic = 100
 
 // addReaders adds the groups that the brokers have named as readers of the topic.
-func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, answers brokerStats) {
+func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, responses brokerStats) {
 	var ids []string
-	for _, a := range answers {
+	for _, a := range responses {
 		ids = append(ids, a.Readers...)
 	}
-	p.SomeSilent = len(answers) < len(requestPerLiveBroker(info, &statsapi.Question{}))
+	p.SomeSilent = len(responses) < len(requestPerLiveBroker(info, &statsapi.Question{}))
 	if len(ids) == 0 {
 		return
 	}

@@ -99,7 +99,7 @@ func (v *pageRequest) topicsByName(p *topicsPage, search statsapi.Search) ([]str
 
 // topicsInOrder returns the topics of a page in any other order. It asks the brokers for one figure of each topic.
 func (v *pageRequest) topicsInOrder(p *topicsPage, search statsapi.Search, info *clusterInfo) ([]string, error) {
-	// Every topic has partitions and replicas, so this answer has all names.
+	// Every topic has partitions and replicas, so this response has all names.
 	by := statsapi.Measure(p.Order.Column)
 	search.Measure = statsapi.ByPartitions
 	if by == statsapi.ByReplicas {
@@ -115,17 +115,17 @@ func (v *pageRequest) topicsInOrder(p *topicsPage, search statsapi.Search, info 
 	}
 	if by == statsapi.ByRate || by == statsapi.BySize {
 		search.Measure, values = by, map[string]int64{}
-		answers := v.queryStats(info, statsapi.Question{Search: &search})
-		if local := answers[v.options.NodeID]; local != nil && local.Measures == nil {
+		responses := v.queryStats(info, statsapi.Question{Search: &search})
+		if local := responses[v.options.NodeID]; local != nil && local.Measures == nil {
 			return nil, &deniedError{acl.Describe, acl.Cluster()}
 		}
-		for _, a := range answers {
+		for _, a := range responses {
 			for name, n := range a.Measures {
 				values[name] += n
 			}
 		}
-		if len(answers) < len(info.Brokers) {
-			p.Notes = append(p.Notes, "Not all brokers have answered. The order follows the figures of the others.")
+		if len(responses) < len(info.Brokers) {
+			p.Notes = append(p.Notes, "Not all brokers have responded. The order follows the figures of the others.")
 		}
 	}
 	sortRows(p.Order, names, func(a, b string) int {
@@ -281,15 +281,15 @@ func (v *pageRequest) serveTopic() error {
 	if err != nil {
 		return err
 	}
-	answers := v.queryStats(info, statsapi.Question{Topic: t.name, Readers: t.name})
-	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
+	responses := v.queryStats(info, statsapi.Question{Topic: t.name, Readers: t.name})
+	p.Charts, p.Incomplete = responses.charts(), responses.incomplete()
 	if err = v.addSizes(info, p); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
-	if !isDenied(err) { // ACLs need the same right as sizes
+	if !isDenied(err) { // ACLs need the same permission as sizes
 		v.addTopicACLs(p)
 	}
-	v.addReaders(info, p, answers)
+	v.addReaders(info, p, responses)
 	v.addTopicSchemas(p)
 	sortRows(p.Order, p.Partitions, func(a, b partitionRow) int { return cmp.Compare(a.figure(p.Order.Column), b.figure(p.Order.Column)) })
 	if err := v.addTopicSettings(p); err != nil {
@@ -434,8 +434,8 @@ func (v *pageRequest) createTopic(f *newTopicForm) error {
 	if err != nil {
 		return err
 	}
-	for _, answer := range resp.Topics {
-		if err := responseError(answer.ErrorCode, answer.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
+	for _, response := range resp.Topics {
+		if err := responseError(response.ErrorCode, response.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ type unusedACL struct {
 	Host         string `json:"host"`
 }
 
-// unusedACLs answers with a list of the unused ACLs in JSON.
+// unusedACLs responds with a list of the unused ACLs in JSON.
 func (s *Server) unusedACLs(w http.ResponseWriter, _ *http.Request) {
 	b := s.broker.Load()
 	if b == nil {

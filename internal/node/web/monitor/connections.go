@@ -119,7 +119,7 @@ var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-
 // addresses, and it has no header of a proxy. The source address alone proves nothing. The sidecar of a service mesh, or a
 // forwarder such as rootless Podman's, connects from loopback or from this machine's address on behalf of other machines.
 //
-// A TCP forwarder that connects to a loopback address cannot be told from a local program; see Options.NoDebug.
+// A TCP forwarder that connects to a loopback address cannot be distinguished from a local program; see Options.NoDebug.
 func isLocal(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	to, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)

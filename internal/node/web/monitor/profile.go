@@ -41,7 +41,7 @@ func addProfileRoutes(mux *http.ServeMux) {
 			http.NotFound(w, r)
 			return
 		}
-		http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout))
+		http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 		debug, _ := strconv.Atoi(r.URL.Query().Get("debug"))
 		if debug == 0 {
 			w.Header().Set("Content-Type", "application/octet-stream")
@@ -64,7 +64,7 @@ func timedProfile(w http.ResponseWriter, r *http.Request, seconds int, start fun
 		seconds = n
 	}
 	duration := time.Duration(seconds) * time.Second
-	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + answerTimeout))
+	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(duration + responseTimeout))
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if err := start(); err != nil {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	headerTimeout  = 5 * time.Second
-	formingPeriod  = 30 * time.Second
-	idleTimeout    = time.Minute
-	answerTimeout  = 30 * time.Second // for all responses except profiles, whose duration the request chooses
-	maxHeaderBytes = 16 << 10
-	maxRequests    = 16 // requests served at a time; further ones get status 503
+	headerTimeout   = 5 * time.Second
+	formingPeriod   = 30 * time.Second
+	idleTimeout     = time.Minute
+	responseTimeout = 30 * time.Second // for all responses except profiles, whose duration the request chooses
+	maxHeaderBytes  = 16 << 10
+	maxRequests     = 16 // requests served at a time; further ones get status 503
 )
 
 // Broker is what the port reports on. Before SetBroker the process counts as alive, but not as ready.
@@ -93,11 +93,11 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 	if addr, ok := netip.AddrFromSlice(listener.Addr().(*net.TCPAddr).IP); ok && addr.Unmap().IsLoopback() {
 		s.loopback = true
 	} else if !opts.ProbesOnly {
-		logger.Warn("The administration port has no authentication and is open to other machines", "address", s.Address())
+		logger.Warn("the administration port has no authentication and is open to other machines", "address", s.Address())
 	}
 	go func() {
 		if err := s.server.Serve(limitConnections(listener)); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error("The administration port failed", "err", err)
+			logger.Error("the administration port failed", "err", err)
 		}
 	}()
 	return s, nil
@@ -173,7 +173,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		if c, ok := r.Context().Value(connectionKey{}).(*connection); ok {
 			defer c.beginRequest()()
 		}
-		// Probes are never refused for load: the orchestrator kills the process when they fail.
+		// Probes are never rejected for load: the orchestrator kills the process when they fail.
 		if !isProbe(r.URL.Path) {
 			select {
 			case s.slots <- struct{}{}:
@@ -185,7 +185,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			}
 		}
 		if !strings.HasPrefix(r.URL.Path, profilePath) {
-			http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout))
+			http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -73,7 +73,7 @@ func TestReadyFollowsTheBrokerAndLiveDoesNot(t *testing.T) {
 	expect := func(path string, want int) {
 		t.Helper()
 		if got, body := ask(t, s, "GET", path); got != want {
-			t.Errorf("%s answered %d %q, not %d", path, got, body, want)
+			t.Errorf("%s returned %d %q, not %d", path, got, body, want)
 		}
 	}
 	expect("/livez", 200)
@@ -88,12 +88,12 @@ func TestReadyFollowsTheBrokerAndLiveDoesNot(t *testing.T) {
 	b.behind.Store(3)
 	expect("/readyz", 503)
 	if _, body := ask(t, s, "GET", "/readyz"); !strings.Contains(body, "not in sync yet: 3") {
-		t.Errorf("/readyz answered %q", body)
+		t.Errorf("/readyz returned %q", body)
 	}
 	b.behind.Store(0)
 	expect("/readyz", 200)
 	if _, body := ask(t, s, "GET", "/readyz"); body != "ok\ndegraded: the disk is full\n" {
-		t.Errorf("/readyz answered %q", body)
+		t.Errorf("/readyz returned %q", body)
 	}
 	b.ready.Store(false)
 	expect("/livez", 200)
@@ -105,14 +105,14 @@ func TestMetricsOfPartitionsComeWhenAskedFor(t *testing.T) {
 	s.SetBroker(&fakeBroker{})
 	for path, want := range map[string]string{"/metrics": "fake 1\n", "/metrics?partitions=true": "fake 1\n", "/metrics?partitions=false": "fake 0\n"} {
 		if _, body := ask(t, s, "GET", path); !strings.Contains(body, want) || !strings.Contains(body, `barnabas_info{version="1.2.3"} 1`) {
-			t.Errorf("%s answered\n%s", path, body)
+			t.Errorf("%s returned\n%s", path, body)
 		}
 	}
 }
 
 // A page of another site can make a browser send requests to the loopback address. The Host and Sec-Fetch-Site headers
 // reveal that.
-func TestRequestsOfOtherSitesAreRefused(t *testing.T) {
+func TestRequestsOfOtherSitesAreRejected(t *testing.T) {
 	s := open(t, "127.0.0.1:0")
 	port := s.Address()[strings.LastIndexByte(s.Address(), ':'):]
 	machine, _ := os.Hostname()
@@ -134,7 +134,7 @@ func TestRequestsOfOtherSitesAreRefused(t *testing.T) {
 		{"Sec-Fetch-Site", "none", 200},
 	} {
 		if got, _ := ask(t, s, "GET", "/metrics", tt.header, tt.value); got != tt.want {
-			t.Errorf("%s: %s was answered with %d, not %d", tt.header, tt.value, got, tt.want)
+			t.Errorf("%s: %s returned %d, not %d", tt.header, tt.value, got, tt.want)
 		}
 	}
 }
@@ -146,22 +146,22 @@ func TestOnlyListedPathsAreServed(t *testing.T) {
 	for _, method := range []string{"POST", "PUT", "DELETE", "PATCH", "OPTIONS"} {
 		for _, path := range []string{"/metrics", "/livez", "/debug/pprof/heap", "/debug/pprof/symbol"} {
 			if got, _ := ask(t, s, method, path); got != 405 {
-				t.Errorf("%s %s was answered with %d", method, path, got)
+				t.Errorf("%s %s returned %d", method, path, got)
 			}
 		}
 	}
 	for _, path := range []string{"/debug/pprof/cmdline", "/debug/pprof/nothing", "/other", "/config", "/metrics/x"} {
 		if got, _ := ask(t, s, "GET", path); got != 404 {
-			t.Errorf("GET %s was answered with %d", path, got)
+			t.Errorf("GET %s returned %d", path, got)
 		}
 	}
 }
 
-func TestForeignHostIsRefusedOnEveryPath(t *testing.T) {
+func TestForeignHostIsRejectedOnEveryPath(t *testing.T) {
 	s := open(t, "127.0.0.1:0")
 	for _, path := range []string{"/", "/metrics", "/livez", "/readyz", "/debug/pprof/heap", "/unknown"} {
 		if got, _ := ask(t, s, "GET", path, "Host", "other.example.com"); got != 421 {
-			t.Errorf("%s was answered with %d", path, got)
+			t.Errorf("%s returned %d", path, got)
 		}
 	}
 }
@@ -171,10 +171,10 @@ func TestOpenPortServesMetricsUnderAnyHost(t *testing.T) {
 	s := open(t, "0.0.0.0:0")
 	for path, want := range map[string]int{"/metrics": 200, "/livez": 200, "/readyz": 503, "/debug/pprof/heap": 421, "/acls/unused": 421} {
 		if got, _ := ask(t, s, "GET", path, "Host", "kafka-metrics.monitoring.svc:9644"); got != want {
-			t.Errorf("%s was answered with %d, not %d", path, got, want)
+			t.Errorf("%s returned %d, not %d", path, got, want)
 		}
 		if got, _ := ask(t, s, "GET", path, "Sec-Fetch-Site", "cross-site"); got != 421 {
-			t.Errorf("%s was answered to another site's page: %d", path, got)
+			t.Errorf("%s was served to another site's page: %d", path, got)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestForwardedHeadersAreIgnored(t *testing.T) {
 	s := open(t, "127.0.0.1:0")
 	for _, header := range []string{"X-Forwarded-Host", "X-Forwarded-For"} {
 		if got, _ := ask(t, s, "GET", "/metrics", "Host", "other.example.com", header, "localhost"); got != 421 {
-			t.Errorf("with %s it was answered with %d", header, got)
+			t.Errorf("with %s it returned %d", header, got)
 		}
 	}
 }
@@ -197,9 +197,9 @@ func TestConnectionClosesAfterRequestWithBody(t *testing.T) {
 	}
 	defer c.Close()
 	io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\n\r\nbodyGET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
-	answers, err := io.ReadAll(c)
-	if n := strings.Count(string(answers), "HTTP/1.1 "); err != nil || n != 1 {
-		t.Errorf("%d answers, %v: %s", n, err, answers)
+	responses, err := io.ReadAll(c)
+	if n := strings.Count(string(responses), "HTTP/1.1 "); err != nil || n != 1 {
+		t.Errorf("%d responses, %v: %s", n, err, responses)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestProfilesAreWhatTheToolsRead(t *testing.T) {
 	}
 	for _, bad := range []string{"0", "-1", "1000", "x"} {
 		if got, _ := ask(t, s, "GET", "/debug/pprof/profile?seconds="+bad); got != 400 {
-			t.Errorf("a profile of %s seconds was answered with %d", bad, got)
+			t.Errorf("a profile of %s seconds returned %d", bad, got)
 		}
 	}
 }
@@ -227,15 +227,15 @@ func TestProbesGetThroughWhenTheRestIsBusy(t *testing.T) {
 		s.slots <- struct{}{}
 	}
 	if got, _ := ask(t, s, "GET", "/livez"); got != 200 {
-		t.Errorf("/livez answered %d", got)
+		t.Errorf("/livez returned %d", got)
 	}
 	if got, _ := ask(t, s, "GET", "/metrics"); got != 503 {
-		t.Errorf("/metrics answered %d", got)
+		t.Errorf("/metrics returned %d", got)
 	}
 }
 
 // TestProbesGetThroughWhenConnectionsAreHeld holds more connections than the port serves. Each has had an
-// answer and stays open.
+// response and stays open.
 func TestProbesGetThroughWhenConnectionsAreHeld(t *testing.T) {
 	s := open(t, "127.0.0.1:0")
 	for range maxConnections {

@@ -103,7 +103,7 @@ func (c *apiRequest) readBodyBytes() ([]byte, error) {
 	return data, nil
 }
 
-// decodeFields sets the fields of a struct by their JSON names. It refuses by name a field that has the wrong type, or that the
+// decodeFields sets the fields of a struct by their JSON names. It rejects by name a field that has the wrong type, or that the
 // struct lacks, also in nested objects. An unknown field without content passes, because clients send such fields for
 // features that they do not use. path is the beginning of the names in errors.
 func decodeFields(fields map[string]json.RawMessage, to reflect.Value, path string) error {

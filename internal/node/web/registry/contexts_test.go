@@ -65,7 +65,7 @@ func TestContextsHaveTheirOwnIDsAndSettings(t *testing.T) {
 	play(t, b, "alice GET /contexts/.a:b/subjects -> 422 42208")
 }
 
-func TestContextIsNoWayAroundRights(t *testing.T) {
+func TestContextIsNoWayAroundPermissions(t *testing.T) {
 	b := guarded(t)
 	allow(t, b, "User:bob", acl.TopicResource, "orders", acl.Alter)
 	play(t, b, `
@@ -173,7 +173,7 @@ func TestUncleanPathDeletesNothingInTheDefaultContext(t *testing.T) {
 }
 
 // Another broker has registered the schema, and this one has not read it yet.
-func TestIDOfAnotherSubjectIsNotAnsweredFromAnOldState(t *testing.T) {
+func TestIDOfAnotherSubjectIsNotServedFromAnOldState(t *testing.T) {
 	b := guarded(t)
 	play(t, b, `alice POST /subjects/u-value/versions {"schema":"\"int\""} -> 200 {"id":1}`)
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()))

@@ -62,8 +62,8 @@ const (
 // maxContractBytes limits the JSON of a contract. It would otherwise grow with the defaults and overrides of each version.
 const maxContractBytes = maxNestedBytes
 
-// validate checks a contract that a client sends, and brings it into its stored form.
-func (c Contract) validate() error {
+// validateAndNormalize checks a contract that a client sends, and brings it into its stored form.
+func (c Contract) validateAndNormalize() error {
 	if m := c.Metadata; m != nil {
 		for path, tags := range m.Tags {
 			m.Tags[path] = append([]string{}, sortedSet(tags)...) // Confluent's registry cannot read null here

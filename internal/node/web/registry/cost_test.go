@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-var timed = flag.Bool("timed", false, "TestCostOfHostileSchemas also checks processor time, the least of three runs")
+var timed = flag.Bool("timed", false, "TestCostOfHostileSchemas also checks CPU time, the least of three runs")
 
 // repeated joins a format for the numbers from 1 to count. In it $N is the number and $M the next one.
 func repeated(format, separator string, count int) string {
@@ -96,14 +96,14 @@ var shapes = map[string]func(n int) string{
 	},
 }
 
-// processorTime returns the processor time of the process.
+// processorTime returns the CPU time of the process.
 func processorTime() time.Duration {
 	var u syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Each shape is tried in sizes up to one that is refused. A schema costs what a request does with it in one turn: it is read and
+// Each shape is tried in sizes up to one that is rejected. A schema costs what a request does with it in one turn: it is read and
 // gets its text and its form, or an earlier version like it is read and compared with it in both directions.
 func TestCostOfHostileSchemas(t *testing.T) {
 	const mostBytes, mostTime = 64 << 20, time.Second

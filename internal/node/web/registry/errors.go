@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// Error is a response that refuses a request, with an error code of Confluent's API. In a code of five digits, the first
+// Error is a response that rejects a request, with an error code of Confluent's API. In a code of five digits, the first
 // three are the HTTP status.
 type Error struct {
 	Code    int    `json:"error_code"`

@@ -17,8 +17,8 @@ func TestGuessingPasswordsByBasicIsSlow(t *testing.T) {
 	b := guarded(t)
 	status := func(login string) int {
 		_, err := client(t, b, login).SupportedTypes(t.Context())
-		if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
-			return refusal.StatusCode
+		if rejection, ok := errors.AsType[*sr.ResponseError](err); ok {
+			return rejection.StatusCode
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -50,12 +50,12 @@ func TestGuessesDoNotStopAConnectionThatHasLoggedIn(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		answers := bufio.NewReader(c)
+		responses := bufio.NewReader(c)
 		return func(password string) int {
 			r, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+address+"/schemas/types", nil)
 			r.SetBasicAuth("bob", password)
 			r.Write(c)
-			response, err := http.ReadResponse(answers, r)
+			response, err := http.ReadResponse(responses, r)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,7 +8,7 @@ import (
 )
 
 // schemasWithGUIDInPath returns the schemas with the GUID in the path that the caller may read. A schema that it may not read
-// is not found, rather than forbidden: a GUID is a digest of the text, so a refusal would confirm a guess.
+// is not found, rather than forbidden: a GUID is a digest of the text, so a denial would confirm a guess.
 func (c *apiRequest) schemasWithGUIDInPath() (found []*Schema, err error) {
 	guid, ok := parseGUID(c.PathValue("guid"))
 	if !ok {
@@ -41,11 +41,11 @@ func (c *apiRequest) getSchemaByGUID() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(found[0].toAnswer(), found[0], c.within.context)
+	return c.show(found[0].toResponse(), found[0], c.within.context)
 }
 
 func (c *apiRequest) getIDsByGUID() (any, error) {
-	type answer struct {
+	type response struct {
 		Context string `json:"context"`
 		ID      int    `json:"id"`
 	}
@@ -53,9 +53,9 @@ func (c *apiRequest) getIDsByGUID() (any, error) {
 	if err != nil && !hasCode(err, codeSchemaNotFound) {
 		return nil, err
 	}
-	list := []answer{}
+	list := []response{}
 	for _, s := range found {
-		list = append(list, answer{contextLabel(s.Context), s.ID})
+		list = append(list, response{contextLabel(s.Context), s.ID})
 	}
 	return list, nil
 }

@@ -48,7 +48,7 @@ type schemaBody struct {
 	Version       int32 `json:"version"`
 	PropagateTags bool  `json:"propagateSchemaTags"` // can only be false
 
-	// Fields of an earlier answer that the client sends back.
+	// Fields of an earlier response that the client sends back.
 	Subject string `json:"subject"`
 	GUID    string `json:"guid"`
 	Time    int64  `json:"ts"`
@@ -82,7 +82,7 @@ func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 	case !slices.Contains(schemaTypes, s.kind):
 		return s, errorf(codeInvalidSchema, "Invalid schema type %.100s: this registry supports %s", s.kind, strings.Join(schemaTypes, ", "))
 	case strings.TrimSpace(s.text) != "":
-		return s, s.contract.validate()
+		return s, s.contract.validateAndNormalize()
 	}
 	var previous *Version
 	if err := c.withFreshState(func(state *State) error { previous = state.latestVersion(c.subject); return nil }); err != nil {
@@ -100,7 +100,7 @@ func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 		}
 		return c.checkAlias(state)
 	}
-	return s, s.contract.validate()
+	return s, s.contract.validateAndNormalize()
 }
 
 // readSubmittedSchema reads and parses the schema in the body.
@@ -235,7 +235,7 @@ func (c *apiRequest) findResolvedSchemas(given *submittedSchema, deleted bool) e
 	return nil
 }
 
-// lookUpVersionBySchema answers with the version of a subject that has the schema in the body.
+// lookUpVersionBySchema responds with the version of a subject that has the schema in the body.
 func (c *apiRequest) lookUpVersionBySchema() (any, error) {
 	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
@@ -298,7 +298,7 @@ func (c *apiRequest) register() (any, error) {
 	return c.showRegistered(id, given.number)
 }
 
-// showRegistered answers with the version that a registration has made. number is the one that the client has asked for.
+// showRegistered responds with the version that a registration has made. number is the one that the client has asked for.
 func (c *apiRequest) showRegistered(id, number int) (any, error) {
 	var v *Version
 	c.h.store.View(func(s *State) {
@@ -312,7 +312,7 @@ func (c *apiRequest) showRegistered(id, number int) (any, error) {
 	return c.showVersion(v)
 }
 
-// importVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
+// importVersion adds a version with the id that the caller has chosen. That needs the permission to alter the cluster, because
 // all subjects of a context share its ids: a caller could otherwise claim ids that appear in the records of other topics,
 // or the highest possible id.
 func (c *apiRequest) importVersion(given submittedSchema) error {
@@ -327,7 +327,7 @@ func (c *apiRequest) importVersion(given submittedSchema) error {
 	})
 }
 
-// checkCompatibility answers whether a schema is compatible with one version, or with all versions that the subject's
+// checkCompatibility reports whether a schema is compatible with one version, or with all versions that the subject's
 // compatibility level covers.
 func (c *apiRequest) checkCompatibility() (any, error) {
 	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
@@ -345,14 +345,14 @@ func (c *apiRequest) checkCompatibility() (any, error) {
 	if verbose && hasCode(err, codeInvalidSchema) {
 		problems, err = []string{err.Error()}, nil
 	}
-	answer := struct {
+	response := struct {
 		Compatible bool     `json:"is_compatible"`
 		Messages   []string `json:"messages,omitzero"`
 	}{Compatible: len(problems) == 0}
 	if verbose {
-		answer.Messages = append([]string{}, problems...)
+		response.Messages = append([]string{}, problems...)
 	}
-	return answer, err
+	return response, err
 }
 
 // findIncompatibilities compares the schema in the body with one version, or with all if number is 0.

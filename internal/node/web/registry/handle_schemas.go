@@ -100,7 +100,7 @@ func (c *apiRequest) getVersion() (any, error) {
 	return c.showVersion(v)
 }
 
-// getVersionText answers with the text of the schema alone.
+// getVersionText responds with the text of the schema alone.
 func (c *apiRequest) getVersionText() (any, error) {
 	v, err := c.findRequestedVersion(c.boolParameter("deleted"))
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *apiRequest) getVersionText() (any, error) {
 	return plainText(a.Text), err
 }
 
-// getLatestWithMetadata answers with the newest version whose metadata has all the properties in the query.
+// getLatestWithMetadata responds with the newest version whose metadata has all the properties in the query.
 func (c *apiRequest) getLatestWithMetadata() (any, error) {
 	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (c *apiRequest) getLatestWithMetadata() (any, error) {
 	})
 }
 
-// findAndShow answers with the version of the request's subject that find returns, or with an error if that is nil.
+// findAndShow responds with the version of the request's subject that find returns, or with an error if that is nil.
 func (c *apiRequest) findAndShow(find func(s *State, deleted bool) *Version) (any, error) {
 	deleted, _ := c.wantsDeleted()
 	var found *Version
@@ -173,7 +173,7 @@ func (c *apiRequest) getReferencedBy() (any, error) {
 	return paginate(c, slices.Compact(ids)), nil
 }
 
-// listSchemas answers with the versions of the selected subjects. With the parameter aliases, a selected alias selects its target.
+// listSchemas responds with the versions of the selected subjects. With the parameter aliases, a selected alias selects its target.
 func (c *apiRequest) listSchemas() (any, error) {
 	selects := c.subjectFilter("")
 	deleted, only := c.wantsDeleted()
@@ -218,7 +218,7 @@ func (c *apiRequest) subjectInQuery(s *State) string {
 }
 
 // schemaInPath returns the schema with the id in the path; see State.readableSchemas. The schema of an id never changes, so the topic is
-// not read if the current State settles the answer. That is the case if the requested context has the id, the caller may see
+// not read if the current State settles the response. That is the case if the requested context has the id, the caller may see
 // the schema, and no schema in another context could take precedence.
 func (c *apiRequest) schemaInPath() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
@@ -280,10 +280,10 @@ func (c *apiRequest) getSchema() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := s.toAnswer()
+	a := s.toResponse()
 	c.h.store.View(func(state *State) {
 		if v := state.versionOfSchema(s, c.subjectInQuery(state), c.mayRead); v != nil {
-			a = v.toAnswer()
+			a = v.toResponse()
 			a.ID = 0 // the client has named it
 		}
 	})
@@ -348,14 +348,14 @@ func (c *apiRequest) getSchemaSubjects() (any, error) {
 }
 
 func (c *apiRequest) getSchemaVersions() (any, error) {
-	type answer struct {
+	type response struct {
 		Subject string `json:"subject"`
 		Version int    `json:"version"`
 	}
 	versions, err := c.versionsWithSchemaID()
-	var list []answer
+	var list []response
 	for _, v := range versions {
-		list = append(list, answer{v.Subject, v.Number})
+		list = append(list, response{v.Subject, v.Number})
 	}
 	return paginate(c, list), err
 }
@@ -379,24 +379,24 @@ func (c *apiRequest) deleteSubject() (any, error) {
 // is so. The caller cannot find these subjects, so the log names them for an administrator.
 func (c *apiRequest) explainHiddenReferences(err error) error {
 	const maxLogged = 10
-	refused, ok := errors.AsType[*referencedError](err)
+	rejected, ok := errors.AsType[*referencedError](err)
 	if !ok {
 		return err
 	}
 	var hidden []string
-	for _, v := range refused.by {
+	for _, v := range rejected.by {
 		if len(hidden) < maxLogged && !mayReadSubject(c.who, v.Subject) {
 			hidden = append(hidden, fmt.Sprintf("%s version %d", v.Subject, v.Number))
 		}
 	}
 	if len(hidden) == 0 {
-		return refused.answer
+		return rejected.response
 	}
 	if skipped, ok := c.who.Context.Refusals.Allow(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
 		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
 			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
 	}
-	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", refused.answer.Message)
+	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", rejected.response.Message)
 }
 
 func deleteActionName(forGood bool) string {

@@ -12,29 +12,29 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// getConfig answers with the settings of a subject or a context, and with the level that is in force there. With
-// defaultToGlobal the answer has all settings that are in force.
+// getConfig responds with the settings of a subject or a context, and with the level that is in force there. With
+// defaultToGlobal the response has all settings that are in force.
 func (c *apiRequest) getConfig() (any, error) {
 	if err := c.checkMayReadSettings(); err != nil {
 		return nil, err
 	}
-	var answer Settings
+	var response Settings
 	err := c.withFreshState(func(s *State) error {
 		own, ok := s.ownSettings(c.subject)
 		switch {
 		case c.boolParameter("defaultToGlobal"):
-			answer = s.Settings(c.subject)
+			response = s.Settings(c.subject)
 		case ok:
-			answer = own
+			response = own
 		default:
 			return errorf(codeNoSubjectLevel, "Subject '%s' does not have subject-level compatibility configured", c.subject)
 		}
 		return nil
 	})
-	return answer, err
+	return response, err
 }
 
-// configBody is the body of PUT /config, and of its answer. There the level has another name than in GET /config.
+// configBody is the body of PUT /config, and of its response. There the level has another name than in GET /config.
 type configBody struct {
 	Compatibility *Level `json:"compatibility,omitempty"`
 	Settings
@@ -74,7 +74,7 @@ func (c *apiRequest) readConfigUpdate() (update map[string]json.RawMessage, alia
 }
 
 // putConfig changes the settings that the body names, of a subject or a context. If it only sets the level that is already in
-// effect, the Write right is enough, because a Node.js client sets the level after it registers a subject's first schema.
+// effect, the Write permission is enough, because a Node.js client sets the level after it registers a subject's first schema.
 func (c *apiRequest) putConfig() (any, error) {
 	if isContext(c.subject) || !mayWrite(c.who, c.subject) { // before the body is decoded
 		if err := c.checkMayAlterSettings(); err != nil {
@@ -93,21 +93,21 @@ func (c *apiRequest) putConfig() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		var answer configBody
+		var response configBody
 		err = c.who.Administer(c.auditResource(), describeConfigUpdate(update), func() error {
 			return c.change(func(s *State) (records []record, err error) {
 				if !mayAlter && !s.keepsSettings(c.subject, update) {
 					return nil, errMoved
 				}
-				answer.Settings, records, err = s.planUpdateConfig(c.subject, update, c.mayUseReservedMemory())
+				response.Settings, records, err = s.planUpdateConfig(c.subject, update, c.mayUseReservedMemory())
 				return records, err
 			})
 		})
 		if !errors.Is(err, errMoved) {
-			if answer.Level != "" {
-				answer.Compatibility, answer.Level = new(answer.Level), ""
+			if response.Level != "" {
+				response.Compatibility, response.Level = new(response.Level), ""
 			}
-			return answer, err
+			return response, err
 		}
 	}
 }
@@ -129,7 +129,7 @@ func describeConfigUpdate(update map[string]json.RawMessage) string {
 }
 
 // checkMayUpdateConfig returns an error unless the caller may make an update. If mayAlter is false, the caller may make it only
-// while it changes nothing that is in force. An alias needs the right to alter its target too, because it directs the changes
+// while it changes nothing that is in force. An alias needs the permission to alter its target too, because it directs the changes
 // and deletions of other users there.
 func (c *apiRequest) checkMayUpdateConfig(update map[string]json.RawMessage, alias string) (mayAlter bool, err error) {
 	if isContext(c.subject) {
@@ -164,7 +164,7 @@ func (c *apiRequest) checkMayAlterSettings() error {
 	return authorizeSubject(c.who, acl.Alter, c.subject)
 }
 
-// deleteConfig removes all settings of a subject or of a context, and answers with them.
+// deleteConfig removes all settings of a subject or of a context, and responds with them.
 func (c *apiRequest) deleteConfig() (any, error) {
 	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func (c *apiRequest) deleteConfig() (any, error) {
 	return before, err
 }
 
-// modeBody is a mode in a request or an answer.
+// modeBody is a mode in a request or a response.
 type modeBody struct {
 	Mode *string `json:"mode"` // nil for none
 }
@@ -234,7 +234,7 @@ func (c *apiRequest) putMode() (any, error) {
 	})
 }
 
-// deleteMode removes the mode of a subject or of a context, and answers with it. With recursive, it removes the modes of the
+// deleteMode removes the mode of a subject or of a context, and responds with it. With recursive, it removes the modes of the
 // context's subjects too.
 func (c *apiRequest) deleteMode() (any, error) {
 	if err := c.checkMayAlterSettings(); err != nil {

@@ -108,13 +108,13 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 		return
 	}
 	defer c.chargeQuota()
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	c.Request = r.WithContext(ctx)
 	var body any
 	err := c.prepare(to)
 	if err == nil {
-		body, err = to.answer(c)
+		body, err = to.response(c)
 	}
 	respond(w, body, h.clientError(err))
 }
@@ -137,7 +137,7 @@ func (c *apiRequest) prepare(to route) (err error) {
 		return err
 	}
 	// An alias is a setting of its subject, so it does not exist for a caller that may not read that subject. The route checks
-	// the caller's rights to the target.
+	// the caller's permissions on the target.
 	if !c.mayRead(c.subject) {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (h *Handler) clientError(err error) *Error {
 	}
 	h.failing.mu.Unlock()
 	if errors.Is(err, context.DeadlineExceeded) {
-		return errorf(codeStoreTimedOut, "The operation timed out; it may have been carried out")
+		return errorf(codeStoreTimedOut, "The operation timed out; it may have taken effect")
 	}
 	return errorf(codeStoreFailed, "Error in the backend data store; the broker's log says more")
 }

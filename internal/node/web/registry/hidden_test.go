@@ -10,10 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-// hiddenCall is a request of a user without rights to the subject that it names.
+// hiddenCall is a request of a user without permissions on the subject that it names.
 type hiddenCall struct{ user, method, path, body string }
 
-func (c *hiddenCall) answer(t *testing.T, b *brokertest.Broker) string {
+func (c *hiddenCall) response(t *testing.T, b *brokertest.Broker) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), c.method, "http://"+b.Address("HTTP")+c.path, strings.NewReader(c.body))
 	if err != nil {
@@ -32,8 +32,8 @@ func (c *hiddenCall) answer(t *testing.T, b *brokertest.Broker) string {
 	return fmt.Sprint(response.StatusCode, " ", string(body))
 }
 
-// Every request about subjects that a caller may not see has the same answer, whether they exist or not.
-func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
+// Every request about subjects that a caller may not see has the same response, whether they exist or not.
+func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="secret" user_carl="secret";`,
@@ -79,15 +79,15 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 	change := func(method, path, body string) {
 		t.Helper()
 		c := hiddenCall{"alice", method, path, body}
-		if answer := c.answer(t, b); !strings.HasPrefix(answer, "200") {
-			t.Fatalf("%s %s: %s", method, path, answer)
+		if response := c.response(t, b); !strings.HasPrefix(response, "200") {
+			t.Fatalf("%s %s: %s", method, path, response)
 		}
 	}
 	change("POST", "/subjects/orders-value/versions", `{"schema":"\"string\""}`)
 	change("PUT", "/mode/:.dev:", `{"mode":"READWRITE"}`)
 	before := make([]string, len(calls))
 	for i := range calls {
-		before[i] = calls[i].answer(t, b)
+		before[i] = calls[i].response(t, b)
 	}
 	change("POST", "/subjects/hidden-key/versions", `{"schema":"\"string\""}`) // which has the id 1 too
 	for _, s := range hidden {
@@ -98,7 +98,7 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 		change("PUT", "/mode/"+s, `{"mode":"READWRITE"}`)
 	}
 	for i := range calls {
-		if after := calls[i].answer(t, b); after != before[i] {
+		if after := calls[i].response(t, b); after != before[i] {
 			t.Errorf("%+v:\nwithout the subject %s\nwith it %s", calls[i], before[i], after)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // changingTopic is a topic whose leader changes at random. The next leader has only the batches that are replicated, and
-// learns later which of them the others have too. Requests and answers get lost.
+// learns later which of them the others have too. Requests and responses get lost.
 type changingTopic struct {
 	mu         sync.Mutex
 	random     *rand.Rand
@@ -137,7 +137,7 @@ func (t *changingTopic) Append(ctx context.Context, batch []byte) error {
 		err = ctx.Err()
 	}
 	if err == nil && isLost {
-		return errLost // the answer
+		return errLost // the response
 	}
 	return err
 }
@@ -146,8 +146,8 @@ func (*changingTopic) Close() {}
 
 func (*changingTopic) DeleteRetention() time.Duration { return 24 * time.Hour }
 
-// Clients of three brokers change subjects of their own and common ones. Each gets the answers that it would get alone.
-func TestAnswersAreRightWhileLeadersChange(t *testing.T) {
+// Clients of three brokers change subjects of their own and common ones. Each gets the responses that it would get alone.
+func TestResponsesAreCorrectWhileLeadersChange(t *testing.T) {
 	first := rand.Uint64()
 	for seed := first; seed < first+25 && !t.Failed(); seed++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -193,7 +193,7 @@ type history struct {
 	texts map[int]string // schemas by id
 }
 
-// historyClient checks each answer against what it has done before. No other client changes its own subject.
+// historyClient checks each response against what it has done before. No other client changes its own subject.
 type historyClient struct {
 	t       *testing.T
 	seed    uint64

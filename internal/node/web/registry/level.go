@@ -32,7 +32,7 @@ func parseLevel(text string) (Level, bool) {
 
 func (l Level) isTransitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
 
-// CheckInAdvance returns the reasons why a registry would refuse the schema next after earlier ones that it does not have
+// CheckInAdvance returns the reasons why a registry would reject the schema next after earlier ones that it does not have
 // yet. The caller chooses the earlier schemas that the level covers. The error says that a schema is invalid.
 func CheckInAdvance(level string, next document.Source, earlier []document.Source) (problems []string, err error) {
 	parsed, err := parse(document.Options{MaxBytes: document.HighestMaxBytes}, next.Type, next.Text, next.Imports)

@@ -13,7 +13,7 @@ func shopFile(text string, references ...sr.SchemaReference) sr.Schema {
 	return sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; package shop; ` + text, References: references}
 }
 
-func TestBreakingChangeOfAnImportIsRefused(t *testing.T) {
+func TestBreakingChangeOfAnImportIsRejected(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	c, ctx := client(t, b, ""), t.Context()
 	for _, tt := range []struct {

@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -47,7 +48,7 @@ func client(t *testing.T, b *brokertest.Broker, user string) *sr.Client {
 	return c
 }
 
-// wantCode fails the test unless err is an answer with the code; 0 wants no error.
+// wantCode fails the test unless err is a response with the code; 0 wants no error.
 func wantCode(t *testing.T, what string, err error, code int) {
 	t.Helper()
 	var e *sr.ResponseError
@@ -196,7 +197,7 @@ func allow(t *testing.T, b *brokertest.Broker, principal string, kind acl.Resour
 	}
 }
 
-func TestCallersHaveTheirOwnRights(t *testing.T) {
+func TestCallersHaveTheirOwnPermissions(t *testing.T) {
 	record := filepath.Join(t.TempDir(), "audit.json")
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=PLAIN",
@@ -223,12 +224,12 @@ func TestCallersHaveTheirOwnRights(t *testing.T) {
 	_, err = bob.RegisterSchema(ctx, "com.acme.Order", avro(`"long"`), -1, -1)
 	wantCode(t, "a subject that names no topic", err, 40301)
 	_, err = bob.RegisterSchema(ctx, "orders-value", avro(schemaInt), -1, -1)
-	wantCode(t, "the schema of a topic with the right to write", err, 0)
+	wantCode(t, "the schema of a topic with the permission to write", err, 0)
 	_, err = bob.RegisterSchema(ctx, "payments-value", avro(schemaInt), -1, -1)
 	wantCode(t, "the schema of another topic", err, 40301)
 	for name, c := range map[string]*sr.Client{"describe": dora, "nothing": carl} {
 		_, err = c.RegisterSchema(ctx, "orders-value", avro(schemaMore), -1, -1)
-		wantCode(t, "registering with the right to "+name, err, 40301)
+		wantCode(t, "registering with the permission to "+name, err, 40301)
 	}
 
 	for name, tt := range map[string]struct {
@@ -255,25 +256,25 @@ func TestCallersHaveTheirOwnRights(t *testing.T) {
 		}
 	}
 	_, err = carl.SchemaByVersion(ctx, "orders-value", 1)
-	wantCode(t, "a version without the right to describe", err, 40301)
+	wantCode(t, "a version without the permission to describe", err, 40301)
 	_, err = carl.SchemaByVersion(ctx, "missing-value", 1)
-	wantCode(t, "a missing subject without the right to describe", err, 40301)
+	wantCode(t, "a missing subject without the permission to describe", err, 40301)
 
 	set := func(c *sr.Client, level sr.CompatibilityLevel, subject string) error {
 		return c.SetCompatibility(ctx, sr.SetCompatibility{Level: level}, subject)[0].Err
 	}
-	wantCode(t, "setting the level that applies, with the right to write", set(bob, sr.CompatBackward, "orders-value"), 0)
-	wantCode(t, "setting another level with the right to write", set(bob, sr.CompatNone, "orders-value"), 40301)
+	wantCode(t, "setting the level that applies, with the permission to write", set(bob, sr.CompatBackward, "orders-value"), 0)
+	wantCode(t, "setting another level with the permission to write", set(bob, sr.CompatNone, "orders-value"), 40301)
 	wantCode(t, "setting the global level", set(bob, sr.CompatNone, ""), 40301)
 	_, err = bob.DeleteSubject(ctx, "orders-value", sr.SoftDelete)
-	wantCode(t, "deleting with the right to write", err, 40301)
+	wantCode(t, "deleting with the permission to write", err, 40301)
 	allow(t, b, "User:bob", topic, "orders", alter)
 	allow(t, b, "User:bob", topic, "orders", remove)
-	wantCode(t, "setting another level with the right to alter", set(bob, sr.CompatNone, "orders-value"), 0)
+	wantCode(t, "setting another level with the permission to alter", set(bob, sr.CompatNone, "orders-value"), 0)
 	_, err = bob.DeleteSubject(ctx, "orders-value", sr.SoftDelete)
-	wantCode(t, "deleting with the right to delete", err, 0)
+	wantCode(t, "deleting with the permission to delete", err, 0)
 
-	checkRightsThroughReferences(t, alice, bob, carl, dora)
+	checkPermissionsThroughReferences(t, alice, bob, carl, dora)
 
 	data, err := os.ReadFile(record)
 	if err != nil {
@@ -289,9 +290,9 @@ func TestCallersHaveTheirOwnRights(t *testing.T) {
 	}
 }
 
-// checkRightsThroughReferences checks that a user that may read a schema may also read the schemas that it refers to. Of the
-// users, alice is a super user, bob and dora have rights on the topic orders, and carl has none.
-func checkRightsThroughReferences(t *testing.T, alice, bob, carl, dora *sr.Client) {
+// checkPermissionsThroughReferences checks that a user that may read a schema may also read the schemas that it refers to. Of the
+// users, alice is a super user, bob and dora have permissions on the topic orders, and carl has none.
+func checkPermissionsThroughReferences(t *testing.T, alice, bob, carl, dora *sr.Client) {
 	ctx := t.Context()
 	price := avro(`{"type":"record","name":"Price","fields":[]}`)
 	_, err := alice.RegisterSchema(ctx, "Price", price, -1, -1)
@@ -376,7 +377,7 @@ func TestCertificateIsALogin(t *testing.T) {
 	}
 }
 
-func TestAllBrokersAnswerTheSame(t *testing.T) {
+func TestAllBrokersGiveTheSameResponse(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 2, "barnabas.http.listeners=HTTP://127.0.0.1:0", "offsets.topic.replication.factor=1")
 	ctx := t.Context()
 	for i, text := range []string{`"int"`, `"long"`, `"string"`, `"bytes"`} {
@@ -396,22 +397,28 @@ func TestAllBrokersAnswerTheSame(t *testing.T) {
 	}
 }
 
-// persist repeats a request until the registry answers it. While a leader changes, or a broker has just started, it may be
+// isServed reports whether the registry has served a request. While a leader changes, or a broker has just started, it may be
 // unreachable, or unable to use its topic.
-func persist(t testing.TB, request func() error) error {
-	var refused *sr.ResponseError
-	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+func isServed(err error) bool {
+	rejected, ok := errors.AsType[*sr.ResponseError](err)
+	return err == nil || (ok && rejected.StatusCode < 500)
+}
+
+// retryWhileUnavailable repeats a request until the registry serves it. Any goroutine may call it.
+func retryWhileUnavailable(t testing.TB, request func() error) error {
+	return testkit.Poll(t.Context(), "the registry to serve a request", func() error {
 		err := request()
-		if err == nil || (errors.As(err, &refused) && refused.StatusCode < 500) || t.Context().Err() != nil || time.Now().After(deadline) {
-			return err
+		if isServed(err) {
+			return testkit.Permanent(err)
 		}
-	}
+		return err
+	}, testkit.Within(3*time.Minute), testkit.Every(20*time.Millisecond))
 }
 
 // Clients register schemas at all brokers while one broker after the other is restarted, so that the topic's leader changes.
 func TestIDsStayUniqueWhileLeadersChange(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	if err := persist(t, func() error {
+	if err := retryWhileUnavailable(t, func() error {
 		_, err := client(t, brokers[0], "").RegisterSchema(t.Context(), "first-value", avro(`"int"`), -1, -1)
 		return err
 	}); err != nil {
@@ -434,15 +441,15 @@ func TestIDsStayUniqueWhileLeadersChange(t *testing.T) {
 		wg.Go(func() {
 			for i := 0; i < 5 || !restarted.Load(); i++ {
 				text := fmt.Sprintf(`{"type":"fixed","name":"F%d_%d","size":%d}`, i, i%2*n, i+1) // every second schema is also registered by the others
-				err := persist(t, func() error {
+				err := retryWhileUnavailable(t, func() error {
 					id, err := c.RegisterSchema(t.Context(), fmt.Sprintf("t%d-value", i), avro(text), -1, -1)
 					if err == nil {
 						registered[n][id] = text
 					}
 					return err
 				})
-				var refused *sr.ResponseError
-				if err != nil && !(errors.As(err, &refused) && refused.StatusCode == http.StatusConflict) { // another client was first with another schema
+				var rejected *sr.ResponseError
+				if err != nil && !(errors.As(err, &rejected) && rejected.StatusCode == http.StatusConflict) { // another client was first with another schema
 					t.Error(err)
 					return
 				}
@@ -464,7 +471,7 @@ func TestIDsStayUniqueWhileLeadersChange(t *testing.T) {
 			for i, b := range brokers {
 				c := client(t, b, "")
 				var s sr.Schema
-				err := persist(t, func() (err error) { s, err = c.SchemaByID(t.Context(), id); return err })
+				err := retryWhileUnavailable(t, func() (err error) { s, err = c.SchemaByID(t.Context(), id); return err })
 				if err != nil || s.Schema != text {
 					t.Errorf("broker %d: id %d is %s, %v, and was %s", i, id, s.Schema, err, text)
 				}
@@ -477,7 +484,7 @@ func TestIDsStayUniqueWhileLeadersChange(t *testing.T) {
 }
 
 // A page of another site can make a browser send requests.
-func TestPagesOfOtherSitesAreRefused(t *testing.T) {
+func TestPagesOfOtherSitesAreRejected(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	own, err := os.Hostname()
 	if err != nil {
@@ -492,7 +499,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		{"a page of another site", "Origin", "http://other.example", 403},
 		{"a page of another site that only reads", "Sec-Fetch-Site", "cross-site", 403},
 		{"a name that was made to lead here", "Host", "other.example", 421},
-		{"a name without a dot, for which another machine may have answered", "Host", "other:8081", 421},
+		{"a name without a dot, for which another machine may have responded", "Host", "other:8081", 421},
 		{"the name of this machine", "Host", own + ":8081", 200},
 		{"localhost", "Host", "localhost:8081", 200},
 	} {
@@ -516,7 +523,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 	}
 }
 
-// send sends a request to the registry, and returns the status and the body of the answer.
+// send sends a request to the registry, and returns the status and the body of the response.
 func send(t testing.TB, b *brokertest.Broker, method, path, body string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+b.Address("HTTP")+path, strings.NewReader(body))
@@ -528,11 +535,11 @@ func send(t testing.TB, b *brokertest.Broker, method, path, body string) (int, s
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(response.Body)
+	content, err := io.ReadAll(response.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return response.StatusCode, strings.TrimSpace(string(answer))
+	return response.StatusCode, strings.TrimSpace(string(content))
 }
 
 func TestPathsAndModes(t *testing.T) {
@@ -540,7 +547,7 @@ func TestPathsAndModes(t *testing.T) {
 	for _, tt := range []struct {
 		method, path, body string
 		status             int
-		answer             string // the beginning
+		response           string // the beginning
 	}{
 		{"POST", "//subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `{"id":1}`}, // the address of the registry ends with a slash
 		{"GET", "/subjects/t-value/versions/", "", 200, `[1]`},
@@ -567,8 +574,8 @@ func TestPathsAndModes(t *testing.T) {
 		{"DELETE", "/mode/t-value", "", 200, `{"mode":"READONLY"}`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},
 	} {
-		if status, answer := send(t, b, tt.method, tt.path, tt.body); !matches(fmt.Sprint(status, " ", answer), fmt.Sprint(tt.status, " ", tt.answer)) {
-			t.Errorf("%s %s %.100s: %d %.300s, want %d %s", tt.method, tt.path, tt.body, status, answer, tt.status, tt.answer)
+		if status, response := send(t, b, tt.method, tt.path, tt.body); !matches(fmt.Sprint(status, " ", response), fmt.Sprint(tt.status, " ", tt.response)) {
+			t.Errorf("%s %s %.100s: %d %.300s, want %d %s", tt.method, tt.path, tt.body, status, response, tt.status, tt.response)
 		}
 	}
 }

@@ -9,30 +9,30 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-func TestRequestIsDoneOrRefusedByName(t *testing.T) {
-	const refused = `422 422,"message":"This registry does not support the `
+func TestRequestIsDoneOrRejectedByName(t *testing.T) {
+	const rejected = `422 422,"message":"This registry does not support the `
 	play(t, guarded(t), `
 		alice POST   /subjects/t-value/versions {"schema":"\"int\"","id":null,"version":0,"schemaTagsToAdd":[],"propagateSchemaTags":false,"new":null} -> 200 {"id":1}
 		alice POST   /subjects/t-value/versions {"schema":"\"int\"","subject":"u","guid":"x","ts":1,"deleted":false} -> 200 {"id":1}
 		alice GET    /schemas/ids/1?subject=&fetchMaxId=False&findTags=&permanent=false -> 200
 		alice GET    /associations/resources/-/t?resourceType=topic&associationType=key&associationType=value -> 404 40410
 
-		alice POST   /subjects/t-value/versions {"schema":"\"long\"","shema":false} -> `+refused+`field \"shema\""
-		alice POST   /subjects/t-value/versions {"schema":"\"long\"","metadata":{"property":{"a":"b"}}} -> `+refused+`field \"metadata.property\""
-		alice POST   /subjects/t-value/versions {"schema":"\"long\"","references":[{"name":"n","id":1}]} -> `+refused+`field \"references.id\""
-		alice POST   /subjects/t-value/versions {"schema":"\"long\"","propagateSchemaTags":true} -> `+refused+`field \"propagateSchemaTags\""
+		alice POST   /subjects/t-value/versions {"schema":"\"long\"","shema":false} -> `+rejected+`field \"shema\""
+		alice POST   /subjects/t-value/versions {"schema":"\"long\"","metadata":{"property":{"a":"b"}}} -> `+rejected+`field \"metadata.property\""
+		alice POST   /subjects/t-value/versions {"schema":"\"long\"","references":[{"name":"n","id":1}]} -> `+rejected+`field \"references.id\""
+		alice POST   /subjects/t-value/versions {"schema":"\"long\"","propagateSchemaTags":true} -> `+rejected+`field \"propagateSchemaTags\""
 		alice POST   /subjects/t-value/versions {"schema":"\"long\"","deleted":true} -> 422 422
 		alice POST   /subjects/t-value/versions {"schema":5} -> 422 422,"message":"The field \"schema\"
-		alice POST   /subjects/t-value/versions {"type":"int"} -> `+refused+`field \"type\"; a schema is sent as an escaped string
+		alice POST   /subjects/t-value/versions {"type":"int"} -> `+rejected+`field \"type\"; a schema is sent as an escaped string
 		alice POST   /subjects/t-value/versions {"schemaType":"JSON"} -> 422 42201
-		alice PUT    /config {"compatibility":"FULL","strict":false} -> `+refused+`field \"strict\""
+		alice PUT    /config {"compatibility":"FULL","strict":false} -> `+rejected+`field \"strict\""
 		alice PUT    /config {"compatibility":"FULL","compatibilityLevel":"NONE"} -> 422 42203
 		alice PUT    /config {"compatibility":"FULL","compatibilityPolicy":"LENIENT"} -> 422 42203
 		alice PUT    /config {"compatibility":"FULL","validateRules":true} -> 422 42210
 		alice PUT    /config {"compatibility":"FULL","alias":"t-value"} -> 422 42208
-		alice PUT    /mode {"mode":"READONLY","force":true} -> `+refused+`field \"force\""
-		alice GET    /schemas/ids/1?findTags=PII -> `+refused+`parameter \"findTags\"
-		alice DELETE /config?recursive=true -> `+refused+`parameter \"recursive\"
+		alice PUT    /mode {"mode":"READONLY","force":true} -> `+rejected+`field \"force\""
+		alice GET    /schemas/ids/1?findTags=PII -> `+rejected+`parameter \"findTags\"
+		alice DELETE /config?recursive=true -> `+rejected+`parameter \"recursive\"
 		alice DELETE /subjects/t-value?permanent=yes -> 422 422
 		alice DELETE /subjects/t-value?permanent=false&permanent=true -> 422 422
 		alice DELETE /subjects/t-value?permanent=true;x -> 400
@@ -55,7 +55,7 @@ func TestParametersOfOneCallPassOnAllItsRequests(t *testing.T) {
 	wantCode(t, "usages", err, 0)
 }
 
-func TestAnswersHaveConfluentsFields(t *testing.T) {
+func TestResponsesHaveConfluentsFields(t *testing.T) {
 	play(t, guarded(t), `
 		alice POST   /subjects/a-value/versions {"schema":"\"int\""} -> 200 {"id":1,"version":1,"schema":"\"int\"","guid":"`+intGUID+`"}
 		alice POST   /subjects/orders-value/versions {"schema":"\"int\""} -> 200 {"id":1}
@@ -146,7 +146,7 @@ func TestModesAreRemoved(t *testing.T) {
 		alice GET    /mode/t -> 404 40409`)
 }
 
-func TestAliasNeedsRightsToBothSubjects(t *testing.T) {
+func TestAliasNeedsPermissionsToBothSubjects(t *testing.T) {
 	b := guarded(t)
 	allow(t, b, "User:bob", acl.TopicResource, "orders", acl.Alter)
 	allow(t, b, "User:carl", acl.TopicResource, "staff", acl.Describe)
@@ -180,7 +180,7 @@ func TestAliasDoesNotReplaceAVersionThatIsReferredTo(t *testing.T) {
 		alice GET  /subjects/money/versions/latest -> 200 {"id":2}`)
 }
 
-func TestBodyIsDecodedOnlyForACallerWithRightsAndFewFields(t *testing.T) {
+func TestBodyIsDecodedOnlyForACallerWithPermissionsAndFewFields(t *testing.T) {
 	play(t, guarded(t), `
 		carl  PUT /config/orders-value {"compatibility":7} -> 403
 		alice PUT /config/orders-value {`+strings.Repeat(`"a":null,`, 200)+`"compatibility":"FULL"} -> 422`)

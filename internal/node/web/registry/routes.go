@@ -10,7 +10,7 @@ import (
 // route is one operation of the API.
 type route struct {
 	pattern    string
-	answer     func(*apiRequest) (any, error)
+	response   func(*apiRequest) (any, error)
 	parameters string // the query parameters that it acts on, separated by spaces; see checkQuery
 }
 
@@ -72,7 +72,7 @@ func routes() []route {
 		{"PUT /mode/{subject}", (*apiRequest).putMode, "force"},
 		{"DELETE /mode/{subject}", (*apiRequest).deleteMode, "recursive"},
 
-		// The newest serializers first ask for the subjects that are associated with a topic. This answer means that there are
+		// The newest serializers first ask for the subjects that are associated with a topic. This response means that there are
 		// none, whatever the parameters select.
 		{"GET /associations/", func(*apiRequest) (any, error) { return nil, errorf(codeNoAssociation, "No association found.") }, anyParameter},
 	}
@@ -97,7 +97,7 @@ func hasWord(words, word string) bool {
 	return false
 }
 
-// checkQuery returns the parameters of a request. It refuses by name a parameter that the route would ignore, and a value that
+// checkQuery returns the parameters of a request. It rejects by name a parameter that the route would ignore, and a value that
 // it would misread. A parameter that is empty or false asks for nothing, and passes.
 func (r route) checkQuery(text string) (url.Values, error) {
 	query, err := url.ParseQuery(text)

@@ -57,7 +57,7 @@ func (s *Settings) validate(subject string) error {
 			return err
 		}
 	}
-	return cmp.Or(Contract{s.DefaultMetadata, s.DefaultRuleSet}.validate(), Contract{s.OverrideMetadata, s.OverrideRuleSet}.validate())
+	return cmp.Or(Contract{s.DefaultMetadata, s.DefaultRuleSet}.validateAndNormalize(), Contract{s.OverrideMetadata, s.OverrideRuleSet}.validateAndNormalize())
 }
 
 // addsToContracts reports whether the settings have defaults or overrides.

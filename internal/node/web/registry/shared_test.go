@@ -38,7 +38,7 @@ func TestReadOnlyModeKeepsLevels(t *testing.T) {
 		bob   DELETE /config/orders-value -> 200`)
 }
 
-// A client that has closed its side of the connection can still read an answer.
+// A client that has closed its side of the connection can still read a response.
 func TestHalfClosedConnectionDoesNotSkipTheQuota(t *testing.T) {
 	b := guarded(t, "quota.window.size.seconds=3600")
 	user := "bob"
@@ -69,5 +69,5 @@ func TestHalfClosedConnectionDoesNotSkipTheQuota(t *testing.T) {
 			return
 		}
 	}
-	t.Error("100 requests over the quota are answered at once")
+	t.Error("100 requests over the quota are served at once")
 }

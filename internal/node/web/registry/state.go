@@ -20,7 +20,7 @@ type Schema struct {
 
 	form     string          // a digest that is the same for equal schemas, whatever their contracts; see canonicalDigest
 	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
-	subjects map[string]bool // subjects that use or have used it; rights to any one of them allow reading it by id
+	subjects map[string]bool // subjects that use or have used it; permissions on any one of them allow reading it by id
 	size     int             // approximate memory use in bytes
 	isGone   bool            // no version uses it any more; see State.gone
 }

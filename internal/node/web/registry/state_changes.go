@@ -67,7 +67,7 @@ func (s *State) findRegistered(subject string, given submittedSchema) *Version {
 }
 
 // Limits for the memory that schemas take on each broker. A client with Write on one topic can fill only that topic's
-// subjects. But a prefixed ACL gives a client that right for any number of topic names. The second half of
+// subjects. But a prefixed ACL gives a client that permission for any number of topic names. The second half of
 // the memory is therefore reserved for subjects whose topic exists, and each of them may use only a little of it.
 const (
 	maxSubjectBytes  = 16 << 20
@@ -160,7 +160,7 @@ func (s *State) planRegistration(subject string, given submittedSchema) (id int,
 }
 
 // mayReuseSchema reports whether a new version of a subject may take the id and text of an equal schema. Nothing may cross between
-// subjects with different rights. So the caller must be able to read that schema already, because an old id would confirm a
+// subjects with different permissions. So the caller must be able to read that schema already, because an old id would confirm a
 // guess. And a Protobuf schema must have the same text, because equal ones can differ in their comments.
 func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
 	if !c.contract.equal(known.Contract) {
@@ -182,7 +182,7 @@ func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
 
 // planImportVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's
 // version number too, if it has chosen one. It returns no records if the subject has the version already. Compatibility is not
-// checked. It refuses to change the schema of an id, or of a version that is not deleted or is referred to.
+// checked. It rejects a change to the schema of an id, or of a version that is not deleted or is referred to.
 func (s *State) planImportVersion(subject string, given submittedSchema) ([]record, error) {
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err

@@ -123,14 +123,14 @@ func (s *State) isUsedBy(v *Version, is func(subject string) bool) bool {
 	return false
 }
 
-// referencedError refuses a deletion, and has the versions that prevent it.
+// referencedError rejects a deletion, and has the versions that prevent it.
 type referencedError struct {
-	answer *Error
-	by     []*Version
+	response *Error
+	by       []*Version
 }
 
-func (e *referencedError) Error() string { return e.answer.Message }
-func (e *referencedError) Unwrap() error { return e.answer }
+func (e *referencedError) Error() string { return e.response.Message }
+func (e *referencedError) Unwrap() error { return e.response }
 
 // checkUnreferenced returns an error if one of the versions that are to be deleted is referred to by a version that stays. For a
 // permanent deletion, references from soft-deleted schemas count too, because those schemas can still be read.

@@ -131,7 +131,7 @@ func TestReferencesCount(t *testing.T) {
 	}
 }
 
-// A client with the right to write to all topics with a prefix can make up any number of names.
+// A client with the permission to write to all topics with a prefix can make up any number of names.
 func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	s := newState()
 	s.size = reservedFrom
@@ -156,7 +156,7 @@ func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	}
 }
 
-// With a mapped prefix, the right to one topic is enough to make up any number of names.
+// With a mapped prefix, a permission on one topic is enough to make up any number of names.
 func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
 	s := newState()
 	of := func(prefix string) func(string) bool {
@@ -250,7 +250,7 @@ func TestSchemasAreEncodedOneByOne(t *testing.T) {
 	for _, count := range []int{0, 1, 2} {
 		var b bytes.Buffer
 		schemaList{versions: s.Versions("t-value", false)[:count]}.writeTo(&b)
-		var got []schemaAnswer
+		var got []schemaResponse
 		if err := json.Unmarshal(b.Bytes(), &got); err != nil || got == nil || len(got) != count || (count > 0 && got[count-1].Version != count) {
 			t.Errorf("%d versions: %v, %s", count, err, &b)
 		}

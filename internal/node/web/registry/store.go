@@ -42,12 +42,12 @@ type Log interface {
 const producerID = 0x53_4348_454d_4153
 
 const (
-	retryPause   = 20 * time.Millisecond
-	patience     = 10 * time.Second // time limit of one request, including all waiting
-	leaderChange = 3 * time.Second  // time allowed for a new leader to take over the partition
-	rereadPause  = 10 * time.Second // between two attempts to read a damaged topic
+	retryPause     = 20 * time.Millisecond
+	requestTimeout = 10 * time.Second // time limit of one request, including all waiting
+	leaderChange   = 3 * time.Second  // time allowed for a new leader to take over the partition
+	rereadPause    = 10 * time.Second // between two attempts to read a damaged topic
 	// minReread is the minimum time for which the topic must have gone unread before it is reread from the start, even if
-	// delete.retention.ms is shorter. See Store.readOn.
+	// delete.retention.ms is shorter. See Store.readNewRecords.
 	minReread = 10 * time.Minute
 )
 
@@ -145,7 +145,7 @@ func (s *Store) readToEnd(ctx context.Context) error {
 }
 
 // IsLoaded reports whether the State has been up to date at some time, and its topic has not been replaced since. Only
-// then do its ids mean the right schemas.
+// then do its ids mean the correct schemas.
 func (s *Store) IsLoaded() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -172,14 +172,14 @@ var errBehind = errors.New("the leader's log ends before the offset that was alr
 // catchUp reads the topic to its end. The caller holds the lock s.turn.
 func (s *Store) catchUp(ctx context.Context) error {
 	number := s.begun.Add(1)
-	err := s.readOn(ctx)
+	err := s.readNewRecords(ctx)
 	if ctx.Err() == nil || err == nil {
 		s.ended, s.outcome = number, err
 	}
 	return err
 }
 
-func (s *Store) readOn(ctx context.Context) error {
+func (s *Store) readNewRecords(ctx context.Context) error {
 	if time.Since(s.damaged) < rereadPause {
 		return errDamaged
 	}
@@ -356,7 +356,7 @@ func appendCanonicalRecord(dst, key, value []byte) []byte {
 // Several brokers may call change at the same time, and each one decides from what it has read. Without protection, two
 // schemas could get the same id. So all brokers write as one idempotent producer, and each uses the sequence number
 // after the last one that it has read. The leader appends only one batch with each number. The broker that loses the race
-// is told that its batch is a duplicate or out of order. It continues reading, finds the other batch in the place of its
+// gets the error that its batch is a duplicate or out of order. It continues reading, finds the other batch in the place of its
 // own, and decides again.
 func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error)) error {
 	if err := acquireLock(ctx, s.writing); err != nil {
@@ -376,10 +376,10 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 			case isNonRetriable(failed):
 				return failed
 			case failed == nil: // the batch was appended, or the leader treated it as a duplicate of another batch
-				sent.refused++
+				sent.rejected++
 				continue
 			case errors.Is(failed, protocol.ErrOutOfOrderSequenceNumber), errors.Is(failed, protocol.ErrInvalidProducerEpoch):
-				sent.refused++
+				sent.rejected++
 			}
 		}
 		if ended := pace.Sleep(ctx, retryPause); ended != nil {
@@ -391,12 +391,12 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 // sentBatches tracks the batches that one call of Store.change has sent to the leader.
 type sentBatches struct {
 	change, fence *pendingWrite // the most recent batch of each kind; nil if none
-	refused       int           // how many batches in a row were not appended, with nothing new in the topic
+	rejected      int           // how many batches in a row were not appended, with nothing new in the topic
 	read          int64         // offset up to which the topic was read
 }
 
-// mostRefused is how many batches in a row may be refused before Store.fencingBatch starts a new producer epoch.
-const mostRefused = 3
+// maxRejected is how many batches in a row may be rejected before Store.fencingBatch starts a new producer epoch.
+const maxRejected = 3
 
 // prepareBatch reads the topic, calls decide with the newest State, and returns the batch to write. The result over is true if no
 // further attempt is needed: decide returned an error or no records, or a batch sent earlier has appeared in the topic.
@@ -417,13 +417,13 @@ func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record,
 		return nil, true, nil
 	}
 	if s.next > sent.read {
-		sent.read, sent.refused = s.next, 0
+		sent.read, sent.rejected = s.next, 0
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	if sent.refused > mostRefused {
-		w, err = s.fencingBatch(sent.refused - mostRefused)
+	if sent.rejected > maxRejected {
+		w, err = s.fencingBatch(sent.rejected - maxRejected)
 		sent.fence = w
 		return w, err != nil, err
 	}
@@ -443,7 +443,7 @@ func (s *Store) decide(decide func(*State) ([]record, error)) ([]record, error) 
 }
 
 // fencingBatch returns a no-op batch with a new producer epoch, in which sequence numbers restart at 0. It is needed when the
-// leader keeps refusing the sequence number that follows the last one in the topic. That happens if the leader has a batch
+// leader keeps rejecting the sequence number that follows the last one in the topic. That happens if the leader has a batch
 // that is not replicated yet, or remembers a batch that is no longer in the topic. A batch with a new epoch is appended
 // regardless of what precedes it. It must therefore not carry the change itself, which might conflict with an earlier batch
 // that this broker has not read.

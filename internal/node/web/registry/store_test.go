@@ -24,7 +24,7 @@ type fakeTopic struct {
 	batches [][]byte
 	next    int64
 	newest  []protocol.RecordBatch // at most five
-	lose    func() bool            // reports whether an answer gets lost
+	lose    func() bool            // reports whether a response gets lost
 
 	hidden int    // for so many calls of End, nothing more is replicated
 	shown  int64  // the end that they return
@@ -82,7 +82,7 @@ func (*fakeTopic) Close() {}
 
 func (*fakeTopic) DeleteRetention() time.Duration { return 24 * time.Hour }
 
-var errLost = errors.New("the answer is lost")
+var errLost = errors.New("the response is lost")
 
 func (t *fakeTopic) Append(_ context.Context, batch []byte) error {
 	if t.onDone != nil {
@@ -230,7 +230,7 @@ func TestRecordsThatANewLeaderHidesAreNotLeftOut(t *testing.T) {
 	})
 }
 
-// The leader has a batch of another broker that is not replicated yet, and refuses each other one.
+// The leader has a batch of another broker that is not replicated yet, and rejects each other one.
 func TestUnreplicatedChangeIsNotOverlooked(t *testing.T) {
 	topic := &fakeTopic{}
 	mustRegister(t, newTestStore(topic), "a-value", `"int"`, 1)
@@ -247,7 +247,7 @@ func TestUnreplicatedChangeIsNotOverlooked(t *testing.T) {
 	mustRegister(t, newTestStore(topic), "c-value", `"string"`, 3)
 }
 
-// The leader appends a deletion, but its answer is lost and the deletion is replicated only later.
+// The leader appends a deletion, but its response is lost and the deletion is replicated only later.
 func TestLateDeletionIsNoError(t *testing.T) {
 	topic := &fakeTopic{}
 	s := newTestStore(topic)
@@ -370,7 +370,7 @@ func TestDamagedTopicIsNotReadByEachRequest(t *testing.T) {
 	}
 }
 
-// Requests that wait for the topic at the same time share its answer, also if that is an error.
+// Requests that wait for the topic at the same time share its response, also if that is an error.
 func TestWaitingRequestsShareOneAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		topic := &fakeTopic{late: 1 << 30, next: 1}
@@ -392,13 +392,13 @@ func TestWaitingRequestsShareOneAttempt(t *testing.T) {
 	})
 }
 
-// What is known is answered while the topic cannot be read. What is not known is an error, because it may be new.
+// What is known is served while the topic cannot be read. What is not known is an error, because it may be new.
 func TestKnownSchemasAreServedWithoutTheTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		topic := &fakeTopic{late: 1 << 30, next: 1} // it has a record that no leader returns
 		s := newTestStore(topic)
 		view := func(subject string) error {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 			defer cancel()
 			c := &apiRequest{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), h: &Handler{store: s}}
 			return c.withFreshState(func(s *State) error {

@@ -83,8 +83,8 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 		return id, 0, protocol.ErrUnknownServerError
 	}
-	answer := topics[0].Partitions[0]
-	return incarnationOf(topic), answer.Offset, errorForCode(answer.ErrorCode)
+	result := topics[0].Partitions[0]
+	return incarnationOf(topic), result.Offset, errorForCode(result.ErrorCode)
 }
 
 // incarnationOf returns an id that changes whenever the topic may have got other records at the same offsets. The topic's
@@ -210,11 +210,11 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 		return nil, 0, protocol.ErrUnknownServerError
 	}
-	answer := &topics[0].Partitions[0]
-	if answer.ErrorCode == int16(protocol.ErrOffsetOutOfRange) && answer.LogStartOffset > from {
-		return t.Read(ctx, answer.LogStartOffset)
+	result := &topics[0].Partitions[0]
+	if result.ErrorCode == int16(protocol.ErrOffsetOutOfRange) && result.LogStartOffset > from {
+		return t.Read(ctx, result.LogStartOffset)
 	}
-	return answer.RecordBatches, answer.HighWatermark, errorForCode(answer.ErrorCode)
+	return result.RecordBatches, result.HighWatermark, errorForCode(result.ErrorCode)
 }
 
 // Append implements Log.

@@ -78,7 +78,7 @@ func TestRecordsNeedASchemaOfTheirSubject(t *testing.T) {
 		}
 	}
 
-	// Requests that arrive together are checked too, and the answer names the record.
+	// Requests that arrive together are checked too, and the response names the record.
 	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Value: withID(2)}, protocol.Record{Offset: 1, Value: withID(3)})
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestRecordsNeedASchemaOfTheirSubject(t *testing.T) {
 	write(fmt.Sprint("without the setting, ", err), nil)
 }
 
-// The records have no ids. An answer that says so shows that they were decompressed.
+// The records have no ids. A response that says so shows that they were decompressed.
 func TestSizeLimitsComeBeforeTheCheckOfSchemas(t *testing.T) {
 	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Codec: protocol.CodecGzip}, protocol.Record{Value: bytes.Repeat([]byte("x"), 100_000)})
 	if err != nil {
@@ -122,7 +122,7 @@ func TestSizeLimitsComeBeforeTheCheckOfSchemas(t *testing.T) {
 }
 
 // producePipelined sends several requests for the topic t in one write.
-func producePipelined(t *testing.T, b *brokertest.Broker, batch []byte, count int) (answers []kmsg.ProduceResponseTopicPartition) {
+func producePipelined(t *testing.T, b *brokertest.Broker, batch []byte, count int) (responses []kmsg.ProduceResponseTopicPartition) {
 	conn, err := net.Dial("tcp", b.Address())
 	if err != nil {
 		t.Fatal(err)
@@ -136,14 +136,17 @@ func producePipelined(t *testing.T, b *brokertest.Broker, batch []byte, count in
 	for range count {
 		var size uint32
 		err := binary.Read(conn, binary.BigEndian, &size)
-		frame, answer := make([]byte, max(size, 4)), kmsg.ProduceResponse{Version: 8}
+		frame, response := make([]byte, max(size, 4)), kmsg.ProduceResponse{Version: 8}
 		_, readErr := io.ReadFull(conn, frame)
-		if err := errors.Join(err, readErr, answer.ReadFrom(frame[4:])); err != nil {
+		if err := errors.Join(err, readErr); err != nil {
 			t.Fatal(err)
 		}
-		answers = append(answers, answer.Topics[0].Partitions[0])
+		if err := response.ReadFrom(frame[4:]); err != nil {
+			t.Fatal(err)
+		}
+		responses = append(responses, response.Topics[0].Partitions[0])
 	}
-	return answers
+	return responses
 }
 
 func TestSchemaOfAnotherBrokerIsAcceptedAtOnce(t *testing.T) {
@@ -153,7 +156,7 @@ func TestSchemaOfAnotherBrokerIsAcceptedAtOnce(t *testing.T) {
 	brokertest.AwaitMetadata(t, brokers...)
 	for i := range 6 {
 		var id int
-		err := persist(t, func() (err error) {
+		err := retryWhileUnavailable(t, func() (err error) {
 			id, err = client(t, brokers[i%2], "").RegisterSchema(t.Context(), "t-value", avro(fmt.Sprintf(`{"type":"int","n":%d}`, i)), -1, -1)
 			return err
 		})

@@ -10,10 +10,10 @@ import (
 const maxQueuedErrors = 4096
 
 // queuedErrorCounter counts the errors that the Kafka client of an instance has queued since its last poll. A client that is
-// refused its group or its topics tries again for ever, and queues an error for each topic at each try, without a limit.
+// denied its group or its topics tries again for ever, and queues an error for each topic at each try, without a limit.
 //
 // The library has no hook for this queue, but logs each addition. So queuedErrorCounter is the client's [kgo.Logger].
-// TestRefusedConsumerEndsIfItIsNotPolled fails if the message changes.
+// TestDeniedConsumerIsClosedIfItIsNotPolled fails if the message changes.
 type queuedErrorCounter struct {
 	count atomic.Int64
 	end   func() // ends the instance; it is called in a goroutine of its own

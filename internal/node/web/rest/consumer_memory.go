@@ -29,7 +29,7 @@ type memoryBudget struct {
 // the records of its last fetch, and the instance holds those of its last poll. A record keeps its whole batch and the
 // fetch response alive, so their full size is counted.
 //
-// If there is no memory to decompress a batch, it is left for a later fetch. Uncompressed batches cannot be refused in this
+// If there is no memory to decompress a batch, it is left for a later fetch. Uncompressed batches cannot be rejected in this
 // way, and if records that the client has already read were dropped, the consumer could skip them. So if those exceed the
 // limit, the instance is closed, and its group resumes at the committed offsets.
 type memoryAccount struct {
@@ -64,7 +64,7 @@ func (a *memoryAccount) tryCharge(n int) bool {
 	return true
 }
 
-// chargeFetch charges n more bytes to the current fetch. Unlike take it cannot refuse, because the Kafka client allocates them
+// chargeFetch charges n more bytes to the current fetch. Unlike take it cannot fail, because the Kafka client allocates them
 // regardless. If there is no room for them, it closes the instance.
 func (a *memoryAccount) chargeFetch(n int) {
 	a.all.mu.Lock()

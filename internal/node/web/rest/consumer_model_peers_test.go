@@ -33,7 +33,7 @@ func javaDriver(t *testing.T, broker, topic string) driver {
 	check(t, java.Start())
 	t.Cleanup(func() { java.Wait() })
 	lines := bufio.NewScanner(out)
-	return func(member, command string, args ...int64) (answer []int64) {
+	return func(member, command string, args ...int64) (response []int64) {
 		fmt.Fprintln(in, member, command, strings.Trim(fmt.Sprint(args), "[]"))
 		if !lines.Scan() {
 			t.Fatal("the Java program has ended")
@@ -41,9 +41,9 @@ func javaDriver(t *testing.T, broker, topic string) driver {
 		for word := range strings.FieldsSeq(lines.Text()) {
 			n, err := strconv.ParseInt(word, 10, 64)
 			check(t, err)
-			answer = append(answer, n)
+			response = append(response, n)
 		}
-		return answer
+		return response
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 var (
@@ -25,7 +26,7 @@ var (
 
 const modelPartitions = 4
 
-// driver makes a member of a group carry out a command, and returns the numbers in its answer:
+// driver makes a member of a group execute a command, and returns the numbers in its response:
 //
 //	open AUTOCOMMIT EARLIEST, close, subscribe, assign PARTITION...
 //	assignment                                   its partitions
@@ -35,7 +36,7 @@ const modelPartitions = 4
 type driver func(member, command string, args ...int64) []int64
 
 func restDriver(c caller, topic string) driver {
-	return func(member, command string, args ...int64) (answer []int64) {
+	return func(member, command string, args ...int64) (response []int64) {
 		c.t.Helper()
 		instance := "/consumers/" + topic + "/instances/" + member
 		post := func(path, format string, values ...any) {
@@ -62,12 +63,12 @@ func restDriver(c caller, topic string) driver {
 		case "assignment":
 			json.Unmarshal([]byte(c.do("GET", instance+"/assignments", jsonV2, "", 200, "")), &got)
 			for _, p := range got.Partitions {
-				answer = append(answer, p.Partition)
+				response = append(response, p.Partition)
 			}
 		case "poll":
 			json.Unmarshal([]byte(c.do("GET", fmt.Sprint(instance, "/records?max_bytes=", args[0]), binaryV2, "", 200, "")), &got.Partitions)
 			for _, r := range got.Partitions {
-				answer = append(answer, r.Partition, r.Offset)
+				response = append(response, r.Partition, r.Offset)
 			}
 		case "offset":
 			post("/positions", `{"offsets":[{%s,"offset":%d}]}`, named(args[0]), args[1])
@@ -82,7 +83,7 @@ func restDriver(c caller, topic string) driver {
 				post("/offsets", `{"offsets":[{%s,"offset":%d}]}`, named(args[0]), args[1])
 			}
 		}
-		return answer
+		return response
 	}
 }
 
@@ -121,11 +122,11 @@ type groupModel struct {
 
 func (m *groupModel) do(member, command string, args ...int64) []int64 {
 	m.t.Helper()
-	answer := m.drive(member, command, args...)
+	response := m.drive(member, command, args...)
 	if command != "assignment" {
-		m.t.Log(member, command, args, answer)
+		m.t.Log(member, command, args, response)
 	}
-	return answer
+	return response
 }
 
 func (m *groupModel) produce(partition int64) {
@@ -160,7 +161,7 @@ func (m *groupModel) handOver(p *modelPartition, to string) {
 
 // awaitBalance waits until the members have shared all partitions evenly. The assignor decides which member gets which.
 func (m *groupModel) awaitBalance() {
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	testkit.Eventually(m.t, "the members to share the partitions", func() bool {
 		owners, sizes, total := map[int64]string{}, []int{}, 0
 		for member := range m.members {
 			own := m.do(member, "assignment")
@@ -174,10 +175,10 @@ func (m *groupModel) awaitBalance() {
 			for p := range m.partitions {
 				m.handOver(&m.partitions[p], owners[int64(p)])
 			}
-			return
+			return true
 		}
-	}
-	m.t.Fatal("the members do not share the partitions")
+		return false
+	}, testkit.Within(2*time.Minute), testkit.Every(20*time.Millisecond))
 }
 
 func (m *groupModel) assign(member string) {
@@ -226,11 +227,10 @@ func (m *groupModel) poll(member string) {
 	}
 	count := 1 + m.random.Int64N(5)
 	var records []int64
-	for deadline := time.Now().Add(time.Minute); len(records) == 0; records = m.do(member, "poll", count) {
-		if time.Now().After(deadline) {
-			m.t.Fatalf("%s gets no records: %+v", member, m.partitions)
-		}
-	}
+	testkit.Eventually(m.t, fmt.Sprintf("records for %s from %+v", member, m.partitions), func() bool {
+		records = m.do(member, "poll", count)
+		return len(records) > 0
+	})
 	for r := range slices.Chunk(records, 2) {
 		p := &m.partitions[r[0]]
 		if p.owner != member || p.position != r[1] {

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// topicPartition names a partition in requests and answers.
+// topicPartition names a partition in requests and responses.
 type topicPartition struct {
 	Topic     string `json:"topic" required:"true"`
 	Partition int32  `json:"partition" required:"true"`
@@ -132,7 +132,7 @@ func (i *consumerInstance) seek(ctx context.Context, targets []seekTarget) error
 }
 
 // commitOffsets commits the offsets listed in the request, each of which names the last record processed. Without a list, it commits
-// the positions. It answers after the commit, also with the parameter async.
+// the positions. It responds after the commit, also with the parameter async.
 func (c *apiRequest) commitOffsets(req offsetList) (any, error) {
 	if _, err := c.boolParameter("async"); err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (c *apiRequest) commitOffsets(req offsetList) (any, error) {
 		offsets.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset + 1, LeaderEpoch: -1, Metadata: o.Metadata})
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {
-		// The consumer's client may have the rights of another address, or of other groups.
+		// The consumer's client may have the permissions of another address, or of other groups.
 		if err := c.authorizeTopicReads(slices.Sorted(maps.Keys(offsets))...); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 const (
@@ -17,18 +18,15 @@ const (
 	tenRecords     = `{"records":[{"value":0},{"value":1},{"value":2},{"value":3},{"value":4},{"value":5},{"value":6},{"value":7},{"value":8},{"value":9}]}`
 )
 
-// await repeats a GET request until its answer contains want.
+// await repeats a GET request until its response contains want.
 func (c caller) await(path, body, want string) {
 	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		status, got := c.send("GET", path, jsonV2, body)
-		if status == 200 && strings.Contains(got, want) {
-			return
+	testkit.Eventually(c.t, want+" in the response to GET "+path, func() error {
+		if status, got := c.send("GET", path, jsonV2, body); status != 200 || !strings.Contains(got, want) {
+			return fmt.Errorf("status %d: %s", status, got)
 		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("GET %s: status %d, and no %s in %s", path, status, want, got)
-		}
-	}
+		return nil
+	}, testkit.Every(20*time.Millisecond))
 }
 
 // forBothKinds runs a test with a subscriber and with a consumer that has an assignment. Each has the topic orders, with ten records.
@@ -75,14 +73,14 @@ func TestCommitAfterSeekCommitsThePosition(t *testing.T) {
 func TestPositionOutsideTheLogIsReset(t *testing.T) {
 	forBothKinds(t, `"auto.commit.enable":false`, func(c caller, instance string) {
 		c.seek(instance, 100)
-		for deadline, got := time.Now().Add(time.Minute), ""; !strings.Contains(got, `"offset":10,`); {
-			if time.Now().After(deadline) {
-				c.t.Fatal("the committed offsets are ", got)
-			}
+		testkit.Eventually(c.t, "the commit of offset 10", func() error {
 			c.do("GET", instance+"/records?timeout=100", jsonV2, "", 200, "[]")
 			c.do("POST", instance+"/offsets", jsonV2, "", 204, "")
-			got = c.do("GET", instance+"/offsets", jsonV2, firstPartition, 200, "")
-		}
+			if got := c.do("GET", instance+"/offsets", jsonV2, firstPartition, 200, ""); !strings.Contains(got, `"offset":10,`) {
+				return fmt.Errorf("the committed offsets are %s", got)
+			}
+			return nil
+		})
 		c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":10}]}`, 200, `"offset":10`)
 		if got := c.read(instance, jsonV2, 1); got[0] != "10" {
 			c.t.Errorf("after the reset: %v", got)
@@ -102,14 +100,14 @@ func TestAutomaticCommitFollowsASeekBack(t *testing.T) {
 
 func TestRequestWaitsForMinimumOfBytes(t *testing.T) {
 	forBothKinds(t, `"auto.offset.reset":"earliest","fetch.min.bytes":11`, func(c caller, instance string) {
-		answer := make(chan string, 1)
+		response := make(chan string, 1)
 		go func() {
 			_, text := c.send("GET", instance+"/records?timeout=24000", jsonV2, "")
-			answer <- text
+			response <- text
 		}()
 		c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":0}]}`, 200, `"offset":10`)
-		if got := <-answer; strings.Count(got, "offset") != 11 {
-			c.t.Errorf("the answer is %s", got)
+		if got := <-response; strings.Count(got, "offset") != 11 {
+			c.t.Errorf("the response is %s", got)
 		}
 	})
 }

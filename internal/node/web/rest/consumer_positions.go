@@ -13,7 +13,7 @@ import (
 // positions holds an offset for each of some partitions, with the leader epoch of the record before it or -1.
 type positions map[protocol.TopicPartition]kgo.EpochOffset
 
-// unknownOffset is the position in a partition that has no committed offset, and whose leader did not answer when the
+// unknownOffset is the position in a partition that has no committed offset, and whose leader did not respond when the
 // partition was assigned. It is not committed.
 const unknownOffset = -1
 
@@ -38,7 +38,7 @@ func partitionOf(r *kgo.Record) protocol.TopicPartition {
 }
 
 // positionTable is the only record of which partitions a consumer has, and how far its HTTP client has read in them. The Kafka
-// client cannot tell that, because it reads ahead. Every commit takes its offsets from here.
+// client does not know that, because it reads ahead. Every commit takes its offsets from here.
 //
 // A position changes in three ways only: set (an assignment or a seek), advance (records were sent) and remove (a rebalance).
 // Any number of goroutines may use the table.

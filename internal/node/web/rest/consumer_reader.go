@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// backgroundPatience limits the requests that a consumer makes by itself: to find its positions, and to commit them.
-const backgroundPatience = 5 * time.Second
+// backgroundTimeout limits the requests that a consumer makes by itself: to find its positions, and to commit them.
+const backgroundTimeout = 5 * time.Second
 
 // reader is the Kafka client of a consumer for one subscription or one assignment, with the consumer's positions. The client
 // only fetches and, with a subscription, takes part in the group. It neither commits nor resets an offset by itself.
@@ -79,7 +79,7 @@ func (s consumerSettings) fetchOffset(at kgo.EpochOffset) kgo.Offset {
 // owner of the partition would start at a later end of the log. A committed offset moves back if the log has been truncated
 // before it (KIP-320).
 func (s consumerSettings) startPositions(ctx context.Context, client *kgo.Client, committed positions) positions {
-	ctx, cancel := context.WithTimeout(ctx, 2*backgroundPatience) // for two requests
+	ctx, cancel := context.WithTimeout(ctx, 2*backgroundTimeout) // for two requests
 	defer cancel()
 	starts := maps.Clone(committed)
 	var missing []protocol.TopicPartition
@@ -100,7 +100,7 @@ func (s consumerSettings) startPositions(ctx context.Context, client *kgo.Client
 	if len(epochs) == 0 {
 		return starts
 	}
-	ends, _ := kadm.NewClient(client).OffsetForLeaderEpoch(ctx, epochs) // without an answer, the committed offset stands
+	ends, _ := kadm.NewClient(client).OffsetForLeaderEpoch(ctx, epochs) // without a response, the committed offset stands
 	for p, at := range committed {
 		if end, ok := ends[p.Topic][p.Partition]; ok && end.Err == nil && end.EndOffset >= 0 && end.EndOffset < at.Offset {
 			starts[p] = positionAt(end.EndOffset)
@@ -212,7 +212,7 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 	if listed.Err == nil {
 		at = positionAt(listed.Offset)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundTimeout)
 	defer cancel()
 	seekErr := r.seek(ctx, positions{p: at})
 	return cmp.Or(seekErr, listed.Err)
@@ -282,7 +282,7 @@ func (r *reader) commitPositions(ctx context.Context) error {
 // are delivered again.
 func (r *reader) autoCommitNow(ctx context.Context) {
 	if r.autoCommit {
-		ctx, cancel := context.WithTimeout(ctx, backgroundPatience)
+		ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 		defer cancel()
 		r.commitPositions(ctx)
 	}
@@ -290,7 +290,7 @@ func (r *reader) autoCommitNow(ctx context.Context) {
 
 // close makes the last automatic commit, and leaves the group.
 func (r *reader) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), backgroundPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), backgroundTimeout)
 	defer cancel()
 	r.autoCommitNow(ctx)
 	r.positions.remove(r.positions.all()) // leaving the group revokes the partitions, which must not commit again

@@ -66,7 +66,7 @@ func (c *apiRequest) pollRecords() (any, error) {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
 		defer context.AfterFunc(c.h.consumers.closing, cancel)()
-		if err := i.reader.awaitRecords(ctx, min(wait, patience-time.Second), min(i.minBytes, most)); err != nil {
+		if err := i.reader.awaitRecords(ctx, min(wait, requestTimeout-time.Second), min(i.minBytes, most)); err != nil {
 			return nil, err
 		}
 		return i.reader.sendRecords(c, most)
@@ -162,7 +162,7 @@ func (r *reader) fetchError(ctx context.Context, f kgo.FetchError) error {
 	return r.correctPosition(ctx, f)
 }
 
-// sendRecords answers with the next records, up to most bytes of keys and values but at least one, and moves past them.
+// sendRecords responds with the next records, up to most bytes of keys and values but at least one, and moves past them.
 func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 	schemas, err := c.newSchemaAccess()
 	if err != nil {
@@ -181,7 +181,7 @@ func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 		if schemas.throttle > 0 && r.format.hasSchemas() && len(out) > 0 {
 			break // waiting for the quota at each record could take longer than the request may
 		}
-		// The records may have been fetched minutes ago, or for another address. The caller's present rights decide.
+		// The records may have been fetched minutes ago, or for another address. The caller's present permissions decide.
 		if len(out) == 0 || record.Topic != out[len(out)-1].Topic {
 			if err := c.authorizeTopicReads(record.Topic); err != nil {
 				return nil, err
@@ -207,18 +207,21 @@ func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", r.format))
 	e := json.NewEncoder(c.w)
 	e.SetEscapeHTML(false)
-	if err := errors.Join(e.Encode(out), http.NewResponseController(c.w).Flush()); err != nil {
-		return answered, nil // the client is gone; the records stay
+	if err := e.Encode(out); err != nil {
+		return responded, nil // the client is gone; the records stay
+	}
+	if err := http.NewResponseController(c.w).Flush(); err != nil {
+		return responded, nil // likewise
 	}
 	r.positions.advance(unsent[:taken])
 	r.skipMarkers()
-	return answered, nil
+	return responded, nil
 }
 
 // conversionError returns the error for a record that cannot be converted. The instance does not advance past the record.
 func conversionError(r *kgo.Record, e *Error) error {
 	if e.Code/100 != http.StatusUnprocessableEntity {
-		return e // rights are missing, or the registry does not answer
+		return e // permissions are missing, or the registry does not respond
 	}
 	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or seek past it", r.Offset, r.Topic, r.Partition, e.Message)
 }

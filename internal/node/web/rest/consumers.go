@@ -25,7 +25,7 @@ const (
 	maxInstances = 64
 	// fetchBytes is the size limit of one fetch. A single larger batch is still fetched.
 	fetchBytes = 1 << 20
-	// metadataPause is how often the Kafka client of an instance asks again for topics that are missing or refused.
+	// metadataPause is how often the Kafka client of an instance asks again for topics that are missing or denied.
 	metadataPause = time.Second
 	// autoCommitDelay is the time from a request for records to the automatic commit that follows it.
 	autoCommitDelay = 5 * time.Second
@@ -117,7 +117,7 @@ func (req *consumerRequest) settings() (consumerSettings, error) {
 	if req.PollTimeMs != nil {
 		s.pollTime = time.Duration(*req.PollTimeMs) * time.Millisecond
 	}
-	if req.MinBytes == -1 { // in Confluent's API: only the timeout or a full answer ends the wait
+	if req.MinBytes == -1 { // in Confluent's API: only the timeout or a full response ends the wait
 		s.minBytes = maxPollBytes
 	}
 	if req.MetadataAgeMs != nil {
@@ -194,7 +194,7 @@ func (c *consumerTable) remove(i *consumerInstance) {
 	i.closeReader()
 }
 
-// closeAll closes all instances, and refuses new ones. Each call returns when all are closed.
+// closeAll closes all instances, and rejects new ones. Each call returns when all are closed.
 func (c *consumerTable) closeAll() { c.closeOnce.Do(c.removeAll) }
 
 func (c *consumerTable) removeAll() {
@@ -241,24 +241,24 @@ func (i *consumerInstance) scheduleCommit() {
 }
 
 // withInstance calls f with the consumer instance that the request path names, while holding the instance's lock.
-func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) (answer T, err error) {
+func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) (response T, err error) {
 	all := &c.h.consumers
 	all.mu.Lock()
 	i := all.of[instanceKey{c.who.Principal.WithoutGroups(), c.PathValue("group"), c.PathValue("instance")}]
 	all.mu.Unlock()
 	if i == nil {
-		return answer, errorf(codeInstanceNotFound, "Consumer instance not found.")
+		return response, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
-	i.expiry.Reset(idleInstance + patience)
+	i.expiry.Reset(idleInstance + requestTimeout)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.ended {
-		return answer, errorf(codeInstanceNotFound, "Consumer instance not found.")
+		return response, errorf(codeInstanceNotFound, "Consumer instance not found.")
 	}
 	defer i.expiry.Reset(idleInstance)
-	// ACLs can name addresses and groups, so a Kafka client that was created for another login may have rights that the caller lacks.
+	// ACLs can name addresses and groups, so a Kafka client that was created for another login may have permissions that the caller lacks.
 	if i.reader != nil && i.reader.caller != identityOf(c.who) && !c.who.May(acl.Read, acl.Group(i.group)) {
-		return answer, errorf(codeForbidden, "The user may not use this instance from this address, or with these groups")
+		return response, errorf(codeForbidden, "The user may not use this instance from this address, or with these groups")
 	}
 	return f(i)
 }
@@ -294,7 +294,7 @@ func (i *consumerInstance) startReader(c *apiRequest, to subscription, assigned 
 	r := &reader{consumerSettings: i.consumerSettings, group: i.group, subscription: to, caller: identityOf(c.who), started: make(chan struct{})}
 	defer close(r.started)
 	r.account = &memoryAccount{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
-	r.errors = &queuedErrorCounter{end: end("the brokers refuse it, and it is not asked for records")}
+	r.errors = &queuedErrorCounter{end: end("the brokers reject it, and it is not asked for records")}
 	r.positions.set(assigned, true)
 	ctx, stop := context.WithCancel(context.Background())
 	r.stopClient = stop

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// patience is the time limit for the brokers to serve one HTTP request.
-	patience = 25 * time.Second
+	// requestTimeout is the time limit for the brokers to serve one HTTP request.
+	requestTimeout = 25 * time.Second
 	// maxBodyBytes limits the size of a request with records, and of one record in a stream, unless the topic allows larger
 	// records; see recordLimiter. The HTTP server separately limits how many requests one caller may have in progress.
 	maxBodyBytes = 8 << 20
@@ -38,12 +38,12 @@ const (
 // Options of a Handler. All are required.
 type Options struct {
 	// Dial connects to the broker at an advertised address, or to this broker if the address is [Self]. Requests on the
-	// connection have the caller's rights.
+	// connection have the caller's permissions.
 	Dial func(ctx context.Context, who *request.Caller, address string) (net.Conn, error)
 	// Address returns the host under which clients reach an HTTP listener of this broker, "" if it is not known. A consumer
 	// must send all its requests to this same broker.
 	Address func(listener string) string
-	// Registry returns a client of the schema registry with the rights of a caller.
+	// Registry returns a client of the schema registry with the permissions of a caller.
 	Registry func(who *request.Caller) (*sr.Client, error)
 	Logger   *slog.Logger
 }
@@ -131,7 +131,7 @@ func (h *Handler) Close() {
 }
 
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, e endpoint, parameters []string) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	c := &apiRequest{Request: r.WithContext(ctx), w: w, h: h, who: web.CallerOf(r)}
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
@@ -142,21 +142,21 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, e endpoint, para
 		err = c.checkPathClusterID()
 	}
 	if err == nil {
-		body, err = e.answer(c)
+		body, err = e.response(c)
 	}
-	if body == answered {
+	if body == responded {
 		return
 	}
 	respond(w, r, body, clientError(err))
 }
 
-// answered is returned by a handler that has already written its response.
-var answered any = &struct{ int }{}
+// responded is returned by a handler that has already written its response.
+var responded any = &struct{ int }{}
 
 // noContent is returned by a handler that succeeds without a result (status 204).
 type noContent struct{}
 
-// Error is a response that refuses a request, with an error code of Confluent's API. In a code of five digits, the first three are the HTTP status.
+// Error is a response that rejects a request, with an error code of Confluent's API. In a code of five digits, the first three are the HTTP status.
 type Error struct {
 	Code    int    `json:"error_code"`
 	Message string `json:"message"`
@@ -202,8 +202,8 @@ func clientError(err error) *Error {
 		return own
 	case errors.As(err, &code):
 		message := code.Description
-		if refusal, ok := errors.AsType[*ops.Error](err); ok && refusal.Reason != "" {
-			message = refusal.Reason // the broker's own words
+		if rejection, ok := errors.AsType[*ops.Error](err); ok && rejection.Reason != "" {
+			message = rejection.Reason // the broker's own words
 		}
 		switch code {
 		case kerr.UnknownTopicOrPartition, kerr.UnknownTopicID:
@@ -223,7 +223,7 @@ func clientError(err error) *Error {
 		}
 		return errorf(codeKafka, "%s", message)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
-		return errorf(codeKafkaRetriable, "The cluster did not answer in time; the operation may have been carried out")
+		return errorf(codeKafkaRetriable, "The cluster did not respond in time; the operation may have taken effect")
 	}
 	return errorf(codeKafkaRetriable, "The cluster is not available now: %v", err)
 }
@@ -266,7 +266,7 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	e.Encode(body)
 }
 
-// createdResponse is an answer with status 201.
+// createdResponse is a response with status 201.
 type createdResponse struct {
 	location string // may be empty
 	body     any    // may be nil

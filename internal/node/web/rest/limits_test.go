@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
-// guarded starts a broker with the topic orders, which alice may read from 127.0.0.1 only. bob has no rights.
+// guarded starts a broker with the topic orders, which alice may read from 127.0.0.1 only. bob has no permissions.
 func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Client, alice, bob caller) {
 	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
@@ -63,7 +63,7 @@ func TestUsersHaveTheirOwnNamesOfInstances(t *testing.T) {
 	alice.do("GET", instance+"/subscription", jsonV2, "", 200, "topics")
 }
 
-func TestInstanceLendsNoRightsToAnotherAddress(t *testing.T) {
+func TestInstanceLendsNoPermissionsToAnotherAddress(t *testing.T) {
 	b, admin, alice, _ := guarded(t)
 	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	probe, err := dialer.Dial("tcp", b.Address("HTTP"))
@@ -79,13 +79,13 @@ func TestInstanceLendsNoRightsToAnotherAddress(t *testing.T) {
 	}{{"billing", "/assignments", 403}, {"open", "/assignments", 200}, {"open", "/records?timeout=20000", 403}} {
 		r, _ := http.NewRequest("GET", alice.assigned(tt.group)+tt.path, nil)
 		r.SetBasicAuth(alice.user, alice.pass)
-		answer, err := elsewhere.Do(r)
+		response, err := elsewhere.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer.Body.Close()
-		if answer.StatusCode != tt.want {
-			t.Errorf("%+v: status %d", tt, answer.StatusCode)
+		response.Body.Close()
+		if response.StatusCode != tt.want {
+			t.Errorf("%+v: status %d", tt, response.StatusCode)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestCompressedRecordsOfAFetchAreBounded(t *testing.T) {
 		t.Errorf("%d records came", len(got))
 	}
 
-	// A batch that is too large alone is refused each time, until the instance goes on behind it.
+	// A batch that is too large alone is rejected each time, until the instance goes on behind it.
 	write(t, admin, &kgo.Record{Headers: make([]kgo.RecordHeader, 900_000)})
 	write(t, admin, &kgo.Record{Value: []byte("a")})
 	for range 2 {
@@ -170,8 +170,8 @@ func TestUsersOfOneAddressHaveTheirOwnLimits(t *testing.T) {
 		defer c.Close()
 		fmt.Fprintf(c, "POST /consumers/billing HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic %s\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n",
 			base64.StdEncoding.EncodeToString([]byte(bob.user+":"+bob.pass)))
-		if answer, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || answer.StatusCode != http.StatusContinue {
-			t.Fatal(answer, err)
+		if response, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || response.StatusCode != http.StatusContinue {
+			t.Fatal(response, err)
 		}
 	}
 	bob.do("GET", "/topics", jsonV2, "", 503, "too many")
@@ -184,13 +184,13 @@ func (c caller) forwarded(client, path string) int {
 	r, _ := http.NewRequestWithContext(c.t.Context(), "GET", c.url+path, nil)
 	r.SetBasicAuth(c.user, c.pass)
 	r.Header.Set("X-Forwarded-For", client)
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	io.Copy(io.Discard, answer.Body) // the next request uses the same connection
-	return answer.StatusCode
+	defer response.Body.Close()
+	io.Copy(io.Discard, response.Body) // the next request uses the same connection
+	return response.StatusCode
 }
 
 func TestForwardedAddressCountsForACLsAndGuesses(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 // All requests of the test use one connection, which remembers its login.
-func TestOpenConnectionRefusesDeletedUser(t *testing.T) {
+func TestOpenConnectionRejectsDeletedUser(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=d]",
 		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",

@@ -116,7 +116,7 @@ func produceError(err error) *Error {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed): // a user that may write to no topic gets no producer id
 		return errorf(codeForbidden, "Not authorized to write: Write on the topic is needed.")
 	case errors.Is(err, kerr.InvalidRecord):
-		return errorf(codeKafka, "The record was not written, because the broker has refused it or another one of its batch. "+
+		return errorf(codeKafka, "The record was not written, because the broker has rejected it or another one of its batch. "+
 			"A compacted topic needs keys, and a topic that validates schemas needs those of its subjects.")
 	}
 	return clientError(err)

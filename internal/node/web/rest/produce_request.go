@@ -60,9 +60,9 @@ func (list *recordsV2) readFrom(r *requestReader) error {
 			case name == "timestamp" && record.timestamp == nil:
 				record.timestamp, err = readOptionalInteger[int64](r, 64)
 			case name == "value" || name == "key" || name == "partition" || name == "timestamp":
-				err = r.refuse("appears twice")
+				err = r.reject("appears twice")
 			default:
-				err = r.refuseUnknown("key", "value", "partition", "timestamp")
+				err = r.rejectUnknown("key", "value", "partition", "timestamp")
 			}
 			return err
 		})

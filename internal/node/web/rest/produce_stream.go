@@ -29,12 +29,12 @@ const (
 	streamPeriod = time.Second
 )
 
-// recordStream is a v3 produce request: a stream of JSON objects, answered by a stream of results in the same order. It lasts as
+// recordStream is a v3 produce request: a stream of JSON objects. The response is a stream of results in the same order. It lasts as
 // long as the client sends, and counts as one request of its principal. The handler's goroutine reads and produces, and a
 // second goroutine writes the results.
 //
 // Nothing that was checked at the start is relied on. Each record needs a login that is still valid, and the brokers check its
-// ACLs. A change of the metadata makes the stream check its topic again, and drop its schemas with the rights to them.
+// ACLs. A change of the metadata makes the stream check its topic again, and drop its schemas with the permissions on them.
 type recordStream struct {
 	request *apiRequest
 	control *http.ResponseController
@@ -96,14 +96,14 @@ func (c *apiRequest) produceV3() (any, error) {
 		http.MaxBytesReader(c.w, io.NopCloser(strings.NewReader(" ")), 0).Read(make([]byte, 1))
 		s.control.SetReadDeadline(time.Now())
 	}
-	return answered, nil
+	return responded, nil
 }
 
 // beginPeriod checks the topic, and forgets the schemas. A record that has been read is written even if the client is gone, so the
 // period's context does not end with the request's.
 func (s *recordStream) beginPeriod() (err error) {
 	s.results <- pendingResult{endPeriod: s.endPeriod}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.request.Context()), streamPeriod+patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.request.Context()), streamPeriod+requestTimeout)
 	period := *s.request
 	period.Request = period.WithContext(ctx)
 	s.period, s.endPeriod = &period, cancel

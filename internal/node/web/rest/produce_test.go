@@ -38,7 +38,7 @@ func TestRecordAsLargeAsItsTopicAllowsIsWritten(t *testing.T) {
 	s.exchange(recordV3OfSize(9_000_000)+"{", `"offset":2`)
 	s.exchange("}", `"offset":3`)
 
-	// Records that fit a lower limit are not refused for sharing a batch.
+	// Records that fit a lower limit are not rejected for sharing a batch.
 	c.do("PUT", limit, "application/json", `{"value":2000}`, 204, "")
 	c.await(limit, "", `"2000"`)
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[`+recordOfSize(1500)+","+recordOfSize(1500)+`]}`, 200, `"offset":5`)
@@ -56,7 +56,7 @@ func TestProducerFollowsChangesOfItsTopic(t *testing.T) {
 	c.do("POST", "/topics/orders", jsonV2, record, 200, `"partition":0,"offset":0`)
 }
 
-func TestTopicIsCreatedOnDemandWithTheCallersRights(t *testing.T) {
+func TestTopicIsCreatedOnDemandWithTheCallersPermissions(t *testing.T) {
 	b, admin, alice, _ := guarded(t)
 	for prefix, operations := range map[string][]kadm.ACLOperation{"own": {kadm.OpWrite, kadm.OpCreate}, "shared": {kadm.OpWrite}} {
 		_, err := kadm.NewClient(admin).CreateACLs(t.Context(), aliceReads(prefix).Operations(operations...))
@@ -97,9 +97,9 @@ func (s *stream) exchange(text, want string) {
 	s.t.Helper()
 	io.WriteString(httputil.NewChunkedWriter(s.conn), text)
 	if s.results == nil {
-		answer, err := http.ReadResponse(bufio.NewReader(s.conn), nil)
+		response, err := http.ReadResponse(bufio.NewReader(s.conn), nil)
 		check(s.t, err)
-		s.results = bufio.NewReader(answer.Body)
+		s.results = bufio.NewReader(response.Body)
 	}
 	if got, err := s.results.ReadString('\n'); !strings.Contains(got, want) {
 		s.t.Fatalf("the result lacks %s: %s %v", want, got, err)
@@ -128,7 +128,7 @@ func TestLimitOfAStreamIsForOneRecord(t *testing.T) {
 	s.expectEnd()
 }
 
-func TestStreamNeedsThePresentRights(t *testing.T) {
+func TestStreamNeedsThePresentPermissions(t *testing.T) {
 	b, admin, alice, _ := guarded(t)
 	writes := aliceReads("orders").Operations(kadm.OpWrite)
 	_, err := kadm.NewClient(admin).CreateACLs(t.Context(), writes)
@@ -181,7 +181,7 @@ func TestSchemaIsNotNamedBothInAHeaderAndInTheData(t *testing.T) {
 	s.exchange(header+`"value":{"type":"BINARY","data":"Ag=="}}`, `"offset":0`)
 }
 
-func TestRefusedRecordSaysWhatIsMissing(t *testing.T) {
+func TestRejectedRecordSaysWhatIsMissing(t *testing.T) {
 	_, _, alice, _ := guarded(t)
 	alice.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 403, "Write on the topic")
 

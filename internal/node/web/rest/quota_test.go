@@ -1,12 +1,14 @@
 package rest_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -23,14 +25,15 @@ func setQuota(t *testing.T, b *brokertest.Broker, user, key string, value float6
 // untilThrottled repeats a request until the broker has throttled a user for a quota.
 func untilThrottled(t *testing.T, b *brokertest.Broker, user string, kind quota.Kind, request func()) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); request() {
+	testkit.Eventually(t, fmt.Sprintf("%s to be throttled for %v", user, kind), func() bool {
 		for _, u := range inspect.Broker(b).Quotas.Usages(time.Now()) {
 			if u.Kind == kind && u.Entity.User.Name == user && u.Throttled > 0 {
-				return
+				return true
 			}
 		}
-	}
-	t.Errorf("%s is not throttled for %v", user, kind)
+		request()
+		return false
+	}, testkit.Every(0))
 }
 
 func TestQuotasApplyOverHTTP(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 )
 
 // requestReader decodes the JSON of a request into a struct that lists all that the request may contain. Every body of this
-// API goes through it, so no field can be ignored: one that the struct lacks is refused by name.
+// API goes through it, so no field can be ignored: one that the struct lacks is rejected by name.
 //
 // A field has the tag `json:"name"`, and `required:"true"` if it must be there and not null. A list may have the tag
 // `max:"length"`. As in Confluent's API, a number or a boolean may be in quotes, and a string may be a number or a boolean.
@@ -41,7 +41,7 @@ func (r *requestReader) decode(text []byte, target any) error {
 	if len(bytes.TrimSpace(text)) == 0 {
 		r.text = []byte("{}")
 	}
-	// Duplicate names are the client's affair in its keys and values. In the fields of a request, readStruct refuses them.
+	// Duplicate names are the client's affair in its keys and values. In the fields of a request, readStruct rejects them.
 	r.Reset(bytes.NewBuffer(r.text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if err := r.readValue(reflect.ValueOf(target).Elem(), ""); err != nil {
 		return bodyError(err)
@@ -82,8 +82,8 @@ func bodyError(err error) error {
 	return errorf(http.StatusBadRequest, "The request cannot be read to its end")
 }
 
-// refuse returns an error about the name or the value that was read last. It names that by its JSON pointer (RFC 6901).
-func (r *requestReader) refuse(format string, args ...any) error {
+// reject returns an error about the name or the value that was read last. It names that by its JSON pointer (RFC 6901).
+func (r *requestReader) reject(format string, args ...any) error {
 	subject := "The request"
 	if pointer := r.StackPointer(); pointer != "" {
 		subject = fmt.Sprintf("The field %.200s", pointer[1:])
@@ -91,11 +91,11 @@ func (r *requestReader) refuse(format string, args ...any) error {
 	return errorf(r.invalid, "%s %s", subject, fmt.Sprintf(format, args...))
 }
 
-func (r *requestReader) refuseUnknown(known ...string) error {
+func (r *requestReader) rejectUnknown(known ...string) error {
 	if len(known) == 0 {
-		return r.refuse("is not supported: this request has no fields")
+		return r.reject("is not supported: this request has no fields")
 	}
-	return r.refuse("is not supported: the fields here are %s", strings.Join(known, ", "))
+	return r.reject("is not supported: the fields here are %s", strings.Join(known, ", "))
 }
 
 func (r *requestReader) readValue(v reflect.Value, tag reflect.StructTag) (err error) {
@@ -103,7 +103,7 @@ func (r *requestReader) readValue(v reflect.Value, tag reflect.StructTag) (err e
 		if err := r.SkipValue(); err != nil || tag.Get("required") == "" {
 			return err
 		}
-		return r.refuse("must not be null")
+		return r.reject("must not be null")
 	}
 	switch target := v.Addr().Interface().(type) {
 	case selfReader:
@@ -149,11 +149,11 @@ func (r *requestReader) readScalar(want string, parse func(text string) error) e
 		if err := r.SkipValue(); err != nil {
 			return err
 		}
-		return r.refuse("must be %s", want)
+		return r.reject("must be %s", want)
 	}
 	token, err := r.ReadToken()
 	if err == nil && parse(token.String()) != nil {
-		return r.refuse("must be %s", want)
+		return r.reject("must be %s", want)
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func (r *requestReader) begin(kind jsontext.Kind, want string) error {
 	if err := r.SkipValue(); err != nil {
 		return err
 	}
-	return r.refuse("must be %s", want)
+	return r.reject("must be %s", want)
 }
 
 // readObject reads a JSON object. For each name in it, readObject calls the function member, which must consume the value.
@@ -235,7 +235,7 @@ func (r *requestReader) readList(v reflect.Value, tag reflect.StructTag) error {
 		if err := r.readValue(v.Index(n), `required:"true"`); err != nil || n < most {
 			return err
 		}
-		return r.refuse("is one too many: the list may have %d elements", most)
+		return r.reject("is one too many: the list may have %d elements", most)
 	})
 }
 
@@ -245,17 +245,17 @@ func (r *requestReader) readStruct(v reflect.Value) error {
 	err := r.readObject(func(name string) error {
 		i := slices.Index(s.names, name)
 		if i < 0 {
-			return r.refuseUnknown(s.names...)
+			return r.rejectUnknown(s.names...)
 		}
 		if seen&(1<<i) != 0 {
-			return r.refuse("appears twice")
+			return r.reject("appears twice")
 		}
 		seen |= 1 << i
 		return r.readValue(v.FieldByIndex(s.fields[i].Index), s.fields[i].Tag)
 	})
 	for i, name := range s.names {
 		if err == nil && s.required&^seen&(1<<i) != 0 {
-			return r.refuse("lacks %s", name)
+			return r.reject("lacks %s", name)
 		}
 	}
 	return err

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/web/rest"
 )
 
-func TestEveryRouteRefusesUnknownFieldsAndParameters(t *testing.T) {
+func TestEveryRouteRejectsUnknownFieldsAndParameters(t *testing.T) {
 	c, v3 := newOrders(t)
 	cluster := strings.Split(v3, "/")[3]
 	for _, route := range rest.Routes() {
@@ -25,7 +25,7 @@ func TestEveryRouteRefusesUnknownFieldsAndParameters(t *testing.T) {
 	}
 }
 
-func TestRequestsAreRefusedByName(t *testing.T) {
+func TestRequestsAreRejectedByName(t *testing.T) {
 	c, v3 := newOrders(t)
 	topics := strings.TrimSuffix(v3, "/orders/records")
 	instance := c.newInstance("billing", `{}`)
@@ -88,11 +88,11 @@ func baseURI(t *testing.T, b *brokertest.Broker, headers map[string]string) stri
 		r.Header.Set(name, value)
 	}
 	r.Host = headers["Host"]
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	check(t, err)
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	var made map[string]any
-	check(t, json.NewDecoder(answer.Body).Decode(&made))
+	check(t, json.NewDecoder(response.Body).Decode(&made))
 	base, _, _ := strings.Cut(fmt.Sprint(made["base_uri"]), "/consumers/")
 	return base
 }

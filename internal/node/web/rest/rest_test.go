@@ -28,7 +28,7 @@ type caller struct {
 	user, pass string
 }
 
-// do returns the answer to a request. It fails the test if the status is another one, or if the answer lacks want.
+// do returns the response to a request. It fails the test if the status is another one, or if the response lacks want.
 func (c caller) do(method, path, contentType, body string, status int, want string) string {
 	c.t.Helper()
 	got, text := c.send(method, path, contentType, body)
@@ -38,7 +38,7 @@ func (c caller) do(method, path, contentType, body string, status int, want stri
 	return text
 }
 
-// send returns the status and the body of the answer to a request, or 0 and an error. Any goroutine may call it.
+// send returns the status and the body of the response to a request, or 0 and an error. Any goroutine may call it.
 func (c caller) send(method, path, contentType, body string) (status int, _ string) {
 	if !strings.HasPrefix(path, "http") {
 		path = c.url + path
@@ -52,16 +52,16 @@ func (c caller) send(method, path, contentType, body string) (status int, _ stri
 	if c.user != "" {
 		r.SetBasicAuth(c.user, c.pass)
 	}
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return 0, err.Error()
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
 	if err != nil {
 		return 0, err.Error()
 	}
-	return answer.StatusCode, string(bytes.TrimSpace(text))
+	return response.StatusCode, string(bytes.TrimSpace(text))
 }
 
 // read polls an instance until so many records have come.
@@ -163,7 +163,7 @@ func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 	c.do("DELETE", "/v3/clusters/"+cluster+"/topics/orders", "application/json", "", 204, "")
 }
 
-func TestCallersOfHTTPHaveTheirOwnRights(t *testing.T) {
+func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
@@ -232,13 +232,13 @@ func TestRecordsWithOldTimesAreWritten(t *testing.T) {
 }
 
 // Each of these would be a record without a value, which deletes its key in a compacted topic.
-func TestUnknownFieldsOfV3AreRefused(t *testing.T) {
+func TestUnknownFieldsOfV3AreRejected(t *testing.T) {
 	c, v3 := newOrders(t)
 	c.do("POST", v3, "application/json", `{"key":{"type":"STRING","data":"k"},"value":{"n":1}}`, 200, `"error_code":400`)
 	c.do("POST", v3, "application/json", `{"records":[{"value":1}]}`, 200, `"error_code":400`)
 }
 
-func TestPositionIsTakenOrRefused(t *testing.T) {
+func TestPositionIsTakenOrRejected(t *testing.T) {
 	c, _ := newOrders(t)
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":0},{"value":1}]}`, 200, `"offset":1`)
 	const position = `{"offsets":[{"topic":"orders","partition":0,"offset":1}]}`
@@ -251,7 +251,7 @@ func TestPositionIsTakenOrRefused(t *testing.T) {
 	c.do("POST", instance+"/positions", jsonV2, `{"offsets":[{"topic":"other","partition":0,"offset":1}]}`, 409, "other-0")
 }
 
-// The answer to HEAD has no body.
+// The response to HEAD has no body.
 func TestHEADTakesNoRecords(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}

@@ -8,30 +8,30 @@ import (
 	"strings"
 )
 
-// endpoint answers the requests of one route. [withBody] and [withoutBody] make one that checks the body first. Only the
+// endpoint handles the requests of one route. [withBody] and [withoutBody] make one that checks the body first. Only the
 // endpoints for records read the body themselves.
 type endpoint struct {
-	answer func(*apiRequest) (any, error)
+	response func(*apiRequest) (any, error)
 }
 
 // withBody returns an endpoint whose body is JSON with the fields of T; see [requestReader].
-func withBody[T any](answer func(*apiRequest, T) (any, error)) endpoint {
+func withBody[T any](response func(*apiRequest, T) (any, error)) endpoint {
 	return endpoint{func(c *apiRequest) (any, error) {
 		var body T
 		if err := c.decodeBody(&body); err != nil {
 			return nil, err
 		}
-		return answer(c, body)
+		return response(c, body)
 	}}
 }
 
-// withoutBody returns an endpoint that refuses a body with any field.
-func withoutBody(answer func(*apiRequest) (any, error)) endpoint {
-	return withBody(func(c *apiRequest, _ struct{}) (any, error) { return answer(c) })
+// withoutBody returns an endpoint that rejects a body with any field.
+func withoutBody(response func(*apiRequest) (any, error)) endpoint {
+	return withBody(func(c *apiRequest, _ struct{}) (any, error) { return response(c) })
 }
 
 // routesV2 returns the endpoints of v2 by route. A route is a pattern of [http.ServeMux], followed by the names of its query
-// parameters as in "?a&b". Other parameters are refused.
+// parameters as in "?a&b". Other parameters are rejected.
 func routesV2() map[string]endpoint {
 	const instance = " /consumers/{group}/instances/{instance}"
 	return map[string]endpoint{

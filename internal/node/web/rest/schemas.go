@@ -39,7 +39,7 @@ type schemaChoice struct {
 	format embeddedFormat // "" for any
 }
 
-// schemaAccess gives one request access to the schema registry, with the rights of its caller, and caches the results.
+// schemaAccess gives one request access to the schema registry, with the permissions of its caller, and caches the results.
 type schemaAccess struct {
 	c        *apiRequest
 	registry *sr.Client
@@ -109,7 +109,7 @@ func (s *schemaAccess) resolve(choice schemaChoice) (codec *serde.Codec, version
 	return codec, version, err
 }
 
-// versionInSubject returns the version that a schema has in a subject. A schema of another subject is refused, because it has not
+// versionInSubject returns the version that a schema has in a subject. A schema of another subject is rejected, because it has not
 // passed this subject's check of compatibility. As in Confluent's API, a soft-deleted version counts.
 func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
 	ctx := sr.WithParams(s.c.Context(), sr.ShowDeleted)
@@ -128,8 +128,8 @@ func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
 		return 0, err
 	}
 	found, err := s.registry.LookupSchema(ctx, subject, schema)
-	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
-	isAbsent := isRefusal && refusal.StatusCode == http.StatusNotFound
+	rejection, isDenial := errors.AsType[*sr.ResponseError](err)
+	isAbsent := isDenial && rejection.StatusCode == http.StatusNotFound
 	if isAbsent || (err == nil && found.ID != id) {
 		return 0, errorf(codeSchemaNotFound, "The schema %d is not a version of the subject %.300s", id, subject)
 	}
@@ -138,23 +138,23 @@ func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
 
 // clientError converts an error from the schema registry to an error with a code of this API.
 func (s *schemaAccess) clientError(err error) error {
-	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
+	rejection, isDenial := errors.AsType[*sr.ResponseError](err)
 	_, isOwn := errors.AsType[*Error](err)
 	switch {
 	case err == nil || isOwn:
 		return err
 	case s.c.Context().Err() != nil:
 		return s.c.Context().Err()
-	case !isRefusal:
+	case !isDenial:
 		return errorf(codeInvalidSchema, "%.1000s", err)
-	case refusal.StatusCode == http.StatusForbidden:
-		return errorf(codeForbidden, "%s", refusal.Message)
-	case refusal.StatusCode == http.StatusNotFound:
-		return errorf(codeSchemaNotFound, "%s", refusal.Message)
-	case refusal.StatusCode >= http.StatusInternalServerError:
-		return errorf(codeKafkaRetriable, "%s", refusal.Message)
+	case rejection.StatusCode == http.StatusForbidden:
+		return errorf(codeForbidden, "%s", rejection.Message)
+	case rejection.StatusCode == http.StatusNotFound:
+		return errorf(codeSchemaNotFound, "%s", rejection.Message)
+	case rejection.StatusCode >= http.StatusInternalServerError:
+		return errorf(codeKafkaRetriable, "%s", rejection.Message)
 	}
-	return errorf(codeInvalidSchema, "%s", refusal.Message)
+	return errorf(codeInvalidSchema, "%s", rejection.Message)
 }
 
 // withConversionSlot waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's

@@ -37,7 +37,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 		c.do("POST", path, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"value":%s},{"value":{"n":"x"}}]}`, id, tt.value), 422, `42203,"message":"Record 2: `)
 		c.do("POST", path, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"key":1}]}`, id), 422, "42201")
 		c.do("POST", path, kind, fmt.Sprintf(`{"records":[{"value":null}],"value_schema_id":%d}`, id), 200, `"offset":1`)
-		c.do("POST", path, jsonV2, "{"+records, 200, `"offset":null,"error_code":50002`) // the topic refuses it
+		c.do("POST", path, jsonV2, "{"+records, 200, `"offset":null,"error_code":50002`) // the topic rejects it
 
 		stream := fmt.Sprintf(`{"value":{"type":%q,"schema":%s,"data":%s}} {"value":{"schema_id":%d,"data":%[3]s}} {"value":{"data":{"n":"x"}}} {"value":{"data":%[3]s}}`,
 			strings.ToUpper(tt.format), quoted(tt.schema), tt.value, id)

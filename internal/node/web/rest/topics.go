@@ -12,15 +12,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// withAdminClient calls f with an admin client that has the caller's rights. The context bypasses the client's metadata cache, which
-// may predate the creation of a topic, and which would add an earlier refusal of one topic to the list of all.
-func withAdminClient[T any](c *apiRequest, f func(context.Context, *ops.Admin) (T, error)) (answer T, err error) {
+// withAdminClient calls f with an admin client that has the caller's permissions. The context bypasses the client's metadata cache, which
+// may predate the creation of a topic, and which would add an earlier denial of one topic to the list of all.
+func withAdminClient[T any](c *apiRequest, f func(context.Context, *ops.Admin) (T, error)) (response T, err error) {
 	client, done, err := c.acquireKafkaClient(topicShape{})
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer done()
-	return f(kadm.WithAuthorizedOps(c.Context()), ops.NewAdmin(client, patience, nil))
+	return f(kadm.WithAuthorizedOps(c.Context()), ops.NewAdmin(client, requestTimeout, nil))
 }
 
 func (c *apiRequest) brokers() (any, error) {

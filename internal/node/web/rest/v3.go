@@ -88,7 +88,7 @@ type lister struct {
 	find func(q query, emit func(path string, f fields)) error
 }
 
-// query is a request of v3, with an admin client that has the caller's rights.
+// query is a request of v3, with an admin client that has the caller's permissions.
 type query struct {
 	*apiRequest
 	ctx   context.Context
@@ -129,7 +129,7 @@ func listOf(l lister) endpoint {
 			if err == nil {
 				io.WriteString(c.w, "]}\n")
 			}
-			return answered, nil
+			return responded, nil
 		})
 	})
 }

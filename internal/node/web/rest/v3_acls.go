@@ -19,7 +19,7 @@ type aclV3 struct {
 	Permission   string `json:"permission" required:"true"`
 }
 
-// parse converts the names of the enumerations, and refuses those that are missing or unknown.
+// parse converts the names of the enumerations, and rejects those that are missing or unknown.
 func (a aclV3) parse() (b acl.Binding, err error) {
 	b = acl.Binding{ResourceName: a.ResourceName, Principal: a.Principal, Host: a.Host}
 	b.ResourceType, b.PatternType = acl.ParseResourceType(a.ResourceType), acl.ParsePatternType(a.PatternType)
@@ -38,7 +38,7 @@ func (a aclV3) parse() (b acl.Binding, err error) {
 }
 
 // aclFilter returns the filter in the query. A missing name, principal or host matches all. A missing enumeration has the value
-// given, and is refused if that is empty.
+// given, and is rejected if that is empty.
 func (c *apiRequest) aclFilter(missing string) (acl.Filter, error) {
 	get := func(name string) string { return cmp.Or(c.query.Get(name), missing) }
 	optional := func(name string) *string {

@@ -56,7 +56,7 @@ func TestLinksOfV3LeadSomewhere(t *testing.T) {
 	}
 }
 
-func TestV3AdministersWithTheCallersRights(t *testing.T) {
+func TestV3AdministersWithTheCallersPermissions(t *testing.T) {
 	admin, bob, cluster := withGroup(t)
 	const (
 		rule   = `{"resource_type":"TOPIC","resource_name":"a b","pattern_type":"PREFIXED","principal":"User:carol","host":"*","operation":"DESCRIBE_CONFIGS","permission":"ALLOW"}`
@@ -104,7 +104,7 @@ func TestV3AdministersWithTheCallersRights(t *testing.T) {
 			bob.do(tt.method, cluster+tt.path, plainJSON, tt.body, 403, "40301")
 		}
 		if tt.method == "GET" && tt.status == 200 {
-			admin.await(cluster+tt.path, "", tt.want) // the broker may apply a change after it has answered
+			admin.await(cluster+tt.path, "", tt.want) // the broker may apply a change after it has responded
 		}
 		admin.do(tt.method, cluster+tt.path, plainJSON, tt.body, tt.status, tt.want)
 	}

@@ -142,7 +142,7 @@ var offsetsV3 = lister{"KafkaPartitionWithOffsets", func(q query, emit func(stri
 	if kind := q.query.Get("offset_type"); !slices.Contains([]string{"", "earliest", "latest", "earliest_and_latest"}, kind) {
 		return errorf(http.StatusBadRequest, "The parameter offset_type must be earliest, latest or earliest_and_latest")
 	}
-	start, end, err := q.logOffsets() // the answer has both, as Confluent's description requires
+	start, end, err := q.logOffsets() // the response has both, as Confluent's description requires
 	if err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func (a *replicaAssignments) readFrom(r *requestReader) error {
 	byName := map[string][]int32{}
 	err := r.readObject(func(name string) error {
 		if _, ok := byName[name]; ok {
-			return r.refuse("appears twice")
+			return r.reject("appears twice")
 		}
 		byName[name] = nil
 		return r.readElements(func() error {
@@ -221,7 +221,7 @@ func (a *replicaAssignments) readFrom(r *requestReader) error {
 	for partition := 0; err == nil && partition < len(byName); partition++ {
 		brokers, ok := byName[strconv.Itoa(partition)]
 		if !ok {
-			return r.refuse("lacks partition %d", partition)
+			return r.reject("lacks partition %d", partition)
 		}
 		*a = append(*a, brokers)
 	}
@@ -232,7 +232,7 @@ func (c *apiRequest) createTopicV3(req topicRequestV3) (any, error) {
 	const brokerDefault = -1
 	partitions, replicas := *cmp.Or(req.Partitions, new(int32(brokerDefault))), *cmp.Or(req.Replication, new(int16(brokerDefault)))
 	if len(req.Assignment) > 0 && int(partitions) == len(req.Assignment) {
-		partitions = brokerDefault // the broker refuses a count beside an assignment
+		partitions = brokerDefault // the broker rejects a count beside an assignment
 	}
 	var configs [][2]string
 	named := map[string]bool{}

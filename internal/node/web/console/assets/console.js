@@ -12,8 +12,8 @@ for (const form of document.querySelectorAll("form[data-command]")) {
 			const fields = new URLSearchParams(new FormData(form)), mine = ++sent;
 			fields.set("do", "command");
 			fields.delete("password");
-			const answer = await fetch(form.action, {method: "POST", body: fields}).catch(() => null);
-			if (answer && answer.ok && mine === sent) shown.textContent = await answer.text();
+			const response = await fetch(form.action, {method: "POST", body: fields}).catch(() => null);
+			if (response && response.ok && mine === sent) shown.textContent = await response.text();
 		}, 200);
 	});
 }
@@ -62,7 +62,7 @@ function offerRecords(within) {
 			if (isOpen) return row.nextElementSibling.remove();
 			const opened = element("tr", {className: "opened"}), cell = opened.appendChild(element("td", {colSpan: row.cells.length, textContent: "Loading…"}));
 			row.after(opened);
-			const text = await fetch(link.href).then(answer => answer.text()).catch(() => "");
+			const text = await fetch(link.href).then(response => response.text()).catch(() => "");
 			const part = new DOMParser().parseFromString(text, "text/html").querySelector("[data-record], [role=alert]");
 			cell.replaceChildren(part || "The record cannot be loaded.");
 			colorJSON(cell);
@@ -131,8 +131,8 @@ async function refresh() {
 	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open], .opened, .pointer[d]:is(svg:hover *)")) return;
 	const address = new URL(location.href);
 	if (fresh.dataset.shown) address.searchParams.set("shown", fresh.dataset.shown);
-	const answer = await fetch(address).catch(() => null);
-	const text = answer && answer.ok ? await answer.text().catch(() => null) : null;
+	const response = await fetch(address).catch(() => null);
+	const text = response && response.ok ? await response.text().catch(() => null) : null;
 	document.querySelector("[data-stale]").hidden = text !== null;
 	const next = text && new DOMParser().parseFromString(text, "text/html").querySelector("[data-refresh]");
 	// The focus of the keyboard stays where it is.

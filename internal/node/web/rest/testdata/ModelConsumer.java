@@ -22,8 +22,8 @@ public class ModelConsumer {
         for (String line; (line = in.readLine()) != null; ) {
             var words = List.of(line.split(" "));
             var numbers = words.stream().skip(2).map(Long::valueOf).toList();
-            var answer = run(words.get(0), words.get(1), numbers);
-            System.out.println(answer.stream().map(String::valueOf).collect(Collectors.joining(" ")));
+            var response = run(words.get(0), words.get(1), numbers);
+            System.out.println(response.stream().map(String::valueOf).collect(Collectors.joining(" ")));
         }
     }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-// guarded starts a broker with the super user alice. bob may write to the topic orders, and carl has no rights.
+// guarded starts a broker with the super user alice. bob may write to the topic orders, and carl has no permissions.
 func guarded(t *testing.T, settings ...string) *brokertest.Broker {
 	b := brokertest.Start(t, append(settings, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN", "connection.failed.authentication.delay.ms=0",
@@ -21,7 +21,7 @@ func guarded(t *testing.T, settings ...string) *brokertest.Broker {
 }
 
 // play sends requests. Each line has a user, a method, a path, a body without spaces if there is one, an arrow, and the
-// beginning of the answer: its status and its body, or the status and the code of an error. An answer may have more fields
+// beginning of the response: its status and its body, or the status and the code of an error. A response may have more fields
 // than a body that is complete JSON; a field that is null there must be absent.
 func play(t *testing.T, b *brokertest.Broker, script string) {
 	t.Helper()
@@ -31,19 +31,19 @@ func play(t *testing.T, b *brokertest.Broker, script string) {
 		}
 		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
 		f := append(strings.Fields(request), "")
-		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).answer(t, b)
+		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).response(t, b)
 		if got = strings.Replace(got, `{"error_code":`, "", 1); !matches(got, want) {
 			t.Errorf("%s: got %s, want %s", request, got, want)
 		}
 	}
 }
 
-// matches reports whether an answer begins with want, or has its status and all fields of its body.
-func matches(answer, want string) bool {
+// matches reports whether a response begins with want, or has its status and all fields of its body.
+func matches(response, want string) bool {
 	var got, wanted any
 	status, body, _ := strings.Cut(want, " ")
-	rest, ok := strings.CutPrefix(answer, status+" ")
-	return strings.HasPrefix(answer, want) ||
+	rest, ok := strings.CutPrefix(response, status+" ")
+	return strings.HasPrefix(response, want) ||
 		(ok && json.Unmarshal([]byte(rest), &got) == nil && json.Unmarshal([]byte(body), &wanted) == nil && hasFields(got, wanted))
 }
 

@@ -119,7 +119,7 @@ func (c *apiRequest) authorizeContextCreation() error {
 }
 
 // mayWrite reports whether a caller may register schemas of a subject. Unlike check, it does not log or record a
-// refusal.
+// denial.
 func mayWrite(c *request.Caller, subject string) bool {
 	topic, ok := aclTopicOfSubject(c, subject)
 	return (ok && c.MayQuietly(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic})) || c.IsSuper()

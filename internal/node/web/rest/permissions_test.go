@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,7 +17,7 @@ func aliceReads(prefix string) *kadm.ACLBuilder {
 	return kadm.NewACLs().Topics(prefix).Allow("User:alice").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternPrefixed)
 }
 
-func TestConsumerNeedsItsRightsBeforeItStarts(t *testing.T) {
+func TestConsumerNeedsItsPermissionsBeforeItStarts(t *testing.T) {
 	_, _, alice, _ := guarded(t)
 	alice.do("POST", alice.newInstance("other", `{}`)+"/subscription", jsonV2, `{"topic_pattern":".*"}`, 403, "group other")
 	instance := alice.newInstance("billing", `{}`)
@@ -25,7 +26,7 @@ func TestConsumerNeedsItsRightsBeforeItStarts(t *testing.T) {
 	alice.do("GET", instance+"/records", binaryV2, "", 409, "neither")
 }
 
-func TestRefusedConsumerEndsIfItIsNotPolled(t *testing.T) {
+func TestDeniedConsumerIsClosedIfItIsNotPolled(t *testing.T) {
 	_, admin, alice, _ := guarded(t)
 	if _, err := kadm.NewClient(admin).CreateACLs(t.Context(), aliceReads("t")); err != nil {
 		t.Fatal(err)
@@ -39,14 +40,12 @@ func TestRefusedConsumerEndsIfItIsNotPolled(t *testing.T) {
 	if _, err := kadm.NewClient(admin).DeleteACLs(t.Context(), aliceReads("t")); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); alice.forwarded("127.0.0.1", "/consumers/billing/instances/one/subscription") != 404; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the consumer goes on collecting errors")
-		}
-	}
+	testkit.Eventually(t, "the denied consumer to be closed", func() bool {
+		return alice.forwarded("127.0.0.1", "/consumers/billing/instances/one/subscription") == 404
+	}, testkit.Every(50*time.Millisecond))
 }
 
-func TestFetchedRecordsNeedThePresentRight(t *testing.T) {
+func TestFetchedRecordsNeedThePresentPermission(t *testing.T) {
 	_, admin, alice, _ := guarded(t, kgo.ProducerLinger(time.Second))
 	if err := admin.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("one")}, &kgo.Record{Topic: "orders", Value: []byte("two")}).FirstErr(); err != nil {
 		t.Fatal(err)

@@ -15,51 +15,51 @@ import (
 )
 
 const (
-	// refusalLifetime is how long a refusal is kept after it last happened.
-	refusalLifetime = time.Hour
-	// maxRefusals is the number of distinct refusals kept for a client when it is the only one. The limit for all clients
+	// denialLifetime is how long a denial is kept after it last happened.
+	denialLifetime = time.Hour
+	// maxDenials is the number of distinct denials kept for a client when it is the only one. The limit for all clients
 	// together is twice as high.
-	maxRefusals = 256
+	maxDenials = 256
 )
 
-// refusalKey is the key under which repeated refusals are merged.
-type refusalKey struct {
+// denialKey is the key under which repeated denials are merged.
+type denialKey struct {
 	principal auth.Principal
 	host      netip.Addr
 	operation acl.Operation
 	resource  acl.Resource
 }
 
-// refusalLog holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
-// own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
-type refusalLog struct {
+// denialLog holds the denials of the last hour. When a client has used up its share, a new denial replaces that client's
+// own oldest one, so it cannot evict the denials of other clients. The zero value is ready to use.
+type denialLog struct {
 	mu       sync.Mutex
-	byKey    map[refusalKey]*list.Element
-	byClient map[limit.Client]*list.List // each list holds *Refusal, oldest first, and is never empty
+	byKey    map[denialKey]*list.Element
+	byClient map[limit.Client]*list.List // each list holds *Denial, oldest first, and is never empty
 	places   limit.FairShare[limit.Client]
 	swept    time.Time
 }
 
-// RecordRefusal records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
+// RecordDenial records a denial, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
 // reference to the resource's name.
-func (r *Recorder) RecordRefusal(a acl.Action, d acl.Decision) {
-	r.refusals.add(a, d.DryRun, time.Now())
+func (r *Recorder) RecordDenial(a acl.Action, d acl.Decision) {
+	r.denials.add(a, d.DryRun, time.Now())
 }
 
-func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
+func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byKey == nil {
-		t.byKey, t.byClient, t.places.Max = map[refusalKey]*list.Element{}, map[limit.Client]*list.List{}, maxRefusals
+		t.byKey, t.byClient, t.places.Max = map[denialKey]*list.Element{}, map[limit.Client]*list.List{}, maxDenials
 	}
 	if now.Sub(t.swept) > time.Minute {
 		t.sweepLocked(now)
 	}
 	who := limit.ByPrincipalAndNetwork(a.Principal, a.Host)
-	e := t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}]
+	e := t.byKey[denialKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}]
 	if e == nil {
 		own := t.byClient[who]
 		if !t.places.HasRoom(who, 1) {
@@ -74,7 +74,7 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 		}
 		a.Resource.Name = strings.Clone(a.Resource.Name)
 		e = t.byClient[who].PushBack(&statsapi.Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
-		t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
+		t.byKey[denialKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
 	}
 	t.byClient[who].MoveToBack(e)
 	f := e.Value.(*statsapi.Refusal)
@@ -85,28 +85,28 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	f.DryRun = dryRun
 }
 
-func (t *refusalLog) removeLocked(who limit.Client, e *list.Element) {
+func (t *denialLog) removeLocked(who limit.Client, e *list.Element) {
 	own := t.byClient[who]
 	f := own.Remove(e).(*statsapi.Refusal)
-	delete(t.byKey, refusalKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
+	delete(t.byKey, denialKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
 	t.places.Add(who, -1)
 	if own.Len() == 0 {
 		delete(t.byClient, who)
 	}
 }
 
-// sweepLocked removes the refusals that are too old.
-func (t *refusalLog) sweepLocked(now time.Time) {
+// sweepLocked removes the denials that are too old.
+func (t *denialLog) sweepLocked(now time.Time) {
 	t.swept = now
 	for who, own := range t.byClient {
-		for e := own.Front(); e != nil && now.Sub(e.Value.(*statsapi.Refusal).Last) > refusalLifetime; e = own.Front() {
+		for e := own.Front(); e != nil && now.Sub(e.Value.(*statsapi.Refusal).Last) > denialLifetime; e = own.Front() {
 			t.removeLocked(who, e)
 		}
 	}
 }
 
-// all returns copies of the refusals, in no order.
-func (t *refusalLog) all(now time.Time) (found []statsapi.Refusal) {
+// all returns copies of the denials, in no order.
+func (t *denialLog) all(now time.Time) (found []statsapi.Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweepLocked(now)

@@ -12,22 +12,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
-const refusalsOnPage = 200
+const denialsOnPage = 200
 
-// refusalsPage lists the requests that authorization denied in the last hour.
-type refusalsPage struct {
+// denialsPage lists the requests that authorization denied in the last hour.
+type denialsPage struct {
 	Find   string
-	Rows   []refusalRow // the newest first
-	Total  int          // number of refusals that match Find
-	Silent []int32      // brokers that did not answer
+	Rows   []denialRow // the newest first
+	Total  int         // number of denials that match Find
+	Silent []int32     // brokers that did not respond
 }
 
-type refusalRow struct {
+type denialRow struct {
 	statsapi.Refusal
 	Broker int32
 }
 
-// denialRemedy tells an administrator how to allow an action that was denied.
+// denialRemedy shows an administrator how to allow an action that was denied.
 type denialRemedy struct {
 	Text    string
 	Command string // may be empty
@@ -56,8 +56,8 @@ func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
 	return r
 }
 
-// Remedy returns what would allow the refused action, or nil if the action is allowed now.
-func (r *refusalRow) Remedy() *denialRemedy {
+// Remedy returns what would allow the denied action, or nil if the action is allowed now.
+func (r *denialRow) Remedy() *denialRemedy {
 	switch {
 	case r.Allowed:
 		return nil
@@ -68,9 +68,9 @@ func (r *refusalRow) Remedy() *denialRemedy {
 }
 
 // What returns the resource in words.
-func (r *refusalRow) What() string { return resourceText(r.Resource) }
+func (r *denialRow) What() string { return resourceText(r.Resource) }
 
-func (v *pageRequest) refusalsPage() error {
+func (v *pageRequest) denialsPage() error {
 	if !v.who.May(acl.Describe, acl.Cluster()) { // the recorders would return an empty list instead of an error
 		return &deniedError{acl.Describe, acl.Cluster()}
 	}
@@ -78,22 +78,22 @@ func (v *pageRequest) refusalsPage() error {
 	if err != nil {
 		return err
 	}
-	p := &refusalsPage{Find: v.trimmedFormValue("find")}
-	find, answers := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Refusals: true})
+	p := &denialsPage{Find: v.trimmedFormValue("find")}
+	find, responses := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Refusals: true})
 	for _, b := range info.Brokers {
-		if answers[b.ID] == nil {
+		if responses[b.ID] == nil {
 			p.Silent = append(p.Silent, b.ID)
 			continue
 		}
-		for _, f := range answers[b.ID].Refusals {
+		for _, f := range responses[b.ID].Refusals {
 			if strings.Contains(strings.ToLower(f.Principal.String()+" "+f.Resource.Name+" "+f.Operation.Name()), find) {
-				p.Rows = append(p.Rows, refusalRow{f, b.ID})
+				p.Rows = append(p.Rows, denialRow{f, b.ID})
 			}
 		}
 	}
-	slices.SortFunc(p.Rows, func(a, b refusalRow) int { return b.Last.Compare(a.Last) })
-	p.Total, p.Rows = len(p.Rows), p.Rows[:min(len(p.Rows), refusalsOnPage)]
-	return v.showPage("refusals", "Refusals", "security", p)
+	slices.SortFunc(p.Rows, func(a, b denialRow) int { return b.Last.Compare(a.Last) })
+	p.Total, p.Rows = len(p.Rows), p.Rows[:min(len(p.Rows), denialsOnPage)]
+	return v.showPage("denials", "Denials", "security", p)
 }
 
 // explainAccessPage says whether a principal may do something, and why.
@@ -125,7 +125,7 @@ func (v *pageRequest) serveExplainAccess() error {
 	if p.Principal != "" {
 		p.Failure = v.toDisplayedError(v.explainAccess(p))
 	}
-	return v.showPage("explain", "Why is it refused?", "security", p)
+	return v.showPage("explain", "Why is it denied?", "security", p)
 }
 
 // action parses the form's fields into the action to be authorized.
@@ -160,7 +160,7 @@ func (p *explainAccessPage) action() (a acl.Action, err error) {
 	return a, nil
 }
 
-// explainAccess answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
+// explainAccess evaluates the form's action against the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
 // groups of principals or allow.everyone.if.no.acl.found. To keep them confidential, decide uses these settings only for a
 // user who may change all ACLs anyway.
 func (v *pageRequest) explainAccess(p *explainAccessPage) error {
@@ -189,7 +189,7 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		verb, p.Remedy = "may not", remedyFor(a, x.Decision.Binding)
 	}
 	if x.Decision.DryRun {
-		p.Note = "barnabas.acl.dry.run is on: the broker reports this refusal, and lets the request pass."
+		p.Note = "barnabas.acl.dry.run is on: the broker reports this denial, and lets the request pass."
 	}
 	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
 	for _, c := range x.ACLs {

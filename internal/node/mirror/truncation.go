@@ -2,7 +2,7 @@ package mirror
 
 import "github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 
-// planCut decides what a log has to give up in order to follow the source again. It changes nothing.
+// planTruncation decides what a log has to give up in order to follow the source again. It changes nothing.
 //
 // The result is one of three:
 //
@@ -12,7 +12,7 @@ import "github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 //     the values of keys.
 //
 // The plan stays true only while the log does not change, so a command makes it again after the topic has failed.
-func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, error) {
+func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, error) {
 	anew := mirrorapi.Cut{Anew: true}
 	sourceStart, _, err := source.bounds()
 	if err != nil {
@@ -34,10 +34,10 @@ func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, err
 	}
 
 	// The log can be truncated at common. A file is needed unless only the markers of a failover follow.
-	cut := mirrorapi.Cut{Offset: common}
+	truncation := mirrorapi.Cut{Offset: common}
 	if common < end {
-		if cut.HasOnlyCopy, err = l.hasRecordsFrom(max(common, start)); err != nil {
-			return cut, err
+		if truncation.HasOnlyCopy, err = l.hasRecordsFrom(max(common, start)); err != nil {
+			return truncation, err
 		}
 	}
 
@@ -46,11 +46,11 @@ func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, err
 	wasWritable := l.LatestEpoch() > source.leaderEpoch()
 	switch {
 	case common <= start && wasWritable: // clients may have deleted records here that the source still has
-		cut.Offset, cut.Empty = sourceStart, true
+		truncation.Offset, truncation.Empty = sourceStart, true
 	case common <= max(start, sourceStart):
-		cut.Offset, cut.Empty = max(common, sourceStart), true
+		truncation.Offset, truncation.Empty = max(common, sourceStart), true
 	}
-	return cut, nil
+	return truncation, nil
 }
 
 // firstEpochToCompare returns the newest leader epoch that both sides can have. A later one began here, with a switch.
@@ -63,7 +63,7 @@ func firstEpochToCompare(l localLog, sourceEpoch int32) int32 {
 }
 
 // findCommonEnd returns the offset up to which both sides have the same batches, as a follower finds it (KIP-101,
-// KIP-279). isKnown is false if leader epochs cannot tell.
+// KIP-279). isKnown is false if leader epochs do not determine it.
 //
 // It goes back from epoch to epoch until both sides have the same one. Batches of one epoch come from one leader, so
 // the logs are equal up to the earlier of its two ends. That fails only if this leader has lost its tail and gone on in
@@ -82,7 +82,7 @@ func findCommonEnd(l localLog, source sourceLog) (common int64, isKnown bool, er
 			return 0, false, err
 		}
 
-		// The source has answered with its newest epoch up to the asked one. If this log lacks that epoch, the next
+		// The source has responded with its newest epoch up to the asked one. If this log lacks that epoch, the next
 		// question is for an older one that it has.
 		ours, ourEnd := l.EndOffsetForEpoch(theirs)
 		common = min(common, theirEnd, ourEnd)
@@ -91,7 +91,7 @@ func findCommonEnd(l localLog, source sourceLog) (common int64, isKnown bool, er
 			continue
 		}
 		if theirEnd < ourEnd {
-			// If the source still writes in this epoch, a replica that misses the cut could not tell its batches from
+			// If the source still writes in this epoch, a replica that misses the truncation could not distinguish its batches from
 			// the new ones.
 			if _, end, err := source.endOfEpoch(theirs + 1); err != nil || end < 0 {
 				return 0, false, err

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-// schemaAnswer is a schema in a response. The fields of a version are left out if it has none.
-type schemaAnswer struct {
+// schemaResponse is a schema in a response. The fields of a version are left out if it has none.
+type schemaResponse struct {
 	ID         int         `json:"id,omitempty"`
 	Subject    string      `json:"subject,omitempty"`
 	Version    int         `json:"version,omitempty"`
@@ -26,16 +26,16 @@ type schemaAnswer struct {
 	Aliases  []string `json:"aliases,omitempty"`
 }
 
-func (s *Schema) toAnswer() schemaAnswer {
-	a := schemaAnswer{GUID: schemaid.FormatGUID(s.GUID), Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text}
+func (s *Schema) toResponse() schemaResponse {
+	a := schemaResponse{GUID: schemaid.FormatGUID(s.GUID), Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text}
 	if a.Type == typeAvro {
 		a.Type = ""
 	}
 	return a
 }
 
-func (v *Version) toAnswer() schemaAnswer {
-	a := v.Schema.toAnswer()
+func (v *Version) toResponse() schemaResponse {
+	a := v.Schema.toResponse()
 	a.Subject, a.Version, a.ID = v.Subject, v.Number, v.Schema.ID
 	a.Time, a.Deleted = v.Time, &v.Deleted
 	return a
@@ -55,7 +55,7 @@ func (l schemaList) writeTo(w io.Writer) {
 			return
 		}
 		next = ","
-		a := v.toAnswer()
+		a := v.toResponse()
 		a.Aliases = l.aliases[v.Subject]
 		w.Write(mustEncode(a))
 	}
@@ -65,14 +65,14 @@ func (l schemaList) writeTo(w io.Writer) {
 // plainText is a response that is sent as it is, although it may not be JSON.
 type plainText string
 
-// showVersion returns the answer with a version in the format that the request asks for.
-func (c *apiRequest) showVersion(v *Version) (schemaAnswer, error) {
-	return c.show(v.toAnswer(), v.Schema, v.Schema.Context)
+// showVersion returns the response with a version in the format that the request asks for.
+func (c *apiRequest) showVersion(v *Version) (schemaResponse, error) {
+	return c.show(v.toResponse(), v.Schema, v.Schema.Context)
 }
 
-// show returns an answer with the text and the references of its schema in the format that the request asks for. The client
+// show returns a response with the text and the references of its schema in the format that the request asks for. The client
 // looks for references that name no context in clientContext.
-func (c *apiRequest) show(a schemaAnswer, s *Schema, clientContext string) (_ schemaAnswer, err error) {
+func (c *apiRequest) show(a schemaResponse, s *Schema, clientContext string) (_ schemaResponse, err error) {
 	if s.Context != clientContext || c.query.Get("referenceFormat") != "" {
 		a.References = qualifyReferences(s.Context, s.References)
 	}

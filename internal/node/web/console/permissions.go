@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-// checkQuietly returns the error that a request which needs a right would get, and records no refusal. A page calls it
+// checkQuietly returns the error that a request which needs a permission would get, and records no denial. A page calls it
 // before it asks for an optional part: the person has not tried to do anything forbidden by opening the page.
 func (c *cluster) checkQuietly(op acl.Operation, resource acl.Resource) error {
 	if c.who.MayQuietly(op, resource) {
@@ -16,9 +16,9 @@ func (c *cluster) checkQuietly(op acl.Operation, resource acl.Resource) error {
 	return &deniedError{op, resource}
 }
 
-// describeMissingRight says which right is missing, and how an administrator grants it. If an ACL denies the right, it does
+// describeMissingPermission says which permission is missing, and how an administrator grants it. If an ACL denies the permission, it does
 // not show that ACL, which the person may not be allowed to see.
-func (v *pageRequest) describeMissingRight(e *deniedError) displayedError {
+func (v *pageRequest) describeMissingPermission(e *deniedError) displayedError {
 	a := acl.Action{Principal: v.who.Principal, Host: v.who.Host, Operation: e.operation, Resource: e.resource}
 	if d := v.who.Context.Access.Authorize(a.Principal, a.Host, a.Operation, a.Resource); d.Refused() && d.Reason == acl.MatchingACL {
 		return displayedError{IsDenial: true, Command: explainCommand(a),

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// answer implements [adminapi.Statistics]. The answer is limited to what the caller may see.
-func (r *Recorder) answer(_ context.Context, filter adminapi.Filter, q statsapi.Question) (*statsapi.Answer, error) {
+// query implements [adminapi.Statistics]. The response is limited to what the caller may see.
+func (r *Recorder) query(_ context.Context, filter adminapi.Filter, q statsapi.Question) (*statsapi.Answer, error) {
 	may := accessCheck(filter)
 	r.EnableHistory()
 	a := &statsapi.Answer{Bytes: -1, Interval: r.opts.Interval}
@@ -36,7 +36,7 @@ func (r *Recorder) answer(_ context.Context, filter adminapi.Filter, q statsapi.
 	if q.Lags > 0 {
 		a.Lags = r.history.groupLags(min(q.Lags, statsapi.MaxLags), may)
 	}
-	r.history.addToAnswer(a, &q, may)
+	r.history.addToResponse(a, &q, may)
 	return a, nil
 }
 
@@ -58,7 +58,7 @@ func (r *Recorder) addClusterDetails(a *statsapi.Answer, q *statsapi.Question, m
 		return
 	}
 	x := r.opts.Context
-	for _, f := range r.refusals.all(time.Now()) {
+	for _, f := range r.denials.all(time.Now()) {
 		if !may(acl.Describe, f.Resource) {
 			continue
 		}
@@ -85,8 +85,8 @@ func (may accessCheck) allowsSeries(k seriesKey) bool {
 	return may(acl.Describe, acl.Topic(k.topic)) && (k.figure != statsapi.Lag || may(acl.Describe, acl.Group(k.group)))
 }
 
-// addToAnswer adds the curves and rates that a question asks for.
-func (h *history) addToAnswer(a *statsapi.Answer, q *statsapi.Question, may accessCheck) {
+// addToResponse adds the curves and rates that a question asks for.
+func (h *history) addToResponse(a *statsapi.Answer, q *statsapi.Question, may accessCheck) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.count == 0 {

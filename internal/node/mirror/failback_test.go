@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -71,8 +72,8 @@ func TestRehearsalIsSavedAndUndone(t *testing.T) {
 	source.write("real")
 
 	contains(t, target.run("mirror undo m"), "offsets 2 to 3")
-	target.refuses("mirror undo m -x", "needs --save-to")
-	equal(t, "read-only after the refusal", target.topic("orders").IsMirror(), false)
+	target.rejects("mirror undo m -x", "needs --save-to")
+	equal(t, "read-only after the rejection", target.topic("orders").IsMirror(), false)
 	dir := t.TempDir()
 	target.run("mirror undo m -x --save-to " + dir)
 	contains(t, filesIn(dir), "rehearsed")
@@ -81,7 +82,7 @@ func TestRehearsalIsSavedAndUndone(t *testing.T) {
 	target.run("mirror failover m -x")
 }
 
-func TestUndoIsRefusedWhileTheSourceFollows(t *testing.T) {
+func TestUndoIsRejectedWhileTheSourceFollows(t *testing.T) {
 	east, west := startPair(t)
 	east.write("a")
 	west.run(createLine(east, "orders"))
@@ -90,7 +91,7 @@ func TestUndoIsRefusedWhileTheSourceFollows(t *testing.T) {
 	east.write("b", "c")
 	contains(t, east.run("mirror create m orders --reverse --from "+west.Bootstrap()), "orders-0 gives up the offsets 1 to 2")
 	east.run(createLine(west, "orders --reverse --save-to "+t.TempDir()))
-	west.refuses("mirror undo m -x", "neither would take writes")
+	west.rejects("mirror undo m -x", "neither would take writes")
 }
 
 func TestPartitionWithoutLeaderHoldsUpNoOtherTopic(t *testing.T) {
@@ -98,13 +99,13 @@ func TestPartitionWithoutLeaderHoldsUpNoOtherTopic(t *testing.T) {
 	source.CreateTopics(brokertest.Topic{Name: "logs", Partitions: 3})
 	target.run(createLine(source, "logs --no-groups --replication-factor 1"))
 	target.run(createLine(source, "logs orders --no-groups --replication-factor 3 --replace"))
-	target.await("the topic", func() bool { return target.topic("orders") != nil })
+	testkit.Eventually(t, "the topic", func() bool { return target.topic("orders") != nil }, withinTimeout())
 	target.Cause(brokertest.Event{Kind: brokertest.BrokerDown, Broker: 3})
 	var out string
-	target.await("the other topic", func() bool {
+	testkit.Eventually(t, "the other topic", func() bool {
 		out, _ = target.try("mirror failover m -x --wait 100ms")
 		return !target.topic("orders").IsMirror()
-	})
+	}, withinTimeout())
 	contains(t, out, "logs: partition")
 	contains(t, out, "has no leader that responds")
 	target.run("mirror failover m -x --exclude logs")
@@ -115,7 +116,7 @@ func TestLossOfAFailoverIsKept(t *testing.T) {
 	source, target := startPair(t)
 	source.write(strings.Repeat("a", 1000), "b", "c")
 	target.run(createLine(source, "orders --rate 1"))
-	target.await("the first record", func() bool { return target.endOf("orders") == 1 })
+	testkit.Eventually(t, "the first record", func() bool { return target.endOf("orders") == 1 }, withinTimeout())
 	source.Stop()
 	target.run("mirror failover m -x")
 	target.write("own")
@@ -128,7 +129,7 @@ func TestLossOfAFailoverIsKept(t *testing.T) {
 	equal(t, "end and missing records", fmt.Sprint(end.Offset, end.Missing()), "1 2")
 }
 
-func TestLagGrowsWhileTheSourceIsAway(t *testing.T) {
+func TestLagGrowsWhileTheSourceIsOffline(t *testing.T) {
 	source, target := startPair(t)
 	target.run(createLine(source, "orders"))
 	contains(t, target.run("topic describe orders"), "a mirror that takes no writes, in the state mirroring")
@@ -143,7 +144,7 @@ func TestLagGrowsWhileTheSourceIsAway(t *testing.T) {
 }
 
 // Rule 25.
-func TestRightsToWriteThatFenceTheSourceCanBeGivenBack(t *testing.T) {
+func TestWriteACLsRemovedToFenceTheSourceCanBeRestored(t *testing.T) {
 	t.Parallel()
 	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
 	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
@@ -166,7 +167,7 @@ func TestRightsToWriteThatFenceTheSourceCanBeGivenBack(t *testing.T) {
 		}
 		return names
 	}
-	target.await("the ACLs", func() bool { return writers() == "User:shop User:thief User:denied " })
+	testkit.Eventually(t, "the ACLs", func() bool { return writers() == "User:shop User:thief User:denied " }, withinTimeout())
 	for _, principal := range []string{"User:shop", "User:thief"} {
 		source.run("acl delete --force --operation Write --topic ord --resource-pattern-type prefixed --allow-principal " + principal)
 	}
@@ -181,11 +182,11 @@ func TestRightsToWriteThatFenceTheSourceCanBeGivenBack(t *testing.T) {
 	equal(t, "writers after the promotion", writers(), "User:shop User:denied ")
 
 	target.run("mirror undo m -x")
-	target.await("the source's ACLs", func() bool { return writers() == "" })
+	testkit.Eventually(t, "the source's ACLs", func() bool { return writers() == "" }, withinTimeout())
 }
 
 // Rule 26.
-func TestWayBackAsksNoQuestionForEachPartition(t *testing.T) {
+func TestFailbackSendsNoRequestPerPartition(t *testing.T) {
 	const partitions = 30
 	old, next := startPair(t)
 	old.CreateTopics(brokertest.Topic{Name: "wide", Partitions: partitions})
@@ -215,7 +216,7 @@ func TestUndoWaitsForTransactionsAndNamesGroupsOfTheRehearsal(t *testing.T) {
 	open := target.beginTransaction()
 	target.commit("tried", 1)
 	undo := "mirror undo m -x --save-to " + t.TempDir()
-	target.refuses(undo+" --wait 1ms", "a transaction is open")
+	target.rejects(undo+" --wait 1ms", "a transaction is open")
 	must(0, open.EndTransaction(t.Context(), kgo.TryCommit))
 	contains(t, target.run(undo), "the group tried keeps offsets of its own")
 }
@@ -228,7 +229,7 @@ func TestMirrorThatCopiesAgainTakesNewTopics(t *testing.T) {
 	target.awaitDescribed("closed for new topics")
 	target.run("mirror recopy m -x")
 	source.CreateTopics(brokertest.Topic{Name: "later"})
-	target.await("the new topic", func() bool { return target.topic("later") != nil })
+	testkit.Eventually(t, "the new topic", func() bool { return target.topic("later") != nil }, withinTimeout())
 }
 
 func TestPromotionWaitsForRecordsAboveTheHighWatermark(t *testing.T) {
@@ -257,7 +258,7 @@ func TestUndoWaitsForTheMembersOfTheRehearsal(t *testing.T) {
 	const undo = "mirror undo m -x --wait "
 	target.awaitPrinted(undo+"200ms", "would skip work after another failover")
 	target.awaitDescribed("it follows again when its members are gone")
-	target.refuses(undo+"200ms", "run the command again to wait for the groups")
+	target.rejects(undo+"200ms", "run the command again to wait for the groups")
 	equal(t, "offset while it has a member", target.committed("billing"), 3)
 	member.Close()
 	target.run(undo + "1m")
@@ -273,9 +274,9 @@ func TestFailedTopicIsSavedBeforeItIsEmptied(t *testing.T) {
 	target.change(metadata.FailTopics, nil)
 	source.write("c")
 	source.deleteRecords(3)
-	target.refuses("mirror recopy m -x", "needs --save-to")
+	target.rejects("mirror recopy m -x", "needs --save-to")
 	target.run("mirror failover m -x")
-	target.refuses("mirror undo m -x", "needs --save-to")
+	target.rejects("mirror undo m -x", "needs --save-to")
 	dir := t.TempDir()
 	target.run("mirror undo m -x --save-to " + dir)
 	contains(t, filesIn(dir), "only here")
@@ -317,7 +318,7 @@ func TestUndoOfATopicDoesNotWaitForTheGroupsOfOthers(t *testing.T) {
 func TestUndoRemovesOffsetsThatTheSourceLacks(t *testing.T) {
 	source, target := startJob(t, "")
 	source.writeTo("invoices", "a")
-	target.await("the record", func() bool { return target.endOf("invoices") == 1 })
+	testkit.Eventually(t, "the record", func() bool { return target.endOf("invoices") == 1 }, withinTimeout())
 	target.run("mirror failover m -x")
 	var offsets kadm.Offsets
 	offsets.AddOffset("invoices", 0, 1, -1)
@@ -338,7 +339,7 @@ func TestDroppedTopicKeepsItsNameAndIsNamedByAFailover(t *testing.T) {
 	target.change(metadata.FailTopics, nil)
 	target.awaitDescribed("failed-read-only")
 	target.change(metadata.DropTopics, nil)
-	target.refuses("topic create orders", "The topic is a mirror")
+	target.rejects("topic create orders", "The topic is a mirror")
 	contains(t, target.run("mirror failover m"), "has not created them again: orders")
 	target.run("mirror failover m -x")
 	target.run("topic create orders")
@@ -351,7 +352,7 @@ func TestSecondPromotionNamesLateRecords(t *testing.T) {
 	target.awaitPrinted("mirror promote m --still 0s -x", "warning: orders: in partition 0, the source has got records")
 }
 
-func TestPassingErrorOfTheSourceDoesNotRefuseAnUndo(t *testing.T) {
+func TestTransientSourceErrorDoesNotPreventAnUndo(t *testing.T) {
 	source, target := startJob(t, "")
 	target.run("mirror failover m -x")
 	source.AddRule(brokertest.Rule{API: "OffsetForLeaderEpoch", Error: "FENCED_LEADER_EPOCH", Count: 1})

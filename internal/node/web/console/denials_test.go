@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
-func TestRefusedProducerIsOfferedWriteOnATopic(t *testing.T) {
-	row := refusalRow{Refusal: statsapi.Refusal{Principal: auth.User("shop"), Operation: acl.IdempotentWrite, Resource: acl.Cluster(), API: "InitProducerId"}}
+func TestDeniedProducerIsOfferedWriteOnATopic(t *testing.T) {
+	row := denialRow{Refusal: statsapi.Refusal{Principal: auth.User("shop"), Operation: acl.IdempotentWrite, Resource: acl.Cluster(), API: "InitProducerId"}}
 	r := row.Remedy()
 	if !strings.HasSuffix(r.Command, "--operation Write --topic TOPIC") || !strings.Contains(r.Link, "operation=Write") || !strings.Contains(r.Link, "type=Topic") {
 		t.Errorf("%+v", r)
