@@ -9,15 +9,12 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/barnabas-broker/barnabas/tests/internal/markdown"
 )
 
 // folders are the parts of findings/, with what each is about. The first is what users of Kafka meet.
 var folders = []struct{ name, title, about string }{
 	{"kafka", "What users of Kafka meet", "Clients, Kafka Connect and connectors, Kafka Streams, schema registries, stream processors, and tools for Kafka"},
-	{"formats", "Formats", "Avro, Protobuf, Parquet, JSON, JSON Schema, XML, CBOR, Smile, configuration files, and what converts between them"},
-	{"data", "Data of special fields", "Values of banks, hospitals, vehicles, buildings, meters and networks; calendars and units"},
+	{"formats", "Formats", "The formats of the schema registry and of connectors: Avro, Protobuf, JSON Schema and Parquet"},
 }
 
 // listName is the name of each page with a list.
@@ -25,7 +22,7 @@ const listName = "README.md"
 
 const intro = `# Findings
 
-Each script shows that other software does something surprising with valid input, without Barnabas. None of it is a fault of Barnabas.
+Each script shows that other software does something surprising with valid input, without Barnabas. None of it is a bug of Barnabas.
 Run one by its name, such as ` + "`findings/kafka/kcat-waits-for-a-full-buffer.sh`" + `. It installs fixed versions in a temporary folder and removes them at the end.
 It exits with 0 if the software still behaves so. If not, it fails and says that this has changed.
 The comment at the start of a script has the details, the tools that it needs, and often a way to avoid the surprise.
@@ -115,9 +112,9 @@ func pages(dir string) (map[string][]byte, error) {
 		if err := writeTable(page, filepath.Join(dir, folder.name), ""); err != nil {
 			return nil, err
 		}
-		all[path] = []byte(markdown.Wrap(page.String()))
+		all[path] = page.Bytes()
 	}
-	all[listName] = []byte(markdown.Wrap(front.String()))
+	all[listName] = front.Bytes()
 	return all, nil
 }
 
