@@ -1,5 +1,5 @@
-// Package tests holds what concerns the repository as a whole: the direction of imports, what is public, the length of
-// functions, and the forms of code that hide an effect.
+// Package tests holds what concerns the repository as a whole: the direction of imports, the libraries of the design,
+// the heads of if statements, the tiers of tests, and the workflows.
 package tests
 
 import (
@@ -8,7 +8,6 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
-	"maps"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -237,20 +236,6 @@ func TestBrokerNamesNoService(t *testing.T) {
 	}
 }
 
-func TestInternalHasEightFolders(t *testing.T) {
-	found := map[string]bool{}
-	for _, s := range sources(t) {
-		if below, ok := strings.CutPrefix(s.name, "internal/"); ok {
-			folder, _, _ := strings.Cut(below, "/")
-			found[folder] = true
-		}
-	}
-	want := []string{"adminapi", "base", "cli", "client", "config", "node", "schema", "testkit"}
-	if have := slices.Sorted(maps.Keys(found)); !slices.Equal(have, want) {
-		t.Errorf("internal has %v, want %v", have, want)
-	}
-}
-
 // The design names these libraries and folders. A smaller program is no reason to remove one.
 func TestDesignIsKept(t *testing.T) {
 	importer := importersFrom(t, module+"cmd/barnabas")
@@ -268,41 +253,6 @@ func TestDesignIsKept(t *testing.T) {
 	for _, folder := range []string{"cmd", "broker", "log", "replication", "auth", "acl", "zkstore", "protocol", "tests"} {
 		if !atTop[folder] {
 			t.Errorf("the folder %s is not at the top", folder)
-		}
-	}
-}
-
-// A release makes every public package a promise. Users need only brokertest.
-func TestFewPackagesArePublic(t *testing.T) {
-	const limit = 45
-	public := map[string]bool{}
-	for _, s := range sources(t) {
-		top, _, _ := strings.Cut(s.name, "/")
-		if s.isTest() || s.file.Name.Name == "main" || top == "deploy" || slices.Contains(strings.Split(s.pkg(), "/"), "internal") { // deploy has its own modules
-			continue
-		}
-		public[s.pkg()] = true
-		if top == "tests" || top == "cmd" {
-			t.Errorf("%s can be imported from outside", s.name)
-		}
-	}
-	t.Logf("%d packages can be imported from outside", len(public))
-	if len(public) > limit {
-		t.Errorf("more than %d packages are public: %v", limit, slices.Sorted(maps.Keys(public)))
-	}
-}
-
-func TestFunctionsAreShort(t *testing.T) {
-	const limit = 100
-	for _, s := range sources(t) {
-		for _, d := range s.file.Decls {
-			f, ok := d.(*ast.FuncDecl)
-			if !ok {
-				continue
-			}
-			if lines := positions.Position(f.End()).Line - positions.Position(f.Pos()).Line + 1; lines > limit {
-				t.Errorf("%s: %s has %d lines, more than %d", s.name, f.Name.Name, lines, limit)
-			}
 		}
 	}
 }

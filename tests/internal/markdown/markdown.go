@@ -1,10 +1,8 @@
-// Package markdown reads the repository's pages: it splits them into blocks, and wraps their prose. It knows the part of
-// Markdown that these pages use.
+// Package markdown splits the repository's pages into blocks. It knows the part of Markdown that these pages use.
 package markdown
 
 import (
 	"io/fs"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,10 +117,4 @@ func Files(root fs.FS) (files []string, err error) {
 		return nil
 	})
 	return files, err
-}
-
-// Pages lists the Markdown files of the repository.
-func Pages(root fs.FS) ([]string, error) {
-	files, err := Files(root)
-	return slices.DeleteFunc(files, func(name string) bool { return path.Ext(name) != ".md" }), err
 }
