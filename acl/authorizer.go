@@ -108,7 +108,7 @@ func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.
 	}
 	q := a.newQuery(s, who, host, op)
 	d := a.applyOverrides(s.decide(&q, resource))
-	if !d.Refused() && a.lacksProtectedTopicACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
+	if !d.Denied() && a.lacksProtectedTopicACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
 		return a.applyOverrides(Decision{Reason: ProtectedTopic, Covered: d.Covered})
 	}
 	return d

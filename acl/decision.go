@@ -41,7 +41,7 @@ type Decision struct {
 }
 
 // Denied reports whether the rule denies the operation, even if dry run mode allows it.
-func (d Decision) Refused() bool { return !d.Allowed || d.DryRun }
+func (d Decision) Denied() bool { return !d.Allowed || d.DryRun }
 
 // Rule names what decided, as Apache's log does.
 func (d Decision) Rule() string {
@@ -98,7 +98,7 @@ type Action struct {
 func (a *Action) AppendLog(dst []byte, d Decision) []byte {
 	dst = append(dst, "Principal = "...)
 	dst = appendEscaped(dst, a.Principal.String())
-	if d.Refused() {
+	if d.Denied() {
 		dst = append(dst, " is Denied operation = "...)
 	} else {
 		dst = append(dst, " is Allowed operation = "...)
@@ -132,7 +132,7 @@ func appendEscaped(dst []byte, text string) []byte {
 // GrantCommand returns the command that would allow what d denies, by adding an ACL or removing a denial. It returns "" if
 // d denies nothing.
 func (a *Action) GrantCommand(d Decision) string {
-	if !d.Refused() {
+	if !d.Denied() {
 		return ""
 	}
 	if d.Reason == MatchingACL {

@@ -91,7 +91,7 @@ func TestLogLineIsApachesWithNamesEscaped(t *testing.T) {
 func TestDryRunAllowsAndReportsDenials(t *testing.T) {
 	a := NewStandardAuthorizer(Options{DryRun: true})
 	d := a.Authorize(auth.Anonymous, netip.MustParseAddr("10.0.0.1"), Read, Topic("t"))
-	if !d.Allowed || !d.DryRun || !d.Refused() || d.Rule() != "DefaultDeny" {
+	if !d.Allowed || !d.DryRun || !d.Denied() || d.Rule() != "DefaultDeny" {
 		t.Errorf("%+v", d)
 	}
 }

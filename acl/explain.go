@@ -72,7 +72,7 @@ func (a *StandardAuthorizer) mismatchReason(s *Snapshot, b *Binding, q *Action) 
 func (x Explanation) String() string {
 	var s strings.Builder
 	verdict := "allowed"
-	if x.Decision.Refused() {
+	if x.Decision.Denied() {
 		verdict = "denied"
 	}
 	fmt.Fprintf(&s, "%s %s on %s from host %s is %s: %s.\n", escapeForLog(x.Action.Principal.String()), x.Action.Operation.Name(),

@@ -25,7 +25,7 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 		return false
 	}
 	if q.Operation == Write && !a.opts.BrokersProveSecret {
-		if d := a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()); !d.Refused() && d.Reason != DefaultAllow {
+		if d := a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()); !d.Denied() && d.Reason != DefaultAllow {
 			return false
 		}
 	}
@@ -36,7 +36,7 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 
 // CannotDistinguishBrokersFromClients reports whether brokers would be denied when they write the protected topics through each
 // other, because they have ClusterAction only as every client has it: by Options.AllowEveryoneIfNoACLFound.
-func (a *StandardAuthorizer) CannotTellBrokersFromClients() bool {
+func (a *StandardAuthorizer) CannotDistinguishBrokersFromClients() bool {
 	o := &a.opts
 	return len(o.ProtectedTopics) > 0 && o.AllowEveryoneIfNoACLFound && !o.BrokersProveSecret && !o.DryRun &&
 		len(o.SuperUsers) == 0 && len(a.Snapshot().Covering(Cluster())) == 0

@@ -93,7 +93,7 @@ type Step struct {
 	Done *Identity
 	// Rejected is set to the reason if Token is a rejection message for the client. The exchange itself fails only when the
 	// client sends its next token, and the client may close the connection instead.
-	Refused error
+	Rejected error
 }
 
 // Failure is the reason why a client could not be authenticated. Only Message may reach the client.

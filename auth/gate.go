@@ -282,7 +282,7 @@ func (g *Gate) handleHandshake(h protocol.RequestHeader, frame []byte) Verdict {
 		}
 		resp.ErrorCode = protocol.ErrUnsupportedSASLMechanism
 		v := g.close(CloseDelayed, err)
-		v.Answer = resp.AppendFrame(nil, h.Version, h.CorrelationID)
+		v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 		return v
 	}
 	if g.identity != nil && m.Name() != g.identity.Mechanism && g.options.ChangePrincipal == nil {
@@ -290,7 +290,7 @@ func (g *Gate) handleHandshake(h protocol.RequestHeader, frame []byte) Verdict {
 	} else {
 		g.beginExchange(m, h.Version >= 1)
 	}
-	return Verdict{Do: Reply, Answer: resp.AppendFrame(nil, h.Version, h.CorrelationID)}
+	return Verdict{Do: Reply, Response: resp.AppendFrame(nil, h.Version, h.CorrelationID)}
 }
 
 func (g *Gate) mechanismNames() []string {
@@ -310,7 +310,7 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 		}
 		v := g.onStepSucceeded(step)
 		if step.Token != nil {
-			v.Answer = appendSizePrefixed(step.Token)
+			v.Response = appendSizePrefixed(step.Token)
 		}
 		return v
 	}
@@ -334,7 +334,7 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 	if step.Done != nil {
 		resp.SessionLifetimeMs = g.lifetime.Milliseconds()
 	}
-	v.Answer = resp.AppendFrame(nil, h.Version, h.CorrelationID)
+	v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 	return v
 }
 
@@ -368,7 +368,7 @@ func (g *Gate) stepExchange(token []byte) (Step, error) {
 // onStepSucceeded returns the verdict for a successful step of the exchange, and opens the gate if the step completed it.
 func (g *Gate) onStepSucceeded(step Step) Verdict {
 	if step.Done == nil {
-		return Verdict{Do: Reply, Refused: step.Refused, Mechanism: g.mechanism.Name()}
+		return Verdict{Do: Reply, Rejected: step.Rejected, Mechanism: g.mechanism.Name()}
 	}
 	v := Verdict{Do: Reply, Authenticated: step.Done, Previous: g.identity}
 	g.identity = step.Done
@@ -411,7 +411,7 @@ func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 		resp.ErrorMessage = "Authentication failed during " + during + " due to invalid credentials with SASL mechanism " + g.mechanism.Name()
 	}
 	v := g.close(CloseDelayed, err)
-	v.Answer = resp.AppendFrame(nil, h.Version, h.CorrelationID)
+	v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 	return v
 }
 
@@ -423,10 +423,10 @@ func (g *Gate) rejectUnexpectedRequest(h protocol.RequestHeader) Verdict {
 	switch {
 	case h.Key == protocol.KeySASLHandshake && (h.Version == 0 || h.Version == 1):
 		resp := protocol.SASLHandshakeResponse{ErrorCode: protocol.ErrIllegalSASLState}
-		v.Answer = resp.AppendFrame(nil, h.Version, h.CorrelationID)
+		v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 	case h.Key == protocol.KeyAPIVersions && h.Version >= 0 && h.Version <= g.options.APIVersionsMax:
 		resp := protocol.APIVersionsResponse{ErrorCode: protocol.ErrIllegalSASLState, FinalizedFeaturesEpoch: -1}
-		v.Answer = resp.AppendFrame(nil, h.Version, h.CorrelationID)
+		v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 	default:
 		h.ClientID = slices.Clone(h.ClientID)
 		v.Code, v.Header = protocol.ErrIllegalSASLState, h

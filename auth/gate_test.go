@@ -77,7 +77,7 @@ func TestRequestsAllowedBeforeAuthentication(t *testing.T) {
 func TestAFirstFrameThatIsNoRequestNeedsGSSAPI(t *testing.T) {
 	o := testOptions(newClock())
 	o.Mechanisms = o.Mechanisms[:1]
-	if v := NewGate(o, Peer{}).HandleFrame([]byte("\x60token")); v.Do != CloseDelayed || v.Answer != nil {
+	if v := NewGate(o, Peer{}).HandleFrame([]byte("\x60token")); v.Do != CloseDelayed || v.Response != nil {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -86,20 +86,20 @@ func TestGateResponses(t *testing.T) {
 	o := testOptions(newClock())
 	g := NewGate(o, Peer{})
 	v := g.HandleFrame(handshakeFrame(1, "NTLM"))
-	if code := handshakeCode(t, v.Answer); code != protocol.ErrUnsupportedSASLMechanism || !strings.Contains(string(v.Answer), "PLAIN") {
-		t.Fatalf("%v %q", code, v.Answer)
+	if code := handshakeCode(t, v.Response); code != protocol.ErrUnsupportedSASLMechanism || !strings.Contains(string(v.Response), "PLAIN") {
+		t.Fatalf("%v %q", code, v.Response)
 	}
 
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "PLAIN"))
-	a := parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "\x00alice\x00wrong")).Answer)
+	a := parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "\x00alice\x00wrong")).Response)
 	if a.code != protocol.ErrSASLAuthenticationFailed || a.message != "Authentication failed: Invalid username or password" {
 		t.Fatalf("%+v", a)
 	}
 
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "GSSAPI"))
-	a = parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "x")).Answer)
+	a = parseAuthenticate(t, g.HandleFrame(tokenFrame(1, "x")).Response)
 	if a.message != "Authentication failed during authentication due to invalid credentials with SASL mechanism GSSAPI" {
 		t.Fatalf("%+v", a)
 	}
@@ -107,12 +107,12 @@ func TestGateResponses(t *testing.T) {
 	// PLAIN over bare frames ends with an empty one, GSSAPI with none.
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(0, "PLAIN"))
-	if v := g.HandleFrame([]byte(aliceToken)); string(v.Answer) != "\x00\x00\x00\x00" || v.Authenticated == nil {
+	if v := g.HandleFrame([]byte(aliceToken)); string(v.Response) != "\x00\x00\x00\x00" || v.Authenticated == nil {
 		t.Fatalf("%+v", v)
 	}
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(0, "GSSAPI"), []byte("1"), []byte("2"))
-	if v := g.HandleFrame([]byte("alice")); v.Answer != nil || v.Authenticated == nil || v.Do != Reply {
+	if v := g.HandleFrame([]byte("alice")); v.Response != nil || v.Authenticated == nil || v.Do != Reply {
 		t.Fatalf("%+v", v)
 	}
 
@@ -123,7 +123,7 @@ func TestGateResponses(t *testing.T) {
 	}
 	g = NewGate(o, Peer{})
 	script(g, handshakeFrame(1, "PLAIN"))
-	if v := g.HandleFrame(versionsFrame(0)); handshakeCode(t, v.Answer) != protocol.ErrIllegalSASLState {
+	if v := g.HandleFrame(versionsFrame(0)); handshakeCode(t, v.Response) != protocol.ErrIllegalSASLState {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -147,7 +147,7 @@ func TestFrameSizes(t *testing.T) {
 		t.Fatalf("limit %d", got)
 	}
 	g = NewGate(o, Peer{})
-	if v := g.BadFrameSize(-1); v.Do != CloseDelayed || v.Answer != nil || g.HandleFrame(handshakeFrame(1, "PLAIN")).Do != CloseNow {
+	if v := g.BadFrameSize(-1); v.Do != CloseDelayed || v.Response != nil || g.HandleFrame(handshakeFrame(1, "PLAIN")).Do != CloseNow {
 		t.Fatalf("%+v", v)
 	}
 }
@@ -224,7 +224,7 @@ func TestSessionsExpire(t *testing.T) {
 	o := testOptions(c)
 	o.MaxReauth = func(string) time.Duration { return time.Minute }
 	g, v := opened(t, o, 1)
-	if a := parseAuthenticate(t, v.Answer); a.lifetime != 60_000 {
+	if a := parseAuthenticate(t, v.Response); a.lifetime != 60_000 {
 		t.Fatalf("%+v", a)
 	}
 	c.advance(time.Minute - 1)
@@ -272,7 +272,7 @@ func TestTheShorterLifetimeCounts(t *testing.T) {
 		o.Mechanisms = []Mechanism{m}
 		g := NewGate(o, Peer{})
 		_, v := script(g, handshakeFrame(1, "GSSAPI"), tokenFrame(1, "1"), tokenFrame(1, "2"), tokenFrame(1, "alice"))
-		a := parseAuthenticate(t, v.Answer)
+		a := parseAuthenticate(t, v.Response)
 		if _, ends := g.ExpiresAt(); a.lifetime != tt.lifetime || ends != tt.ends {
 			t.Errorf("%s: %+v, ends %v", tt.name, a, ends)
 		}
@@ -326,7 +326,7 @@ func TestReauthenticationExtendsTheSession(t *testing.T) {
 	}
 	c.advance(time.Second)
 	_, v = script(g, handshakeFrame(1, "PLAIN"), tokenFrame(1, "\x00bob\x00builder"))
-	if a := parseAuthenticate(t, v.Answer); a.message != "Cannot change principals during re-authentication from User.alice: User.bob" {
+	if a := parseAuthenticate(t, v.Response); a.message != "Cannot change principals during re-authentication from User.alice: User.bob" {
 		t.Fatalf("%+v", a)
 	}
 	if v := g.HandleFrame(metadataFrame()); v.Do != CloseNow {
@@ -412,7 +412,7 @@ func checkGate(t *testing.T, g *Gate, v Verdict, vouched, closed *bool) {
 		t.Fatal("open without authentication")
 	case (v.Do == CloseNow || v.Do == CloseDelayed) && (v.Err == nil || g.Open()):
 		t.Fatalf("closed without a reason, or not closed: %+v", v)
-	case v.Do != Reply && v.Do != CloseDelayed && v.Answer != nil:
+	case v.Do != Reply && v.Do != CloseDelayed && v.Response != nil:
 		t.Fatalf("a response with %v", v.Do)
 	}
 	*closed = *closed || v.Do == CloseNow || v.Do == CloseDelayed

@@ -111,7 +111,7 @@ func (e *bearerExchange) reject(reason error) Step {
 		text = []byte(`{"status":"invalid_token"}`)
 	}
 	e.rejected, e.reason = string(text), reason
-	return Step{Token: text, Refused: reason}
+	return Step{Token: text, Rejected: reason}
 }
 
 // bearerClientFirst is a client's first message, where ^A is the byte 0x01:

@@ -30,7 +30,7 @@ type Verdict struct {
 	Do Action
 	// Response is a whole frame with its size, for Reply and CloseDelayed. It may be nil with
 	// Reply: some tokens get no response.
-	Answer []byte
+	Response []byte
 	// Authenticated is set for the frame that completed an authentication or a re-authentication; it is what Gate.Identity
 	// returns from now on. Responses are sent in order, so no response for the new identity can precede this verdict's
 	// Response.
@@ -45,7 +45,7 @@ type Verdict struct {
 	Code   protocol.ErrorCode
 	Header protocol.RequestHeader
 	// Rejected is set to the reason if the reply is a rejection message for the client. The exchange can then only fail.
-	Refused error
+	Rejected error
 	// Mechanism is the mechanism of the current exchange, on a verdict that closes or rejects.
 	Mechanism string
 	// Err is the reason why the connection is closed, for log, audit and metrics. It is never sent.

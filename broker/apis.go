@@ -46,16 +46,16 @@ type api struct {
 
 	// needs lists every permission (an ACL operation on a resource type) that the handler may check. A check for any other permission
 	// is denied, so an incomplete list cannot go unnoticed.
-	needs []request.Right
+	needs []request.Permission
 	// handle starts to process the request and must ensure that it gets a response, now or later; see network.Request.
 	handle func(*handlers, *network.Request)
 }
 
-func newPermission(op acl.Operation, resource acl.ResourceType) request.Right {
-	return request.Right{Operation: op, Resource: resource}
+func newPermission(op acl.Operation, resource acl.ResourceType) request.Permission {
+	return request.Permission{Operation: op, Resource: resource}
 }
 
-func needs(n ...request.Right) []request.Right { return n }
+func needs(n ...request.Permission) []request.Permission { return n }
 
 // The permissions that the rows of apiTable name. They never change.
 var (

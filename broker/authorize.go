@@ -30,7 +30,7 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 // checkBrokersAreKnown returns an error if there are other brokers, and this one would deny their writes to the protected
 // topics. A broker that is alone writes these topics without a request.
 func (b *Broker) checkBrokersAreKnown() error {
-	if !b.opts.Clustered || b.ACLs == nil || !b.ACLs.CannotTellBrokersFromClients() {
+	if !b.opts.Clustered || b.ACLs == nil || !b.ACLs.CannotDistinguishBrokersFromClients() {
 		return nil
 	}
 	for _, other := range b.Image().Brokers() {
@@ -49,7 +49,7 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
 	}
-	if b.ACLs != nil && ApplyRights(b.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image) {
+	if b.ACLs != nil && ApplyPermissions(b.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image) {
 		b.PermissionChanges.Add(1)
 		b.fetches.WakeSessions()
 		b.shares.WakeSessions()
@@ -58,7 +58,7 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 
 // ApplyPermissions applies a change of the ACLs, and the change of the groups of principals between two images, to an authorizer
 // in one step. It reports whether there was a change.
-func ApplyRights(a *acl.StandardAuthorizer, added, removed []*metadata.ACL, before, after *metadata.Image) bool {
+func ApplyPermissions(a *acl.StandardAuthorizer, added, removed []*metadata.ACL, before, after *metadata.Image) bool {
 	old, wasSet := before.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]
 	text, isSet := after.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]
 	groupsChanged := old != text || wasSet != isSet

@@ -37,5 +37,5 @@ func (b *Broker) writeBudgetMetrics(w *exposition.Writer) {
 	w.Gauge("barnabas_coordinator_memory_largest_principal_bytes",
 		"What counts in that budget for the principal that has the most.", largest)
 	w.Counter("barnabas_coordinator_memory_refusals_total",
-		"Requests that were rejected because their principal had used up its share of that budget.", usage.Refusals)
+		"Requests that were rejected because their principal had used up its share of that budget.", usage.Rejections)
 }

@@ -85,7 +85,7 @@ func TestTenantsGroupsAndOffsetsAreLimitedOverAllBrokers(t *testing.T) {
 	setTenantRules(t, brokers[0], "shop. max.groups=1 max.stored.bytes=1KB")
 	measure()
 	commit("shop.1", 2, 4000, protocol.None)
-	if inspect.Broker(brokers[0]).FullTenants.Load().Refusal("shop.a") == nil {
+	if inspect.Broker(brokers[0]).FullTenants.Load().Rejection("shop.a") == nil {
 		t.Error("the tenant is not full")
 	}
 }

@@ -81,17 +81,17 @@ func (t *ControllerTools) Serve(store metadata.QuorumStore, authorizer acl.Autho
 	h := &handlers{apis: newAPIIndex(t.table), Context: &request.Context{NodeID: t.opts.NodeID, Ctx: ctx, Logger: t.opts.Logger, Metadata: store,
 		Config: live.Load, Quotas: newQuotaManager(t.opts.Config.Broker().Quota), Access: authorizer, ByProof: t.opts.BySecret, Audit: to}}
 	h.ACLs, _ = authorizer.(*acl.StandardAuthorizer)
-	h.Refusals.Every, h.Refusals.Most = 10*time.Second, 1024
+	h.LogLimiter.Every, h.LogLimiter.Most = 10*time.Second, 1024
 	for _, a := range t.table {
-		h.Rights[network.Slot(a.Key)] = a.needs
+		h.Permissions[network.Slot(a.Key)] = a.needs
 	}
 	h.apiVersions.Store(t.listed)
 	h.admin = admin.New(h.Context, admin.Options{Clustered: true, OnController: true, Loggers: t.opts.Loggers,
 		Reports: func(*network.Request, []string) []config.Entry { return nil }})
-	h.Sockets = network.New(network.Options{Handler: toolConnections{h}, Settings: network.Settings{ConnectionsMaxIdle: -1}, Logger: h.Logger, Repeats: &h.Refusals})
+	h.Sockets = network.New(network.Options{Handler: toolConnections{h}, Settings: network.Settings{ConnectionsMaxIdle: -1}, Logger: h.Logger, Repeats: &h.LogLimiter})
 	unsubscribe := store.Subscribe(func(d *metadata.Delta, image *metadata.Image) {
 		if h.ACLs != nil {
-			ApplyRights(h.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image)
+			ApplyPermissions(h.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image)
 		}
 		if slices.ContainsFunc(d.Configs, d.ReconfiguresBrokers) {
 			next, _ := t.opts.Config.WithDynamic(image.Config(metadata.BrokerResource, strconv.Itoa(int(h.NodeID))), image.Config(metadata.BrokerResource, ""))

@@ -50,7 +50,7 @@ func withoutRequest[Out any](result func() Out) adminapi.Handler[adminapi.None, 
 }
 
 // methodPermissions returns every permission that a method may check. The [adminapi.Mux] keeps each method to its own.
-func methodPermissions() (permissions []request.Right) {
+func methodPermissions() (permissions []request.Permission) {
 	add := func(op acl.Operation, resource acl.ResourceType) {
 		if permission := newPermission(op, resource); op != 0 && !slices.Contains(permissions, permission) {
 			permissions = append(permissions, permission)

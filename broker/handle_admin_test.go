@@ -65,14 +65,14 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 	}
 
 	// A denial of one permission is enough.
-	needing := map[adminapi.Right][]*adminapi.Info{}
+	needing := map[adminapi.Permission][]*adminapi.Info{}
 	for _, m := range adminapi.Methods() {
-		add := func(permission adminapi.Right) { needing[permission] = append(needing[permission], m) }
+		add := func(permission adminapi.Permission) { needing[permission] = append(needing[permission], m) }
 		for _, op := range m.OnCluster {
-			add(adminapi.Right{Operation: op, Resource: acl.ClusterResource})
+			add(adminapi.Permission{Operation: op, Resource: acl.ClusterResource})
 		}
 		if m.OnTopics != 0 {
-			add(adminapi.Right{Operation: m.OnTopics, Resource: acl.TopicResource})
+			add(adminapi.Permission{Operation: m.OnTopics, Resource: acl.TopicResource})
 		}
 	}
 	for permission, methods := range needing {

@@ -84,8 +84,8 @@ func (b *Broker) buildHandlerContext() {
 	}
 	b.Ctx, b.cancel = context.WithCancel(context.Background())
 	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)
-	b.Refusals.Every = 10 * time.Second
-	b.Refusals.Most = 1024
+	b.LogLimiter.Every = 10 * time.Second
+	b.LogLimiter.Most = 1024
 }
 
 // buildAPITable chooses the APIs that the broker serves with its kind of metadata store.
@@ -105,7 +105,7 @@ func (b *Broker) buildAPITable() {
 	b.apis[protocol.KeyEnvelope] = &envelopeAPI
 	for _, a := range b.apis {
 		if a != nil {
-			b.Rights[network.Slot(a.Key)] = a.needs
+			b.Permissions[network.Slot(a.Key)] = a.needs
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (b *Broker) buildDataPath() {
 		Handler:            connectionHandler{b.handlers},
 		Settings:           socketServerSettings(b.opts.Config),
 		Logger:             b.Logger,
-		Repeats:            &b.Refusals,
+		Repeats:            &b.LogLimiter,
 		IsBetweenNodes:     b.Context.IsBetweenNodes,
 		ReservedFiles:      b.logs.MaxOpenSegments() + otherFiles + b.opts.ReservedFiles,
 		MaxRequestBytes:    int(c.Network.SocketRequestMaxBytes),

@@ -134,7 +134,7 @@ func versionRange(low, high int16) string {
 	return fmt.Sprintf("%d–%d", low, high)
 }
 
-func needsText(needs []request.Right) string {
+func needsText(needs []request.Permission) string {
 	if len(needs) == 0 {
 		return "none"
 	}

@@ -38,7 +38,7 @@ func (h *handlers) requireFeatures() {
 // rejectDisabledProtocols makes the broker reject the members of consumer and streams groups if the operator has left their
 // protocol out of group.coordinator.rebalance.protocols.
 func (h *handlers) rejectDisabledProtocols() {
-	disabled := h.Config().RefusedGroupProtocols()
+	disabled := h.Config().RejectedGroupProtocols()
 	protocols := map[int16]string{protocol.KeyConsumerGroupHeartbeat: "consumer", protocol.KeyStreamsGroupHeartbeat: "streams"}
 	for i := range h.table {
 		if slices.Contains(disabled, protocols[h.table[i].Key]) {

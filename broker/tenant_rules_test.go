@@ -140,7 +140,7 @@ func TestNoAPIGetsAroundARule(t *testing.T) {
 				sweepWayAround(t, brokers, way, api)
 			}
 		}
-		for _, permission := range inspect.Broker(brokers[0]).Rights[network.Slot(api.ApiKey)] {
+		for _, permission := range inspect.Broker(brokers[0]).Permissions[network.Slot(api.ApiKey)] {
 			changes := []acl.Operation{acl.Create, acl.Alter, acl.AlterConfigs, acl.Write}
 			if permission.Resource == acl.TopicResource && slices.Contains(changes, permission.Operation) && !isSwept && cannotBreakRules[api.ApiKey] == "" {
 				t.Errorf("%s changes topics, and the sweep does not try it", protocol.APIName(api.ApiKey))

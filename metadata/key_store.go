@@ -80,7 +80,7 @@ type NodeKeys struct {
 }
 
 // NoResponse is the [NodeKeys.Problem] of a node that has not responded in time.
-const NoAnswer = "it does not respond"
+const NoResponse = "it does not respond"
 
 // NextKey returns the id of the key that is the first one of every node. The error names a node that differs.
 func (s KeyStatus) NextKey() (id string, err error) {

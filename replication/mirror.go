@@ -79,7 +79,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records in
 
 // TruncateMirror makes the log of a mirror end at offset, even below the high watermark. If empty is true, the log also starts there.
 // Followers find the difference with their next fetch.
-func (p *Partition) CutMirror(leaderEpoch int32, offset int64, empty bool) error {
+func (p *Partition) TruncateMirror(leaderEpoch int32, offset int64, empty bool) error {
 	defer p.Wake()
 	return p.withMirrorLog(leaderEpoch, func(l *log.Log) (err error) {
 		if empty {

@@ -70,7 +70,7 @@ func cipherFromSecret(secret, keyFactory string, salt []byte, iterations, keyLen
 	if iterations < 1 || iterations > encoderMaxIterations {
 		return nil, fmt.Errorf("%d iterations are out of range", iterations)
 	}
-	if err := fips.Refuse(keyFactory); err != nil && newHash().Size() == sha1.Size {
+	if err := fips.Reject(keyFactory); err != nil && newHash().Size() == sha1.Size {
 		return nil, err
 	}
 	if err := fips.CheckSalt(salt); err != nil {

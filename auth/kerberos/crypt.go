@@ -142,4 +142,4 @@ func undoRightRotation(b []byte, count int) []byte {
 
 // checkFIPS rejects Kerberos in FIPS 140-3 mode. The library has its own key derivation and cipher mode for every
 // encryption type, outside the validated module.
-func checkFIPS() error { return fips.Refuse("Kerberos (GSSAPI)") }
+func checkFIPS() error { return fips.Reject("Kerberos (GSSAPI)") }

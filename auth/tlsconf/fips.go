@@ -21,13 +21,13 @@ func (o *Options) checkFIPS(keys []KeyEntry) error {
 	}
 	for _, name := range o.EnabledProtocols {
 		if name == "TLSv1" || name == "TLSv1.1" {
-			return fips.Refuse("ssl.enabled.protocols: " + name)
+			return fips.Reject("ssl.enabled.protocols: " + name)
 		}
 	}
 	for _, name := range o.CipherSuites {
 		s, _ := findSuite(name)
 		if s != nil && (strings.HasPrefix(s.Name, "TLS_RSA_") || strings.HasSuffix(s.Name, "_SHA") || !strings.Contains(s.Name, "_AES_")) {
-			return fips.Refuse("ssl.cipher.suites: " + name)
+			return fips.Reject("ssl.cipher.suites: " + name)
 		}
 	}
 	for _, k := range keys {
@@ -44,11 +44,11 @@ func checkFIPSChain(chain []*x509.Certificate) error {
 		switch key := c.PublicKey.(type) {
 		case *rsa.PublicKey:
 			if bits := key.N.BitLen(); bits < 2048 || bits%2 != 0 || key.E <= 1<<16 {
-				return fips.Refuse(fmt.Sprintf("certificate %q: an RSA key of %d bits with exponent %d", c.Subject, bits, key.E))
+				return fips.Reject(fmt.Sprintf("certificate %q: an RSA key of %d bits with exponent %d", c.Subject, bits, key.E))
 			}
 		case *ecdsa.PublicKey:
 			if curve := key.Params(); curve.BitSize < 256 {
-				return fips.Refuse(fmt.Sprintf("certificate %q: the curve %s", c.Subject, curve.Name))
+				return fips.Reject(fmt.Sprintf("certificate %q: the curve %s", c.Subject, curve.Name))
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func checkFIPSChain(chain []*x509.Certificate) error {
 // checkFIPSHash rejects SHA-1 in FIPS 140-3 mode. use says what the hash is for.
 func checkFIPSHash(use string, newHash func() hash.Hash) error {
 	if newHash().Size() == sha1.Size {
-		return fips.Refuse(use + " with SHA-1")
+		return fips.Reject(use + " with SHA-1")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ var errTruncated = errors.New("the store is truncated")
 // SHA-1 covers the password, the string "Mighty Aphrodite" and all preceding bytes of the file. As in Java, it is not
 // checked if there is no password.
 func parseJKS(data []byte, passwords Passwords) (*KeyStore, error) {
-	if err := fips.Refuse("JKS, which uses SHA-1,"); err != nil {
+	if err := fips.Reject("JKS, which uses SHA-1,"); err != nil {
 		return nil, err
 	}
 	if err := checkJKS(data, passwords.Store.Reveal()); err != nil {

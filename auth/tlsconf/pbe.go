@@ -60,7 +60,7 @@ var blockCiphers = []blockCipher{
 }
 
 func newTripleDES(key []byte) (cipher.Block, error) {
-	if err := fips.Refuse("Triple DES"); err != nil {
+	if err := fips.Reject("Triple DES"); err != nil {
 		return nil, err
 	}
 	return des.NewTripleDESCipher(key)
@@ -185,7 +185,7 @@ type pkcs12Parameters struct {
 }
 
 func decryptPKCS12(parameters, data []byte, password string, keySize int, newCipher func([]byte) (cipher.Block, error)) ([]byte, error) {
-	if err := fips.Refuse("encryption with SHA-1 and Triple DES or RC2"); err != nil {
+	if err := fips.Reject("encryption with SHA-1 and Triple DES or RC2"); err != nil {
 		return nil, err
 	}
 	var p pkcs12Parameters

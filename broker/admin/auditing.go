@@ -58,7 +58,7 @@ func (h *Handlers) lacksAllMutatingPermissions(r *network.Request) bool {
 	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
 		return !h.opts.Tokens.Enabled() || !mayManageTokens(r) // a client needs no ACL for its own tokens
 	}
-	for _, permission := range h.Rights[network.Slot(r.Key)] {
+	for _, permission := range h.Permissions[network.Slot(r.Key)] {
 		switch op := permission.Operation; {
 		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && permission.Resource == acl.TopicResource:
 			// Ignore these permissions: none of them alone lets a client change anything.

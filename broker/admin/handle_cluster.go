@@ -201,7 +201,7 @@ func (h *Handlers) HandleDescribeProducers(r *network.Request) {
 			out := kmsg.NewDescribeProducersResponseTopicPartition()
 			out.Partition = n
 			producers, err := h.activeProducers(r, t.Topic, n)
-			if len(producers) > 0 && r.Refuses(protocol.TopicPartition{Topic: t.Topic, Partition: n}) {
+			if len(producers) > 0 && r.Rejects(protocol.TopicPartition{Topic: t.Topic, Partition: n}) {
 				producers, err = nil, network.ErrRepeated
 			}
 			r.Charge(len(producers) * producerBytes)

@@ -55,7 +55,7 @@ func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 		err := network.ErrRepeated
 		if !r.Charge(0) {
 			err = network.ErrResponseTooLarge
-		} else if !r.Refuses(resourceDedupKeyOf(asked)) {
+		} else if !r.Rejects(resourceDedupKeyOf(asked)) {
 			out.Configs, err = h.describeConfig(r, image, metadata.ResourceType(asked.ResourceType), asked.ResourceName, asked.ConfigNames)
 		}
 		out.ErrorCode, out.ErrorMessage = request.Explain(err)

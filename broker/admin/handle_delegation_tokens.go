@@ -349,7 +349,7 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 			continue
 		}
 		own := isOwnerOrRenewer(t, r.Session.Principal) || t.Requester == r.Session.Principal.String()
-		granted := own || !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Refused() || !h.Decide(r, acl.DescribeTokens, acl.User(t.Owner)).Refused()
+		granted := own || !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Denied() || !h.Decide(r, acl.DescribeTokens, acl.User(t.Owner)).Denied()
 		if !granted {
 			if !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Allowed {
 				continue

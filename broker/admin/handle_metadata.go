@@ -138,7 +138,7 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 			failed[name] = protocol.ErrInvalidTopicException
 		case !mayCreate:
 			failed[name] = protocol.ErrUnknownTopicOrPartition
-		case (h.Decide(r, acl.Create, acl.Cluster()).Refused() || h.IsProtected(name)) && !h.Authorize(r, acl.Create, acl.Topic(name)):
+		case (h.Decide(r, acl.Create, acl.Cluster()).Denied() || h.IsProtected(name)) && !h.Authorize(r, acl.Create, acl.Topic(name)):
 			failed[name] = protocol.ErrTopicAuthorizationFailed
 		default:
 			missing = append(missing, name)

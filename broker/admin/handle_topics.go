@@ -25,7 +25,7 @@ func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32
 func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateTopicsRequest)
 	resp := kmsg.NewPtrCreateTopicsResponse()
-	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
+	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Denied()
 	c := metadata.CreateTopics{ValidateOnly: req.ValidateOnly}
 	names := map[string]int{}
 	for _, t := range req.Topics {
@@ -145,7 +145,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 		return
 	}
 	image := h.Image()
-	all := !h.Decide(r, acl.Delete, acl.Cluster()).Refused()
+	all := !h.Decide(r, acl.Delete, acl.Cluster()).Denied()
 	needsACL := func(topic string) bool { return !all || h.IsProtected(topic) }
 	add := func(name *string, id protocol.UUID, err error) {
 		out := kmsg.NewDeleteTopicsResponseTopic()

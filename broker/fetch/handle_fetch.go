@@ -296,7 +296,7 @@ func (f *fetch) copyRequestPartitions(usesIDs bool) {
 // createSession begins a session with the partitions of a full fetch, if there is room for it.
 func (f *fetch) createSession(usesIDs bool) {
 	feed := &replication.Feed{Follower: noFollower}
-	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Refused() {
+	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Denied() {
 		feed.Follower, feed.WakesForHighWatermark = f.replicaID, f.h.redirectsToFollowers()
 	}
 	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, f.r.Session.Host, usesIDs, feed)

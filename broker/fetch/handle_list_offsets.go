@@ -129,7 +129,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
 	// also enough to list the offsets.
-	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
+	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return protocol.ErrTopicAuthorizationFailed
 	}
 	if duplicate && r.Version >= 1 {
@@ -161,7 +161,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		upTo = log.UpToLastStable
 	}
 	if r.Version == 0 {
-		if r.Refuses(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
+		if r.Rejects(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
 			return network.ErrRepeated
 		}
 		r.Spend(l.SegmentCount() * segmentLookBytes)
@@ -183,7 +183,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if asked.Timestamp == log.TimestampLatest {
 		out.LeaderEpoch = role.LeaderEpoch
 	}
-	if replication.AsksForProducers(asked) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
+	if replication.AsksForProducers(asked) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
 		return replication.AttachProducers(l, out)
 	}
 	return nil
@@ -216,7 +216,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 }
 
 func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
-	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
+	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}
 	partition, err := h.HostedPartition(topic, asked.Partition)

@@ -16,7 +16,7 @@ import (
 func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &Handlers{Context: &request.Context{ByProof: true}, sessions: newSessionCache(1, 0)}
-		h.Rights[0] = []request.Right{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
+		h.Permissions[0] = []request.Permission{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
 		partitions := []fetchPartition{{key: fetchKey{partition: 0}}, {key: fetchKey{partition: 1}}}
 		consumer := h.sessions.create(partitions, auth.User("alice"), here, false, &replication.Feed{Follower: noFollower})
 		time.Sleep(sessionEvictionAge)

@@ -56,7 +56,7 @@ func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) err
 // isAllowed reports whether the principal may replicate now. It is asked for each frame in both directions. A dry run of the
 // ACLs does not count: the follower then uses Fetch, where each denial is recorded.
 func (s *stream) isAllowed() bool {
-	if s.h.Decide(&s.opened, acl.ClusterAction, acl.Cluster()).Refused() {
+	if s.h.Decide(&s.opened, acl.ClusterAction, acl.Cluster()).Denied() {
 		s.h.Authorize(&s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial
 		return false
 	}

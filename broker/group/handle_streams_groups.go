@@ -68,7 +68,7 @@ func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGrou
 	c, names := metadata.CreateTopics{}, []string{}
 	// The partitions charged to the client's quota, by topic, and how many of them have not been created.
 	spent, unmade := map[string]int{}, 0
-	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Refused()
+	onCluster := !h.Decide(r, acl.Create, acl.Cluster()).Denied()
 	for _, t := range missing {
 		if (!onCluster || h.IsProtected(t.Name)) && !h.Authorize(r, acl.Create, acl.Topic(t.Name)) {
 			faults = append(faults, "Unauthorized to CREATE on topic "+t.Name+".")

@@ -16,11 +16,11 @@ type requestEntryKey struct {
 
 // rejectsGroup records that the request mentions the group, and reports whether to reject it as a repetition.
 func (n *repeatedEntryTracker) rejectsGroup(id string) bool {
-	return n.Refuses(requestEntryKey{group: id})
+	return n.Rejects(requestEntryKey{group: id})
 }
 
 // rejectsPartition reports whether to reject a partition as a repetition. While the response is small, which is nearly
 // always the case, it does not record the partition.
 func (n *repeatedEntryTracker) rejectsPartition(group string, p partitionKey) bool {
-	return n.Full() && n.Refuses(requestEntryKey{group: group, partition: p})
+	return n.Full() && n.Rejects(requestEntryKey{group: group, partition: p})
 }

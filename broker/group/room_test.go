@@ -206,7 +206,7 @@ func TestCountsDoNotDriftInAYear(t *testing.T) {
 	}
 	b.pass(8 * 24 * time.Hour)
 	deleteGroups(ids...) // share groups do not expire
-	if usage := b.budget.Usage(); len(usage.Owners) > 0 || usage.Refusals > 0 {
+	if usage := b.budget.Usage(); len(usage.Owners) > 0 || usage.Rejections > 0 {
 		t.Errorf("without groups, the budget has %+v", usage)
 	}
 }

@@ -43,7 +43,7 @@ func TestConnectionsLogInAnewBeforeTheirSessionExpires(t *testing.T) {
 			response.Version, response.ApiKeys = 3, []kmsg.ApiVersionsResponseApiKey{{ApiKey: 18, MaxVersion: 3}}
 			switch v := gate.HandleFrame(frame); v.Do {
 			case auth.Reply:
-				conn.Write(v.Answer)
+				conn.Write(v.Response)
 			case auth.Serve:
 				body := response.AppendTo(bytes.Clone(frame[4:8])) // behind the correlation id
 				conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))

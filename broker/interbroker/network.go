@@ -296,7 +296,7 @@ func (n *Network) readRequest(s *stream, maxBytes int) ([]byte, error) {
 			return frame, err
 		}
 		verdict := s.gate.HandleFrame(frame)
-		if reason := cmp.Or(verdict.Refused, verdict.Err); reason != nil && !audited && !verdict.Expired {
+		if reason := cmp.Or(verdict.Rejected, verdict.Err); reason != nil && !audited && !verdict.Expired {
 			n.auditFailedLogin(s, cmp.Or(verdict.Mechanism, "SASL"), reason)
 			audited = true
 		}
@@ -313,12 +313,12 @@ func (n *Network) readRequest(s *stream, maxBytes int) ([]byte, error) {
 		case auth.Serve:
 			return frame, nil
 		case auth.Reply:
-			_, err = s.Conn.Write(verdict.Answer)
+			_, err = s.Conn.Write(verdict.Response)
 		case auth.ServeAPIVersions:
 			h, _ := protocol.ParseRequestHeader(frame) // the gate has parsed it
 			err = n.serveAPIVersions(s, &h, false)
 		default:
-			s.Conn.Write(verdict.Answer)
+			s.Conn.Write(verdict.Response)
 			err = errors.Join(verdict.Err, errors.New("not authenticated"))
 		}
 		if err != nil {

@@ -53,7 +53,7 @@ func (c *Conn) rejectionResponse(frame []byte, v *auth.Verdict) error {
 		return err
 	}
 	binary.BigEndian.PutUint32(response, uint32(len(response)-4))
-	v.Answer = response
+	v.Response = response
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (b *ResponseBudget) Full() bool { return b.spent > MaxRepeated }
 
 // Rejects records that the request names an item, which must be a comparable value. It reports whether to reject the item
 // with ErrRepeated, which is the case if the request has named it before and the response has grown past MaxRepeated.
-func (b *ResponseBudget) Refuses(thing any) bool {
+func (b *ResponseBudget) Rejects(thing any) bool {
 	if _, again := b.named[thing]; again {
 		return b.Full()
 	}

@@ -272,14 +272,14 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 			c.logger().Error("closing a connection: its authentication cannot be recorded", "err", err)
 			return errNotAuthenticated
 		}
-	case v.Refused != nil:
+	case v.Rejected != nil:
 		// Count this as a failure now, because some clients close the connection after this response without trying again.
-		c.authenticationFailed(v.Mechanism, auth.Principal{}, v.Refused)
+		c.authenticationFailed(v.Mechanism, auth.Principal{}, v.Rejected)
 	case served:
 		c.awaitQueueRoom() // the client cannot continue the login before it has read the earlier responses
 		c.startAuthTimer()
 	}
-	if v.Answer == nil {
+	if v.Response == nil {
 		return nil
 	}
 	r := c.authPlaceholderRequest(frame)
@@ -287,7 +287,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 		return err
 	}
 	c.server.Metrics.countStart(r)
-	r.Encoded = append(r.Encoded[:0], v.Answer...)
+	r.Encoded = append(r.Encoded[:0], v.Response...)
 	c.markResponded(r)
 	return nil
 }
@@ -308,12 +308,12 @@ func (c *Conn) authPlaceholderRequest(frame []byte) *Request {
 // before closing. During the delay nothing is read and the connection holds no buffer.
 func (c *Conn) closeAfterFailedAuth(frame []byte, v *auth.Verdict) error {
 	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
-	if v.Answer == nil && v.Code != protocol.None {
+	if v.Response == nil && v.Code != protocol.None {
 		if err := c.rejectionResponse(frame, v); err != nil {
 			return errNotAuthenticated
 		}
 	}
-	return c.closeLater(c.authPlaceholderRequest(frame), v.Answer, c.server.settings.Load().FailedAuthDelay)
+	return c.closeLater(c.authPlaceholderRequest(frame), v.Response, c.server.settings.Load().FailedAuthDelay)
 }
 
 // checkFrameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may

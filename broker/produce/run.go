@@ -103,10 +103,10 @@ func (c *Connection) joinRun(p *produce) bool {
 	image := h.Image()
 	asked := &p.req.Topics[0]
 	topic := c.target.topicOf(image, r.Version, asked)
-	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Refused() {
+	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Denied() {
 		return false // produce.appendAll reports denials, including those of an ACL dry run
 	}
-	if h.FullTenants.Load().Refusal(topic.Name) != nil {
+	if h.FullTenants.Load().Rejection(topic.Name) != nil {
 		return false
 	}
 	records := asked.Partitions[0].Records

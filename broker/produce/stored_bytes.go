@@ -11,7 +11,7 @@ import (
 // A batch that the log has already is not rejected. Its producer has lost the first response. After a rejection it would report
 // stored records as failed, and could use their sequence numbers for other records, which the log would drop as duplicates.
 func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []byte) error {
-	rejection := h.FullTenants.Load().Refusal(partition.Topic)
+	rejection := h.FullTenants.Load().Rejection(partition.Topic)
 	if rejection == nil {
 		return nil
 	}

@@ -16,14 +16,14 @@ import (
 )
 
 // Permission is one kind of authorization: an operation on a type of resource.
-type Right struct {
+type Permission struct {
 	Operation acl.Operation
 	Resource  acl.ResourceType
 }
 
 // Permissions lists, by [network.Slot], every permission that the API's handler may check. A check for any other permission is denied, so an
 // incomplete entry in the table of APIs cannot go unnoticed.
-type Rights [network.APISlots][]Right
+type Permissions [network.APISlots][]Permission
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
 // principal only through a delegation token, which decideByClusterSecret checks for.
@@ -34,7 +34,7 @@ var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 // denial becomes an error code.
 func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.Resource) bool {
 	d := c.Decide(r, op, resource)
-	if d.Refused() {
+	if d.Denied() {
 		c.reportDenial(r, op, resource, d)
 	} else if c.ACLs != nil && c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		a := newACLAction(r, op, resource)
@@ -81,7 +81,7 @@ func (c *Context) IsProtected(topic string) bool { return c.ACLs != nil && c.ACL
 // IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
 // has the ClusterAction permission that it requires. It grants nothing and logs nothing. It is safe for concurrent use.
 func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
-	if !slices.Contains(c.Rights[network.Slot(key)], Right{acl.ClusterAction, acl.ClusterResource}) {
+	if !slices.Contains(c.Permissions[network.Slot(key)], Permission{acl.ClusterAction, acl.ClusterResource}) {
 		return false
 	}
 	if d, decided := c.decideByClusterSecret(&network.Request{Session: s}, acl.ClusterAction); decided {
@@ -103,14 +103,14 @@ func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d
 }
 
 func (c *Context) isPermissionListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
-	for _, permission := range c.Rights[network.Slot(r.Key)] {
-		if permission == (Right{op, t}) {
+	for _, permission := range c.Permissions[network.Slot(r.Key)] {
+		if permission == (Permission{op, t}) {
 			return true
 		}
 	}
 	// This is a bug in the broker, but a client can trigger it once for each partition in a request, so the log line is
 	// rate-limited.
-	if skipped, ok := c.Refusals.Allow("", "unlisted permission", r.API.Name+" "+op.String(), time.Now()); ok {
+	if skipped, ok := c.LogLimiter.Allow("", "unlisted permission", r.API.Name+" "+op.String(), time.Now()); ok {
 		c.Logger.Error("a handler checked a permission that its entry in the API table does not list", "api", r.API.Name,
 			"operation", op.String(), "resource", t.String(), "repeated", skipped)
 	}
@@ -140,8 +140,8 @@ func (c *Context) reportDenial(r *network.Request, op acl.Operation, resource ac
 // request, at most one line is logged every ten seconds.
 func (c *Context) logDenial(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
 	c.Metrics.DeniedAuthorizations.Add(1)
-	if c.OnRefusal != nil {
-		c.OnRefusal(a, d)
+	if c.OnDenial != nil {
+		c.OnDenial(a, d)
 	}
 	if c.Audit.Enabled() {
 		e := event(audit.Authorization, audit.Denied)
@@ -152,7 +152,7 @@ func (c *Context) logDenial(a acl.Action, d acl.Decision, event func(audit.Kind,
 		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
 	}
-	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
+	if skipped, ok := c.LogLimiter.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
 		logger := c.Logger
 		if a.Principal.Groups != "" {
 			logger = logger.With("memberOf", fmt.Sprintf("%.1000s", strings.Join(a.Principal.GroupNames(), "|")))

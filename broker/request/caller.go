@@ -45,7 +45,7 @@ func (c *Caller) UseTime(clientID string, d time.Duration) time.Duration {
 // May reports whether the caller may do op to a resource. A denial is logged and recorded.
 func (c *Caller) May(op acl.Operation, resource acl.Resource) bool {
 	d := c.decide(op, resource)
-	if d.Refused() {
+	if d.Denied() {
 		a := acl.Action{Principal: c.Principal, Host: c.Host, Operation: op, Resource: resource, API: c.API, RefCount: 1}
 		c.Context.logDenial(a, d, c.newAuditEvent)
 	}
@@ -87,7 +87,7 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 		e.DryRun = dryRun
 		x.Audit.RecordAsync(e)
 	}
-	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+limit.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
+	if skipped, ok := x.LogLimiter.Allow(c.Principal.String()+" "+limit.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
 		x.Logger.Info("denied an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
 			"operation", op.String(), "resource", what, "api", c.API, "dryRun", dryRun, "repeated", skipped)
 	}

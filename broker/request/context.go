@@ -35,16 +35,16 @@ type Context struct {
 	// TenantGrowth counts what is written between two measurements of package tenants. It is nil without max.stored.bytes.
 	TenantGrowth atomic.Pointer[tenant.Growth]
 
-	Rights   Rights // the permissions that each API's handler may check
-	Access   acl.Authorizer
-	ACLs     *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
-	ByProof  bool                    // the nodes have a cluster secret; see decideByClusterSecret
-	Audit    *audit.Log              // nil if there is none
-	Refusals audit.LogLimiter        // rate-limits log lines about denials
+	Permissions Permissions // the permissions that each API's handler may check
+	Access      acl.Authorizer
+	ACLs        *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
+	ByProof     bool                    // the nodes have a cluster secret; see decideByClusterSecret
+	Audit       *audit.Log              // nil if there is none
+	LogLimiter  audit.LogLimiter        // rate-limits log lines about denials
 	// PermissionChanges counts the changes of the ACLs and of the groups of principals, see [AccessView].
 	PermissionChanges atomic.Int64
 	// OnDenial is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.
-	OnRefusal func(acl.Action, acl.Decision)
+	OnDenial func(acl.Action, acl.Decision)
 }
 
 // Image returns the newest metadata.

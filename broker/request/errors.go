@@ -62,7 +62,7 @@ func (c *Context) LogDamage(err error, topic string, partition int32, offset int
 	if !ok {
 		return
 	}
-	if skipped, ok := c.Refusals.Allow("", "damaged batch", damaged.Path, time.Now()); ok {
+	if skipped, ok := c.LogLimiter.Allow("", "damaged batch", damaged.Path, time.Now()); ok {
 		c.Logger.Error("a damaged batch is not served", "topic", topic, "partition", partition, "offset", offset, "err", err, "repeated", skipped)
 	}
 }

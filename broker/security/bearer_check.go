@@ -56,8 +56,8 @@ func (b *Bearer) validate(peer auth.Peer, token string) (auth.Principal, error) 
 	switch {
 	case err != nil:
 		return auth.Principal{}, err
-	case step.Refused != nil:
-		return auth.Principal{}, step.Refused
+	case step.Rejected != nil:
+		return auth.Principal{}, step.Rejected
 	case step.Done == nil:
 		return auth.Principal{}, errNoIdentity
 	case !b.listener.manager.opts.Clock.Now().Before(step.Done.ExpiresAt):

@@ -139,8 +139,8 @@ func (p *Passwords) checkScram(ctx context.Context, m auth.Mechanism, peer auth.
 		switch {
 		case err != nil:
 			return nil, err
-		case step.Refused != nil:
-			return nil, step.Refused
+		case step.Rejected != nil:
+			return nil, step.Rejected
 		case step.Done != nil:
 			return step.Done, nil
 		}

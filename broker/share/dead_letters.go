@@ -43,7 +43,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, group, name string, encr
 	case h.IsProtected(name):
 		return nil, errors.New("the broker keeps its own data in this topic")
 	}
-	if err := h.FullTenants.Load().Refusal(name); err != nil {
+	if err := h.FullTenants.Load().Rejection(name); err != nil {
 		return nil, err
 	}
 	image := h.Image()

@@ -31,7 +31,7 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 		}
 		topics := g.Topics
 		if topics == nil {
-			if r.Refuses(g.GroupID) {
+			if r.Rejects(g.GroupID) {
 				err := network.ErrRepeated
 				out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 				continue

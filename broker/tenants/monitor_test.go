@@ -40,7 +40,7 @@ func TestUnmeteredGrowthIsFoundAfterFiveSeconds(t *testing.T) {
 		isFullAfter := func(d time.Duration) bool {
 			time.Sleep(d)
 			synctest.Wait()
-			return c.FullTenants.Load().Refusal("shop.orders") != nil
+			return c.FullTenants.Load().Rejection("shop.orders") != nil
 		}
 		storedBytes.Store(1000)
 		if isFullAfter(5*time.Second - time.Millisecond) {

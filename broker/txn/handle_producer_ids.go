@@ -88,7 +88,7 @@ func (h *Handlers) HandleInitProducerID(r *network.Request) {
 }
 
 func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
-	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Refused() && h.DecideAny(r, acl.Write, acl.TopicResource).Refused() &&
+	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Denied() && h.DecideAny(r, acl.Write, acl.TopicResource).Denied() &&
 		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize also records the denial
 		return -1, -1, protocol.ErrClusterAuthorizationFailed
 	}

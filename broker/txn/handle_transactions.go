@@ -171,7 +171,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 // cluster secret is configured, only brokers can have ClusterAction. A client that sends v4 or later would otherwise be
 // unable to use transactions.
 func (h *Handlers) mayAddPartitions(r *network.Request, transactions []kmsg.AddPartitionsToTxnRequestTransaction) bool {
-	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
+	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
 		return true
 	}
 	if len(transactions) == 0 || slices.ContainsFunc(transactions, isBrokerOnlyEntry) {
@@ -343,7 +343,7 @@ func (h *Handlers) verifyOffsets(req *kmsg.TxnOffsetCommitRequest, done func(*lo
 // transaction coordinator or of an administrator. Needs Alter or ClusterAction on the cluster.
 func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	req := r.Msg.(*kmsg.WriteTxnMarkersRequest)
-	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Refused() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
+	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Denied() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	count := 0
 	// Several markers for one producer share one entry in the response. Given several entries, Apache Kafka's coordinator
@@ -420,7 +420,7 @@ func (h *Handlers) HandleDescribeTransactions(r *network.Request) {
 			resp.TransactionStates = append(resp.TransactionStates, out)
 			continue
 		}
-		if r.Refuses(id) {
+		if r.Rejects(id) {
 			out.ErrorCode = request.ErrorCode(network.ErrRepeated)
 			resp.TransactionStates = append(resp.TransactionStates, out)
 			continue

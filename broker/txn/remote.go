@@ -130,7 +130,7 @@ func (h *Handlers) completeVerifications(items []remoteVerification, response km
 		}
 	}
 	if err != nil {
-		if skipped, ok := h.Refusals.Allow("", "ask about transactions", "", time.Now()); ok {
+		if skipped, ok := h.LogLimiter.Allow("", "ask about transactions", "", time.Now()); ok {
 			h.Logger.Warn("cannot send a transaction request to another broker", "err", err, "repeated", skipped)
 		}
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 // Permission is an operation on a type of resource.
-type Right struct {
+type Permission struct {
 	Operation acl.Operation
 	Resource  acl.ResourceType
 }
@@ -35,7 +35,7 @@ type Info struct {
 	ConsoleOnly bool          // the connection must be one that a broker has opened for a user of its HTTP listeners
 
 	// Filters lists the permissions by which the handler leaves names out of its response. A check for any other permission is denied.
-	Filters []Right
+	Filters []Permission
 	// MaxBytes replaces MaxRequestBytes if it is not 0. Only callers with the permissions of OnCluster get their JSON decoded.
 	MaxBytes int
 

@@ -96,7 +96,7 @@ func run[In, Out any](ctx context.Context, caller Caller, req *protocol.AdminReq
 		return out, err
 	}
 	may := func(op acl.Operation, resource acl.Resource) bool {
-		return slices.Contains(m.Filters, Right{op, resource.Type}) && caller.MayQuietly(op, resource)
+		return slices.Contains(m.Filters, Permission{op, resource.Type}) && caller.MayQuietly(op, resource)
 	}
 	if audit == nil {
 		return handler(ctx, may, in)

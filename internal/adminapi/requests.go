@@ -73,7 +73,7 @@ func auditMirrorTopics(t mirrorapi.Topics) []Change { return auditAsJSON(t.Mirro
 
 func auditMirrorIgnored(i mirrorapi.Ignored) []Change { return auditAsJSON(i.Mirror, i) }
 
-func auditMirrorTruncations(c mirrorapi.Cuts) []Change { return auditAsJSON(c.Mirror, c) }
+func auditMirrorTruncations(c mirrorapi.Truncations) []Change { return auditAsJSON(c.Mirror, c) }
 
 // auditAsJSON records a request without secrets in pieces, because the audit log cuts a change that is too long for a line.
 func auditAsJSON(mirror string, request any) (changes []Change) {

@@ -21,7 +21,7 @@ func Methods() []*Info {
 		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
 		ResumeMirror.Info, ThrottleMirror.Info, IgnoreMirrorTopics.Info, CloseMirror.Info, ListMirror.Info(), SyncMirror.Info(),
 		ProbeMirror.Info, MirrorOffsetsAge.Info, MirrorPeerOffsetsAge.Info, MirrorPeerSkips.Info(), InspectMirrorGroups.Info(),
-		InspectMirror.Info, CompareMirror.Info, PlanMirrorCuts.Info, SettleMirror.Info, ApplyMirrorCuts.Info,
+		InspectMirror.Info, CompareMirror.Info, PlanMirrorTruncations.Info, SettleMirror.Info, ApplyMirrorTruncations.Info,
 		CopyMirrorOffsets.Info, LowerMirrorOffsets.Info,
 		FailMirrorTopics.Info, RestartMirrorTopics.Info, DropMirrorTopics.Info, PromoteMirrorTopics.Info,
 		FailOverMirrorTopics.Info, OpenMirrorTopics.Info, ReturnMirrorTopics.Info, RestoreMirrorWrites.Info,
@@ -31,7 +31,7 @@ func Methods() []*Info {
 func all(operations ...acl.Operation) []acl.Operation { return operations }
 
 // byDescribeConfigs leaves out the topics and groups on which the caller lacks DescribeConfigs.
-var byDescribeConfigs = []Right{{acl.DescribeConfigs, acl.TopicResource}, {acl.DescribeConfigs, acl.GroupResource}}
+var byDescribeConfigs = []Permission{{acl.DescribeConfigs, acl.TopicResource}, {acl.DescribeConfigs, acl.GroupResource}}
 
 // TenantGroupsSuffix follows a prefix in the response of [TenantBytes], for the number of its groups. No prefix has a colon.
 const TenantGroupsSuffix = ":groups"
@@ -48,10 +48,10 @@ var (
 		OnCluster: all(acl.DescribeConfigs),
 	}, nil)
 
-	Statistics = newMethod[statsapi.Question, *statsapi.Answer](Info{
+	Statistics = newMethod[statsapi.Question, *statsapi.Response](Info{
 		Name: "statistics.query", Doc: "the charts, denials and lists of the console, each of a bounded length",
 		ConsoleOnly: true,
-		Filters: []Right{
+		Filters: []Permission{
 			{acl.Describe, acl.ClusterResource}, {acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource},
 			{acl.Describe, acl.TransactionalIDResource}, {acl.Describe, acl.DelegationTokenResource},
 			{acl.Describe, acl.UserResource}, {acl.DescribeConfigs, acl.ClusterResource}, {acl.DescribeConfigs, acl.TopicResource},
@@ -96,7 +96,7 @@ var (
 
 	RemoteLosses = newPaged[None](Info{
 		Name: "remote.losses", Doc: "the offsets that are neither in the object store nor on a disk",
-		OnCluster: all(acl.DescribeConfigs), Filters: []Right{{acl.DescribeConfigs, acl.TopicResource}},
+		OnCluster: all(acl.DescribeConfigs), Filters: []Permission{{acl.DescribeConfigs, acl.TopicResource}},
 	}, nil, RemoteLoss.key)
 
 	TakeOverRemoteStore = newMethod[RemoteTakeOver, None](Info{
@@ -252,13 +252,13 @@ var (
 // The steps that each broker executes for the partitions that it leads, or the groups that it coordinates. A response has
 // only the topics that the request names.
 var (
-	InspectMirror      = mirrorStep("inspect", "lists open transactions", nil)
-	CompareMirror      = mirrorStep("compare", "says why partitions cannot be promoted", nil)
-	PlanMirrorCuts     = mirrorStep("plan-cuts", "says what partitions must give up to follow the source again", nil)
-	SettleMirror       = mirrorStep("settle", "aborts open transactions, and says where the copied batches end", auditMirrorTopics)
-	CopyMirrorOffsets  = mirrorStep("copy-offsets", "copies the offsets of groups now, and lowers them", auditMirrorTopics)
-	LowerMirrorOffsets = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
-	ApplyMirrorCuts    = newMethod[mirrorapi.Cuts, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorTruncations)
+	InspectMirror          = mirrorStep("inspect", "lists open transactions", nil)
+	CompareMirror          = mirrorStep("compare", "says why partitions cannot be promoted", nil)
+	PlanMirrorTruncations  = mirrorStep("plan-cuts", "says what partitions must give up to follow the source again", nil)
+	SettleMirror           = mirrorStep("settle", "aborts open transactions, and says where the copied batches end", auditMirrorTopics)
+	CopyMirrorOffsets      = mirrorStep("copy-offsets", "copies the offsets of groups now, and lowers them", auditMirrorTopics)
+	LowerMirrorOffsets     = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
+	ApplyMirrorTruncations = newMethod[mirrorapi.Truncations, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorTruncations)
 
 	InspectMirrorGroups = newPaged[mirrorapi.Topics](mirrorRow("inspect-groups", "says how much groups read after a failover"),
 		nil, func(g mirrorapi.Group) string { return g.Name })

@@ -221,7 +221,7 @@ type consideredACL struct {
 
 func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 	out := explanation{Principal: x.Action.Principal.String(), Operation: x.Action.Operation.Name(), Resource: x.Action.Resource.String(),
-		Allowed: !x.Decision.Refused(), Rule: x.Decision.Rule(), Why: x.Decision.Why(), Considered: []consideredACL{}, Grant: x.Grant, Notes: notes}
+		Allowed: !x.Decision.Denied(), Rule: x.Decision.Rule(), Why: x.Decision.Why(), Considered: []consideredACL{}, Grant: x.Grant, Notes: notes}
 	if x.Action.Host.IsValid() {
 		out.Host = x.Action.Host.String()
 	}

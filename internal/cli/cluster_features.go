@@ -194,11 +194,11 @@ func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, val
 	if err != nil {
 		return session.WrapFailure(err, "cannot change features")
 	}
-	if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
+	if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
 		return err
 	}
 	for _, r := range resp.Results { // v1 has an error code for each feature
-		if err := ops.Refused(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
+		if err := ops.ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
 			return err
 		}
 	}

@@ -261,5 +261,5 @@ func (a *admin) endHangingTransaction(ctx context.Context, t hanging.Transaction
 	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
 		return &session.Failure{What: what, Why: "the broker's response is not about this partition"}
 	}
-	return ops.Refused(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
+	return ops.ResponseError(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
 }

@@ -179,7 +179,7 @@ func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 		// controller is running, and it then rejects the request.
 		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
 		if isGone := p.Votes && resp.ErrorCode == kerr.VoterNotFound.Code; !isGone && !p.KeepsVote {
-			if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
+			if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
 				return err
 			}
 		}
@@ -194,7 +194,7 @@ func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 		if err != nil {
 			return session.WrapFailure(err, "cannot unregister broker %d", p.Broker)
 		}
-		if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
+		if err := ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
 			return err
 		}
 	}

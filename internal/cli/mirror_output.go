@@ -369,7 +369,7 @@ func writeFailover(w io.Writer, r mirrorapi.Report) {
 }
 
 func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
-	if r.SourceAnswers {
+	if r.SourceResponds {
 		var copiedMs int64
 		for _, t := range r.TopicStates {
 			for _, p := range t.Led {
@@ -425,7 +425,7 @@ func writeFailback(w io.Writer, r mirrorapi.Report) {
 			continue
 		}
 		for _, p := range topic.Led {
-			lost, then := "nothing", "goes on at offset "+formatNumber(p.Cut.Offset)
+			lost, then := "nothing", "goes on at offset "+formatNumber(p.Truncation.Offset)
 			if count := p.End - p.GivesUpFrom(); count > 0 {
 				lost = fmt.Sprintf("offsets %d to %d", p.GivesUpFrom(), p.End-1)
 				givenUp += count
@@ -436,8 +436,8 @@ func writeFailback(w io.Writer, r mirrorapi.Report) {
 			if topic.Anew {
 				then = "is deleted with its committed offsets, and copied anew"
 			}
-			if p.Cut.Refusal != "" {
-				then = "is rejected: " + p.Cut.Refusal
+			if p.Truncation.Rejection != "" {
+				then = "is rejected: " + p.Truncation.Rejection
 			}
 			t.addRow(topic.Name, formatNumber(p.Partition), lost, then)
 		}

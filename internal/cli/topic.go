@@ -124,7 +124,7 @@ func topicCreateCommand() *command {
 						lines = append(lines, "topic "+t.Topic+" exists already")
 						continue
 					}
-					if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
+					if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
 						errs = append(errs, err)
 						continue
 					}
@@ -190,7 +190,7 @@ func topicAlterCommand() *command {
 						return err
 					}
 					for _, t := range grown {
-						if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
+						if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
 							errs = append(errs, err)
 							continue
 						}

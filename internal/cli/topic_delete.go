@@ -151,7 +151,7 @@ func (a *admin) deleteTopics(ctx context.Context, names []string, ifExists bool)
 			lines = append(lines, "there is no topic "+name)
 			continue
 		}
-		if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
+		if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
 			errs = append(errs, err)
 			continue
 		}

@@ -20,6 +20,6 @@ func (l *loader) checkFIPS() {
 	}
 	const factory = "password.encoder.keyfactory.algorithm"
 	if value, _ := l.c.Value(factory); strings.EqualFold(value, "PBKDF2WithHmacSHA1") {
-		check(factory, fips.Refuse(value))
+		check(factory, fips.Reject(value))
 	}
 }

@@ -9,7 +9,7 @@ const groupProtocolsKey = "group.coordinator.rebalance.protocols"
 
 // RejectedGroupProtocols returns those of "consumer" and "streams" that the operator has left out of
 // group.coordinator.rebalance.protocols. The default that is shown is that of 3.9, and disables nothing.
-func (c *Config) RefusedGroupProtocols() []string {
+func (c *Config) RejectedGroupProtocols() []string {
 	if !c.IsSet(groupProtocolsKey) {
 		return nil
 	}
@@ -19,7 +19,7 @@ func (c *Config) RefusedGroupProtocols() []string {
 
 // noteRejectedGroupProtocols adds a warning, because a list that was written for 3.9 leaves out protocols that came later.
 func (l *loader) noteRejectedGroupProtocols() {
-	if rejected := l.c.RefusedGroupProtocols(); len(rejected) > 0 && l.c.hasBrokerRole() {
+	if rejected := l.c.RejectedGroupProtocols(); len(rejected) > 0 && l.c.hasBrokerRole() {
 		s, _ := l.c.lookup(groupProtocolsKey)
 		l.addNote(NoteOther, s, "members of %s groups are rejected; remove this key to serve all protocols", strings.Join(rejected, " and "))
 	}

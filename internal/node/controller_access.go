@@ -100,7 +100,7 @@ func (a *controllerAccess) followACLs(store *raftstore.Store, changed func()) {
 		}
 		stop := store.Subscribe(func(d *metadata.Delta, image *metadata.Image) {
 			added, removed := clusterResourceACLs(d.ACLsAdded), clusterResourceACLs(d.ACLsRemoved)
-			if broker.ApplyRights(a.acls, added, removed, d.Before, image) {
+			if broker.ApplyPermissions(a.acls, added, removed, d.Before, image) {
 				changed()
 			}
 		})

@@ -28,16 +28,16 @@ const (
 )
 
 // Rejection is a reason why a node does not start.
-type Refusal struct {
+type Rejection struct {
 	Area string // storage, controllers, acl, listener, apply, encryption or security
 	Err  error
 }
 
 // Decisions is what a start decides before it writes or binds anything.
 type Decisions struct {
-	Refusals []Refusal
-	NodeID   int32 // -1 if ZooKeeper will give the node its id
-	Store    metadata.StoreKind
+	Rejections []Rejection
+	NodeID     int32 // -1 if ZooKeeper will give the node its id
+	Store      metadata.StoreKind
 	// Undecided says why it is unknown whether the controllers run Barnabas or Apache Kafka. Startup waits until it is known.
 	Undecided error
 	// ControllerListener is the listener to which other nodes connect; nil if the node has none.
@@ -89,7 +89,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	}
 	d.reject("storage", audit.CheckConfig(b.Audit))
 	d.reject("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
-	if len(d.Refusals) > 0 && asking == AskUntilResponse {
+	if len(d.Rejections) > 0 && asking == AskUntilResponse {
 		asking = AskNever // no response could make the node start
 	}
 	d.chooseStore(ctx, opts, asking)
@@ -101,18 +101,18 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 // reject adds a rejection unless err is nil, and reports whether it has.
 func (d *Decisions) reject(area string, err error) bool {
 	if err != nil {
-		d.Refusals = append(d.Refusals, Refusal{area, err})
+		d.Rejections = append(d.Rejections, Rejection{area, err})
 	}
 	return err != nil
 }
 
 // err returns why the node cannot start, or nil if it can.
 func (d *Decisions) err() error {
-	if len(d.Refusals) == 0 {
+	if len(d.Rejections) == 0 {
 		return d.Undecided
 	}
 	var all []error
-	for _, r := range d.Refusals {
+	for _, r := range d.Rejections {
 		all = append(all, r.Err)
 	}
 	return errors.Join(all...)

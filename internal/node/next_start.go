@@ -132,7 +132,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 
 	opts := Options{Config: c, Import: s.node.opts.Import, FS: s.node.opts.FS}
 	decided := decideWithoutKeys(ctx, opts, AskNever, !slices.ContainsFunc(b.ApplyFiles, isStream))
-	for _, r := range decided.Refusals {
+	for _, r := range decided.Rejections {
 		if r.Area == "apply" || r.Area == "controllers" {
 			r.Err = withoutContent(r.Err)
 		}

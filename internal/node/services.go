@@ -40,7 +40,7 @@ func (n *Node) openServices() {
 	n.recorder = stats.New(stats.Options{Context: b.Context, Version: n.opts.Version, Logs: n.logs,
 		Interval: n.opts.Config.Broker().ConsoleHistoryInterval, Lags: n.eachLag, Readers: n.readersOf, Listeners: n.listenerStates,
 		Tenants: b.Tenants})
-	b.OnRefusal = n.recorder.RecordDenial
+	b.OnDenial = n.recorder.RecordDenial
 
 	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
 	reporter := &cruisecontrol.Reporter{Broker: b.Context, Load: b.Load, Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}

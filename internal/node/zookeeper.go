@@ -192,7 +192,7 @@ func zooKeeperLogin(c *config.Config) (sasl.Mechanism, error) {
 	if user == "" || password == "" {
 		return nil, fmt.Errorf("the section %s of the JAAS file, by which the broker logs in to ZooKeeper, has no username and password", section)
 	}
-	if err := fips.Refuse("the login to ZooKeeper with DIGEST-MD5"); err != nil {
+	if err := fips.Reject("the login to ZooKeeper with DIGEST-MD5"); err != nil {
 		return nil, fmt.Errorf("the section %s of the JAAS file: %w; use a client certificate", section, err)
 	}
 	return zkstore.Digest(user, password), nil

@@ -119,7 +119,7 @@ func (s *Store) collectKeyStatus(ctx context.Context) metadata.KeyStatus {
 			if server.ID == s.serverID() {
 				nodes[i] = s.readKeys(ctx, version)
 			} else if reply, err := s.links.call(ctx, server.Address, nodeKeysProcedure, body); err != nil {
-				nodes[i].Problem = metadata.NoAnswer
+				nodes[i].Problem = metadata.NoResponse
 			} else if reply.Err != nil || decodeValue(reply.Body, &nodes[i]) != nil {
 				nodes[i] = metadata.NodeKeys{Problem: "its response cannot be used"}
 			}

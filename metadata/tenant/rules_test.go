@@ -69,11 +69,11 @@ func TestTopicHasTheRulesOfAllItsPrefixes(t *testing.T) {
 		}
 	}
 	if full := rules.Full(map[string]int64{"shop.": 2047, "*": 1 << 50}); full != nil {
-		t.Errorf("below the limit: %v", full.Refusal("shop.a"))
+		t.Errorf("below the limit: %v", full.Rejection("shop.a"))
 	}
 	full := rules.Full(map[string]int64{"shop.": 2048})
-	if !errors.Is(full.Refusal("shop.eu.orders"), protocol.ErrPolicyViolation) || full.Refusal("other") != nil {
-		t.Errorf("at the limit: %v, and for another topic %v", full.Refusal("shop.eu.orders"), full.Refusal("other"))
+	if !errors.Is(full.Rejection("shop.eu.orders"), protocol.ErrPolicyViolation) || full.Rejection("other") != nil {
+		t.Errorf("at the limit: %v, and for another topic %v", full.Rejection("shop.eu.orders"), full.Rejection("other"))
 	}
 }
 

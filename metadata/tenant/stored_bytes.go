@@ -21,7 +21,7 @@ func (r *Rules) Full(stored map[string]int64) *Full {
 }
 
 // Rejection returns POLICY_VIOLATION if a topic may take no more records, and otherwise nil. f may be nil.
-func (f *Full) Refusal(topic string) error {
+func (f *Full) Rejection(topic string) error {
 	if f == nil {
 		return nil
 	}

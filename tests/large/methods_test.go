@@ -96,7 +96,7 @@ func (c *cluster) calls() []call {
 		paged(adminapi.InspectMirrorGroups, mirrorapi.Topics{Mirror: mirrorName}, each(c.mirroredGroups, 1)),
 		mirrorStep(adminapi.InspectMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
 		mirrorStep(adminapi.CompareMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
-		mirrorStep(adminapi.PlanMirrorCuts, c.failed, times(ledPartition, c.failed.count)),
+		mirrorStep(adminapi.PlanMirrorTruncations, c.failed, times(ledPartition, c.failed.count)),
 	}
 }
 

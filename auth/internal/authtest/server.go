@@ -115,7 +115,7 @@ func (s *Server) serve(c net.Conn) {
 		case auth.Serve, auth.ServeAPIVersions:
 			err = s.respond(c, frame)
 		default:
-			_, err = c.Write(v.Answer)
+			_, err = c.Write(v.Response)
 		}
 		if err != nil || v.Do == auth.CloseNow || v.Do == auth.CloseDelayed {
 			return

@@ -23,7 +23,7 @@ type Report struct {
 	Problems        []string          `json:"problems,omitempty"` // they name no topic and no group
 	Notes           []string          `json:"notes,omitempty"`
 	// SourceResponds is set in the plan of a failover, if the source has just responded to a request.
-	SourceAnswers bool `json:"sourceResponds,omitempty"`
+	SourceResponds bool `json:"sourceResponds,omitempty"`
 	// Coordinators is the number of partitions of __consumer_offsets, and Coordinated are those that a step has
 	// covered.
 	Coordinators int     `json:"coordinators,omitempty"`
@@ -78,7 +78,7 @@ type Partition struct {
 	Compared   bool          `json:"compared"` // the log is known to be a prefix of the source's
 	Problem    string        `json:"problem,omitempty"`
 	Open       []Transaction `json:"openTransactions,omitempty"` // at the end of the copied batches, oldest first
-	Cut        Cut           `json:"cut,omitzero"`
+	Truncation Truncation    `json:"cut,omitzero"`
 }
 
 // Transaction is open in a copied log.
@@ -107,26 +107,26 @@ func (p Partition) Loss() metadata.PartitionLoss {
 }
 
 // Truncation says what a partition gives up in order to follow its source again.
-type Cut struct {
+type Truncation struct {
 	Offset int64 `json:"offset"`          // the new log end offset
 	Empty  bool  `json:"empty,omitempty"` // the log also starts there
 	Anew   bool  `json:"anew,omitempty"`  // the whole topic is deleted and created again
 	// HasOnlyCopy says that the source may lack records that are given up. The markers of a failover do not count.
 	HasOnlyCopy bool   `json:"hasOnlyCopy,omitempty"`
-	Refusal     string `json:"rejection,omitempty"` // why the topic cannot follow the source again
+	Rejection   string `json:"rejection,omitempty"` // why the topic cannot follow the source again
 }
 
 // GivesUpFrom returns the first offset that the truncation removes. All up to End follow.
 func (p Partition) GivesUpFrom() int64 {
-	if p.Cut.Anew || p.Cut.Empty {
+	if p.Truncation.Anew || p.Truncation.Empty {
 		return p.Start
 	}
-	return p.Cut.Offset
+	return p.Truncation.Offset
 }
 
 // MustSave reports whether the truncation may be made only after its records are saved.
 func (p Partition) MustSave() bool {
-	return p.GivesUpFrom() < p.End && (p.Cut.Anew || p.Cut.HasOnlyCopy)
+	return p.GivesUpFrom() < p.End && (p.Truncation.Anew || p.Truncation.HasOnlyCopy)
 }
 
 // Group is the state of a group's copied offsets.

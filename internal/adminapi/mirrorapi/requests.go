@@ -57,9 +57,9 @@ type Topics struct {
 }
 
 // Truncations says where to truncate the partitions of topics.
-type Cuts struct {
+type Truncations struct {
 	Topics
-	Cuts map[string]map[int32]Cut `json:"cuts"` // by topic and partition
+	Truncations map[string]map[int32]Truncation `json:"cuts"` // by topic and partition
 }
 
 // TopicState is what another site learns of a topic that is or was a mirror.

@@ -19,27 +19,27 @@ const MaxPartitions = 200
 // Question selects the parts of a Response to return. The comment on each field names the Response fields that it selects.
 // Questions and responses are sent between brokers as JSON.
 type Question struct {
-	Broker   bool     `json:",omitempty"` // Version and Listeners
-	Size     bool     `json:",omitempty"` // Bytes
-	Refusals bool     `json:",omitempty"`
-	Totals   bool     `json:",omitempty"` // Curves of all topics and groups together
-	Topic    string   `json:",omitempty"` // Curves of this topic
-	Group    string   `json:",omitempty"` // Curves and Partitions of this group
-	Rates    []string `json:",omitempty"` // Rates of these topics
-	Census   bool     `json:",omitempty"`
-	Search   *Search  `json:",omitempty"` // Found, or Measures if Search.Measure is set
-	Readers  string   `json:",omitempty"` // Readers of this topic
-	Lags     int      `json:",omitempty"` // Lags of at most this many groups
-	Marks    []string `json:",omitempty"` // Marks of these topics; at most MaxFound
-	Tenants  bool     `json:",omitempty"`
+	Broker  bool     `json:",omitempty"` // Version and Listeners
+	Size    bool     `json:",omitempty"` // Bytes
+	Denials bool     `json:",omitempty"`
+	Totals  bool     `json:",omitempty"` // Curves of all topics and groups together
+	Topic   string   `json:",omitempty"` // Curves of this topic
+	Group   string   `json:",omitempty"` // Curves and Partitions of this group
+	Rates   []string `json:",omitempty"` // Rates of these topics
+	Census  bool     `json:",omitempty"`
+	Search  *Search  `json:",omitempty"` // Found, or Measures if Search.Measure is set
+	Readers string   `json:",omitempty"` // Readers of this topic
+	Lags    int      `json:",omitempty"` // Lags of at most this many groups
+	Marks   []string `json:",omitempty"` // Marks of these topics; at most MaxFound
+	Tenants bool     `json:",omitempty"`
 }
 
 // Response is what one broker has recorded, limited to what the requesting user may see.
-type Answer struct {
+type Response struct {
 	Version   string
 	Listeners []Listener
 	Bytes     int64 // total size of the broker's replicas; -1 if not requested or not permitted
-	Refusals  []Refusal
+	Denials   []DenialCount
 	Census    *TopicCounts
 	Found     []string // names of the topics that Question.Search found
 	// Measures has the figure that Search.Measure names, by topic. Topics whose figure is zero are left out. It is nil if the
@@ -83,8 +83,8 @@ type PartitionLag struct {
 	Curve Series
 }
 
-// Denial is an action that a client has been denied, once or repeatedly.
-type Refusal struct {
+// DenialCount is an action that a client has been denied, once or repeatedly.
+type DenialCount struct {
 	Principal auth.Principal
 	Host      netip.Addr
 	Operation acl.Operation

@@ -30,7 +30,7 @@ func Mode() string {
 }
 
 // Reject returns an error that names an algorithm, or a use of one, which is not approved.
-func Refuse(what string) error {
+func Reject(what string) error {
 	if !fips140.Enabled() {
 		return nil
 	}
@@ -47,5 +47,5 @@ func checkSize(what string, size, least int) error {
 	if size >= least {
 		return nil
 	}
-	return Refuse(fmt.Sprintf("%s of less than %d bytes", what, least))
+	return Reject(fmt.Sprintf("%s of less than %d bytes", what, least))
 }

@@ -59,32 +59,32 @@ func NewBudget(limitBytes int64) *Budget {
 // Usage is the state of a [Budget] at one moment.
 type Usage struct {
 	LimitBytes, HeldBytes int64
-	Refusals              int64     // since the budget was created
+	Rejections            int64     // since the budget was created
 	Owners                []Holding // the largest first
 }
 
 // Holding is what one owner holds.
 type Holding struct {
-	Owner     string
-	Bytes     int64
-	IsRefused bool // a claim of the owner was rejected in the last minute
+	Owner      string
+	Bytes      int64
+	IsRejected bool // a claim of the owner was rejected in the last minute
 }
 
 // Usage returns the present state.
 func (b *Budget) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	u := Usage{LimitBytes: b.limitBytes, HeldBytes: b.totalBytes, Refusals: b.rejections}
+	u := Usage{LimitBytes: b.limitBytes, HeldBytes: b.totalBytes, Rejections: b.rejections}
 	for owner, at := range b.rejected {
 		if time.Since(at) > rejectionMemory {
 			delete(b.rejected, owner)
 		} else if b.held[owner] == 0 {
-			u.Owners = append(u.Owners, Holding{Owner: owner, IsRefused: true})
+			u.Owners = append(u.Owners, Holding{Owner: owner, IsRejected: true})
 		}
 	}
 	for owner, bytes := range b.held {
 		_, isRejected := b.rejected[owner]
-		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, IsRefused: isRejected})
+		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, IsRejected: isRejected})
 	}
 	slices.SortFunc(u.Owners, func(x, y Holding) int {
 		return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Owner, y.Owner))

@@ -57,7 +57,7 @@ func TestLargeOwnerWaitsWhileStateIsUncounted(t *testing.T) {
 	if got := takeAll(a, "owner", true); got != 500 {
 		t.Errorf("the owner gets %d during the load", got)
 	}
-	if err := a.Take(Claim{Owner: "owner", Bytes: 1}); !errors.Is(err, ErrUncounted) || b.Usage().Refusals != 0 {
+	if err := a.Take(Claim{Owner: "owner", Bytes: 1}); !errors.Is(err, ErrUncounted) || b.Usage().Rejections != 0 {
 		t.Errorf("error %v, usage %+v", err, b.Usage())
 	}
 	loading.Add("owner", 5000)

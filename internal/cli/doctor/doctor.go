@@ -115,7 +115,7 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 		asking = node.AskNever
 	}
 	x.start = node.Decide(ctx, node.Options{Config: x.c, Import: x.o.Import}, asking)
-	for _, r := range x.start.Refusals {
+	for _, r := range x.start.Rejections {
 		x.add(r.Area, Problem, "", "%v", r.Err)
 	}
 	x.checkKeyFiles()

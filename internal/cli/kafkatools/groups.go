@@ -241,7 +241,7 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 		if len(g.Members) > 0 {
 			return e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State)
 		}
-		if err := ops.RefuseShareGroup(g); err != nil {
+		if err := ops.RejectShareGroup(g); err != nil {
 			return err
 		}
 		byGroup[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin)

@@ -171,7 +171,7 @@ func readKafkaPlan(file string) ([]ops.Move, error) {
 func (a *admin) kafkaListReassignments(ctx context.Context) error {
 	resp, err := ops.Request[*kmsg.ListPartitionReassignmentsResponse](ctx, a.Admin, kmsg.NewPtrListPartitionReassignmentsRequest())
 	if err == nil {
-		err = ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
+		err = ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
 	}
 	if err != nil {
 		return err

@@ -236,7 +236,7 @@ func (r *run) note(c *Change, code int16, message *string) {
 	if c == nil || code == 0 {
 		return
 	}
-	text := ops.Refused(code, message, "cannot %s %s %s", c.Action, c.Kind, c.Name).Error()
+	text := ops.ResponseError(code, message, "cannot %s %s %s", c.Action, c.Kind, c.Name).Error()
 	switch err := kerr.ErrorForCode(code); {
 	case c.step == createTopic && errors.Is(err, kerr.TopicAlreadyExists):
 	case c.step == addPartitions && errors.Is(err, kerr.InvalidPartitions) && !r.validateOnly:

@@ -19,24 +19,24 @@ import (
 
 // The steps that each broker executes for the partitions that it leads, or the groups that it coordinates.
 const (
-	List         metadata.MirrorOp = "list"
-	Sync         metadata.MirrorOp = "sync"          // copies topics, settings and ACLs now; one broker is enough
-	Inspect      metadata.MirrorOp = "inspect"       // lists open transactions
-	Compare      metadata.MirrorOp = "compare"       // says why partitions cannot be promoted
-	Settle       metadata.MirrorOp = "settle"        // aborts open transactions, and says where the copied batches end
-	CopyOffsets  metadata.MirrorOp = "copy-offsets"  // for topics that still copy, it only checks that this can be done
-	LowerOffsets metadata.MirrorOp = "lower-offsets" // to the ends in Values
-	PlanCuts     metadata.MirrorOp = "plan-cuts"     // says what partitions must give up to follow the source again
-	ApplyCuts    metadata.MirrorOp = "apply-cuts"    // truncates them, and says whether their followers have done so too
+	List             metadata.MirrorOp = "list"
+	Sync             metadata.MirrorOp = "sync"          // copies topics, settings and ACLs now; one broker is enough
+	Inspect          metadata.MirrorOp = "inspect"       // lists open transactions
+	Compare          metadata.MirrorOp = "compare"       // says why partitions cannot be promoted
+	Settle           metadata.MirrorOp = "settle"        // aborts open transactions, and says where the copied batches end
+	CopyOffsets      metadata.MirrorOp = "copy-offsets"  // for topics that still copy, it only checks that this can be done
+	LowerOffsets     metadata.MirrorOp = "lower-offsets" // to the ends in Values
+	PlanTruncations  metadata.MirrorOp = "plan-cuts"     // says what partitions must give up to follow the source again
+	ApplyTruncations metadata.MirrorOp = "apply-cuts"    // truncates them, and says whether their followers have done so too
 )
 
 // Command is a step, or a change for the controller.
 type Command struct {
 	metadata.MirrorChange
-	Replace bool // the mirror may exist
-	Reverse bool // writable topics with the source's ids become mirrors
-	InClear bool // encrypted ones too; see SaveOptions
-	Cuts    map[string]map[int32]mirrorapi.Cut
+	Replace     bool // the mirror may exist
+	Reverse     bool // writable topics with the source's ids become mirrors
+	InClear     bool // encrypted ones too; see SaveOptions
+	Truncations map[string]map[int32]mirrorapi.Truncation
 }
 
 // The methods of the commands, by the type of their requests. They never change. The other commands have types of their
@@ -59,12 +59,12 @@ var (
 		metadata.RestoreWrites:  adminapi.RestoreMirrorWrites,
 	}
 	Steps = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Topics, mirrorapi.Report]{
-		Inspect:      adminapi.InspectMirror,
-		Compare:      adminapi.CompareMirror,
-		PlanCuts:     adminapi.PlanMirrorCuts,
-		Settle:       adminapi.SettleMirror,
-		CopyOffsets:  adminapi.CopyMirrorOffsets,
-		LowerOffsets: adminapi.LowerMirrorOffsets,
+		Inspect:         adminapi.InspectMirror,
+		Compare:         adminapi.CompareMirror,
+		PlanTruncations: adminapi.PlanMirrorTruncations,
+		Settle:          adminapi.SettleMirror,
+		CopyOffsets:     adminapi.CopyMirrorOffsets,
+		LowerOffsets:    adminapi.LowerMirrorOffsets,
 	}
 )
 
@@ -81,8 +81,8 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 		return oneReport(adminapi.ListMirror.All(ctx, to, name))
 	case c.Op == Sync:
 		return oneReport(adminapi.SyncMirror.All(ctx, to, name))
-	case c.Op == ApplyCuts:
-		return adminapi.ApplyMirrorCuts.Call(ctx, to, mirrorapi.Cuts{Topics: topics, Cuts: c.Cuts})
+	case c.Op == ApplyTruncations:
+		return adminapi.ApplyMirrorTruncations.Call(ctx, to, mirrorapi.Truncations{Topics: topics, Truncations: c.Truncations})
 	case Steps[c.Op].Info != nil:
 		return Steps[c.Op].Call(ctx, to, topics)
 	case c.Op == metadata.ThrottleMirror:
@@ -136,9 +136,9 @@ func (c Command) pages() (pages []Command) {
 	}
 	for topics := range slices.Chunk(c.Topics, adminapi.MaxTopics) {
 		page := c
-		page.Topics, page.Cuts = topics, map[string]map[int32]mirrorapi.Cut{}
+		page.Topics, page.Truncations = topics, map[string]map[int32]mirrorapi.Truncation{}
 		for _, t := range topics {
-			page.Cuts[t.Name] = c.Cuts[t.Name]
+			page.Truncations[t.Name] = c.Truncations[t.Name]
 		}
 		pages = append(pages, page)
 	}

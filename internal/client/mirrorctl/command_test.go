@@ -11,19 +11,19 @@ import (
 )
 
 func TestPagesOfAStepHaveEachTopicOnceWithItsCuts(t *testing.T) {
-	whole := Command{Cuts: map[string]map[int32]mirrorapi.Cut{}}
-	whole.Op = ApplyCuts
+	whole := Command{Truncations: map[string]map[int32]mirrorapi.Truncation{}}
+	whole.Op = ApplyTruncations
 	for i := range 2*adminapi.MaxTopics + 1 {
 		name := strconv.Itoa(i)
 		whole.Topics = append(whole.Topics, metadata.MirrorTopicChange{Name: name})
-		whole.Cuts[name] = map[int32]mirrorapi.Cut{0: {Offset: int64(i)}}
+		whole.Truncations[name] = map[int32]mirrorapi.Truncation{0: {Offset: int64(i)}}
 	}
-	joined := Command{Cuts: map[string]map[int32]mirrorapi.Cut{}}
+	joined := Command{Truncations: map[string]map[int32]mirrorapi.Truncation{}}
 	pages := whole.pages()
 	for _, page := range pages {
 		joined.Op, joined.Topics = page.Op, append(joined.Topics, page.Topics...)
 		for _, topic := range page.Topics {
-			joined.Cuts[topic.Name] = page.Cuts[topic.Name]
+			joined.Truncations[topic.Name] = page.Truncations[topic.Name]
 		}
 	}
 	if len(pages) != 3 || !reflect.DeepEqual(joined, whole) {

@@ -177,15 +177,15 @@ func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
 	topics := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool {
 		return !w.selection.has(t.Name) || !w.wants(t) || w.followed[t.Name]
 	})
-	planned, err := w.step(ctx, commandFor(PlanCuts, topics, nil))
+	planned, err := w.step(ctx, commandFor(PlanTruncations, topics, nil))
 	r = mirrorapi.Report{Mirror: r.Mirror, TopicStates: planned.TopicStates}
 	for i := range r.TopicStates {
 		// A topic is deleted as a whole, so one partition decides for all.
 		t := &r.TopicStates[i]
-		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Cut.Anew })
+		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Truncation.Anew })
 		t.Anew = t.Anew || (w.renewsStaleKeys && t.StaleKeys != "")
 		for n := range t.Led {
-			t.Led[n].Cut.Anew = t.Anew
+			t.Led[n].Truncation.Anew = t.Anew
 		}
 	}
 	return r, err
@@ -281,8 +281,8 @@ func checkTruncations(t mirrorapi.Topic, o SaveOptions) error {
 	}
 	for _, p := range t.Led {
 		switch {
-		case p.Cut.Refusal != "":
-			return rejectf("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Cut.Refusal)
+		case p.Truncation.Rejection != "":
+			return rejectf("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Truncation.Rejection)
 		case p.MustSave() && o.Dir == "":
 			return rejectf("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
 				"`barnabas mirror undo` or `barnabas mirror recopy` needs --save-to", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
@@ -338,22 +338,22 @@ func (w *failback) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
 // settings that an operator has given it here.
 func (w *failback) truncateOrDelete(ctx context.Context, topics []mirrorapi.Topic) error {
 	var dropped, kept []mirrorapi.Topic
-	cuts := map[string]map[int32]mirrorapi.Cut{}
+	cuts := map[string]map[int32]mirrorapi.Truncation{}
 	for _, t := range topics {
 		if t.Anew {
 			dropped = append(dropped, t)
 			continue
 		}
 		kept = append(kept, t)
-		cuts[t.Name] = map[int32]mirrorapi.Cut{}
+		cuts[t.Name] = map[int32]mirrorapi.Truncation{}
 		for _, p := range t.Led {
-			cuts[t.Name][p.Partition] = p.Cut
+			cuts[t.Name][p.Partition] = p.Truncation
 		}
 	}
 
 	// A topic copies again only when its replicas are truncated, and no committed offset lies beyond the cut.
-	apply := commandFor(ApplyCuts, kept, nil)
-	apply.Cuts = cuts
+	apply := commandFor(ApplyTruncations, kept, nil)
+	apply.Truncations = cuts
 	applied, err := w.step(ctx, apply)
 	if err != nil {
 		return err

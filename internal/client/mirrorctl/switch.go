@@ -238,7 +238,7 @@ func (c *Client) PlanFailover(ctx context.Context, o SwitchOptions) (mirrorapi.R
 	if r.GroupStates, err = c.inspectGroups(ctx, inspected.TopicStates); err != nil {
 		return mirrorapi.Report{}, err
 	}
-	r.SourceAnswers, err = adminapi.ProbeMirror.Call(ctx, c.anyBroker(), mirrorapi.Name{Mirror: c.Name})
+	r.SourceResponds, err = adminapi.ProbeMirror.Call(ctx, c.anyBroker(), mirrorapi.Name{Mirror: c.Name})
 	return r, err
 }
 

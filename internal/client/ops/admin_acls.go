@@ -30,7 +30,7 @@ func (a *Admin) CreateACLs(ctx context.Context, bindings []acl.Binding) error {
 	var errs []error
 	for i, r := range resp.Results {
 		if i < len(bindings) {
-			errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot create the ACL %s", FormatACL(&bindings[i])))
+			errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot create the ACL %s", FormatACL(&bindings[i])))
 		}
 	}
 	return errors.Join(errs...)
@@ -46,7 +46,7 @@ func (a *Admin) DescribeACLs(ctx context.Context, f *acl.Filter) ([]acl.Binding,
 	if err != nil {
 		return nil, wrapError(err, "cannot list ACLs")
 	}
-	if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
+	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list ACLs"); err != nil {
 		return nil, err
 	}
 	var list []acl.Binding
@@ -78,12 +78,12 @@ func (a *Admin) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.Bin
 	var gone []acl.Binding
 	var errs []error
 	for _, r := range resp.Results {
-		errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot delete ACLs"))
+		errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot delete ACLs"))
 		for _, m := range r.MatchingACLs {
 			b := acl.Binding{ResourceType: acl.ResourceType(m.ResourceType), ResourceName: m.ResourceName,
 				PatternType: acl.PatternType(m.ResourcePatternType), Principal: m.Principal, Host: m.Host,
 				Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType)}
-			if err := Refused(m.ErrorCode, m.ErrorMessage, "cannot delete the ACL %s", FormatACL(&b)); err != nil {
+			if err := ResponseError(m.ErrorCode, m.ErrorMessage, "cannot delete the ACL %s", FormatACL(&b)); err != nil {
 				errs = append(errs, err)
 				continue
 			}

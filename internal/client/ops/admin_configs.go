@@ -98,7 +98,7 @@ func (a *Admin) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, 
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := Refused(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
+			if err := ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
 				errs = append(errs, err)
 				continue
 			}

@@ -27,7 +27,7 @@ func (a *Admin) RotateKey(ctx context.Context, r metadata.KeyRotation) (err erro
 // wrapCallError is wrapError for a method of package adminapi. It keeps the broker's own message as the reason.
 func wrapCallError(err error, what string) error {
 	if rejection, ok := errors.AsType[*adminapi.Error](err); ok {
-		return Refused(rejection.Code.Code, &rejection.Message, "%s", what)
+		return ResponseError(rejection.Code.Code, &rejection.Message, "%s", what)
 	}
 	return wrapError(err, "%s", what)
 }

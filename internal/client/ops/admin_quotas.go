@@ -15,7 +15,7 @@ func (a *Admin) AlterQuotas(ctx context.Context, entry kmsg.AlterClientQuotasReq
 		return wrapError(err, "cannot change quotas")
 	}
 	for _, r := range resp.Entries {
-		if err := Refused(r.ErrorCode, r.ErrorMessage, "cannot change quotas"); err != nil {
+		if err := ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change quotas"); err != nil {
 			return err
 		}
 	}
@@ -31,5 +31,5 @@ func (a *Admin) Quotas(ctx context.Context, components []kmsg.DescribeClientQuot
 	if err != nil {
 		return nil, wrapError(err, "cannot read quotas")
 	}
-	return resp.Entries, Refused(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas")
+	return resp.Entries, ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas")
 }

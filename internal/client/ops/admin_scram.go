@@ -49,14 +49,14 @@ func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredent
 	if err != nil {
 		return nil, wrapError(err, "cannot list users")
 	}
-	if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
+	if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
 		return nil, err
 	}
 	var list []ScramCredential
 	var errs []error
 	for _, r := range resp.Results {
 		if r.ErrorCode != kerr.ResourceNotFound.Code {
-			errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
+			errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
 		}
 		for _, c := range r.CredentialInfos {
 			list = append(list, ScramCredential{r.User, kadm.ScramMechanism(c.Mechanism).String(), c.Iterations})
@@ -128,7 +128,7 @@ func (a *Admin) alterScram(ctx context.Context, user string, req *kmsg.AlterUser
 	}
 	var errs []error
 	for _, r := range resp.Results {
-		errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
+		errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
 	}
 	return errors.Join(errs...)
 }

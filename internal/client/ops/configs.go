@@ -73,7 +73,7 @@ func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) err
 func ConfigsError(resources []kmsg.DescribeConfigsResponseResource) error {
 	for i := range resources {
 		r := &resources[i]
-		if err := Refused(r.ErrorCode, r.ErrorMessage, "cannot read settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
+		if err := ResponseError(r.ErrorCode, r.ErrorMessage, "cannot read settings of %s", DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
 			return err
 		}
 	}

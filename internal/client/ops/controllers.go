@@ -35,7 +35,7 @@ func (a *Admin) UseControllers(ctx context.Context, bootstrap []string, timeout 
 		if resp, err = a.describeControllers(ctx, address, timeout); err != nil {
 			continue
 		}
-		if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot use the controller at %s", address); err != nil {
+		if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot use the controller at %s", address); err != nil {
 			return err
 		}
 		c := &controllerClient{at: a.cluster.At, active: address, addresses: map[int32]string{}}

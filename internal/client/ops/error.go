@@ -36,7 +36,7 @@ func wrapError(err error, format string, args ...any) error {
 
 // ResponseError returns an [Error] for the error code of a response and the broker's message, if there is one. The format
 // describes what was attempted. It returns nil for code 0.
-func Refused(code int16, message *string, format string, args ...any) error {
+func ResponseError(code int16, message *string, format string, args ...any) error {
 	if code == 0 {
 		return nil
 	}

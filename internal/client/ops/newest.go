@@ -67,7 +67,7 @@ func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Br
 			return nil, nil, wrapError(err, "cannot list brokers")
 		}
 		list := resp.(*kmsg.DescribeClusterResponse)
-		if err := Refused(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
+		if err := ResponseError(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
 			return nil, nil, err
 		}
 		c.fetchMetadataVersions(ctx, list.Brokers, versions)

@@ -68,7 +68,7 @@ func (a *Admin) askControllerForStartProblems(ctx context.Context, id int32) ([]
 	switch {
 	case err != nil || i < 0:
 		return nil, err
-	case status.Nodes[i].Problem == metadata.NoAnswer:
+	case status.Nodes[i].Problem == metadata.NoResponse:
 		return []string{"it does not say whether it could start again"}, nil
 	}
 	return status.Nodes[i].StartProblems, nil

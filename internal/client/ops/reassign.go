@@ -56,12 +56,12 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 		if err != nil {
 			return wrapError(err, "cannot reassign partitions")
 		}
-		if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
+		if err := ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot reassign partitions"); err != nil {
 			return err
 		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				errs = append(errs, Refused(p.ErrorCode, p.ErrorMessage, "cannot reassign %s-%d", t.Topic, p.Partition))
+				errs = append(errs, ResponseError(p.ErrorCode, p.ErrorMessage, "cannot reassign %s-%d", t.Topic, p.Partition))
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (c *Cluster) Elect(ctx context.Context, kind int8, partitions []protocol.To
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode != kerr.ElectionNotNeeded.Code {
-					errs = append(errs, Refused(p.ErrorCode, p.ErrorMessage, "cannot elect a leader of %s-%d", t.Topic, p.Partition))
+					errs = append(errs, ResponseError(p.ErrorCode, p.ErrorMessage, "cannot elect a leader of %s-%d", t.Topic, p.Partition))
 				}
 			}
 		}

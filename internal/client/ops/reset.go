@@ -48,7 +48,7 @@ type OffsetChange struct {
 }
 
 // RejectShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
-func RefuseShareGroup(g *Group) error {
+func RejectShareGroup(g *Group) error {
 	if g.Type == ShareGroup {
 		return &Error{Op: "cannot reset the offsets of group " + g.ID, Reason: "it is a share group"}
 	}

@@ -33,7 +33,7 @@ func (w *Watch) checkBudget() []finding {
 	}
 	usage, rejected, first := w.Budget(), 0, 0
 	for i, o := range usage.Owners {
-		if !o.IsRefused {
+		if !o.IsRejected {
 			continue
 		}
 		if rejected == 0 {

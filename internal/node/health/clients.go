@@ -26,7 +26,7 @@ func (w *Watch) checkConnectionFlood() []finding {
 		f.do = fmt.Sprintf("stop the client at %v; `barnabas config set cluster max.connections.per.ip=N` limits each address", p.Busiest)
 		f.gracePeriod, f.linger = interval, 0
 	case rejected >= floodRejections:
-		f.cause = fmt.Sprintf("A flood of connections: %d were rejected since the last check, the last from %v", rejected, p.LastRefused)
+		f.cause = fmt.Sprintf("A flood of connections: %d were refused since the last check, the last from %v", rejected, p.LastRefused)
 		f.do = fmt.Sprintf("stop the client at %v, which may open a connection for each record; `barnabas config describe broker %d` shows the limits", p.LastRefused, w.NodeID)
 	default:
 		return nil

@@ -118,7 +118,7 @@ func (l *leaderLog) append(batches []byte, records int64) error {
 }
 
 func (l *leaderLog) restartAt(offset int64) error {
-	return l.partition.CutMirror(l.epoch, offset, true)
+	return l.partition.TruncateMirror(l.epoch, offset, true)
 }
 
 func (l *leaderLog) raiseStart(offset int64) error {

@@ -30,7 +30,7 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.ListMirror, command(s, s.list))
 	adminapi.HandlePaged(mux, adminapi.SyncMirror, command(s, s.syncNow))
 	adminapi.HandlePaged(mux, adminapi.InspectMirrorGroups, command(s, s.groupsAtEnds))
-	adminapi.Handle(mux, adminapi.ApplyMirrorCuts, command(s, s.applyTruncations))
+	adminapi.Handle(mux, adminapi.ApplyMirrorTruncations, command(s, s.applyTruncations))
 	for op, method := range mirrorctl.MirrorChanges {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Name) (adminapi.None, error) {
 			return s.changeForTool(ctx, changeOf(op, in.Mirror, nil))
@@ -43,7 +43,7 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	}
 	for op, method := range mirrorctl.Steps {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Topics) (mirrorapi.Report, error) {
-			return s.runStep(ctx, op, mirrorapi.Cuts{Topics: in})
+			return s.runStep(ctx, op, mirrorapi.Truncations{Topics: in})
 		}))
 	}
 }
@@ -87,8 +87,8 @@ func (s *Service) ignore(ctx context.Context, in mirrorapi.Ignored) (adminapi.No
 	return s.changeForTool(ctx, c)
 }
 
-func (s *Service) applyTruncations(ctx context.Context, in mirrorapi.Cuts) (mirrorapi.Report, error) {
-	return s.runStep(ctx, mirrorctl.ApplyCuts, in)
+func (s *Service) applyTruncations(ctx context.Context, in mirrorapi.Truncations) (mirrorapi.Report, error) {
+	return s.runStep(ctx, mirrorctl.ApplyTruncations, in)
 }
 
 // check returns the plan of a mirror.

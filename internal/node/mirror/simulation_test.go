@@ -339,7 +339,7 @@ func (h *history) fetch(maxBytes int) error {
 
 // recopy makes the copy follow the source again. It returns an error if that removes the only copy of a record without
 // saving it.
-func (h *history) recopy(anew bool) (mirrorapi.Cut, error) {
+func (h *history) recopy(anew bool) (mirrorapi.Truncation, error) {
 	s, t := h.source, h.target
 	truncation, err := planTruncation(t, s, s.compacted)
 	truncation.Anew = truncation.Anew || anew

@@ -72,7 +72,7 @@ func (s *Service) beginStep(in mirrorapi.Topics) (*step, error) {
 
 // runStep responds with the topics that the request names. The lists of the whole mirror are left to Service.list, which
 // has pages.
-func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorapi.Cuts) (mirrorapi.Report, error) {
+func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorapi.Truncations) (mirrorapi.Report, error) {
 	if len(in.Topics.Topics) == 0 {
 		return mirrorapi.Report{}, fmt.Errorf("the step '%s' names no topic", op)
 	}
@@ -91,10 +91,10 @@ func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorap
 		err = st.forGroups(func() error { return st.copyOffsets(ctx) })
 	case mirrorctl.LowerOffsets:
 		err = st.forGroups(st.lower)
-	case mirrorctl.PlanCuts:
+	case mirrorctl.PlanTruncations:
 		err = st.planTruncations(ctx)
-	case mirrorctl.ApplyCuts:
-		st.eachLed(func(p ledPartition) error { return applyTruncation(p, in.Cuts) })
+	case mirrorctl.ApplyTruncations:
+		st.eachLed(func(p ledPartition) error { return applyTruncation(p, in.Truncations) })
 	}
 	return st.report, err
 }
@@ -427,8 +427,8 @@ func (s *step) planTruncations(ctx context.Context) error {
 			if err != nil {
 				return err // the truncation means nothing then, and the command must not reject it
 			}
-			p.Cut = truncation
-			p.Cut.Refusal = s.reasonToRejectTruncation(p, states[p.topic.Name])
+			p.Truncation = truncation
+			p.Truncation.Rejection = s.reasonToRejectTruncation(p, states[p.topic.Name])
 			// A read-only log takes no marker, so it would never learn that the transaction was committed.
 			if !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
 				return errors.New("a transaction is open: stop the applications that write here")
@@ -441,17 +441,17 @@ func (s *step) planTruncations(ctx context.Context) error {
 
 // planPartition is planTruncation, after the cases in which the whole topic must be copied anew. Partitions cannot be removed,
 // so those that were added here are such a case.
-func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrorapi.Cut, error) {
+func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrorapi.Truncation, error) {
 	t := p.topic
 	if theirs := v.topics[t.Name]; theirs != nil {
 		isOtherTopic := theirs.TopicID != t.ID || len(theirs.Partitions) < len(t.Partitions)
 		if isOtherTopic || t.Mirror.Anew {
-			return mirrorapi.Cut{Anew: true}, nil
+			return mirrorapi.Truncation{Anew: true}, nil
 		}
 	}
 	at, err := v.leaderOf(t, p.Partition.Partition)
 	if err != nil {
-		return mirrorapi.Cut{}, err
+		return mirrorapi.Truncation{}, err
 	}
 	// The registry cannot follow a truncation, but reads its topic again when that is copied anew.
 	isCompacted := p.log.Config().Compact || t.Name == metadata.SchemasTopic
@@ -483,7 +483,7 @@ func (s *step) reasonToRejectTruncation(p ledPartition, theirs mirrorapi.TopicSt
 //
 // It trusts the command with the truncation offset, and with having saved the records. The version of the topic's state proves that
 // the log has not grown since the truncation was planned.
-func applyTruncation(p ledPartition, truncations map[string]map[int32]mirrorapi.Cut) error {
+func applyTruncation(p ledPartition, truncations map[string]map[int32]mirrorapi.Truncation) error {
 	if state := p.topic.Mirror.State; state != metadata.MirrorFailed {
 		return fmt.Errorf("the state is %s", state)
 	}
@@ -496,7 +496,7 @@ func applyTruncation(p ledPartition, truncations map[string]map[int32]mirrorapi.
 		isDone = p.Start == truncation.Offset && p.End == truncation.Offset && p.log.LatestEpoch() < 0
 	}
 	if !isDone {
-		if err := p.log.partition.CutMirror(p.log.epoch, truncation.Offset, truncation.Empty); err != nil {
+		if err := p.log.partition.TruncateMirror(p.log.epoch, truncation.Offset, truncation.Empty); err != nil {
 			return err
 		}
 		readOffsets(p.Partition, p.log)

@@ -12,11 +12,11 @@ import "github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 //     the values of keys.
 //
 // The plan stays true only while the log does not change, so a command makes it again after the topic has failed.
-func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, error) {
-	anew := mirrorapi.Cut{Anew: true}
+func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Truncation, error) {
+	anew := mirrorapi.Truncation{Anew: true}
 	sourceStart, _, err := source.bounds()
 	if err != nil {
-		return mirrorapi.Cut{}, err
+		return mirrorapi.Truncation{}, err
 	}
 	common, isKnown, err := findCommonEnd(l, source)
 	if !isKnown {
@@ -34,7 +34,7 @@ func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.C
 	}
 
 	// The log can be truncated at common. A file is needed unless only the markers of a failover follow.
-	truncation := mirrorapi.Cut{Offset: common}
+	truncation := mirrorapi.Truncation{Offset: common}
 	if common < end {
 		if truncation.HasOnlyCopy, err = l.hasRecordsFrom(max(common, start)); err != nil {
 			return truncation, err

@@ -73,11 +73,11 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 			t.byClient[who] = list.New()
 		}
 		a.Resource.Name = strings.Clone(a.Resource.Name)
-		e = t.byClient[who].PushBack(&statsapi.Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
+		e = t.byClient[who].PushBack(&statsapi.DenialCount{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
 		t.byKey[denialKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
 	}
 	t.byClient[who].MoveToBack(e)
-	f := e.Value.(*statsapi.Refusal)
+	f := e.Value.(*statsapi.DenialCount)
 	f.Principal = a.Principal // with the groups of the most recent login
 	f.API = a.API
 	f.Count = f.Count + 1
@@ -87,7 +87,7 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 
 func (t *denialLog) removeLocked(who limit.Client, e *list.Element) {
 	own := t.byClient[who]
-	f := own.Remove(e).(*statsapi.Refusal)
+	f := own.Remove(e).(*statsapi.DenialCount)
 	delete(t.byKey, denialKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
 	t.places.Add(who, -1)
 	if own.Len() == 0 {
@@ -99,19 +99,19 @@ func (t *denialLog) removeLocked(who limit.Client, e *list.Element) {
 func (t *denialLog) sweepLocked(now time.Time) {
 	t.swept = now
 	for who, own := range t.byClient {
-		for e := own.Front(); e != nil && now.Sub(e.Value.(*statsapi.Refusal).Last) > denialLifetime; e = own.Front() {
+		for e := own.Front(); e != nil && now.Sub(e.Value.(*statsapi.DenialCount).Last) > denialLifetime; e = own.Front() {
 			t.removeLocked(who, e)
 		}
 	}
 }
 
 // all returns copies of the denials, in no order.
-func (t *denialLog) all(now time.Time) (found []statsapi.Refusal) {
+func (t *denialLog) all(now time.Time) (found []statsapi.DenialCount) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweepLocked(now)
 	for _, e := range t.byKey {
-		found = append(found, *e.Value.(*statsapi.Refusal))
+		found = append(found, *e.Value.(*statsapi.DenialCount))
 	}
 	return found
 }

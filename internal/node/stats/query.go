@@ -14,10 +14,10 @@ import (
 )
 
 // query implements [adminapi.Statistics]. The response is limited to what the caller may see.
-func (r *Recorder) query(_ context.Context, filter adminapi.Filter, q statsapi.Question) (*statsapi.Answer, error) {
+func (r *Recorder) query(_ context.Context, filter adminapi.Filter, q statsapi.Question) (*statsapi.Response, error) {
 	may := accessCheck(filter)
 	r.EnableHistory()
-	a := &statsapi.Answer{Bytes: -1, Interval: r.opts.Interval}
+	a := &statsapi.Response{Bytes: -1, Interval: r.opts.Interval}
 	if may(acl.Describe, acl.Cluster()) {
 		r.addClusterDetails(a, &q, may)
 	}
@@ -41,7 +41,7 @@ func (r *Recorder) query(_ context.Context, filter adminapi.Filter, q statsapi.Q
 }
 
 // addClusterDetails adds the parts that need Describe on the cluster.
-func (r *Recorder) addClusterDetails(a *statsapi.Answer, q *statsapi.Question, may accessCheck) {
+func (r *Recorder) addClusterDetails(a *statsapi.Response, q *statsapi.Question, may accessCheck) {
 	if q.Broker {
 		a.Version, a.Listeners = r.opts.Version, r.opts.Listeners()
 	}
@@ -54,7 +54,7 @@ func (r *Recorder) addClusterDetails(a *statsapi.Answer, q *statsapi.Question, m
 	if q.Tenants && may(acl.DescribeConfigs, acl.Cluster()) {
 		a.Tenants = r.opts.Tenants()
 	}
-	if !q.Refusals {
+	if !q.Denials {
 		return
 	}
 	x := r.opts.Context
@@ -65,13 +65,13 @@ func (r *Recorder) addClusterDetails(a *statsapi.Answer, q *statsapi.Question, m
 		switch d := x.Access.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
 		case x.ByProof && f.Operation == acl.ClusterAction:
 			f.NoACL = true
-		case !d.Refused(), f.Operation == acl.IdempotentWrite && !x.Access.AuthorizeAny(f.Principal, f.Host, acl.Write, acl.TopicResource).Refused():
+		case !d.Denied(), f.Operation == acl.IdempotentWrite && !x.Access.AuthorizeAny(f.Principal, f.Host, acl.Write, acl.TopicResource).Denied():
 			f.Allowed = true
 		case d.Reason == acl.MatchingACL:
 			f.Denial = d.Binding
 		}
 		f.Principal = f.Principal.WithoutGroups()
-		a.Refusals = append(a.Refusals, f)
+		a.Denials = append(a.Denials, f)
 	}
 }
 
@@ -86,7 +86,7 @@ func (may accessCheck) allowsSeries(k seriesKey) bool {
 }
 
 // addToResponse adds the curves and rates that a question asks for.
-func (h *history) addToResponse(a *statsapi.Answer, q *statsapi.Question, may accessCheck) {
+func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may accessCheck) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.count == 0 {

@@ -16,8 +16,8 @@ import (
 
 func everything(acl.Operation, acl.Resource) bool { return true }
 
-func ask(h *history, q statsapi.Question, may accessCheck) *statsapi.Answer {
-	a := new(statsapi.Answer)
+func ask(h *history, q statsapi.Question, may accessCheck) *statsapi.Response {
+	a := new(statsapi.Response)
 	h.addToResponse(a, &q, may)
 	return a
 }
@@ -92,7 +92,7 @@ func TestClientCannotPushOutDenialsOfOthers(t *testing.T) {
 	}
 	table.add(action("carl", "orders"), false, now.Add(time.Minute))
 	has := func(at time.Duration, user, topic string, count int64) bool {
-		return slices.ContainsFunc(table.all(now.Add(at)), func(f statsapi.Refusal) bool {
+		return slices.ContainsFunc(table.all(now.Add(at)), func(f statsapi.DenialCount) bool {
 			return f.Principal.Name == user && f.Resource.Name == topic && f.Count == count
 		})
 	}

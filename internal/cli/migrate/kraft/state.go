@@ -137,7 +137,7 @@ func (n *Node) readDirs(ctx context.Context, broker kmsg.Requestor, id int32) er
 		}
 		n.Dirs = append(n.Dirs, dir)
 	}
-	return ops.Refused(resp.ErrorCode, nil, "cannot read the data directories of broker %d", id)
+	return ops.ResponseError(resp.ErrorCode, nil, "cannot read the data directories of broker %d", id)
 }
 
 // ineffectiveTopicKeys returns the topics by those of their own settings that have no effect in Barnabas, and by tieredKey.

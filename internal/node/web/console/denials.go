@@ -23,7 +23,7 @@ type denialsPage struct {
 }
 
 type denialRow struct {
-	statsapi.Refusal
+	statsapi.DenialCount
 	Broker int32
 }
 
@@ -79,13 +79,13 @@ func (v *pageRequest) denialsPage() error {
 		return err
 	}
 	p := &denialsPage{Find: v.trimmedFormValue("find")}
-	find, responses := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Refusals: true})
+	find, responses := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Denials: true})
 	for _, b := range info.Brokers {
 		if responses[b.ID] == nil {
 			p.Silent = append(p.Silent, b.ID)
 			continue
 		}
-		for _, f := range responses[b.ID].Refusals {
+		for _, f := range responses[b.ID].Denials {
 			if strings.Contains(strings.ToLower(f.Principal.String()+" "+f.Resource.Name+" "+f.Operation.Name()), find) {
 				p.Rows = append(p.Rows, denialRow{f, b.ID})
 			}
@@ -185,7 +185,7 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		}
 	}))
 	x, verb := authorizer.Explain(a), "may"
-	if p.Allowed = !x.Decision.Refused(); !p.Allowed {
+	if p.Allowed = !x.Decision.Denied(); !p.Allowed {
 		verb, p.Remedy = "may not", remedyFor(a, x.Decision.Binding)
 	}
 	if x.Decision.DryRun {

@@ -15,12 +15,12 @@ import (
 
 // brokerStats maps a broker id to the response of that broker's [stats.Recorder]. A response can contain curves: lists of
 // samples of one metric, newest first.
-type brokerStats map[int32]*statsapi.Answer
+type brokerStats map[int32]*statsapi.Response
 
 // queryStats queries the recorders of all unfenced brokers. Brokers that do not respond, such as Apache Kafka's, are left out
 // of the result, because a page is still useful without them.
 func (c *cluster) queryStats(info *clusterInfo, q statsapi.Question) brokerStats {
-	responses, errs := make([]*statsapi.Answer, len(info.Brokers)), make([]error, len(info.Brokers))
+	responses, errs := make([]*statsapi.Response, len(info.Brokers)), make([]error, len(info.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range info.Brokers {
 		if !b.Offline {
@@ -42,12 +42,12 @@ func (c *cluster) queryStats(info *clusterInfo, q statsapi.Question) brokerStats
 }
 
 // queryLocalStats asks the recorder of the broker that serves the page.
-func (c *cluster) queryLocalStats(q statsapi.Question) (*statsapi.Answer, error) {
+func (c *cluster) queryLocalStats(q statsapi.Question) (*statsapi.Response, error) {
 	return adminapi.Statistics.Call(c.ctx, brokerRequestor{c, anyBroker}, q)
 }
 
 func (all brokerStats) incomplete() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *statsapi.Answer) bool { return a.Incomplete })
+	return slices.ContainsFunc(slices.Collect(maps.Values(all)), func(a *statsapi.Response) bool { return a.Incomplete })
 }
 
 // interval returns the longest sampling interval among the brokers that responded.

@@ -29,8 +29,8 @@ func TestChartsJoinTheBrokers(t *testing.T) {
 }
 
 func TestLostHistoryIsAGap(t *testing.T) {
-	response := func(lag, live statsapi.Series) *statsapi.Answer {
-		return &statsapi.Answer{Interval: time.Minute, Newest: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), LiveBrokers: live,
+	response := func(lag, live statsapi.Series) *statsapi.Response {
+		return &statsapi.Response{Interval: time.Minute, Newest: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), LiveBrokers: live,
 			Curves: map[statsapi.Metric]statsapi.Series{statsapi.Lag: lag}}
 	}
 	for _, tt := range []struct {
@@ -56,7 +56,7 @@ func TestCertificateIsListedOnce(t *testing.T) {
 	listener := func(name, role string) statsapi.Listener {
 		return statsapi.Listener{Name: name, Certificates: []statsapi.Certificate{{Role: role, Subject: "CN=ca", NotAfter: time.Unix(9, 0)}}}
 	}
-	both := &statsapi.Answer{Listeners: []statsapi.Listener{listener("B", "trusted"), listener("A", "chain")}}
+	both := &statsapi.Response{Listeners: []statsapi.Listener{listener("B", "trusted"), listener("A", "chain")}}
 	found := brokerStats{1: both, 2: both}.certificates(time.Unix(0, 0))
 	if len(found) != 1 || fmt.Sprint(found[0].Brokers, found[0].Listeners, found[0].Roles) != "[1 2] [A B] [chain trusted]" {
 		t.Errorf("%+v", found)

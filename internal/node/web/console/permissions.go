@@ -20,7 +20,7 @@ func (c *cluster) checkQuietly(op acl.Operation, resource acl.Resource) error {
 // not show that ACL, which the person may not be allowed to see.
 func (v *pageRequest) describeMissingPermission(e *deniedError) displayedError {
 	a := acl.Action{Principal: v.who.Principal, Host: v.who.Host, Operation: e.operation, Resource: e.resource}
-	if d := v.who.Context.Access.Authorize(a.Principal, a.Host, a.Operation, a.Resource); d.Refused() && d.Reason == acl.MatchingACL {
+	if d := v.who.Context.Access.Authorize(a.Principal, a.Host, a.Operation, a.Resource); d.Denied() && d.Reason == acl.MatchingACL {
 		return displayedError{IsDenial: true, Command: explainCommand(a),
 			Text: fmt.Sprintf("An ACL denies you %s on %s. No ACL that allows it can override that.", a.Operation.Name(), resourceText(a.Resource))}
 	}

@@ -123,7 +123,7 @@ func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, erro
 	if len(reset.Partitions) > maxMoves {
 		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(reset.Partitions), maxMoves))
 	}
-	if err := ops.RefuseShareGroup(p.offsets.Group); err != nil {
+	if err := ops.RejectShareGroup(p.offsets.Group); err != nil {
 		return nil, groupError(err, acl.Describe, p.ID)
 	}
 	client := v.newOpsClient()

@@ -392,7 +392,7 @@ func (c *apiRequest) explainHiddenReferences(err error) error {
 	if len(hidden) == 0 {
 		return rejected.response
 	}
-	if skipped, ok := c.who.Context.Refusals.Allow(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
+	if skipped, ok := c.who.Context.LogLimiter.Allow(c.who.Principal.String(), "hidden references", c.subject, time.Now()); ok {
 		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
 			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
 	}

@@ -249,7 +249,7 @@ func (c *apiRequest) createTopicV3(req topicRequestV3) (any, error) {
 			return nil, err
 		}
 		made := results[0]
-		if err := ops.Refused(made.ErrorCode, made.ErrorMessage, "cannot create the topic"); err != nil {
+		if err := ops.ResponseError(made.ErrorCode, made.ErrorMessage, "cannot create the topic"); err != nil {
 			return nil, err
 		}
 		links := c.newLinker()
@@ -276,7 +276,7 @@ func (c *apiRequest) addPartitionsV3(req partitionCountV3) (any, error) {
 			return nil, err
 		}
 		path, f := topicFields(t.Topic, t.IsInternal, int(req.Count), t.Partitions.NumReplicas())
-		return c.newLinker().resource(topicsV3.kind, path, f), ops.Refused(results[0].ErrorCode, results[0].ErrorMessage, "cannot add partitions")
+		return c.newLinker().resource(topicsV3.kind, path, f), ops.ResponseError(results[0].ErrorCode, results[0].ErrorMessage, "cannot add partitions")
 	})
 }
 
