@@ -61,7 +61,7 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	d := a.decide(s, who, host, op, resource)
 	c.mu.Lock()
 	if c.snapshot == s && c.who == who && c.host == host {
-		c.put(hash, cachedDecision{resource.Name, resource.Type, op, d})
+		c.put(hash, cachedDecision{name: resource.Name, t: resource.Type, op: op, decision: d})
 	}
 	c.mu.Unlock()
 	return d

@@ -10,8 +10,8 @@ import (
 func TestTheWildcardCoversNamesThatBeginWithAStar(t *testing.T) {
 	a := NewStandardAuthorizer(Options{})
 	a.Swap(NewSnapshot(func(yield func(Binding) bool) {
-		_ = yield(Binding{GroupResource, "*", Literal, "User:*", "*", Read, Allow}) &&
-			yield(Binding{GroupResource, "*", Literal, "User:eve", "*", Read, Deny})
+		_ = yield(Binding{ResourceType: GroupResource, ResourceName: "*", PatternType: Literal, Principal: "User:*", Host: "*", Operation: Read, Permission: Allow}) &&
+			yield(Binding{ResourceType: GroupResource, ResourceName: "*", PatternType: Literal, Principal: "User:eve", Host: "*", Operation: Read, Permission: Deny})
 	}))
 	host := netip.MustParseAddr("10.0.0.1")
 	if d := a.Authorize(auth.Principal{Type: "User", Name: "alice"}, host, Read, Group("*a")); !d.Allowed {

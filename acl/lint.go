@@ -46,7 +46,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 	}
 	for _, b := range all {
 		add := func(kind string, other *Binding, text string) {
-			found = append(found, Finding{kind, b, other, text})
+			found = append(found, Finding{Kind: kind, Binding: b, Other: other, Text: text})
 		}
 		s.lintSingleACL(b, o, add)
 		if other := s.findShadowing(b); other != nil {

@@ -23,7 +23,7 @@ func TestSecretsShowNothing(t *testing.T) {
 		list       []Secret
 		byName     map[string]Secret
 	}
-	in := inside{s, s, &s, []Secret{s}, map[string]Secret{"a": s}}
+	in := inside{Exported: s, unexported: s, pointer: &s, list: []Secret{s}, byName: map[string]Secret{"a": s}}
 	var out strings.Builder
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d", "%08b", "%t", "%c", "%U", "%e"} {
 		fmt.Fprintf(&out, verb+"\n", s)

@@ -371,7 +371,7 @@ func (b *Broker) writePartitionMetrics(w *exposition.Writer) {
 	for p := range b.Replicas.All() {
 		l, err := p.Log()
 		if role := p.Role(); err == nil && role != nil {
-			all = append(all, one{p, l, role})
+			all = append(all, one{p: p, log: l, role: role})
 		}
 	}
 	write := func(name, help string, value func(one) int64) {

@@ -94,7 +94,7 @@ func (w *shareWorker) fetch(req *kmsg.ShareFetchRequest) (jobs []job, throttleMs
 		for _, p := range topic.Partitions {
 			for _, r := range p.AcquiredRecords {
 				for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
-					jobs = append(jobs, job{p.Partition, offset, r.DeliveryCount})
+					jobs = append(jobs, job{partition: p.Partition, offset: offset, deliveries: r.DeliveryCount})
 				}
 			}
 		}

@@ -195,47 +195,47 @@ func TestTransactionResponsesMatchApache(t *testing.T) {
 		t.Errorf("coordinator %+v", c)
 	}
 	expectAll(t,
-		expectation{"unknown id", a.describe(), "105  e0 []"},
-		expectation{"init", a.init(5), "0 e0"},
-		expectation{"produce", code(a.produce(12, "orders")), "0"},
-		expectation{"offsets", code(a.commitOffset(5, 3)), "0"},
-		expectation{"describe", a.describe(), "0 Ongoing e0 [__consumer_offsets[29] orders[0]]"},
-		expectation{"offset during the transaction", a.stableOffset(), "88 -1"},
-		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "0"},
-		expectation{"commit", a.end(5, true), "0 e1"},
-		expectation{"commit again", a.end(5, true), "0 e1"},
-		expectation{"abort after it", a.end(5, false), "48 e-1"},
-		expectation{"offset", a.stableOffset(), "0 3"},
-		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "2"},
+		expectation{what: "unknown id", got: a.describe(), want: "105  e0 []"},
+		expectation{what: "init", got: a.init(5), want: "0 e0"},
+		expectation{what: "produce", got: code(a.produce(12, "orders")), want: "0"},
+		expectation{what: "offsets", got: code(a.commitOffset(5, 3)), want: "0"},
+		expectation{what: "describe", got: a.describe(), want: "0 Ongoing e0 [__consumer_offsets[29] orders[0]]"},
+		expectation{what: "offset during the transaction", got: a.stableOffset(), want: "88 -1"},
+		expectation{what: "last stable offset", got: fmt.Sprint(a.lastStable()), want: "0"},
+		expectation{what: "commit", got: a.end(5, true), want: "0 e1"},
+		expectation{what: "commit again", got: a.end(5, true), want: "0 e1"},
+		expectation{what: "abort after it", got: a.end(5, false), want: "48 e-1"},
+		expectation{what: "offset", got: a.stableOffset(), want: "0 3"},
+		expectation{what: "last stable offset", got: fmt.Sprint(a.lastStable()), want: "2"},
 	)
 	a.epoch = 1
 	clear(a.sequence)
 	expectAll(t,
-		expectation{"produce", code(a.produce(12, "orders")), "0"},
-		expectation{"abort", a.end(5, false), "0 e2"},
+		expectation{what: "produce", got: code(a.produce(12, "orders")), want: "0"},
+		expectation{what: "abort", got: a.end(5, false), want: "0 e2"},
 	)
 	a.epoch = 2
 	clear(a.sequence)
 	expectAll(t,
-		expectation{"commit of nothing", a.end(5, true), "48 e-1"},
-		expectation{"abort of nothing", a.end(5, false), "0 e3"},
+		expectation{what: "commit of nothing", got: a.end(5, true), want: "48 e-1"},
+		expectation{what: "abort of nothing", got: a.end(5, false), want: "0 e3"},
 	)
 	a.epoch = 3
 	second := newTransactor(t, b, "tx")
 	expectAll(t,
-		expectation{"produce", code(a.produce(12, "orders")), "0"},
-		expectation{"another producer begins", second.init(5), "51 e-1"},
-		expectation{"and again", second.init(5), "0 e5"},
-		expectation{"produce", code(a.produce(12, "orders")), "47"},
-		expectation{"offsets", code(a.commitOffset(5, 9)), "47"},
-		expectation{"add", a.add(3, "orders"), "[90]"},
-		expectation{"add of an old client", a.add(1, "orders"), "[47]"},
-		expectation{"abort", a.end(5, false), "90 e-1"},
-		expectation{"abort of an old client", a.end(1, false), "47"},
-		expectation{"init", a.init(5), "90 e-1"},
-		expectation{"the other one produces", code(second.produce(12, "orders")), "0"},
-		expectation{"and commits", second.end(5, true), "0 e6"},
-		expectation{"offset", second.stableOffset(), "0 3"},
+		expectation{what: "produce", got: code(a.produce(12, "orders")), want: "0"},
+		expectation{what: "another producer begins", got: second.init(5), want: "51 e-1"},
+		expectation{what: "and again", got: second.init(5), want: "0 e5"},
+		expectation{what: "produce", got: code(a.produce(12, "orders")), want: "47"},
+		expectation{what: "offsets", got: code(a.commitOffset(5, 9)), want: "47"},
+		expectation{what: "add", got: a.add(3, "orders"), want: "[90]"},
+		expectation{what: "add of an old client", got: a.add(1, "orders"), want: "[47]"},
+		expectation{what: "abort", got: a.end(5, false), want: "90 e-1"},
+		expectation{what: "abort of an old client", got: a.end(1, false), want: "47"},
+		expectation{what: "init", got: a.init(5), want: "90 e-1"},
+		expectation{what: "the other one produces", got: code(second.produce(12, "orders")), want: "0"},
+		expectation{what: "and commits", got: second.end(5, true), want: "0 e6"},
+		expectation{what: "offset", got: second.stableOffset(), want: "0 3"},
 	)
 }
 
@@ -246,22 +246,22 @@ func TestOldClientsAddTheirPartitions(t *testing.T) {
 	a := newTransactor(t, b, "tx")
 	code := func(c int16) string { return fmt.Sprint(c) }
 	expectAll(t,
-		expectation{"init", a.init(4), "0 e0"},
-		expectation{"produce without adding, v11", code(a.produce(11, "orders")), "120"},
-		expectation{"produce without adding, v10", code(a.produce(10, "orders")), "48"},
-		expectation{"offsets without adding, v4", code(a.commitOffset(4, 1)), "120"},
-		expectation{"offsets without adding, v3", code(a.commitOffset(3, 1)), "48"},
-		expectation{"add with one that is not there", a.add(3, "orders", "nowhere"), "[55 3]"},
-		expectation{"add", a.add(3, "orders", "bills"), "[0 0]"},
-		expectation{"produce", code(a.produce(10, "orders")), "0"},
-		expectation{"produce with a codec that is too new", code(a.produceWith(protocol.CodecZstd, 6, "orders")), "76"},
-		expectation{"commit", a.end(4, true), "0"},
-		expectation{"commit again", a.end(4, true), "0"},
-		expectation{"produce after it", code(a.produce(10, "orders")), "48"},
-		expectation{"add", a.add(3, "orders"), "[0]"},
-		expectation{"the sequence goes on", code(a.produce(10, "orders")), "0"},
-		expectation{"abort", a.end(4, false), "0"},
-		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "4"},
+		expectation{what: "init", got: a.init(4), want: "0 e0"},
+		expectation{what: "produce without adding, v11", got: code(a.produce(11, "orders")), want: "120"},
+		expectation{what: "produce without adding, v10", got: code(a.produce(10, "orders")), want: "48"},
+		expectation{what: "offsets without adding, v4", got: code(a.commitOffset(4, 1)), want: "120"},
+		expectation{what: "offsets without adding, v3", got: code(a.commitOffset(3, 1)), want: "48"},
+		expectation{what: "add with one that is not there", got: a.add(3, "orders", "nowhere"), want: "[55 3]"},
+		expectation{what: "add", got: a.add(3, "orders", "bills"), want: "[0 0]"},
+		expectation{what: "produce", got: code(a.produce(10, "orders")), want: "0"},
+		expectation{what: "produce with a codec that is too new", got: code(a.produceWith(protocol.CodecZstd, 6, "orders")), want: "76"},
+		expectation{what: "commit", got: a.end(4, true), want: "0"},
+		expectation{what: "commit again", got: a.end(4, true), want: "0"},
+		expectation{what: "produce after it", got: code(a.produce(10, "orders")), want: "48"},
+		expectation{what: "add", got: a.add(3, "orders"), want: "[0]"},
+		expectation{what: "the sequence goes on", got: code(a.produce(10, "orders")), want: "0"},
+		expectation{what: "abort", got: a.end(4, false), want: "0"},
+		expectation{what: "last stable offset", got: fmt.Sprint(a.lastStable()), want: "4"},
 	)
 }
 
@@ -276,13 +276,13 @@ func TestTransactionOutlivesTheBroker(t *testing.T) {
 	b.Restart()
 	a.wire = dial(t, b)
 	expectAll(t,
-		expectation{"describe", a.describe(), "0 Ongoing e0 [__consumer_offsets[29] orders[0]]"},
-		expectation{"offset", a.stableOffset(), "88 -1"},
-		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "0"},
-		expectation{"produce", fmt.Sprint(a.produce(12, "orders")), "0"},
-		expectation{"commit", a.end(5, true), "0 e1"},
-		expectation{"offset", a.stableOffset(), "0 7"},
-		expectation{"last stable offset", fmt.Sprint(a.lastStable()), "3"},
+		expectation{what: "describe", got: a.describe(), want: "0 Ongoing e0 [__consumer_offsets[29] orders[0]]"},
+		expectation{what: "offset", got: a.stableOffset(), want: "88 -1"},
+		expectation{what: "last stable offset", got: fmt.Sprint(a.lastStable()), want: "0"},
+		expectation{what: "produce", got: fmt.Sprint(a.produce(12, "orders")), want: "0"},
+		expectation{what: "commit", got: a.end(5, true), want: "0 e1"},
+		expectation{what: "offset", got: a.stableOffset(), want: "0 7"},
+		expectation{what: "last stable offset", got: fmt.Sprint(a.lastStable()), want: "3"},
 	)
 }
 
@@ -307,11 +307,11 @@ func TestTransactionsInADryRunOfACLs(t *testing.T) {
 	createTopic(t, b, "orders")
 	p := newTransactor(t, b, "tx")
 	expectAll(t,
-		expectation{"init", p.init(5), "0 e0"},
-		expectation{"produce", fmt.Sprint(p.produce(12, "orders")), "0"},
-		expectation{"offsets", fmt.Sprint(p.commitOffset(5, 1)), "0"},
-		expectation{"offsets by way of another broker", fmt.Sprint(p.addAsBroker("__consumer_offsets")), "0"},
-		expectation{"commit", p.end(5, true), "0 e1"},
+		expectation{what: "init", got: p.init(5), want: "0 e0"},
+		expectation{what: "produce", got: fmt.Sprint(p.produce(12, "orders")), want: "0"},
+		expectation{what: "offsets", got: fmt.Sprint(p.commitOffset(5, 1)), want: "0"},
+		expectation{what: "offsets by way of another broker", got: fmt.Sprint(p.addAsBroker("__consumer_offsets")), want: "0"},
+		expectation{what: "commit", got: p.end(5, true), want: "0 e1"},
 	)
 }
 

@@ -113,21 +113,21 @@ func membersOf(ctx context.Context, at *kgo.Broker, group string) (members []mem
 		switch r := response.(type) {
 		case *kmsg.DescribeGroupsResponse:
 			for _, m := range r.Groups[0].Members {
-				members = append(members, member{m.MemberID, m.ClientID, nil})
+				members = append(members, member{id: m.MemberID, clientID: m.ClientID, leave: nil})
 			}
 		case *kmsg.ConsumerGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
-				members = append(members, member{m.MemberID, m.ClientID,
-					&kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
+				members = append(members, member{id: m.MemberID, clientID: m.ClientID,
+					leave: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
 			}
 		case *kmsg.ShareGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
-				members = append(members, member{m.MemberID, m.ClientID, &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch}})
+				members = append(members, member{id: m.MemberID, clientID: m.ClientID, leave: &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch}})
 			}
 		case *kmsg.StreamsGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
-				members = append(members, member{m.MemberID, m.ClientID,
-					&kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
+				members = append(members, member{id: m.MemberID, clientID: m.ClientID,
+					leave: &kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
 			}
 		}
 		if len(members) > 0 {

@@ -78,7 +78,7 @@ func (l *memoryLog) records(t testing.TB) (all []memoryRecord) {
 				return err
 			}
 			return protocol.WalkRecords(b, h, nil, func(r *protocol.Record) error {
-				all = append(all, memoryRecord{r.Offset, string(r.Key), string(r.Value), r.Value == nil})
+				all = append(all, memoryRecord{offset: r.Offset, key: string(r.Key), value: string(r.Value), tombstone: r.Value == nil})
 				return nil
 			})
 		})
@@ -150,7 +150,7 @@ func TestCompactionFollowsModel(t *testing.T) {
 				}
 				for i, record := range records {
 					key, value, _ := strings.Cut(record, "=")
-					r := memoryRecord{l.logEnd + int64(i), key, value, value == "-"}
+					r := memoryRecord{offset: l.logEnd + int64(i), key: key, value: value, tombstone: value == "-"}
 					if r.tombstone {
 						r.value = ""
 					}

@@ -51,7 +51,7 @@ func (e *errorFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error
 	if err != nil {
 		return nil, err
 	}
-	return errorFile{f, e, name}, nil
+	return errorFile{File: f, fs: e, name: name}, nil
 }
 
 func (e *errorFS) Rename(from, to string) error {

@@ -34,7 +34,7 @@ func (f *countingFS) OpenFile(name string, flag int, perm fs.FileMode) (File, er
 	if err != nil {
 		return nil, err
 	}
-	return countingFile{file, f, name}, nil
+	return countingFile{File: file, fs: f, name: name}, nil
 }
 
 func (f countingFile) Sync() error {

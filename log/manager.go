@@ -325,7 +325,7 @@ func (m *Manager) onlineDirs() []*dataDir {
 // checkMetaProperties reads meta.properties of all directories, which must belong to the
 // same broker of the same cluster, and writes those that are missing.
 func (m *Manager) checkMetaProperties() error {
-	owner := brokerIdentity{m.clusterID, m.nodeID, make(map[protocol.UUID]string)}
+	owner := brokerIdentity{clusterID: m.clusterID, nodeID: m.nodeID, directories: make(map[protocol.UUID]string)}
 	for _, d := range m.onlineDirs() {
 		p, err := ReadMetaProperties(m.opts.FS, d.path)
 		switch {

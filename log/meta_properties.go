@@ -132,7 +132,7 @@ func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 // CheckDirs returns an error if the broker nodeID cannot start with these data directories. A nodeID of -1 matches any
 // broker. CheckDirs only reads meta.properties and changes nothing.
 func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
-	owner := brokerIdentity{"", nodeID, make(map[protocol.UUID]string)}
+	owner := brokerIdentity{clusterID: "", nodeID: nodeID, directories: make(map[protocol.UUID]string)}
 	for i, dir := range dirs {
 		if slices.Contains(dirs[:i], dir) {
 			return fmt.Errorf("data directory %s is named twice", dir)

@@ -56,7 +56,7 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 				return err
 			}
 		}
-		spans = append(spans, span{segments[i], start, end})
+		spans = append(spans, span{segment: segments[i], start: start, end: end})
 		size -= end - start
 		if size <= 0 || i == 0 {
 			break

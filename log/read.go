@@ -56,7 +56,7 @@ type readerView struct {
 }
 
 func (l *Log) captureReaderView() readerView {
-	return readerView{l.segments.Load(), l.truncations.Load(), l.truncating.Load()}
+	return readerView{segments: l.segments.Load(), truncations: l.truncations.Load(), truncating: l.truncating.Load()}
 }
 
 // changedSince reports whether err may have been caused by a change to the log since v was taken: a segment was deleted

@@ -36,7 +36,7 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 		return local, nil
 	}
 	var found TimestampOffset
-	s := remoteSearch{l, store, earliest, localStart, reader}
+	s := remoteSearch{log: l, store: store, start: earliest, end: localStart, reader: reader}
 	if timestamp == TimestampMax {
 		found, err = s.recordWithMaxTimestamp(max(local.Timestamp, 0))
 	} else {

@@ -358,7 +358,7 @@ func FuzzEpochCheckpoint(f *testing.F) {
 }
 
 func FuzzTxnIndex(f *testing.F) {
-	f.Add(appendAbortedTxn(nil, AbortedTxn{1, 2, 3, 4}))
+	f.Add(appendAbortedTxn(nil, AbortedTxn{ProducerID: 1, FirstOffset: 2, LastOffset: 3, LastStableOffset: 4}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer fuzzcost.Bound(t, len(b), 64)()
 		txns, err := ParseTxnIndex(b)

@@ -134,7 +134,7 @@ func (d *Delta) compareTopic(old, t *Topic) {
 	for i, p := range t.Partitions {
 		before := old.Partition(int32(i))
 		if before != p && (before == nil || !before.equal(p)) {
-			d.Partitions = append(d.Partitions, PartitionDelta{t, int32(i), before, p})
+			d.Partitions = append(d.Partitions, PartitionDelta{Topic: t, Partition: int32(i), Before: before, After: p})
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (m *Image) configRecords(yield func(Record) bool) bool {
 	for _, set := range sets {
 		for _, name := range slices.Sorted(maps.Keys(set.values)) {
 			value := set.values[name]
-			if !yield(&ConfigRecord{set.resource, name, &value}) {
+			if !yield(&ConfigRecord{Resource: set.resource, Name: name, Value: &value}) {
 				return false
 			}
 		}

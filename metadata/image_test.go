@@ -62,7 +62,7 @@ func TestImageIsNotChangedByItsSuccessors(t *testing.T) {
 }
 
 func TestTopicDeletedAndCreatedAgainIsInBothLists(t *testing.T) {
-	one, _ := apply(t, EmptyImage(), append(testTopic(1, 1), &ConfigRecord{ConfigResource{TopicResource, "topic-00001"}, "k", new(string)})...)
+	one, _ := apply(t, EmptyImage(), append(testTopic(1, 1), &ConfigRecord{Resource: ConfigResource{TopicResource, "topic-00001"}, Name: "k", Value: new(string)})...)
 	id := testID(2)
 	_, delta := apply(t, one, &RemoveTopicRecord{testID(1)}, &TopicRecord{"topic-00001", id},
 		&PartitionsRecord{TopicID: id, Partitions: []*Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}}})
@@ -197,30 +197,30 @@ func sampleRecords() []Record {
 		&BrokerRecord{Broker{ID: 2, Epoch: 8, LogDirs: []protocol.UUID{}}},
 		&BrokerChangeRecord{ID: 1, Epoch: 7, Fenced: new(bool), InControlledShutdown: &yes, LogDirs: &[]protocol.UUID{testID(9998)}},
 		&RemoveBrokerRecord{2, 8},
-		&ConfigRecord{ConfigResource{TopicResource, "topic-00001"}, "cleanup.policy", &value},
-		&ConfigRecord{ConfigResource{BrokerResource, ""}, "log.retention.ms", &value},
-		&ConfigRecord{ConfigResource{BrokerResource, ""}, "log.retention.ms", nil},
+		&ConfigRecord{Resource: ConfigResource{TopicResource, "topic-00001"}, Name: "cleanup.policy", Value: &value},
+		&ConfigRecord{Resource: ConfigResource{BrokerResource, ""}, Name: "log.retention.ms", Value: &value},
+		&ConfigRecord{Resource: ConfigResource{BrokerResource, ""}, Name: "log.retention.ms", Value: nil},
 		&QuotaRecord{Entity: QuotaEntity{User: user, ClientID: QuotaName{Set: true}}, Key: "producer_byte_rate", Value: 1e6},
 		&QuotaRecord{Entity: QuotaEntity{IP: user}, Key: "connection_creation_rate", Remove: true},
-		&ScramCredentialRecord{ScramCredential{"alice", ScramSHA512, []byte("salt"), []byte("stored"), []byte("server"), 4096, 1_800_000_000_000, nil}},
-		&ScramCredentialRecord{ScramCredential{"carl", ScramSHA512, []byte("salt"), []byte("stored"), []byte("server"), 4096, 1_800_000_000_000,
-			&OldPassword{[]byte("old stored"), []byte("old server"), 1_900_000_000_000}}},
-		&ScramCredentialRecord{ScramCredential{"bob", ScramSHA256, []byte("salt"), []byte("stored"), []byte("server"), 4096, 0, nil}},
+		&ScramCredentialRecord{ScramCredential{User: "alice", Mechanism: ScramSHA512, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000, Old: nil}},
+		&ScramCredentialRecord{ScramCredential{User: "carl", Mechanism: ScramSHA512, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000,
+			Old: &OldPassword{StoredKey: []byte("old stored"), ServerKey: []byte("old server"), ExpiryMs: 1_900_000_000_000}}},
+		&ScramCredentialRecord{ScramCredential{User: "bob", Mechanism: ScramSHA256, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 0, Old: nil}},
 		&RemoveScramCredentialRecord{ScramDeletion{"bob", ScramSHA256}},
 		&DelegationTokenRecord{DelegationToken{ID: "t1", Owner: "User:a", Requester: "User:b", Renewers: []string{"User:c"},
 			IssueTimestampMs: 1, ExpiryTimestampMs: 2, MaxTimestampMs: 3}},
 		&RemoveDelegationTokenRecord{"t2"},
-		&ACLRecord{ACL{testID(5), 2, "orders", 3, "User:alice", "*", 3, 3}},
+		&ACLRecord{ACL{ID: testID(5), ResourceType: 2, ResourceName: "orders", PatternType: 3, Principal: "User:alice", Host: "*", Operation: 3, Permission: 3}},
 		&RemoveACLRecord{testID(6)},
-		&ProducerIDsRecord{1, 7, 1000},
+		&ProducerIDsRecord{Broker: 1, Epoch: 7, Next: 1000},
 		&FeatureRecord{"metadata.version", 25},
 		&RecoveryRecord{protocol.UUID{1, 2, 3}},
 		&MirrorRecord{Mirror{Name: "m", From: "a:1", Client: map[string]string{"a": "b", "c": ""}, Topics: []string{"t*"}, ACLs: true, Barrier: 3}},
 		&RemoveMirrorRecord{"other"},
 		&TopicRecord{"mirrored", protocol.UUID{77}},
 		&PartitionsRecord{TopicID: protocol.UUID{77}, Partitions: []*Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}}},
-		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorWritable, Version: 2, Partitions: []PartitionMirror{{1, 2, 3, PartitionLoss{4, 5, 6, 7}}}}},
-		&LeaderEpochRecord{protocol.UUID{77}, 0, 1000},
+		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorWritable, Version: 2, Partitions: []PartitionMirror{{1, 2, 3, PartitionLoss{SourceEnd: 4, CompleteMs: 5, Aborted: 6, FirstAborted: 7}}}}},
+		&LeaderEpochRecord{TopicID: protocol.UUID{77}, Partition: 0, LeaderEpoch: 1000},
 	}
 	records = append(records, testTopic(1, 3)...)
 	records = append(records,

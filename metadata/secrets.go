@@ -41,16 +41,16 @@ func secretOf(r Record) (id SecretID, sets bool) {
 	case *RemoveTopicRecord:
 		return SecretID{Type: typeTopicKeys, Owner: r.ID.String()}, false
 	case *ScramCredentialRecord:
-		return SecretID{typeScram, r.User, strconv.Itoa(int(r.Mechanism))}, true
+		return SecretID{Type: typeScram, Owner: r.User, Name: strconv.Itoa(int(r.Mechanism))}, true
 	case *RemoveScramCredentialRecord:
-		return SecretID{typeScram, r.User, strconv.Itoa(int(r.Mechanism))}, false
+		return SecretID{Type: typeScram, Owner: r.User, Name: strconv.Itoa(int(r.Mechanism))}, false
 	case *MirrorRecord:
 		return SecretID{Type: typeMirror, Owner: r.Name}, true
 	case *RemoveMirrorRecord:
 		return SecretID{Type: typeMirror, Owner: r.Name}, false
 	case *ConfigRecord:
 		if r.Resource.Type == BrokerResource {
-			return SecretID{typeConfig, r.Resource.Name, r.Name}, r.Value != nil
+			return SecretID{Type: typeConfig, Owner: r.Resource.Name, Name: r.Name}, r.Value != nil
 		}
 	}
 	return SecretID{}, false

@@ -34,15 +34,15 @@ func replayWith(t *testing.T, k keys.Key, records []Record) *Image {
 func TestSecretsSurviveRotationAndAreNeverStoredInClear(t *testing.T) {
 	first, second, keptKey, deletedKey := keys.New(), keys.New(), keys.New(), keys.New()
 	kept, deleted, broker := protocol.UUID{1}, protocol.UUID{2}, ConfigResource{BrokerResource, "1"}
-	history := []Record{&ConfigRecord{broker, "early", new("secret from before the key")}}
+	history := []Record{&ConfigRecord{Resource: broker, Name: "early", Value: new("secret from before the key")}}
 	decide := func(records ...Record) {
 		replayWith(t, first, history).SealSecrets(records)
 		history = append(history, records...)
 	}
 	decide(replayWith(t, first, history).RotationRecords(first, keys.New())...)
-	decide(&TopicRecord{"kept", kept}, &TopicKeysRecord{kept, keys.Ring{keptKey}, true},
-		&TopicRecord{"deleted", deleted}, &TopicKeysRecord{deleted, keys.Ring{deletedKey}, true},
-		&ConfigRecord{broker, "removed", new("secret")},
+	decide(&TopicRecord{"kept", kept}, &TopicKeysRecord{TopicID: kept, Keys: keys.Ring{keptKey}, SealedOnly: true},
+		&TopicRecord{"deleted", deleted}, &TopicKeysRecord{TopicID: deleted, Keys: keys.Ring{deletedKey}, SealedOnly: true},
+		&ConfigRecord{Resource: broker, Name: "removed", Value: new("secret")},
 		&ScramCredentialRecord{ScramCredential{User: "alice", Mechanism: ScramSHA256, ServerKey: []byte("secret"),
 			Old: &OldPassword{ServerKey: []byte("old secret"), ExpiryMs: 1}}},
 		&ScramCredentialRecord{ScramCredential{User: "bob", Mechanism: ScramSHA256, ServerKey: []byte("secret")}})
@@ -83,7 +83,7 @@ func TestSecretsSurviveRotationAndAreNeverStoredInClear(t *testing.T) {
 	}
 
 	m := replayWith(t, second, history)
-	replacing := []Record{&TopicKeysRecord{kept, keys.Ring{keys.New()}, true}}
+	replacing := []Record{&TopicKeysRecord{TopicID: kept, Keys: keys.Ring{keys.New()}, SealedOnly: true}}
 	if NewDraft(m).Apply(replacing[0]) == nil {
 		t.Error("a topic's key can be stored in clear")
 	}

@@ -82,12 +82,12 @@ func sameFetch(ours *protocol.FetchRequest, theirs *kmsg.FetchRequest) error {
 		cluster = *theirs.ClusterID
 	}
 	o := head{
-		ours.Version, ours.ReplicaID, ours.ReplicaEpoch, int(ours.MaxWaitMs), int(ours.MinBytes), int(ours.MaxBytes), int(ours.IsolationLevel),
-		int(ours.SessionID), int(ours.SessionEpoch), len(ours.Topics), len(ours.Forgotten), string(ours.RackID), string(ours.ClusterID), ours.ClusterID == nil,
+		version: ours.Version, replicaID: ours.ReplicaID, replicaEpoch: ours.ReplicaEpoch, wait: int(ours.MaxWaitMs), minBytes: int(ours.MinBytes), maxBytes: int(ours.MaxBytes), isolation: int(ours.IsolationLevel),
+		session: int(ours.SessionID), epoch: int(ours.SessionEpoch), topics: len(ours.Topics), forgotten: len(ours.Forgotten), rack: string(ours.RackID), cluster: string(ours.ClusterID), clusterNull: ours.ClusterID == nil,
 	}
 	k := head{
-		theirs.Version, replicaID, replicaEpoch, int(theirs.MaxWaitMillis), int(theirs.MinBytes), int(theirs.MaxBytes), int(theirs.IsolationLevel),
-		int(theirs.SessionID), int(theirs.SessionEpoch), len(theirs.Topics), len(theirs.ForgottenTopics), theirs.Rack, cluster, theirs.ClusterID == nil,
+		version: theirs.Version, replicaID: replicaID, replicaEpoch: replicaEpoch, wait: int(theirs.MaxWaitMillis), minBytes: int(theirs.MinBytes), maxBytes: int(theirs.MaxBytes), isolation: int(theirs.IsolationLevel),
+		session: int(theirs.SessionID), epoch: int(theirs.SessionEpoch), topics: len(theirs.Topics), forgotten: len(theirs.ForgottenTopics), rack: theirs.Rack, cluster: cluster, clusterNull: theirs.ClusterID == nil,
 	}
 	if o != k {
 		return fmt.Errorf("head differs:\n%+v\n%+v", o, k)

@@ -38,7 +38,7 @@ func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 	if c.epoch != a.LeaderEpoch {
 		return false
 	}
-	c.waiting = append(c.waiting, commitWaiter{a.Offset, a.GaveUp, done})
+	c.waiting = append(c.waiting, commitWaiter{offset: a.Offset, gaveUp: a.GaveUp, done: done})
 	c.count.Add(1)
 	return true
 }

@@ -330,7 +330,7 @@ func (r *streamReceiver) startSync(p *streamedPartition, l *log.Log) {
 	p.syncing = offset
 	l.WaitDurable(offset, func(err error) {
 		r.syncedMu.Lock()
-		r.synced = append(r.synced, syncResult{p, offset, err})
+		r.synced = append(r.synced, syncResult{partition: p, offset: offset, err: err})
 		r.syncedMu.Unlock()
 		signal(r.wake)
 	})

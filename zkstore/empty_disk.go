@@ -76,7 +76,7 @@ func (s *Store) isInReplicatedISR(clusterID string) (inISR bool, err error) {
 				}
 				inISR = true
 				if !slices.ContainsFunc(p.ISR, isRegistered) {
-					return true, &EmptyDiskError{clusterID, partition, p.Replicas, p.ISR}
+					return true, &EmptyDiskError{ClusterID: clusterID, Partition: partition, Replicas: p.Replicas, ISR: p.ISR}
 				}
 			}
 		}

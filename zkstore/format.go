@@ -218,7 +218,7 @@ type aclResource struct {
 }
 
 func resourceOf(a *metadata.ACL) aclResource {
-	return aclResource{a.ResourceType, a.PatternType, a.ResourceName}
+	return aclResource{resourceType: a.ResourceType, patternType: a.PatternType, name: a.ResourceName}
 }
 
 func (r aclResource) path() string {

@@ -58,10 +58,10 @@ func notifiedPath(dir string, data []byte) (string, error) {
 		if err := decode(dir, data, &node); err != nil {
 			return "", err
 		}
-		path = aclResource{acl.ParseResourceType(node.ResourceType), acl.Prefixed, node.Name}.path()
+		path = aclResource{resourceType: acl.ParseResourceType(node.ResourceType), patternType: acl.Prefixed, name: node.Name}.path()
 	default:
 		kind, name, _ := strings.Cut(string(data), ":")
-		path = aclResource{acl.ParseResourceType(kind), acl.Literal, name}.path()
+		path = aclResource{resourceType: acl.ParseResourceType(kind), patternType: acl.Literal, name: name}.path()
 	}
 	_, isConfig := configResourceOf(path)
 	isKnown := isConfig || isSecurityZnode(path)

@@ -171,9 +171,9 @@ func aclResourceOf(path string) (r aclResource, ok bool) {
 	root, kind := splitPath(dir)
 	switch root {
 	case aclPath:
-		return aclResource{acl.ParseResourceType(kind), acl.Literal, name}, true
+		return aclResource{resourceType: acl.ParseResourceType(kind), patternType: acl.Literal, name: name}, true
 	case prefixedACLPath:
-		return aclResource{acl.ParseResourceType(kind), acl.Prefixed, name}, true
+		return aclResource{resourceType: acl.ParseResourceType(kind), patternType: acl.Prefixed, name: name}, true
 	}
 	return r, false
 }

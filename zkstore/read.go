@@ -437,7 +437,7 @@ func (r *reader) readBrokers() (map[int32]brokerZnode, error) {
 			continue // no request can reach this broker, so it counts as down
 		}
 		broker.Epoch = stat.Czxid
-		all[int32(id)] = brokerZnode{broker, isOurs, stat.EphemeralOwner}
+		all[int32(id)] = brokerZnode{Broker: broker, isOurs: isOurs, session: stat.EphemeralOwner}
 	}
 	return all, nil
 }

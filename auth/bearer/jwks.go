@@ -80,7 +80,7 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 			bad = fmt.Errorf("key %d of the key set: %w", i, err)
 		}
 		if err == nil && key != nil {
-			out.keys = append(out.keys, publicKey{k.ID, k.Algorithm, k.Kind, k.Curve, key})
+			out.keys = append(out.keys, publicKey{id: k.ID, algorithm: k.Algorithm, kind: k.Kind, curve: k.Curve, key: key})
 		}
 	}
 	switch {

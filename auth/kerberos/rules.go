@@ -25,7 +25,7 @@ func ParseName(s string) (Name, error) {
 	if !ok || !isValidComponent(service) || !isValidComponent(realm) || (two && !isValidComponent(host)) {
 		return Name{}, fmt.Errorf("%.200q is not a Kerberos principal of the form service[/host]@REALM", s)
 	}
-	return Name{service, host, realm}, nil
+	return Name{Service: service, Host: host, Realm: realm}, nil
 }
 
 // isValidComponent reports whether s may be a part of a Name. A separator within a part could make the name

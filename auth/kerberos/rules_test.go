@@ -13,8 +13,8 @@ func TestParseName(t *testing.T) {
 		want Name
 		ok   bool
 	}{
-		{"alice@R", Name{"alice", "", "R"}, true},
-		{"kafka/h.example@R", Name{"kafka", "h.example", "R"}, true},
+		{"alice@R", Name{Service: "alice", Host: "", Realm: "R"}, true},
+		{"kafka/h.example@R", Name{Service: "kafka", Host: "h.example", Realm: "R"}, true},
 		{"alice", Name{}, false},
 		{"a/b/c@R", Name{}, false},
 		{"a@b@R", Name{}, false},
@@ -92,7 +92,7 @@ func TestOddNamesAreRejected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if user, err := rules.User(Name{"admin\u0085", "", "R"}); (err == nil) != tt.ok {
+		if user, err := rules.User(Name{Service: "admin\u0085", Host: "", Realm: "R"}); (err == nil) != tt.ok {
 			t.Errorf("%s makes %q, %v", tt.rule, user, err)
 		}
 	}

@@ -62,7 +62,7 @@ func NewDevCA(commonName string, now func() time.Time) (*DevCA, error) {
 		return nil, fmt.Errorf("make a CA: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
-	return &DevCA{cert, key, now}, err
+	return &DevCA{cert: cert, key: key, now: now}, err
 }
 
 // LoadDevCA restores an authority from the PEM that Pair returned.
@@ -82,7 +82,7 @@ func LoadDevCA(pair PEMPair, now func() time.Time) (*DevCA, error) {
 	if now == nil {
 		now = time.Now
 	}
-	return &DevCA{cert, key, now}, nil
+	return &DevCA{cert: cert, key: key, now: now}, nil
 }
 
 // Pair returns the authority's own key and certificate.

@@ -198,13 +198,13 @@ func (r *pkcs12Reader) readBag(b *safeBag) error {
 	alias, id, trusted := b.attributes()
 	switch {
 	case b.ID.Equal(oidKeyBag):
-		r.keys = append(r.keys, bagKey{alias, id, b.Value.Bytes})
+		r.keys = append(r.keys, bagKey{alias: alias, id: id, der: b.Value.Bytes})
 	case b.ID.Equal(oidShroudedKeyBag):
 		der, err := decryptPKCS8(b.Value.Bytes, r.passwords)
 		if err != nil {
 			return fmt.Errorf("key %q: %w", alias, err)
 		}
-		r.keys = append(r.keys, bagKey{alias, id, der})
+		r.keys = append(r.keys, bagKey{alias: alias, id: id, der: der})
 	case b.ID.Equal(oidCRLBag):
 		r.out.hasRevocationList = true
 	case b.ID.Equal(oidCertBag):

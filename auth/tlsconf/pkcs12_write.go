@@ -88,10 +88,10 @@ func friendlyName(alias string) bagAttribute {
 }
 
 func certBag(raw []byte, attributes []bagAttribute) safeBag {
-	return safeBag{oidCertBag, explicitTag(marshalDER(struct {
+	return safeBag{ID: oidCertBag, Value: explicitTag(marshalDER(struct {
 		Type asn1.ObjectIdentifier
 		Data []byte `asn1:"explicit,tag:0"`
-	}{oidX509Certificate, raw})), attributes}
+	}{oidX509Certificate, raw})), Attributes: attributes}
 }
 
 // trustedBag holds a certificate that Java trusts.
@@ -120,7 +120,7 @@ func encryptPKCS8(key []byte, password string) ([]byte, error) {
 	padding := aes.BlockSize - len(key)%aes.BlockSize
 	data := append(bytes.Clone(key), bytes.Repeat([]byte{byte(padding)}, padding)...)
 	cipher.NewCBCEncrypter(block, iv).CryptBlocks(data, data)
-	kdf := pbkdf2Parameters{salt, pkcs12Iterations, 32, algorithmIdentifier(oidHMACSHA256, asn1.NullRawValue)}
+	kdf := pbkdf2Parameters{Salt: salt, Iterations: pkcs12Iterations, KeySize: 32, PRF: algorithmIdentifier(oidHMACSHA256, asn1.NullRawValue)}
 	return marshalDER(encryptedPrivateKeyInfo{algorithmIdentifier(oidPBES2, pbes2Parameters{algorithmIdentifier(oidPBKDF2, kdf), algorithmIdentifier(oidAES256CBC, iv)}), data}), nil
 }
 
@@ -141,5 +141,5 @@ func sealPKCS12(password string, contents ...[]safeBag) ([]byte, error) {
 	h := hmac.New(sha256.New, key)
 	h.Write(safe)
 	mac.Digest.Algorithm, mac.Digest.Digest = algorithmIdentifier(oidSHA256, asn1.NullRawValue), h.Sum(nil)
-	return marshalDER(pfx{3, data(safe), mac}), nil
+	return marshalDER(pfx{Version: 3, AuthSafe: data(safe), MAC: mac}), nil
 }

@@ -240,7 +240,7 @@ func (s *Server) Expiries() []Expiry {
 		if err != nil {
 			subject = c.Subject.String()
 		}
-		out = append(out, Expiry{role, alias, subject, c.NotAfter})
+		out = append(out, Expiry{Role: role, Alias: alias, Subject: subject, NotAfter: c.NotAfter})
 	}
 	for _, k := range m.keys {
 		for i, c := range k.Chain {

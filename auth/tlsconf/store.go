@@ -117,6 +117,6 @@ func (s *KeyStore) addKey(alias string, der []byte, chain []*x509.Certificate) {
 	case !samePublicKey(key, chain[0]):
 		s.Skipped = append(s.Skipped, fmt.Sprintf("key %q does not belong to its certificate", alias))
 	default:
-		s.Keys = append(s.Keys, KeyEntry{alias, key, chain})
+		s.Keys = append(s.Keys, KeyEntry{Alias: alias, Key: key, Chain: chain})
 	}
 }

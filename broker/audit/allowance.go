@@ -54,7 +54,7 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 	if e.OldPassword {
 		what += " old" // many logins with the new password must not hide one with the old
 	}
-	a := l.allowanceLocked(allowanceKey{client, e.Previous, what}, now)
+	a := l.allowanceLocked(allowanceKey{client: client, previous: e.Previous, kind: what}, now)
 	used := max(a.whole.Sub(now), 0) + time.Duration(1+size/eventBytes)*allowanceRefill
 	if used <= allowanceEvents*allowanceRefill {
 		a.whole = now.Add(used)

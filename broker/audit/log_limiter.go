@@ -63,7 +63,7 @@ func (r *LogLimiter) Allow(client, kind, detail string, now time.Time) (skipped 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, skipped, ok = r.allowLocked(logLineKey{client, kind, detail}, now)
+	_, skipped, ok = r.allowLocked(logLineKey{client: client, kind: kind, detail: detail}, now)
 	return skipped, ok
 }
 
@@ -126,7 +126,7 @@ func (r *LogLimiter) AllowVariant(client, kind, detail, variant string, now time
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, skipped, ok := r.allowLocked(logLineKey{client, kind, detail}, now)
+	e, skipped, ok := r.allowLocked(logLineKey{client: client, kind: kind, detail: detail}, now)
 	if e == nil {
 		return skipped, ok
 	}

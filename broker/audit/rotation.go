@@ -44,7 +44,7 @@ func listRotated(prefix string) (files []rotatedFile, err error) {
 			continue
 		}
 		if info, err := os.Stat(prefix + digits); err == nil && info.Mode().IsRegular() {
-			files = append(files, rotatedFile{prefix + digits, number, info})
+			files = append(files, rotatedFile{path: prefix + digits, number: number, info: info})
 		}
 	}
 	return files, err

@@ -198,7 +198,7 @@ func simulate(t *testing.T, r *rand.Rand, eager bool) {
 		case n < 6:
 			tried[key]++
 			value, done := tried[key], once()
-			code := c.Do(key, &setNumber{key, value, func(err error) {
+			code := c.Do(key, &setNumber{key: key, value: value, done: func(err error) {
 				done()
 				if err == nil {
 					sure[key] = max(sure[key], value)
@@ -259,7 +259,7 @@ func TestEventsAreKeptDuringLoad(t *testing.T) {
 			t.Errorf("a request gets %v before the log is replicated", code)
 		}
 		written := false
-		c.Deliver(0, &setNumber{"key", 7, func(err error) { written = err == nil }})
+		c.Deliver(0, &setNumber{key: "key", value: 7, done: func(err error) { written = err == nil }})
 		s.end(nil)
 		synctest.Wait()
 		s.end(nil)
@@ -313,12 +313,12 @@ func TestRequestReturnsWhileOthersWrite(t *testing.T) {
 		}
 		queued := make(chan struct{})
 		go func() { // another client sends a request as soon as it has the response to the one before
-			c.Do("key", &setNumber{"key", writes, next})
+			c.Do("key", &setNumber{key: "key", value: writes, done: next})
 			close(queued)
 		}()
 		<-queued
 	}
-	c.Do("key", &setNumber{"key", 0, next})
+	c.Do("key", &setNumber{key: "key", value: 0, done: next})
 	returned.Store(true)
 	<-ended
 	if writes == most {

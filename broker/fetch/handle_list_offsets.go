@@ -74,7 +74,7 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 				seen[id] = 0
 			}
 			if err := h.listOffset(r, t.Topic, &asked, req, duplicate, &out); setSearchError(&out, err) {
-				pending = append(pending, pendingSearch{asked, i, len(topic.Partitions), err})
+				pending = append(pending, pendingSearch{asked: asked, topic: i, partition: len(topic.Partitions), err: err})
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}

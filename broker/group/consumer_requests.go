@@ -34,7 +34,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 	begin := func(id string) (*kmsg.ConsumerGroupDescribeResponseGroup, describedGroup) {
 		out := kmsg.NewConsumerGroupDescribeResponseGroup()
 		out.Group = id
-		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
+		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
 	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.ConsumerGroupDescribeResponseGroup) func() int {
 		g := core.groups[id]

@@ -23,17 +23,17 @@ type visibleTopics struct {
 
 // describableTopics returns the topics that the sender of a request may describe.
 func (h *Handlers) describableTopics(r *network.Request) visibleTopics {
-	return visibleTopics{sync.OnceValue(h.Metadata.Image), h.Metadata.Image, func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
+	return visibleTopics{image: sync.OnceValue(h.Metadata.Image), newest: h.Metadata.Image, may: func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
 }
 
 // AllTopics returns a [Topics] in which any topic can be looked up by name or id, without authorization. Its Names method
 // returns no names.
 func AllTopics(c *request.Context) Topics {
-	return visibleTopics{sync.OnceValue(c.Image), c.Image, func(string) bool { return false }}
+	return visibleTopics{image: sync.OnceValue(c.Image), newest: c.Image, may: func(string) bool { return false }}
 }
 
 func (v visibleTopics) Fresh() Topics {
-	return visibleTopics{sync.OnceValue(v.newest), v.newest, v.may}
+	return visibleTopics{image: sync.OnceValue(v.newest), newest: v.newest, may: v.may}
 }
 
 func (v visibleTopics) Version() int64 { return v.image().Version() }

@@ -40,7 +40,9 @@ type mirroredCommitEvent struct {
 // CommitMirrored commits the offsets that a group has at the source of a mirror. inUse reports that some were left out, because the
 // group has members or offsets of its own here.
 func (c *Coordinator) CommitMirrored(groupID string, offsets []MirroredOffset) (inUse bool, err error) {
-	return c.awaitMirrored(groupID, func(done func(bool, error)) any { return mirroredCommitEvent{groupID, offsets, done} })
+	return c.awaitMirrored(groupID, func(done func(bool, error)) any {
+		return mirroredCommitEvent{groupID: groupID, offsets: offsets, done: done}
+	})
 }
 
 // awaitMirrored passes an event to the group's core, and waits for its result.
@@ -126,7 +128,9 @@ type mirroredDeleteEvent mirroredCommitEvent
 // DeleteMirrored deletes a group's offsets in partitions in which it has none at the source of a mirror. Only their
 // partitions and SinceMs count. inUse is as for [Coordinator.CommitMirrored].
 func (c *Coordinator) DeleteMirrored(groupID string, offsets []MirroredOffset) (inUse bool, err error) {
-	return c.awaitMirrored(groupID, func(done func(bool, error)) any { return mirroredDeleteEvent{groupID, offsets, done} })
+	return c.awaitMirrored(groupID, func(done func(bool, error)) any {
+		return mirroredDeleteEvent{groupID: groupID, offsets: offsets, done: done}
+	})
 }
 
 func (c *core) deleteMirrored(e mirroredDeleteEvent) {

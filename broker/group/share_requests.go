@@ -33,7 +33,7 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 	begin := func(id string) (*kmsg.ShareGroupDescribeResponseGroup, describedGroup) {
 		out := kmsg.NewShareGroupDescribeResponseGroup()
 		out.GroupID = id
-		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
+		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
 	resp.Groups = describeGroupsOfKind(c, req.GroupIDs, groups, operations, begin, func(core *core, id string, out *kmsg.ShareGroupDescribeResponseGroup) func() int {
 		sg := core.shares[id]

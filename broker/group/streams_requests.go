@@ -32,7 +32,7 @@ func (c *Coordinator) StreamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest
 	begin := func(id string) (*kmsg.StreamsGroupDescribeResponseGroup, describedGroup) {
 		out := kmsg.NewStreamsGroupDescribeResponseGroup()
 		out.Group = id
-		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
+		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
 	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.StreamsGroupDescribeResponseGroup) func() int {
 		g := core.groups[id]

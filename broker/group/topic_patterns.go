@@ -156,5 +156,5 @@ func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) 
 		return matchedTopics{Topics: topics, matchedVersion: -1}
 	}
 	steps := topicPatternSteps
-	return matchedTopics{topics, version, c.patterns.match(patterns, now.Names(), &steps)}
+	return matchedTopics{Topics: topics, matchedVersion: version, found: c.patterns.match(patterns, now.Names(), &steps)}
 }

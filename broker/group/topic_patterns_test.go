@@ -91,14 +91,14 @@ func TestMemberKeepsPartitionsWhilePatternIsMatched(t *testing.T) {
 		return resp
 	}
 	some := map[string]patternMatch{"clicks-.*": {names: []string{"clicks-1"}}}
-	for _, topics := range []Topics{matchedTopics{s.topics, 1, some}, matchedTopics{s.topics, -1, nil}} {
+	for _, topics := range []Topics{matchedTopics{Topics: s.topics, matchedVersion: 1, found: some}, matchedTopics{Topics: s.topics, matchedVersion: -1, found: nil}} {
 		if resp := beat(topics); resp.ErrorCode != 0 || resp.MemberEpoch != m.epoch || resp.Assignment != nil {
 			t.Errorf("the member in epoch %d gets %+v", m.epoch, resp)
 		}
 	}
 	s.topics = fixedTopics{2, map[string]int32{"clicks-1": 2, "clicks-2": 2, "clicks-3": 2}}
 	all := map[string]patternMatch{"clicks-.*": {names: []string{"clicks-1", "clicks-2", "clicks-3"}, complete: true}}
-	if resp := beat(matchedTopics{s.topics, 2, all}); resp.Assignment == nil || len(resp.Assignment.Topics) != 3 {
+	if resp := beat(matchedTopics{Topics: s.topics, matchedVersion: 2, found: all}); resp.Assignment == nil || len(resp.Assignment.Topics) != 3 {
 		t.Errorf("when all topics have been tried the member gets %+v", resp)
 	}
 }

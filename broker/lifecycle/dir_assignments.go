@@ -27,7 +27,7 @@ func failedReplicas(replicas *replication.Manager, isReported func(p *replicatio
 			continue
 		}
 		role := p.Role()
-		failed = append(failed, failedReplica{p.TopicPartition, len(role.ISR) > 1, len(role.Replicas) > 1})
+		failed = append(failed, failedReplica{TopicPartition: p.TopicPartition, othersInSync: len(role.ISR) > 1, others: len(role.Replicas) > 1})
 	}
 	return failedReplicasToReport(failed, maxFailedReplicas)
 }

@@ -15,7 +15,7 @@ func TestFailedReplicasWithSuccessorsAreNamedFirst(t *testing.T) {
 	}
 	failed := []failedReplica{{tp("alone", 1), false, false}, {tp("alone", 0), false, false}, {tp("behind", 0), false, true}}
 	for n := range int32(5) {
-		failed = append(failed, failedReplica{tp("replicated", 4-n), true, true})
+		failed = append(failed, failedReplica{TopicPartition: tp("replicated", 4-n), othersInSync: true, others: true})
 	}
 	for _, want := range [][]protocol.TopicPartition{
 		{tp("replicated", 0), tp("replicated", 1), tp("replicated", 2)},

@@ -20,5 +20,5 @@ func (c *Context) AccessViewOf(r *network.Request) AccessView {
 	if c.ACLs == nil && c.Access.Enabled() {
 		return AccessView{permissionChanges: c.PermissionChanges.Add(1)}
 	}
-	return AccessView{r.Session.Host, r.Session.TokenID != "", r.Session.Principal.Groups, c.PermissionChanges.Load()}
+	return AccessView{host: r.Session.Host, isToken: r.Session.TokenID != "", groups: r.Session.Principal.Groups, permissionChanges: c.PermissionChanges.Load()}
 }

@@ -44,7 +44,7 @@ func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange {
 		return (*m.current.Load()).Start(peer)
 	}
 	plain := *m.plain.Load()
-	return boundExchange{(*m.current.Load()).Start(peer), m, plain}
+	return boundExchange{Exchange: (*m.current.Load()).Start(peer), mechanism: m, plain: plain}
 }
 
 // credentials returns the stored forms of a user's present password and of a valid old one. Each is "" if the mechanism has

@@ -183,7 +183,7 @@ func (f *shareFetch) fetch() {
 	upTo := shareReadsUpTo(&f.settings)
 	for !w.feed.IsClosed() { // it is closed when the session ends
 		isLast := f.minBytes <= 0 || !time.Now().Before(f.deadline)
-		view := fetchView{f.h.AccessViewOf(f.r), shareLimits(&f.settings), upTo, f.h.Replicas.LogFailures()}
+		view := fetchView{access: f.h.AccessViewOf(f.r), limits: shareLimits(&f.settings), upTo: upTo, logFailures: f.h.Replicas.LogFailures()}
 		partitions := f.findStates(w, w.selectActive(f.partitions, view))
 		missing := int64(0)
 		if !isLast && !f.found {

@@ -31,7 +31,7 @@ type aclRow struct {
 }
 
 func newACLRow(b *acl.Binding) aclRow {
-	return aclRow{b.ResourceType.Name(), b.ResourceName, b.PatternType.Name(), b.Principal, b.Permission.Name(), b.Operation.Name(), b.Host}
+	return aclRow{ResourceType: b.ResourceType.Name(), ResourceName: b.ResourceName, PatternType: b.PatternType.Name(), Principal: b.Principal, Permission: b.Permission.Name(), Operation: b.Operation.Name(), Host: b.Host}
 }
 
 func (e *env) showACLs(list []acl.Binding) error {

@@ -226,7 +226,7 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 		out.Host = x.Action.Host.String()
 	}
 	for _, c := range x.ACLs {
-		out.Considered = append(out.Considered, consideredACL{newACLRow(c.Binding), x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, c.Why})
+		out.Considered = append(out.Considered, consideredACL{aclRow: newACLRow(c.Binding), Decides: x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, WhyNot: c.Why})
 	}
 	return e.show(out, func(w io.Writer) error {
 		verdict, from := "is DENIED", ""

@@ -138,7 +138,7 @@ func clusterBrokersCommand() *command {
 				rows := []row{}
 				t := newTable(">ID", "HOST", ">PORT", "RACK", "CONTROLLER", ">LEADS", ">REPLICAS", ">IN SYNC")
 				for _, b := range m.Brokers {
-					r := row{b.NodeID, b.Host, b.Port, "", b.NodeID == m.ControllerID, leads[b.NodeID], replicas[b.NodeID], inSync[b.NodeID]}
+					r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID, Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
 					if b.Rack != nil {
 						r.Rack = *b.Rack
 					}
@@ -204,12 +204,12 @@ func clusterLogDirsCommand() *command {
 				}
 				dirs := []dir{}
 				described.Each(func(d kadm.DescribedLogDir) {
-					out := dir{d.Broker, d.Dir, d.Size(), d.TotalBytes, d.UsableBytes, "", []replica{}}
+					out := dir{Broker: d.Broker, Dir: d.Dir, SizeBytes: d.Size(), TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Error: "", Replicas: []replica{}}
 					if d.Err != nil {
 						out.Error = d.Err.Error()
 					}
 					for _, p := range d.Topics.Sorted() {
-						out.Replicas = append(out.Replicas, replica{p.Topic, p.Partition, p.Size, p.OffsetLag, p.IsFuture})
+						out.Replicas = append(out.Replicas, replica{Topic: p.Topic, Partition: p.Partition, SizeBytes: p.Size, OffsetLag: p.OffsetLag, Future: p.IsFuture})
 					}
 					dirs = append(dirs, out)
 				})
@@ -273,7 +273,7 @@ func clusterAPIVersionsCommand() *command {
 				rows := []row{}
 				t := newTable(">KEY", "API", ">MIN", ">MAX")
 				for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-					r := row{k.ApiKey, kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion}
+					r := row{Key: k.ApiKey, Name: kmsg.NameForKey(k.ApiKey), Min: k.MinVersion, Max: k.MaxVersion}
 					if k.ApiKey == protocol.KeyAdmin {
 						r.Name = protocol.APIName(k.ApiKey)
 					}
@@ -320,7 +320,7 @@ func clusterProducersCommand() *command {
 						continue
 					}
 					for _, d := range p.ActiveProducers.Sorted() {
-						r := row{d.Topic, d.Partition, d.ProducerID, d.ProducerEpoch, d.LastSequence, d.LastTimestamp, d.CoordinatorEpoch, d.CurrentTxnStartOffset}
+						r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch, LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
 						rows = append(rows, r)
 						t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 					}

@@ -80,7 +80,7 @@ func planPreferredElections(s *ops.State, chosen []*ops.Partition) []election {
 	for _, p := range chosen {
 		to := p.Replicas[0]
 		if p.Leader >= 0 && p.Leader != to && slices.Contains(p.ISR, to) && s.IsLive(to) {
-			found = append(found, election{p.Topic, p.Partition, p.Leader, to})
+			found = append(found, election{Topic: p.Topic, Partition: p.Partition, From: p.Leader, To: to})
 		}
 	}
 	return found
@@ -94,7 +94,7 @@ func planUncleanElections(s *ops.State, chosen []*ops.Partition, lists map[proto
 		known := lists[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
 		candidates := slices.Concat(known.Leaders, known.LastKnown, p.Replicas)
 		if i := slices.IndexFunc(candidates, s.IsLive); p.Leader < 0 && i >= 0 {
-			found = append(found, election{p.Topic, p.Partition, p.Leader, candidates[i]})
+			found = append(found, election{Topic: p.Topic, Partition: p.Partition, From: p.Leader, To: candidates[i]})
 		}
 	}
 	return found

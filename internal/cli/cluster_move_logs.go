@@ -90,7 +90,7 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 	moves, total := []logMove{}, int64(0)
 	for _, p := range dirs[from].Topics.Sorted() {
 		if !p.IsFuture && (len(topics) == 0 || slices.Contains(topics, p.Topic)) {
-			moves = append(moves, logMove{p.Topic, p.Partition, p.Size})
+			moves = append(moves, logMove{Topic: p.Topic, Partition: p.Partition, SizeBytes: p.Size})
 			total += p.Size
 		}
 	}

@@ -74,7 +74,7 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		if b.Address == "" {
 			state = "unknown"
 		}
-		out.Brokers = append(out.Brokers, brokerStatus{b.ID, b.Address, b.Rack, state, s.Quorum.Role(b.ID), leads[b.ID], replicas[b.ID], inSync[b.ID], slices.Contains(s.Drained, b.ID)})
+		out.Brokers = append(out.Brokers, brokerStatus{ID: b.ID, Address: b.Address, Rack: b.Rack, State: state, Metadata: s.Quorum.Role(b.ID), Leads: leads[b.ID], Replicas: replicas[b.ID], InSync: inSync[b.ID], Drained: slices.Contains(s.Drained, b.ID)})
 	}
 	if q := s.Quorum; q != nil {
 		for _, v := range q.Voters {

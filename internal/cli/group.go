@@ -40,7 +40,7 @@ func groupListCommand() *command {
 				listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
 				rows := []row{}
 				for _, g := range listed {
-					rows = append(rows, row{g.ID, g.State, g.Type, g.ProtocolType, g.Coordinator.NodeID})
+					rows = append(rows, row{Group: g.ID, State: g.State, Type: g.Type, ProtocolType: g.ProtocolType, Coordinator: g.Coordinator.NodeID})
 				}
 				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
 				for _, r := range rows {

@@ -34,7 +34,7 @@ func newOperator(t *testing.T, brokers []*brokertest.Broker) *operator {
 	for _, b := range brokers {
 		addresses = append(addresses, b.Address())
 	}
-	return &operator{t, brokers, strings.Join(addresses, ",")}
+	return &operator{t: t, brokers: brokers, bootstrap: strings.Join(addresses, ",")}
 }
 
 // run expects an exit code and returns what was printed.

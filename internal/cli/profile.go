@@ -117,7 +117,7 @@ func profileListCommand() *command {
 					errs = append(errs, &session.Failure{Cause: err})
 					continue
 				}
-				r := row{name, p.Address(), p.IsProtected(), name == chosen}
+				r := row{Name: name, Bootstrap: p.Address(), Protected: p.IsProtected(), Current: name == chosen}
 				rows = append(rows, r)
 				t.addRow(textIf(r.Current, "*"), r.Name, r.Bootstrap, textIf(r.Protected, "protected"))
 			}

@@ -41,7 +41,7 @@ type schemaRow struct {
 }
 
 func newSchemaRow(s sr.SubjectSchema) schemaRow {
-	return schemaRow{s.Subject, s.Version, s.ID, s.Type.String(), s.Schema.Schema}
+	return schemaRow{Subject: s.Subject, Version: s.Version, ID: s.ID, Type: s.Type.String(), Schema: s.Schema.Schema}
 }
 
 // addRegistryFlag adds the flag for the address of the schema registry.

@@ -61,7 +61,7 @@ func topicListCommand() *command {
 					if d.IsInternal && !internal {
 						continue
 					}
-					r := row{d.Topic, ops.FormatTopicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal, mirrors[d.Topic]}
+					r := row{Name: d.Topic, ID: ops.FormatTopicID(d.ID), Partitions: len(d.Partitions), ReplicationFactor: d.Partitions.NumReplicas(), Internal: d.IsInternal, Mirror: mirrors[d.Topic]}
 					rows = append(rows, r)
 					t.addRow(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor), textIf(r.Mirror != "", "read-only mirror"))
 				}
@@ -128,7 +128,7 @@ func topicCreateCommand() *command {
 						errs = append(errs, err)
 						continue
 					}
-					results = append(results, result{t.Topic, ops.FormatTopicID(t.TopicID), !o.validateOnly, t.NumPartitions, t.ReplicationFactor})
+					results = append(results, result{Name: t.Topic, ID: ops.FormatTopicID(t.TopicID), Created: !o.validateOnly, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor})
 					verb := "created topic "
 					if o.validateOnly {
 						verb = "could create topic "

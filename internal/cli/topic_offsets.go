@@ -74,7 +74,7 @@ func (e *env) showOffsetRanges(ctx context.Context, a *admin, names []string, wa
 			errs = append(errs, session.WrapFailure(err, "cannot list offsets of %s-%d", first.Topic, first.Partition))
 			continue
 		}
-		rows = append(rows, row{first.Topic, first.Partition, first.Offset, last.Offset})
+		rows = append(rows, row{Topic: first.Topic, Partition: first.Partition, Start: first.Offset, End: last.Offset})
 		t.addRow(first.Topic, formatNumber(first.Partition), formatNumber(first.Offset), formatNumber(last.Offset), formatNumber(last.Offset-first.Offset))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
@@ -102,7 +102,7 @@ func (e *env) showOffsetsAt(ctx context.Context, a *admin, names []string, at st
 			errs = append(errs, session.WrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
 			continue
 		}
-		rows = append(rows, row{o.Topic, o.Partition, o.Offset, o.Timestamp, o.LeaderEpoch})
+		rows = append(rows, row{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Timestamp: o.Timestamp, LeaderEpoch: o.LeaderEpoch})
 		t.addRow(o.Topic, formatNumber(o.Partition), session.OrDash(o.Offset), formatTimestamp(o.Timestamp))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
@@ -201,7 +201,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 			errs = append(errs, session.WrapFailure(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
 			continue
 		}
-		rows = append(rows, row{r.Topic, r.Partition, r.LowWatermark})
+		rows = append(rows, row{Topic: r.Topic, Partition: r.Partition, Start: r.LowWatermark})
 		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.LowWatermark))
 	}
 	if len(rows) > 0 {

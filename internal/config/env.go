@@ -20,7 +20,7 @@ func keyVariables(environ []string) []keyVariable {
 	var bitnami, others []keyVariable
 	for _, e := range slices.Sorted(slices.Values(environ)) {
 		name, value, _ := strings.Cut(e, "=")
-		switch v := (keyVariable{name, environmentKey(name), value}); {
+		switch v := (keyVariable{name: name, key: environmentKey(name), value: value}); {
 		case v.key == "" || isServiceVariable(name, value):
 		case v.isBitnami():
 			bitnami = append(bitnami, v)

@@ -75,7 +75,7 @@ func (c tieringCluster) listOffsets(ctx context.Context, partitions []protocol.T
 	responses := make(chan response, len(partitions))
 	searcher := c.n.broker.Parts().Offsets
 	for _, p := range partitions {
-		done := func(offset int64, err error) { responses <- response{p, offset, err} }
+		done := func(offset int64, err error) { responses <- response{partition: p, offset: offset, err: err} }
 		searcher.Search(brokerclient.OffsetSearch{Partition: p, Timestamp: timestamp, Done: done})
 	}
 	offsets := make(map[protocol.TopicPartition]int64, len(partitions))

@@ -90,7 +90,7 @@ func (b *imageBuilder) clearEligible(r *kraftlog.ClearEligible) error {
 		}
 		for n, p := range t.Partitions {
 			if next := r.Apply(p); next != p {
-				changes = append(changes, change{t.ID, int32(n), next})
+				changes = append(changes, change{topic: t.ID, number: int32(n), state: next})
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func (n *memoryNetwork) node(address string) *memoryNode {
 	if n.nodes == nil {
 		n.nodes = map[string]*memoryNode{}
 	}
-	node := &memoryNode{n, address, make(chan net.Conn), make(chan struct{})}
+	node := &memoryNode{network: n, address: address, conns: make(chan net.Conn), closed: make(chan struct{})}
 	n.nodes[address] = node
 	return node
 }
@@ -296,7 +296,7 @@ func TestANodeOfAClusterIsNotOpenedAlone(t *testing.T) {
 func TestEntriesOfADeposedControllerAreVoid(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	epoch := s.Image().ControllerEpoch()
-	old := entry{controllerEpoch: epoch - 1, request: requestID{9, 9, 1}, records: []metadata.Record{&metadata.FeatureRecord{Name: "x", Level: 1}}}
+	old := entry{controllerEpoch: epoch - 1, request: requestID{node: 9, incarnation: 9, sequence: 1}, records: []metadata.Record{&metadata.FeatureRecord{Name: "x", Level: 1}}}
 	future := s.raft.Apply(old.append(nil), 0)
 	if err := future.Error(); err != nil {
 		t.Fatal(err)

@@ -58,111 +58,111 @@ type (
 
 // The commands. Each must also be listed in allCommands, so that other nodes can call it.
 var (
-	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{1, true,
-		func(c *decider, m *image, _ int64, in metadata.CreateTopics) (records, []metadata.CreateTopicResult, error) {
+	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{number: 1, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.CreateTopics) (records, []metadata.CreateTopicResult, error) {
 			r, out := c.CreateTopics(m, in)
 			return r, out, nil
 		}}
-	deleteTopicsCommand = &command[[]metadata.TopicRef, []metadata.DeleteTopicResult]{2, true,
-		func(c *decider, m *image, _ int64, in []metadata.TopicRef) (records, []metadata.DeleteTopicResult, error) {
+	deleteTopicsCommand = &command[[]metadata.TopicRef, []metadata.DeleteTopicResult]{number: 2, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in []metadata.TopicRef) (records, []metadata.DeleteTopicResult, error) {
 			r, out := c.DeleteTopics(m, in)
 			return r, out, nil
 		}}
-	createPartitionsCommand = &command[metadata.CreatePartitions, []metadata.TopicResult]{3, true,
-		func(c *decider, m *image, _ int64, in metadata.CreatePartitions) (records, []metadata.TopicResult, error) {
+	createPartitionsCommand = &command[metadata.CreatePartitions, []metadata.TopicResult]{number: 3, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.CreatePartitions) (records, []metadata.TopicResult, error) {
 			r, out := c.CreatePartitions(m, in)
 			return r, out, nil
 		}}
-	alterPartitionCommand = &command[metadata.AlterPartition, []metadata.AlterPartitionResult]{4, false,
-		func(c *decider, m *image, _ int64, in metadata.AlterPartition) (records, []metadata.AlterPartitionResult, error) {
+	alterPartitionCommand = &command[metadata.AlterPartition, []metadata.AlterPartitionResult]{number: 4, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in metadata.AlterPartition) (records, []metadata.AlterPartitionResult, error) {
 			return c.AlterPartition(m, in)
 		}}
-	electLeadersCommand = &command[metadata.ElectLeaders, []metadata.PartitionResult]{5, true,
-		func(c *decider, m *image, _ int64, in metadata.ElectLeaders) (records, []metadata.PartitionResult, error) {
+	electLeadersCommand = &command[metadata.ElectLeaders, []metadata.PartitionResult]{number: 5, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.ElectLeaders) (records, []metadata.PartitionResult, error) {
 			return c.ElectLeaders(m, in)
 		}}
-	reassignCommand = &command[metadata.AlterReassignments, []metadata.PartitionResult]{6, true,
-		func(c *decider, m *image, _ int64, in metadata.AlterReassignments) (records, []metadata.PartitionResult, error) {
+	reassignCommand = &command[metadata.AlterReassignments, []metadata.PartitionResult]{number: 6, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.AlterReassignments) (records, []metadata.PartitionResult, error) {
 			r, out := c.AlterPartitionReassignments(m, in)
 			return r, out, nil
 		}}
-	assignDirsCommand = &command[metadata.AssignReplicasToDirs, []metadata.AssignDirResult]{7, false,
-		func(c *decider, m *image, _ int64, in metadata.AssignReplicasToDirs) (records, []metadata.AssignDirResult, error) {
+	assignDirsCommand = &command[metadata.AssignReplicasToDirs, []metadata.AssignDirResult]{number: 7, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in metadata.AssignReplicasToDirs) (records, []metadata.AssignDirResult, error) {
 			return c.AssignReplicasToDirs(m, in)
 		}}
-	incrementalAlterConfigsCommand = &command[metadata.IncrementalAlterConfigs, []metadata.ConfigResult]{8, true,
-		func(c *decider, m *image, _ int64, in metadata.IncrementalAlterConfigs) (records, []metadata.ConfigResult, error) {
+	incrementalAlterConfigsCommand = &command[metadata.IncrementalAlterConfigs, []metadata.ConfigResult]{number: 8, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.IncrementalAlterConfigs) (records, []metadata.ConfigResult, error) {
 			r, out := c.IncrementalAlterConfigs(m, in)
 			return r, out, nil
 		}}
-	alterConfigsCommand = &command[metadata.AlterConfigs, []metadata.ConfigResult]{9, true,
-		func(c *decider, m *image, _ int64, in metadata.AlterConfigs) (records, []metadata.ConfigResult, error) {
+	alterConfigsCommand = &command[metadata.AlterConfigs, []metadata.ConfigResult]{number: 9, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.AlterConfigs) (records, []metadata.ConfigResult, error) {
 			r, out := c.AlterConfigs(m, in)
 			return r, out, nil
 		}}
-	registerBrokerCommand = &command[metadata.BrokerRegistration, int64]{10, false,
-		func(c *decider, m *image, version int64, in metadata.BrokerRegistration) (records, int64, error) {
+	registerBrokerCommand = &command[metadata.BrokerRegistration, int64]{number: 10, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, version int64, in metadata.BrokerRegistration) (records, int64, error) {
 			return c.RegisterBroker(m, in, version)
 		}}
-	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{11, false,
-		func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
+	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		}}
-	unregisterBrokerCommand = &command[unregisterBroker, noResult]{12, true,
-		func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
+	unregisterBrokerCommand = &command[unregisterBroker, noResult]{number: 12, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
 			r, err := c.UnregisterBroker(m, in.ID)
 			return r, noResult{}, err
 		}}
-	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{13, false,
-		func(c *decider, m *image, _ int64, in allocateIDs) (records, metadata.ProducerIDBlock, error) {
+	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{number: 13, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in allocateIDs) (records, metadata.ProducerIDBlock, error) {
 			return c.AllocateProducerIDs(m, in.Broker, in.Epoch)
 		}}
-	updateFeaturesCommand = &command[updateFeatures, []metadata.FeatureResult]{14, true,
-		func(c *decider, m *image, _ int64, in updateFeatures) (records, []metadata.FeatureResult, error) {
+	updateFeaturesCommand = &command[updateFeatures, []metadata.FeatureResult]{number: 14, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in updateFeatures) (records, []metadata.FeatureResult, error) {
 			r, out := c.UpdateFeatures(m, in.Updates, in.Nodes, in.ValidateOnly)
 			return r, out, nil
 		}}
-	alterQuotasCommand = &command[alterQuotas, []metadata.QuotaResult]{15, true,
-		func(c *decider, m *image, _ int64, in alterQuotas) (records, []metadata.QuotaResult, error) {
+	alterQuotasCommand = &command[alterQuotas, []metadata.QuotaResult]{number: 15, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in alterQuotas) (records, []metadata.QuotaResult, error) {
 			r, out := c.AlterClientQuotas(m, in.Alterations, in.ValidateOnly)
 			return r, out, nil
 		}}
-	alterScramCommand = &command[alterScram, []metadata.UserResult]{16, true,
-		func(c *decider, m *image, _ int64, in alterScram) (records, []metadata.UserResult, error) {
+	alterScramCommand = &command[alterScram, []metadata.UserResult]{number: 16, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in alterScram) (records, []metadata.UserResult, error) {
 			r, out := c.AlterUserScramCredentials(m, in.Deletions, in.Upsertions)
 			return c.WithPasswordTimes(r), out, nil
 		}}
-	createACLsCommand = &command[[]metadata.ACL, []error]{17, true,
-		func(c *decider, m *image, _ int64, in []metadata.ACL) (records, []error, error) {
+	createACLsCommand = &command[[]metadata.ACL, []error]{number: 17, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in []metadata.ACL) (records, []error, error) {
 			r, out := c.CreateACLs(m, in)
 			return r, out, nil
 		}}
-	deleteACLsCommand = &command[[]acl.Filter, []metadata.ACLDeletion]{18, true,
-		func(c *decider, m *image, _ int64, in []acl.Filter) (records, []metadata.ACLDeletion, error) {
+	deleteACLsCommand = &command[[]acl.Filter, []metadata.ACLDeletion]{number: 18, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in []acl.Filter) (records, []metadata.ACLDeletion, error) {
 			r, out := c.DeleteACLs(m, in)
 			return r, out, nil
 		}}
-	createTokenCommand = &command[metadata.DelegationToken, noResult]{19, true,
-		func(c *decider, m *image, _ int64, in metadata.DelegationToken) (records, noResult, error) {
+	createTokenCommand = &command[metadata.DelegationToken, noResult]{number: 19, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.DelegationToken) (records, noResult, error) {
 			r, err := c.CreateDelegationToken(m, in)
 			return r, noResult{}, err
 		}}
-	setTokenExpiryCommand = &command[setTokenExpiry, noResult]{20, true,
-		func(c *decider, m *image, _ int64, in setTokenExpiry) (records, noResult, error) {
+	setTokenExpiryCommand = &command[setTokenExpiry, noResult]{number: 20, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in setTokenExpiry) (records, noResult, error) {
 			r, err := c.SetDelegationTokenExpiry(m, in.ID, in.ExpiryTimestampMs)
 			return r, noResult{}, err
 		}}
-	removeTokenCommand = &command[string, noResult]{21, true,
-		func(c *decider, m *image, _ int64, in string) (records, noResult, error) {
+	removeTokenCommand = &command[string, noResult]{number: 21, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in string) (records, noResult, error) {
 			return c.RemoveDelegationToken(m, in), noResult{}, nil
 		}}
-	rotateKeyCommand = &command[metadata.KeyRotation, noResult]{22, true,
-		func(c *decider, m *image, _ int64, in metadata.KeyRotation) (records, noResult, error) {
+	rotateKeyCommand = &command[metadata.KeyRotation, noResult]{number: 22, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.KeyRotation) (records, noResult, error) {
 			r, err := c.RotateKey(m, in)
 			return r, noResult{}, err
 		}}
-	changePasswordCommand = &command[metadata.PasswordChange, int64]{31, true,
-		func(c *decider, m *image, _ int64, in metadata.PasswordChange) (records, int64, error) {
+	changePasswordCommand = &command[metadata.PasswordChange, int64]{number: 31, waitsForAllBrokers: true,
+		decide: func(c *decider, m *image, _ int64, in metadata.PasswordChange) (records, int64, error) {
 			return c.ChangePassword(m, in)
 		}}
 )

@@ -164,7 +164,9 @@ func TestNodeThatOnlyOneOtherCannotReachIsNotFenced(t *testing.T) {
 
 func TestOneVoterOfAMajorityCampaigns(t *testing.T) {
 	servers := []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}, {ID: "4"}, {ID: "5"}, {ID: "6", Suffrage: raft.Nonvoter}}
-	at := func(node string, index uint64) probeResult { return probeResult{node, true, index} }
+	at := func(node string, index uint64) probeResult {
+		return probeResult{Node: node, IsRefused: true, LastIndex: index}
+	}
 	for name, tt := range map[string]struct {
 		own       probeResult
 		witnesses []probeResult

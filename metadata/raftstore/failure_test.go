@@ -49,7 +49,7 @@ func (f failingFile) Sync() error {
 func TestFailedWriteIsReported(t *testing.T) {
 	for name, atSync := range map[string]bool{"write": false, "fsync": true} {
 		t.Run(name, func(t *testing.T) {
-			disk := failingFS{log.OS{}, new(atomic.Bool), atSync}
+			disk := failingFS{FS: log.OS{}, broken: new(atomic.Bool), sync: atSync}
 			dir := t.TempDir()
 			opts := testOptions(t, dir)
 			opts.FS = disk

@@ -25,7 +25,7 @@ func FuzzReadSnapshot(f *testing.F) {
 }
 
 func FuzzParseEntry(f *testing.F) {
-	f.Add((&entry{controllerEpoch: 3, request: requestID{1, 2, 3}}).append(nil))
+	f.Add((&entry{controllerEpoch: 3, request: requestID{node: 1, incarnation: 2, sequence: 3}}).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer fuzzcost.Bound(t, len(b), 64)()
 		parseEntry(b)

@@ -45,13 +45,13 @@ func TestFounderHasWhatWasCommitted(t *testing.T) {
 		founder int32 // 0 if rejected
 	}{
 		{"nothing inherited", []bootstrapCandidate{{3, nil}, {1, nil}, {2, nil}}, 1},
-		{"equal copies", []bootstrapCandidate{{3, &Inherited{1, 5, all}}, {2, &Inherited{1, 5, all}}, {1, nil}}, 2},
-		{"a higher epoch wins over a longer log", []bootstrapCandidate{{1, &Inherited{1, 50, all}}, {2, &Inherited{2, 5, all}}, {3, &Inherited{1, 60, all}}}, 2},
-		{"a longer log of the same epoch", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {2, &Inherited{2, 5, all}}}, 2},
-		{"one of three copies", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {2, nil}, {3, nil}}, 0},
-		{"copies of brokers that had no vote do not count", []bootstrapCandidate{{1, &Inherited{2, 4, all}}, {4, &Inherited{2, 4, all}}, {5, &Inherited{2, 4, all}}}, 0},
-		{"a single node grows", []bootstrapCandidate{{1, nil}, {2, &Inherited{2, 4, []int32{2}}}, {3, nil}}, 2},
-		{"no voters are named", []bootstrapCandidate{{1, nil}, {2, &Inherited{2, 4, nil}}}, 2},
+		{"equal copies", []bootstrapCandidate{{3, &Inherited{Epoch: 1, End: 5, Voters: all}}, {2, &Inherited{Epoch: 1, End: 5, Voters: all}}, {1, nil}}, 2},
+		{"a higher epoch wins over a longer log", []bootstrapCandidate{{1, &Inherited{Epoch: 1, End: 50, Voters: all}}, {2, &Inherited{Epoch: 2, End: 5, Voters: all}}, {3, &Inherited{Epoch: 1, End: 60, Voters: all}}}, 2},
+		{"a longer log of the same epoch", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {2, &Inherited{Epoch: 2, End: 5, Voters: all}}}, 2},
+		{"one of three copies", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {2, nil}, {3, nil}}, 0},
+		{"copies of brokers that had no vote do not count", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {4, &Inherited{Epoch: 2, End: 4, Voters: all}}, {5, &Inherited{Epoch: 2, End: 4, Voters: all}}}, 0},
+		{"a single node grows", []bootstrapCandidate{{1, nil}, {2, &Inherited{Epoch: 2, End: 4, Voters: []int32{2}}}, {3, nil}}, 2},
+		{"no voters are named", []bootstrapCandidate{{1, nil}, {2, &Inherited{Epoch: 2, End: 4, Voters: nil}}}, 2},
 	} {
 		founder, err := chooseFounder(test.known)
 		if founder != test.founder || (err != nil) != (test.founder == 0) {

@@ -150,7 +150,7 @@ func TestOlderProgramSaysWhyItCannotStart(t *testing.T) {
 
 func TestEntryThatCannotBeAppliedFailsTheStore(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
-	e := entry{controllerEpoch: s.Image().ControllerEpoch(), request: requestID{9, 9, 1}}
+	e := entry{controllerEpoch: s.Image().ControllerEpoch(), request: requestID{node: 9, incarnation: 9, sequence: 1}}
 	oneRecordOfType127 := []byte{1, 127, 0, 0}
 	if err := s.Raft().Apply(append(e.appendHeader(nil), oneRecordOfType127...), 0).Error(); err != nil {
 		t.Fatal(err)

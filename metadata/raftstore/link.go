@@ -394,7 +394,7 @@ func (l *nodeConnections) call(ctx context.Context, to raft.ServerAddress, proce
 	}
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	c.SetDeadline(deadline)
-	err = writeMessage(c, &callFrame{procedure, max(1, time.Until(deadline).Milliseconds()), body})
+	err = writeMessage(c, &callFrame{Procedure: procedure, TimeoutMs: max(1, time.Until(deadline).Milliseconds()), Body: body})
 	if err == nil {
 		err = readMessage(c.in, maxFrameBytes, &reply)
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-var changeMirrorCommand = &command[metadata.MirrorChange, []error]{30, true,
-	func(c *decider, m *image, version int64, in metadata.MirrorChange) (records, []error, error) {
+var changeMirrorCommand = &command[metadata.MirrorChange, []error]{number: 30, waitsForAllBrokers: true,
+	decide: func(c *decider, m *image, version int64, in metadata.MirrorChange) (records, []error, error) {
 		return c.ChangeMirror(m, in, version)
 	}}
 

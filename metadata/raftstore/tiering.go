@@ -8,18 +8,18 @@ import (
 )
 
 var (
-	changeRemoteLogsCommand = &command[[]metadata.RemoteLogChange, []error]{23, false,
-		func(c *decider, m *image, _ int64, in []metadata.RemoteLogChange) (records, []error, error) {
+	changeRemoteLogsCommand = &command[[]metadata.RemoteLogChange, []error]{number: 23, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in []metadata.RemoteLogChange) (records, []error, error) {
 			r, out := c.ChangeRemoteLogs(m, in)
 			return r, out, nil
 		}}
-	createObjectKeyCommand = &command[protocol.UUID, noResult]{24, false,
-		func(c *decider, m *image, _ int64, in protocol.UUID) (records, noResult, error) {
+	createObjectKeyCommand = &command[protocol.UUID, noResult]{number: 24, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in protocol.UUID) (records, noResult, error) {
 			r, err := c.CreateObjectKey(m, in)
 			return r, noResult{}, err
 		}}
-	changeBucketCommand = &command[metadata.BucketOwnership, noResult]{25, false,
-		func(c *decider, m *image, _ int64, in metadata.BucketOwnership) (records, noResult, error) {
+	changeBucketCommand = &command[metadata.BucketOwnership, noResult]{number: 25, waitsForAllBrokers: false,
+		decide: func(c *decider, m *image, _ int64, in metadata.BucketOwnership) (records, noResult, error) {
 			r, err := c.ChangeBucketOwnership(m, in)
 			return r, noResult{}, err
 		}}

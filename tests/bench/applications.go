@@ -49,7 +49,7 @@ type loadResult struct {
 }
 
 var applications = func() []application {
-	orders := application{"orders", "orders: 12 partitions, zstd, 20,000 records a second", 1, 12, "zstd", 20_000, 4, 2, 5 * time.Millisecond, false, false, runFranzGo}
+	orders := application{name: "orders", label: "orders: 12 partitions, zstd, 20,000 records a second", brokers: 1, partitions: 12, codec: "zstd", rate: 20_000, producers: 4, groups: 2, linger: 5 * time.Millisecond, share: false, tls: false, client: runFranzGo}
 	variant := func(base application, name, label string, change func(*application)) application {
 		base.name, base.label = name, label
 		change(&base)
@@ -85,7 +85,7 @@ func applicationScenarios(brokers int) []clusterScenario {
 	var list []clusterScenario
 	for _, a := range applications {
 		if a.brokers == brokers {
-			list = append(list, clusterScenario{a.name, a.label, a.run})
+			list = append(list, clusterScenario{name: a.name, about: a.label, run: a.run})
 		}
 	}
 	if brokers > 1 {

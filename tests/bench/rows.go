@@ -49,9 +49,9 @@ func applicationRows() []row {
 	cost := []row{{label: "Applications: CPU time for a record"}}
 	latency := []row{{label: "Applications: producer to consumer, p99"}}
 	for _, a := range applications {
-		cost = append(cost, row{a.label, a.name, "µs", lower})
+		cost = append(cost, row{label: a.label, figure: a.name, unit: "µs", better: lower})
 		if a.groups > 0 {
-			latency = append(latency, row{a.label, a.name + ": p99", "ms", lower})
+			latency = append(latency, row{label: a.label, figure: a.name + ": p99", unit: "ms", better: lower})
 		}
 	}
 	return slices.Concat(cost, latency, []row{

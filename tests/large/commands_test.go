@@ -47,7 +47,7 @@ func (c *cluster) writeInputs(t *testing.T) {
 	for _, name := range c.topics.names() {
 		topics = append(topics, topic{name})
 		for p := range c.partitionsEach {
-			partitions = append(partitions, partition{name, p, []int{1, 2}})
+			partitions = append(partitions, partition{Topic: name, Partition: p, Replicas: []int{1, 2}})
 		}
 	}
 	for name, content := range map[string]any{

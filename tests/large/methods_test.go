@@ -26,11 +26,11 @@ type call struct {
 }
 
 func single[In, Out any](m adminapi.Method[In, Out], in In, checks ...check) call {
-	return call{m.Info, func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.Call(ctx, b, in) }, checks}
+	return call{method: m.Info, send: func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.Call(ctx, b, in) }, checks: checks}
 }
 
 func paged[In, Item any](m adminapi.Paged[In, Item], in In, checks ...check) call {
-	return call{m.Info(), func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.All(ctx, b, in) }, checks}
+	return call{method: m.Info(), send: func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.All(ctx, b, in) }, checks: checks}
 }
 
 // forTopics calls a method as often as it takes to name all topics.
@@ -46,7 +46,7 @@ func forTopics[Out any](m adminapi.Method[adminapi.Topics, Out], topics []string
 		}
 		return responses, nil
 	}
-	return call{m.Info, send, checks}
+	return call{method: m.Info, send: send, checks: checks}
 }
 
 // mirrorStep calls a step for all topics of a family, in their present state.
@@ -64,7 +64,7 @@ func mirrorStep(m adminapi.Method[mirrorapi.Topics, mirrorapi.Report], topics fa
 		}
 		return m.Call(ctx, b, in)
 	}
-	return call{m.Info, send, checks}
+	return call{method: m.Info, send: send, checks: checks}
 }
 
 // calls has the methods that change nothing.

@@ -170,7 +170,7 @@ func (k *kdc) ask(principal, of, service string) (*ticket, error) {
 		return nil, err
 	}
 	t, key, err := c.GetServiceTicket(service)
-	return &ticket{t, key, of, c.Credentials.CName()}, err
+	return &ticket{ticket: t, key: key, realm: of, client: c.Credentials.CName()}, err
 }
 
 // forge makes a ticket as only the KDC could, with the service's own key: for what a KDC
@@ -187,7 +187,7 @@ func (k *kdc) forge(principal, of string, start, end time.Time) (*ticket, error)
 		kvno = max(kvno, int(e.KVNO))
 	}
 	t, key, err := messages.NewTicket(clientName, of, serviceName, realm, types.NewKrbFlags(), keys, etypeID.AES256_CTS_HMAC_SHA1_96, kvno, start, start, end, end)
-	return &ticket{t, key, of, clientName}, err
+	return &ticket{ticket: t, key: key, realm: of, client: clientName}, err
 }
 
 // firstToken is the start of a GSSAPI exchange without mutual authentication.

@@ -435,7 +435,7 @@ func partsOf(checks []check) (parts []string) {
 
 // check notes what came of one thing.
 func (m *matrix) check(part, name string, err error) {
-	m.checks = append(m.checks, check{part, name, err})
+	m.checks = append(m.checks, check{part: part, name: name, err: err})
 	mark := "ok"
 	if err != nil {
 		m.failed++

@@ -30,7 +30,7 @@ func Compile(text string) (*Regexp, error) {
 	if err != nil {
 		return nil, fmt.Errorf("regular expression %q: %w", text, err)
 	}
-	return &Regexp{pattern, text, folds, find, full}, nil
+	return &Regexp{pattern: pattern, text: text, folds: folds, find: find, full: full}, nil
 }
 
 // Check returns an error for the few texts that Java and RE2 may match differently. Such a text contains a character that is

@@ -53,12 +53,12 @@ func TestPartitionAsApacheKafka(t *testing.T) {
 	batch := Range{First: 0, Last: 9}
 	for i, step := range []struct{ have, want string }{
 		{acquire(p, "a", 0, 500, batch), "0-9 x1"},
-		{ack(t, p, "a", Acknowledgement{0, 3, []int8{Accept}}, Acknowledgement{4, 5, []int8{Free}}, Acknowledgement{6, 6, []int8{Reject}}),
+		{ack(t, p, "a", Acknowledgement{First: 0, Last: 3, Types: []int8{Accept}}, Acknowledgement{First: 4, Last: 5, Types: []int8{Free}}, Acknowledgement{First: 6, Last: 6, Types: []int8{Reject}}),
 			"start 0 finished 5: 0-3 s2 x1 4-5 s0 x1 6-6 s4 x1"},
 		{acquire(p, "b", 0, 500, batch), "4-5 x2"},
-		{ack(t, p, "b", Acknowledgement{4, 5, []int8{Accept, Free}}), "start 4 finished 2: 4-4 s2 x2 5-5 s0 x2"},
+		{ack(t, p, "b", Acknowledgement{First: 4, Last: 5, Types: []int8{Accept, Free}}), "start 4 finished 2: 4-4 s2 x2 5-5 s0 x2"},
 		{acquire(p, "b", 0, 500, batch), "5-5 x3"},
-		{ack(t, p, "b", Acknowledgement{7, 7, []int8{Accept}}), errNotOwner.Error()},
+		{ack(t, p, "b", Acknowledgement{First: 7, Last: 7, Types: []int8{Accept}}), errNotOwner.Error()},
 		{show(p.Tick(15_000, limits).Batches), "5-5 x3 7-9 x1"},
 	} {
 		if step.have != step.want {
@@ -220,7 +220,7 @@ func (m *lockModel) changeLeader() {
 	state := State{StartOffset: m.storedStart}
 	for i := m.storedStart; i < int64(len(m.log)); i++ {
 		if b, ok := m.stored[i]; ok {
-			state.Batches = append(state.Batches, Batch{i, i, b.State, b.Deliveries})
+			state.Batches = append(state.Batches, Batch{First: i, Last: i, State: b.State, Deliveries: b.Deliveries})
 		}
 	}
 	m.p = NewPartition(state)
@@ -254,7 +254,7 @@ func (m *lockModel) acquire(member string) {
 			if !x.exists || x.state != Available || b.Deliveries != x.deliveries+1 || i < m.start {
 				t.Fatalf("%s acquires %d, delivery %d, of %+v", member, i, b.Deliveries, x)
 			}
-			*x = record{true, Acquired, b.Deliveries, member, m.nowMs + m.limits.LockMs}
+			*x = record{exists: true, state: Acquired, deliveries: b.Deliveries, holder: member, lockMs: m.nowMs + m.limits.LockMs}
 			count++
 		}
 	}

@@ -73,7 +73,7 @@ func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, er
 	var found []Found
 	for _, t := range candidates {
 		if d := known[t.ProducerID]; unchanged[t] && !coordinatorWillWriteMarker(d, t) {
-			found = append(found, Found{t, d.TransactionalID, d.State})
+			found = append(found, Found{Transaction: t, TransactionalID: d.TransactionalID, State: d.State})
 		}
 	}
 	return found, nil

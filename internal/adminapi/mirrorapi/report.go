@@ -248,7 +248,7 @@ func (t Topic) CopiedEnds() []End {
 	}
 	var ends []End
 	for _, p := range t.Led {
-		ends = append(ends, End{p.Partition, p.End, p.Loss()})
+		ends = append(ends, End{Partition: p.Partition, Offset: p.End, PartitionLoss: p.Loss()})
 	}
 	return ends
 }

@@ -31,7 +31,7 @@ func TestBudgetLeavesAShareForOthers(t *testing.T) {
 			t.Errorf("owner %d gets nothing", i)
 		}
 	}
-	if u := b.Usage(); u.HeldBytes > u.LimitBytes || u.Owners[0] != (Holding{"first", 7000, true}) {
+	if u := b.Usage(); u.HeldBytes > u.LimitBytes || u.Owners[0] != (Holding{Owner: "first", Bytes: 7000, IsRejected: true}) {
 		t.Errorf("usage: %+v", u)
 	}
 	a.Close()

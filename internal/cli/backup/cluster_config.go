@@ -94,7 +94,7 @@ func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []s
 	users, err := source.admin().DescribeUserSCRAMs(ctx)
 	for _, u := range users.Sorted() {
 		for _, credential := range u.CredInfos {
-			c.Users = append(c.Users, User{u.User, credential.Mechanism.String(), credential.Iterations})
+			c.Users = append(c.Users, User{User: u.User, Mechanism: credential.Mechanism.String(), Iterations: credential.Iterations})
 		}
 	}
 	return warnings, wrapError(err, "cannot list users")

@@ -427,7 +427,7 @@ func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Sche
 		return err
 	}
 	var resp registered
-	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{s.Content, s.ID, s.Version}, &resp)
+	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{Content: s.Content, ID: s.ID, Version: s.Version}, &resp)
 	if err == nil && resp.ID != s.ID {
 		err = fmt.Errorf("the registry has given it the id %d", resp.ID)
 	}

@@ -44,7 +44,7 @@ type Report struct {
 }
 
 func (r *Report) add(area string, status Status, do, format string, args ...any) {
-	r.Checks = append(r.Checks, Check{area, status, fmt.Sprintf(format, args...), do})
+	r.Checks = append(r.Checks, Check{Area: area, Status: status, Text: fmt.Sprintf(format, args...), Do: do})
 }
 
 // Count returns the number of checks with status s.

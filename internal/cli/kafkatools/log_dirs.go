@@ -100,7 +100,7 @@ func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 		}
 		for _, p := range dir.Topics.Sorted() {
 			if len(topics) == 0 || slices.Contains(topics, p.Topic) {
-				d.Partitions = append(d.Partitions, kafkaLogDirPartition{fmt.Sprintf("%s-%d", p.Topic, p.Partition), p.Size, p.OffsetLag, p.IsFuture})
+				d.Partitions = append(d.Partitions, kafkaLogDirPartition{Partition: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Size: p.Size, OffsetLag: p.OffsetLag, IsFuture: p.IsFuture})
 			}
 		}
 		all = append(all, d)

@@ -466,7 +466,7 @@ func logDirTargets(plan []ops.Move) []logDirTarget {
 	for _, m := range plan {
 		for i, dir := range m.LogDirs {
 			if dir != "any" {
-				all = append(all, logDirTarget{m.To[i], m.Partition, m.Topic, dir})
+				all = append(all, logDirTarget{broker: m.To[i], partition: m.Partition, topic: m.Topic, dir: dir})
 			}
 		}
 	}

@@ -43,7 +43,7 @@ var ErrUnknown = errors.New("unknown type of record")
 
 // Append appends the key or the value of a record to dst as JSON. b holds the bytes that follow the type and version.
 func Append(dst []byte, family Family, kind int16, key bool, version int16, b []byte) ([]byte, error) {
-	m, ok := records[definitionID{family, kind, key}]
+	m, ok := records[definitionID{family: family, kind: kind, key: key}]
 	if !ok {
 		return dst, ErrUnknown
 	}
@@ -62,7 +62,7 @@ func Append(dst []byte, family Family, kind int16, key bool, version int16, b []
 // MetadataName returns the name of a metadata record type as Apache Kafka prints it, such as TOPIC_RECORD.
 func MetadataName(kind int16) string {
 	var s strings.Builder
-	for i, c := range records[definitionID{Metadata, kind, false}].Name {
+	for i, c := range records[definitionID{family: Metadata, kind: kind, key: false}].Name {
 		if i > 0 && unicode.IsUpper(c) {
 			s.WriteByte('_')
 		}

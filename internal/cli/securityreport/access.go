@@ -43,7 +43,7 @@ func (r *Report) addAccess(c *cluster) {
 		case b.Authorizer != nil && c.acls == nil:
 			r.addMissing("Who can do what on broker %d: the ACLs could not be read.", b.ID)
 		default:
-			r.Access = append(r.Access, Access{[]int32{b.ID}, allPermissions(b.Authorizer, c.acls, c.topics), b.Authorizer})
+			r.Access = append(r.Access, Access{Brokers: []int32{b.ID}, Permissions: allPermissions(b.Authorizer, c.acls, c.topics), settings: b.Authorizer})
 		}
 	}
 }
@@ -64,7 +64,7 @@ func (r *Report) addOtherACLs(c *cluster) {
 // allPermissions returns the permissions on the cluster and on the topics. Topics with equal permissions share an entry.
 func allPermissions(settings *facts.Authorizer, acls *acl.Snapshot, topics []Topic) []Permission {
 	everything := func(principal, through string) Permission {
-		return Permission{principal, acl.Wildcard, []string{acl.All.Name()}, []string{through}, true, []string{acl.Wildcard}}
+		return Permission{Principal: principal, Host: acl.Wildcard, Operations: []string{acl.All.Name()}, Through: []string{through}, Cluster: true, Topics: []string{acl.Wildcard}}
 	}
 	switch {
 	case settings == nil:

@@ -165,7 +165,7 @@ func exportACLs(s *State) (entries []aclEntry) {
 		if b.PatternType == acl.Prefixed {
 			name += "*"
 		}
-		key := entryKey{b.Principal, b.Host, strings.Join(operations[b], ","), b.Permission == acl.Deny, needsLiteral}
+		key := entryKey{principal: b.Principal, host: b.Host, operations: strings.Join(operations[b], ","), deny: b.Permission == acl.Deny, literal: needsLiteral}
 		if _, exists := index[key]; !exists {
 			index[key] = len(entries)
 			e := aclEntry{Principal: b.Principal, Operations: operations[b], Deny: key.deny, Literal: key.literal}
@@ -218,7 +218,7 @@ func exportSubjects(s *State) (entries []subjectEntry, warnings []string) {
 			version := versionEntry{Type: strings.ToLower(v.Type.String()), Text: v.Schema.Schema, Unchecked: s.Unchecked[SubjectVersion{subject, v.Version}]}
 			for _, ref := range v.References {
 				add(ref.Subject)
-				version.References = append(version.References, referenceEntry{ref.Name, ref.Subject, int32(ref.Version)})
+				version.References = append(version.References, referenceEntry{Name: ref.Name, Subject: ref.Subject, Version: int32(ref.Version)})
 			}
 			if hasOwnMetadata(v.SchemaMetadata) || v.SchemaRuleSet != nil {
 				warnings = append(warnings, fmt.Sprintf("the metadata and rules of version %d of subject %s are left out", v.Version, subject))

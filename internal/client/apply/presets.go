@@ -66,11 +66,11 @@ func (e *aclEntry) grants() (all []grant, problem string) {
 		operations = append(operations, acl.ParseOperation(name))
 	}
 	if e.Cluster {
-		all = append(all, grant{acl.ClusterResource, []string{acl.ClusterName}, operations})
+		all = append(all, grant{kind: acl.ClusterResource, names: []string{acl.ClusterName}, operations: operations})
 	}
 	for _, list := range e.resourceLists() {
 		if len(*list.names) > 0 {
-			all = append(all, grant{list.kind, *list.names, operations})
+			all = append(all, grant{kind: list.kind, names: *list.names, operations: operations})
 		}
 	}
 	if len(all) == 0 {

@@ -184,7 +184,7 @@ func TestRandomPairsOfDeclarations(t *testing.T) {
 	t.Logf("-apply.seed %d", first)
 	for seed := first; counts["pairs"] < *pairCount; seed++ {
 		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			r := &pairRun{t, b, fmt.Sprint("p", seed, "."), counts}
+			r := &pairRun{t: t, b: b, prefix: fmt.Sprint("p", seed, "."), counts: counts}
 			d := &dice{random: rand.New(rand.NewPCG(seed, 0)), choices: map[string]int{}}
 			from := randomFile(d)
 			d.changes = []float64{0.02, 0.05, 0.2, 1}[d.random.IntN(4)]

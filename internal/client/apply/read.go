@@ -322,7 +322,7 @@ func (r *reader) addUser(u userEntry) {
 	for _, mechanism := range u.Mechanisms {
 		login := Login{u.Name, ops.ParseScramMechanism(mechanism)}
 		if r.isFirst(u.At, "user "+login.String()) {
-			r.Credentials = append(r.Credentials, Credential{u.At, login, u.Iterations, u.Password})
+			r.Credentials = append(r.Credentials, Credential{At: u.At, Login: login, Iterations: u.Iterations, Password: u.Password})
 		}
 	}
 }
@@ -381,7 +381,7 @@ func (r *reader) addQuotas(q quotaEntry) {
 		if err != nil || !(value > 0) || math.IsInf(value, 0) {
 			r.problems.Add(v.At, "%s must be a number above 0; producer_byte_rate and consumer_byte_rate may be a size, such as 10MB", key)
 		} else if k := (QuotaKey{q.Entity, key}); r.isFirst(v.At, "quota "+k.String()) {
-			r.Quotas = append(r.Quotas, Quota{v.At, k, value})
+			r.Quotas = append(r.Quotas, Quota{At: v.At, QuotaKey: k, Value: value})
 		}
 	}
 }

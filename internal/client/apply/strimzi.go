@@ -135,7 +135,7 @@ func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) 
 		r.checkOneCluster(at, n)
 		var o strimziObject[kafkaTopicSpec]
 		if r.decode(d, n, &o, "a KafkaTopic", true) {
-			r.addTopic(Topic{at, cmp.Or(o.Spec.TopicName, name), o.Spec.Partitions, o.Spec.Replicas, o.Spec.Config})
+			r.addTopic(Topic{At: at, Name: cmp.Or(o.Spec.TopicName, name), Partitions: o.Spec.Partitions, Replicas: o.Spec.Replicas, Config: o.Spec.Config})
 		}
 	default:
 		r.checkOneCluster(at, n)
@@ -191,7 +191,7 @@ func (r *reader) addKafkaUser(at Position, name string, spec *kafkaUserSpec, inS
 		}
 		limits[strimziQuotas[key]] = value
 	}
-	r.addQuotas(quotaEntry{at, Entity{User: name}, limits})
+	r.addQuotas(quotaEntry{At: at, Entity: Entity{User: name}, Limits: limits})
 }
 
 func (r *reader) addKafkaUserACL(principal string, rule *kafkaUserACL) {

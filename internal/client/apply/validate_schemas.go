@@ -36,7 +36,7 @@ var (
 
 // validateSchemas checks that the new schemas are valid and compatible.
 func (r *run) validateSchemas(ctx context.Context, p *Plan) error {
-	f := &forecast{r, map[string]sr.CompatibilityLevel{}, map[string][]sr.Schema{}, map[string]*presentSubject{}}
+	f := &forecast{run: r, levels: map[string]sr.CompatibilityLevel{}, added: map[string][]sr.Schema{}, existing: map[string]*presentSubject{}}
 	for i := range p.Changes {
 		switch c := &p.Changes[i]; c.step {
 		case setLevel:

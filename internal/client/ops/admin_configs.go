@@ -30,7 +30,7 @@ type ConfigSynonym struct {
 func NewConfigEntry(c *kmsg.DescribeConfigsResponseResourceConfig, docs bool) ConfigEntry {
 	entry := ConfigEntry{Name: c.Name, Value: c.Value, Source: c.Source.String(), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive}
 	for _, s := range c.ConfigSynonyms {
-		entry.Synonyms = append(entry.Synonyms, ConfigSynonym{s.Name, s.Value, s.Source.String()})
+		entry.Synonyms = append(entry.Synonyms, ConfigSynonym{Name: s.Name, Value: s.Value, Source: s.Source.String()})
 	}
 	if docs {
 		entry.Type = c.ConfigType.String()

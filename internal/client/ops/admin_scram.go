@@ -59,7 +59,7 @@ func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredent
 			errs = append(errs, ResponseError(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
 		}
 		for _, c := range r.CredentialInfos {
-			list = append(list, ScramCredential{r.User, kadm.ScramMechanism(c.Mechanism).String(), c.Iterations})
+			list = append(list, ScramCredential{User: r.User, Mechanism: kadm.ScramMechanism(c.Mechanism).String(), Iterations: c.Iterations})
 		}
 	}
 	slices.SortFunc(list, func(x, y ScramCredential) int {

@@ -130,7 +130,7 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 		t := TopicDescription{Name: d.Topic, ID: FormatTopicID(d.ID), Internal: d.IsInternal,
 			ReplicationFactor: d.Partitions.NumReplicas(), SizeBytes: -1, Configs: map[string]string{}}
 		for _, p := range d.Partitions.Sorted() {
-			out := PartitionDescription{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.OfflineReplicas, -1, ""}
+			out := PartitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, Offline: p.OfflineReplicas, SizeBytes: -1, Error: ""}
 			if p.Err != nil {
 				out.Error = p.Err.Error()
 			}

@@ -104,7 +104,9 @@ type cursor struct {
 	err     error        // why the last fetch failed, or nil
 }
 
-func (c *cursor) failure(err error) error { return &ReadError{c.Topic, c.Partition, err} }
+func (c *cursor) failure(err error) error {
+	return &ReadError{Topic: c.Topic, Partition: c.Partition, Err: err}
+}
 
 // noteRetriable notes an error that may pass, and returns nil. It returns any other error.
 func (c *cursor) noteRetriable(err error) error {
@@ -223,7 +225,7 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		mayWithhold = resp.ThrottleMillis > 0
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
-				responses[key{t.Topic, t.TopicID, p.Partition}] = &t.Partitions[i]
+				responses[key{topic: t.Topic, topicID: t.TopicID, partition: p.Partition}] = &t.Partitions[i]
 				mayWithhold = mayWithhold || len(p.RecordBatches) > 0
 			}
 		}

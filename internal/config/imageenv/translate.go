@@ -187,7 +187,7 @@ func (t *translation) mapTopics() {
 			t.warn(variable, "%q is not created: the form is name:partitions:replicas or name:partitions:replicas:cleanup.policy", entry)
 			continue
 		}
-		t.out.Topics = append(t.out.Topics, Topic{fields[0], int32(partitions), int16(factor), fields[3]})
+		t.out.Topics = append(t.out.Topics, Topic{Name: fields[0], Partitions: int32(partitions), ReplicationFactor: int16(factor), CleanupPolicy: fields[3]})
 	}
 }
 

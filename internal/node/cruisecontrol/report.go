@@ -85,12 +85,12 @@ func report(before, now *reading) []value {
 	for topic, totals := range now.topics {
 		for k, total := range totals {
 			if n := rate(before.topics[topic][k], total); n > 0 {
-				values = append(values, value{topicScope, k, protocol.TopicPartition{Topic: topic}, n})
+				values = append(values, value{scope: topicScope, kind: k, TopicPartition: protocol.TopicPartition{Topic: topic}, number: n})
 			}
 		}
 	}
 	for tp, size := range now.sizes {
-		values = append(values, value{partitionScope, partitionSize, tp, float64(size)})
+		values = append(values, value{scope: partitionScope, kind: partitionSize, TopicPartition: tp, number: float64(size)})
 	}
 	return values
 }

@@ -442,7 +442,7 @@ func (f *fetcher) tombstoneLifeMs(ctx context.Context, topic string) (int64, err
 			names[p.Topic] = true
 		}
 		all, err := f.link.source.describeTopics(ctx, f.address, sortedKeys(names), "cleanup.policy", "delete.retention.ms")
-		f.lives = tombstoneLives{all, err, time.Now()}
+		f.lives = tombstoneLives{byTopic: all, err: err, askedAt: time.Now()}
 	}
 	if f.lives.err != nil {
 		return 0, f.lives.err

@@ -70,7 +70,7 @@ func (s *sourceLogs) expectEpoch(q epochQuestion) {
 }
 
 func (s *sourceLogs) of(tp protocol.TopicPartition, at leader) sourcePartition {
-	return sourcePartition{s, tp, at}
+	return sourcePartition{all: s, tp: tp, leader: at}
 }
 
 // sourcePartition implements sourceLog.
@@ -103,7 +103,7 @@ func (p sourcePartition) bounds() (start, highWatermark int64, err error) {
 }
 
 func (p sourcePartition) endOfEpoch(epoch int32) (int32, int64, error) {
-	s, q := p.all, epochQuestion{p.tp, p.leader, epoch}
+	s, q := p.all, epochQuestion{TopicPartition: p.tp, leader: p.leader, epoch: epoch}
 	if _, isKnown := s.epochEnds[q]; !isKnown {
 		s.expectEpoch(q)
 		if s.collectsEpochs {
@@ -153,7 +153,7 @@ func (s *sourceLogs) askForEpochs(address string) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if q, ok := questions[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok {
-				s.epochEnds[q] = epochEnd{p.LeaderEpoch, p.EndOffset, errorOf(p.ErrorCode)}
+				s.epochEnds[q] = epochEnd{epoch: p.LeaderEpoch, offset: p.EndOffset, err: errorOf(p.ErrorCode)}
 			}
 		}
 	}

@@ -120,7 +120,7 @@ func (s *step) eachLed(f func(ledPartition) error) {
 			plog, err := s.leaderLogOf(t, p.Partition)
 			if err == nil {
 				readOffsets(p, plog)
-				err = f(ledPartition{p, t, plog})
+				err = f(ledPartition{Partition: p, topic: t, log: plog})
 			}
 			p.Problem = describe(err)
 		}
@@ -247,7 +247,7 @@ func (s *step) compare(ctx context.Context) error {
 	}
 	logs := &sourceLogs{ctx: ctx, source: s.source}
 	for tp, at := range leaders {
-		logs.expectEpoch(epochQuestion{tp, at, at.epoch})
+		logs.expectEpoch(epochQuestion{TopicPartition: tp, leader: at, epoch: at.epoch})
 	}
 	led := s.ledNow()
 	s.eachLed(func(p ledPartition) error {
@@ -256,7 +256,7 @@ func (s *step) compare(ctx context.Context) error {
 		if !ok {
 			return errors.New(cmp.Or(p.Problem, "it has just got its leader"))
 		}
-		theirs := sourceOffsets{starts[tp].Offset, stable[tp].Offset, ends[tp].Offset}
+		theirs := sourceOffsets{start: starts[tp].Offset, stable: stable[tp].Offset, end: ends[tp].Offset}
 		p.SourceStart, p.SourceEnd = theirs.start, theirs.end
 		if theirs.start < p.Start {
 			s.report.Notes = append(s.report.Notes,

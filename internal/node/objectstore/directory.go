@@ -62,7 +62,7 @@ func openDirectory(o Options, name string) (Store, error) {
 	if filepath.VolumeName(name[1:]) != "" { // file:///C:/store
 		name = name[1:]
 	}
-	return directory{filepath.Clean(name), cmp.Or(o.StallTimeout, defaultStallTimeout), make(chan struct{}, maxDirectoryCalls)}, nil
+	return directory{path: filepath.Clean(name), stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), calls: make(chan struct{}, maxDirectoryCalls)}, nil
 }
 
 // call runs use for about size bytes, unless invalid is an error. If call returns an error, use may still be running.

@@ -73,7 +73,7 @@ func (b *bucket) try(parent context.Context, stallTimeout time.Duration, send fu
 	defer cancel()
 	timer := time.AfterFunc(stallTimeout, cancel)
 	defer timer.Stop()
-	switch err := send(ctx, &request{b.transport, maxDocumentSize, func() { timer.Reset(stallTimeout) }}); {
+	switch err := send(ctx, &request{transport: b.transport, maxResponseSize: maxDocumentSize, onProgress: func() { timer.Reset(stallTimeout) }}); {
 	case err == nil || ctx.Err() == nil:
 		return err
 	case parent.Err() != nil:

@@ -59,7 +59,7 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 		t.sweepLocked(now)
 	}
 	who := limit.ByPrincipalAndNetwork(a.Principal, a.Host)
-	e := t.byKey[denialKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}]
+	e := t.byKey[denialKey{principal: a.Principal.WithoutGroups(), host: a.Host, operation: a.Operation, resource: a.Resource}]
 	if e == nil {
 		own := t.byClient[who]
 		if !t.places.HasRoom(who, 1) {
@@ -74,7 +74,7 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 		}
 		a.Resource.Name = strings.Clone(a.Resource.Name)
 		e = t.byClient[who].PushBack(&statsapi.DenialCount{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
-		t.byKey[denialKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
+		t.byKey[denialKey{principal: a.Principal.WithoutGroups(), host: a.Host, operation: a.Operation, resource: a.Resource}] = e
 	}
 	t.byClient[who].MoveToBack(e)
 	f := e.Value.(*statsapi.DenialCount)
@@ -88,7 +88,7 @@ func (t *denialLog) add(a acl.Action, dryRun bool, now time.Time) {
 func (t *denialLog) removeLocked(who limit.Client, e *list.Element) {
 	own := t.byClient[who]
 	f := own.Remove(e).(*statsapi.DenialCount)
-	delete(t.byKey, denialKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
+	delete(t.byKey, denialKey{principal: f.Principal.WithoutGroups(), host: f.Host, operation: f.Operation, resource: f.Resource})
 	t.places.Add(who, -1)
 	if own.Len() == 0 {
 		delete(t.byClient, who)

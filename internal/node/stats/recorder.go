@@ -141,7 +141,7 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 	}
 	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
 		if lag != 0 {
-			sample = append(sample, reading{seriesKey{statsapi.Lag, tp.Partition, group, tp.Topic}, lag})
+			sample = append(sample, reading{seriesKey{figure: statsapi.Lag, partition: tp.Partition, group: group, topic: tp.Topic}, lag})
 		}
 	})
 	live := int64(0)

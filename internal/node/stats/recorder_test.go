@@ -23,7 +23,7 @@ func ask(h *history, q statsapi.Question, may accessCheck) *statsapi.Response {
 }
 
 func lag(group, topic string, partition int, value int64) reading {
-	return reading{seriesKey{statsapi.Lag, int32(partition), group, topic}, value}
+	return reading{seriesKey{figure: statsapi.Lag, partition: int32(partition), group: group, topic: topic}, value}
 }
 
 func TestSmallNumbersAreClose(t *testing.T) {

@@ -53,7 +53,7 @@ type objectRef struct {
 }
 
 func (s partitionStore) refOf(o *metadata.RemoteObject) objectRef {
-	return objectRef{s.id, nameOf(o), o.IsSealed}
+	return objectRef{partition: s.id, name: nameOf(o), isSealed: o.IsSealed}
 }
 
 // readFrame fills buf with the frame at pos, and returns its content.
@@ -177,7 +177,7 @@ type cursor struct {
 // newCursor begins with the first object of a remote log that ends above from.
 func newCursor(remote *metadata.RemoteLog, from int64) *cursor {
 	from = max(from, remote.StartOffset)
-	return &cursor{remote, from, [][]*metadata.RemoteObject{remote.ObjectsFrom(from)}}
+	return &cursor{remote: remote, from: from, stack: [][]*metadata.RemoteObject{remote.ObjectsFrom(from)}}
 }
 
 // next returns nil at the end.

@@ -52,7 +52,7 @@ type objectName struct {
 
 // nameOf undoes the cuts of an entry, so all parts of one object have the same name.
 func nameOf(o *metadata.RemoteObject) objectName {
-	return objectName{o.ID, o.BaseOffset - o.CutBefore, o.EndOffset + o.CutAfter}
+	return objectName{id: o.ID, base: o.BaseOffset - o.CutBefore, end: o.EndOffset + o.CutAfter}
 }
 
 // withoutEnd returns the key up to the end offset, which a writer does not know yet.
@@ -207,7 +207,7 @@ type indexHeader struct{ Version, Blocks, Aborted uint32 }
 const indexEntrySize = 32 // of both kinds
 
 func (x *segmentIndex) encode() (b []byte) {
-	header := indexHeader{indexVersion, uint32(len(x.blocks)), uint32(len(x.aborted))}
+	header := indexHeader{Version: indexVersion, Blocks: uint32(len(x.blocks)), Aborted: uint32(len(x.aborted))}
 	for _, part := range []any{header, x.blocks, x.aborted} {
 		b, _ = binary.Append(b, binary.BigEndian, part) // all have fixed sizes
 	}

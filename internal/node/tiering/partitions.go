@@ -84,7 +84,7 @@ func (m *Manager) ledPartitions(isWanted func(image *metadata.Image, topic strin
 			// The last case is a topic that no longer wants its backup, which backUp then removes.
 			usesStore := isTiered || isBackedUp(t.Name, l.Config()) || len(remote.Objects) > 0
 			if usesStore {
-				led = append(led, ledPartition{idOf(l), l, m.leadershipOf(&remote, p.LeaderEpoch)})
+				led = append(led, ledPartition{id: idOf(l), log: l, leadership: m.leadershipOf(&remote, p.LeaderEpoch)})
 			}
 		}
 	}

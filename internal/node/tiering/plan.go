@@ -47,7 +47,7 @@ func mergeLimitsOf(cfg *log.Config, remote *metadata.RemoteLog) mergeLimits {
 	if !cfg.RemoteStorage {
 		return mergeLimits{size: maxMergedBackupSize, ageMs: math.MaxInt64}
 	}
-	limits := mergeLimits{maxObjectSize, maxMergedAge.Milliseconds(), slices.Concat(remote.Lost, remote.Accepted)}
+	limits := mergeLimits{size: maxObjectSize, ageMs: maxMergedAge.Milliseconds(), unreadable: slices.Concat(remote.Lost, remote.Accepted)}
 	if cfg.RetentionSize >= 0 {
 		limits.size = min(limits.size, cfg.RetentionSize/8)
 	}

@@ -104,7 +104,7 @@ func newWideTopic(t *testing.T, partitions, stride int) *tieredPartition {
 func addGarbage(p *tieredPartition, partitions, objectsEach int) {
 	for n := range partitions * objectsEach {
 		id := metadata.PartitionID{TopicID: protocol.UUID{9}, Partition: int32(n % partitions)}
-		p.objects.all[objectName{metadata.ObjectID{Generation: 1}, int64(n), int64(n + 1)}.key(id)] = []byte("x")
+		p.objects.all[objectName{id: metadata.ObjectID{Generation: 1}, base: int64(n), end: int64(n + 1)}.key(id)] = []byte("x")
 	}
 }
 

@@ -169,7 +169,7 @@ func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*
 func (u *uploader) uploadAgain(ctx context.Context, l *log.Log, from, to int64, most int) (
 	segments []*metadata.RemoteObject, _ error) {
 	for from < to && len(segments) < most {
-		o, err := u.uploadFromLog(ctx, l, logRange{from, to, log.UpToLastStable, true})
+		o, err := u.uploadFromLog(ctx, l, logRange{from: from, to: to, upTo: log.UpToLastStable, isExact: true})
 		if err != nil {
 			return nil, err
 		}

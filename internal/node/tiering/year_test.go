@@ -62,7 +62,7 @@ func newPlannedPartition(t *testing.T, cfg *log.Config, counts *requestCounts) *
 
 func (p *plannedPartition) Put(_ context.Context, key string, body []byte) error {
 	_, name, _ := parseObjectKey(key)
-	p.objects[name] = plannedObject{int64(len(body)), p.now, slices.Clone(body[:len(body)-4])}
+	p.objects[name] = plannedObject{size: int64(len(body)), written: p.now, content: slices.Clone(body[:len(body)-4])}
 	p.counts.puts.Add(1)
 	p.counts.gets.Add(1) // before the commit
 	p.counts.uploadedBytes.Add(int64(len(body)))

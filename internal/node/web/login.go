@@ -52,7 +52,7 @@ func (f *httpError) write(w http.ResponseWriter) {
 	Reject(w, f.status, f.message)
 }
 
-var errUnrecorded = &httpError{http.StatusServiceUnavailable, "the login cannot be recorded", false}
+var errUnrecorded = &httpError{status: http.StatusServiceUnavailable, message: "the login cannot be recorded", retry: false}
 
 // authenticate returns the caller of a request. If it returns nil, it has already rejected the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
@@ -96,7 +96,7 @@ func (s *Server) passwordlessCaller(r *http.Request, c *connection) (*request.Ca
 		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
 		if err != nil {
 			s.recordFailedLogin(c, "TLS", err)
-			return nil, &httpError{http.StatusForbidden, "the certificate does not map to a principal", false}
+			return nil, &httpError{status: http.StatusForbidden, message: "the certificate does not map to a principal", retry: false}
 		}
 		return s.newCaller(r, c, who), s.auditLogin(c, "TLS", security.Login{Principal: who})
 	}
@@ -112,7 +112,7 @@ func (s *Server) passwordlessCaller(r *http.Request, c *connection) (*request.Ca
 	return caller, s.auditLogin(c, "anonymous", security.Login{Principal: who})
 }
 
-var errOtherHost = &httpError{http.StatusMisdirectedRequest, "the Host header names another server: use an address of this one, or log in", false}
+var errOtherHost = &httpError{status: http.StatusMisdirectedRequest, message: "the Host header names another server: use an address of this one, or log in", retry: false}
 
 func (s *Server) authChallenge(w http.ResponseWriter, message string) {
 	if s.opts.Passwords != nil {
@@ -201,10 +201,10 @@ func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, 
 	if err != nil {
 		if temporary {
 			s.recordFailedLogin(c, mechanism, err)
-			return who, &httpError{http.StatusServiceUnavailable, "the password cannot be checked now", true}
+			return who, &httpError{status: http.StatusServiceUnavailable, message: "the password cannot be checked now", retry: true}
 		}
 		s.recordFailureAndDelay(r, c, mechanism, err)
-		return who, &httpError{http.StatusUnauthorized, "the name or the password is wrong", false}
+		return who, &httpError{status: http.StatusUnauthorized, message: "the name or the password is wrong", retry: false}
 	}
 	c.login.known = false // make record write a new audit event for this login
 	return who, s.auditLogin(c, mechanism, who)
@@ -215,7 +215,7 @@ func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token str
 	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
 	if err != nil {
 		s.recordFailureAndDelay(r, c, mechanism, err)
-		return who, &httpError{http.StatusUnauthorized, "the token is not valid", false}
+		return who, &httpError{status: http.StatusUnauthorized, message: "the token is not valid", retry: false}
 	}
 	c.login.known = false // make record write a new audit event for this login
 	return who, s.auditLogin(c, mechanism, who)

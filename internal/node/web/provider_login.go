@@ -58,7 +58,7 @@ func (a *loginAttempt) state() string {
 func (s *Server) decodeLoginState(state string, browser sessionKey, now time.Time) (a *loginAttempt, next string, ok bool) {
 	_, encoded, _ := strings.Cut(state, ".")
 	text, _ := base64.RawURLEncoding.DecodeString(encoded)
-	a = &loginAttempt{s, browser, string(text)}
+	a = &loginAttempt{server: s, browser: browser, text: string(text)}
 	if !hmac.Equal([]byte(a.state()), []byte(state)) {
 		return nil, "", false
 	}
@@ -71,7 +71,7 @@ func (s *Server) newAttempt(browser sessionKey, next string, now time.Time) *log
 	if len(next) > maxNextBytes {
 		next = "/"
 	}
-	return &loginAttempt{s, browser, fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
+	return &loginAttempt{server: s, browser: browser, text: fmt.Sprintf("%s %d %s", rand.Text(), now.Add(attemptLifetime).Unix(), next)}
 }
 
 // redirectURL returns the address to which the provider sends the browser back. The address must be registered at the

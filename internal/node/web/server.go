@@ -309,7 +309,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var errTooMany = &httpError{http.StatusServiceUnavailable, "too many concurrent requests", true}
+var errTooMany = &httpError{status: http.StatusServiceUnavailable, message: "too many concurrent requests", retry: true}
 
 // beginRequest counts a request in s.requests or s.logins until end is called. It reports false if the client has no room there.
 func (s *Server) beginRequest(table *limit.FairShare[limit.Client], from limit.Client) (end func(), ok bool) {

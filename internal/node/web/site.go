@@ -127,7 +127,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Method == http.MethodPost {
 		if !hmac.Equal([]byte(r.PostForm.Get("token")), []byte(token)) {
-			reject(&httpError{http.StatusForbidden, "the form is out of date: load its page again", false})
+			reject(&httpError{status: http.StatusForbidden, message: "the form is out of date: load its page again", retry: false})
 			return
 		}
 		switch r.URL.Path {
@@ -181,7 +181,7 @@ func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *httpError {
 	err := r.ParseForm()
 	r.Body = http.NoBody
 	if err != nil && r.Method == http.MethodPost {
-		return &httpError{http.StatusBadRequest, "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", false}
+		return &httpError{status: http.StatusBadRequest, message: "the form cannot be read, or has more than " + fmt.Sprint(most) + " bytes", retry: false}
 	}
 	return nil
 }
@@ -193,14 +193,14 @@ func (s *Server) checkOriginAndHost(r *http.Request) *httpError {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost:
 	default:
-		return &httpError{http.StatusMethodNotAllowed, "only GET and POST are served", false}
+		return &httpError{status: http.StatusMethodNotAllowed, message: "only GET and POST are served", retry: false}
 	}
 	if r.TLS == nil && !s.isKnownHostHeader(r) {
-		return &httpError{http.StatusMisdirectedRequest, "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", false}
+		return &httpError{status: http.StatusMisdirectedRequest, message: "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", retry: false}
 	}
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 	if isFromOtherSite(r) && !isLink {
-		return &httpError{http.StatusForbidden, "cross-site requests are not allowed", false}
+		return &httpError{status: http.StatusForbidden, message: "cross-site requests are not allowed", retry: false}
 	}
 	return nil
 }

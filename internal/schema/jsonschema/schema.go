@@ -198,7 +198,7 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 	if err != nil {
 		return nil, err
 	}
-	return &Schema{v, n, options.Limit(), p.uncheckable}, nil
+	return &Schema{document: v, root: n, maxBytes: options.Limit(), uncheckable: p.uncheckable}, nil
 }
 
 // finishUnevaluated runs when all nodes are filled. Before draft 2019-09 the keywords have no defined meaning, and validators

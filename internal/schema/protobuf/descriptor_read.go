@@ -54,7 +54,7 @@ func consumeValue(wire protowire.Type, data []byte) (v wireValue, size int) {
 		v.number, size = protowire.ConsumeVarint(data)
 	case protowire.Fixed32Type:
 		n, size := protowire.ConsumeFixed32(data)
-		return wireValue{wire, uint64(n), nil}, size
+		return wireValue{wire: wire, number: uint64(n), bytes: nil}, size
 	case protowire.Fixed64Type:
 		v.number, size = protowire.ConsumeFixed64(data)
 	case protowire.BytesType:
@@ -182,7 +182,7 @@ func (r *descriptorReader) typeName(v wireValue) typeName {
 
 func (r *descriptorReader) keepOptions(list *[]*option, message string, v wireValue) {
 	if len(v.bytes) > 0 && r.spend(2*optionBytes) {
-		r.file.encoded = append(r.file.encoded, encodedOptions{list, message, v.bytes})
+		r.file.encoded = append(r.file.encoded, encodedOptions{list: list, message: message, data: v.bytes})
 	}
 }
 

@@ -164,35 +164,35 @@ type scalar struct {
 func scalarOf(name string) scalar {
 	switch name {
 	case "int32":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_INT32, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_INT32, wire: protowire.VarintType, encoding: "varint"}
 	case "int64":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_INT64, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_INT64, wire: protowire.VarintType, encoding: "varint"}
 	case "uint32":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_UINT32, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_UINT32, wire: protowire.VarintType, encoding: "varint"}
 	case "uint64":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_UINT64, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_UINT64, wire: protowire.VarintType, encoding: "varint"}
 	case "bool":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_BOOL, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_BOOL, wire: protowire.VarintType, encoding: "varint"}
 	case "sint32":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_SINT32, protowire.VarintType, "zigzag"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_SINT32, wire: protowire.VarintType, encoding: "zigzag"}
 	case "sint64":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_SINT64, protowire.VarintType, "zigzag"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_SINT64, wire: protowire.VarintType, encoding: "zigzag"}
 	case "fixed32":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_FIXED32, protowire.Fixed32Type, "fixed32"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_FIXED32, wire: protowire.Fixed32Type, encoding: "fixed32"}
 	case "sfixed32":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_SFIXED32, protowire.Fixed32Type, "fixed32"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_SFIXED32, wire: protowire.Fixed32Type, encoding: "fixed32"}
 	case "float":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_FLOAT, protowire.Fixed32Type, "float"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_FLOAT, wire: protowire.Fixed32Type, encoding: "float"}
 	case "fixed64":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_FIXED64, protowire.Fixed64Type, "fixed64"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_FIXED64, wire: protowire.Fixed64Type, encoding: "fixed64"}
 	case "sfixed64":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_SFIXED64, protowire.Fixed64Type, "fixed64"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_SFIXED64, wire: protowire.Fixed64Type, encoding: "fixed64"}
 	case "double":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_DOUBLE, protowire.Fixed64Type, "double"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_DOUBLE, wire: protowire.Fixed64Type, encoding: "double"}
 	case "string":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_STRING, protowire.BytesType, "bytes"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_STRING, wire: protowire.BytesType, encoding: "bytes"}
 	case "bytes":
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_BYTES, protowire.BytesType, "bytes"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_BYTES, wire: protowire.BytesType, encoding: "bytes"}
 	}
 	return scalar{}
 }
@@ -200,12 +200,12 @@ func scalarOf(name string) scalar {
 // describe is like scalarOf, for any type. A type that is not found counts as a message.
 func (t typeName) describe() scalar {
 	if t.target != nil && t.target.kind == kindEnum {
-		return scalar{descriptorpb.FieldDescriptorProto_TYPE_ENUM, protowire.VarintType, "varint"}
+		return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_ENUM, wire: protowire.VarintType, encoding: "varint"}
 	}
 	if s := scalarOf(t.name); s.number != 0 {
 		return s
 	}
-	return scalar{descriptorpb.FieldDescriptorProto_TYPE_MESSAGE, protowire.BytesType, "message"}
+	return scalar{number: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE, wire: protowire.BytesType, encoding: "message"}
 }
 
 func (t typeName) isMissing() bool { return t.target == nil && scalarOf(t.name).number == 0 }

@@ -133,7 +133,7 @@ func (t *symbols) declare(f *file, budget *document.Budget) (err error) {
 					return
 				}
 				name := strings.TrimPrefix(d.fullName()+"."+x.name, ".")
-				t.extensions[member{t.scopeOf(d), x.name}] = &extension{x, name, &e.extendee}
+				t.extensions[member{t.scopeOf(d), x.name}] = &extension{field: x, fullName: name, extendee: &e.extendee}
 			}
 		}
 	})

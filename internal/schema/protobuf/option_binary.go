@@ -34,7 +34,7 @@ type extendedField struct {
 }
 
 func extendedFieldOf(m *definition, number int32) extendedField {
-	return extendedField{m.file.pkg, m.name, number}
+	return extendedField{pkg: m.file.pkg, message: m.name, number: number}
 }
 
 // entryOf returns the message for the entries of a map.

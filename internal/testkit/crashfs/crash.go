@@ -162,7 +162,7 @@ func (d *Disk) Unsynced() (changes []Change) {
 	defer d.mu.Unlock()
 	d.root.walk("/", func(name string, n *node) {
 		for _, r := range n.renames {
-			c := Change{r.seq, Rename, path.Join(name, cmp.Or(r.from, r.to))}
+			c := Change{Seq: r.seq, Kind: Rename, Path: path.Join(name, cmp.Or(r.from, r.to))}
 			if r.from == "" {
 				c.Kind = Create
 			} else if r.to == "" {
@@ -171,7 +171,7 @@ func (d *Disk) Unsynced() (changes []Change) {
 			changes = append(changes, c)
 		}
 		for _, w := range n.writes {
-			c := Change{w.seq, Write, name}
+			c := Change{Seq: w.seq, Kind: Write, Path: name}
 			if w.data == nil {
 				c.Kind = Truncate
 			}

@@ -101,7 +101,7 @@ func (w write) apply(data []byte) []byte {
 
 func (d *Disk) rename(dir *node, from, to string, n *node) {
 	d.seq++
-	r := rename{d.seq, from, to, n}
+	r := rename{seq: d.seq, from: from, to: to, node: n}
 	r.apply(dir.names)
 	dir.renames, dir.metadata, dir.modified = append(dir.renames, r), d.seq, int64(d.seq)
 }
@@ -113,7 +113,7 @@ func (d *Disk) create(dir *node, name string, n *node) {
 
 func (d *Disk) write(n *node, pos int64, data []byte) {
 	d.seq++
-	w, size := write{d.seq, pos, data}, len(n.data)
+	w, size := write{seq: d.seq, pos: pos, data: data}, len(n.data)
 	n.data, n.modified = w.apply(n.data), int64(d.seq)
 	if n.dropped && data != nil { // the kernel writes whole pages
 		w.pos = pos / sectorSize * sectorSize
@@ -181,7 +181,7 @@ func (d *Disk) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	case flag&os.O_TRUNC != 0:
 		d.write(n, 0, nil)
 	}
-	return &file{d, n, name}, nil
+	return &file{disk: d, node: n, name: name}, nil
 }
 
 // Rename is like [os.Rename]. Between directories it is atomic: a power cut may leave both names, but never neither.

@@ -100,7 +100,7 @@ func (f *file) Stat() (fs.FileInfo, error) {
 }
 
 func (n *node) info(name string) fileInfo {
-	return fileInfo{path.Base(name), n.names != nil, int64(len(n.data)), n.modified}
+	return fileInfo{name: path.Base(name), isDir: n.names != nil, size: int64(len(n.data)), modified: n.modified}
 }
 
 type fileInfo struct {

@@ -60,7 +60,7 @@ func All() []*Peer {
 			NoEmpty: true, Idempotent: true,
 			open: func(c *Cache, addr, _ string, as Security) (Client, error) {
 				program, err := c.Kcat()
-				return kcatClient{program, addr, as}, err
+				return kcatClient{program: program, addr: addr, as: as}, err
 			}},
 		{Name: "librdkafka", Short: true, Codecs: []string{"none"}, Headers: true, Timestamps: true, Idempotent: true, Transforms: true,
 			open: python("librdkafka.py", (*Cache).Librdkafka)},

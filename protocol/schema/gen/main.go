@@ -287,7 +287,7 @@ func (d definition) message() message {
 		}
 		return out
 	}
-	return message{d.Name, parseVersions(d.FlexibleVersions), convert(d.Fields)}
+	return message{name: d.Name, flexible: parseVersions(d.FlexibleVersions), fields: convert(d.Fields)}
 }
 
 func (d definition) servedVersions() versions {
@@ -339,7 +339,7 @@ func mergeMessage(name string, served versions, older, newer definition) message
 		return newer.message()
 	}
 	o, n := older.message(), newer.message()
-	m := message{n.name, n.flexible.union(o.flexible), mergeFields(o.fields, n.fields, versions{0, newValid.first})}
+	m := message{name: n.name, flexible: n.flexible.union(o.flexible), fields: mergeFields(o.fields, n.fields, versions{0, newValid.first})}
 	for v := served.first; v < served.end; v++ {
 		inOld, inNew := oldValid.contain(v), newValid.contain(v)
 		oldWire, newWire, wire := o.wireLayout(v), n.wireLayout(v), m.wireLayout(v)

@@ -29,7 +29,7 @@ func startFloor(b *testing.B) broker {
 			go acknowledge(conn)
 		}
 	}()
-	return broker{listener.Addr().String(), func() {}, func() { listener.Close() }, func() {}}
+	return broker{address: listener.Addr().String(), reset: func() {}, stop: func() { listener.Close() }, create: func() {}}
 }
 
 // acknowledge responds to the requests of a producer until it closes the connection.

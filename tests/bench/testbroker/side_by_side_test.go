@@ -36,7 +36,7 @@ type broker struct {
 
 func startOurs(b *testing.B) broker {
 	started := brokertest.Start(b)
-	return broker{started.Address(), started.Reset, started.Stop, func() { started.CreateTopics(brokertest.Topic{Name: "orders"}) }}
+	return broker{address: started.Address(), reset: started.Reset, stop: started.Stop, create: func() { started.CreateTopics(brokertest.Topic{Name: "orders"}) }}
 }
 
 // startFake starts kfake. It has no reset, so that is a new cluster on the same port.
@@ -55,7 +55,7 @@ func startFake(b *testing.B) broker {
 			b.Fatal(err)
 		}
 	}
-	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }, create}
+	return broker{address: address, reset: func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, stop: func() { c.Close() }, create: create}
 }
 
 // samples are the times of one step. The CPU time is that of the whole process, including the client.

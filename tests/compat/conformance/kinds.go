@@ -148,7 +148,7 @@ func (m *maker) spots(tree *wire.Struct, ok func(f *schema.Field) bool) (all []s
 				continue
 			}
 			if ok(f) {
-				all = append(all, spot{f, s, in})
+				all = append(all, spot{field: f, in: s, name: in})
 			}
 			switch v := s.Get(f.Name).(type) {
 			case *wire.Struct:

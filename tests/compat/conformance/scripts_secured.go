@@ -216,7 +216,7 @@ func (t *T) recordOurs(p *Pending) *wire.Struct {
 func securedScripts() []script {
 	var all []script
 	for _, s := range sweepNeeds {
-		all = append(all, script{"sweep: " + lookup(s.key).Name, s.key, 0, 0, sweepAPI(s.key, s.needs)})
+		all = append(all, script{name: "sweep: " + lookup(s.key).Name, key: s.key, min: 0, max: 0, run: sweepAPI(s.key, s.needs)})
 	}
 	return append(all, aclScripts...)
 }

@@ -91,7 +91,7 @@ func (w *shareWorker) fetch() (got []shareRecord, throttleMs int64) {
 		partition := int32(wire.At(p, "PartitionIndex").(int64))
 		for _, r := range listAt(p, "AcquiredRecords") {
 			for offset := wire.At(r, "FirstOffset").(int64); offset <= wire.At(r, "LastOffset").(int64); offset++ {
-				got = append(got, shareRecord{partition, offset, wire.At(r, "DeliveryCount").(int64)})
+				got = append(got, shareRecord{partition: partition, offset: offset, deliveries: wire.At(r, "DeliveryCount").(int64)})
 			}
 		}
 	}

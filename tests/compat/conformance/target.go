@@ -78,7 +78,7 @@ type probe struct {
 // first moments Apache responds that it is not ready, and clients try again.
 func (t *target) warmUp() error {
 	offsetsOf := func(group string) probe {
-		return probe{9, 5, (&wire.Struct{}).Set("GroupId", group).Set("Topics", wire.List{}), "ErrorCode"}
+		return probe{key: 9, version: 5, body: (&wire.Struct{}).Set("GroupId", group).Set("Topics", wire.List{}), path: "ErrorCode"}
 	}
 	for _, ask := range []probe{
 		{22, 1, (&wire.Struct{}).Set("TransactionalId", nil).Set("TransactionTimeoutMs", int64(60000)), "ErrorCode"},

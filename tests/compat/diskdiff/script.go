@@ -139,7 +139,7 @@ func batch(o protocol.BatchOptions, number, count int, timestamp int64, keys int
 }
 
 func (s *script) add(topic string, version int16, records []byte) {
-	s.steps = append(s.steps, step{topic, version, records})
+	s.steps = append(s.steps, step{topic: topic, version: version, records: records})
 }
 
 // send makes the topics and sends everything, one request at a time.

@@ -271,7 +271,7 @@ func (g *generator) pair(t *testing.T) (p pair, ok bool) {
 		}
 		p.line += fmt.Sprintf("\t%x", data)
 	}
-	return pair{p.line[1:], len(problems) == 0, strings.Contains(p.line, `"namespace":"n`)}, true
+	return pair{line: p.line[1:], compatible: len(problems) == 0, moved: strings.Contains(p.line, `"namespace":"n`)}, true
 }
 
 func TestGeneratedAvroPairs(t *testing.T) {

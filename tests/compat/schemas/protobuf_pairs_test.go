@@ -162,7 +162,7 @@ func readProtoVersion(t *testing.T, files protoFiles, path string) (v protoVersi
 	if err != nil {
 		t.Fatalf("%s: %v", files[path], err)
 	}
-	return protoVersion{files, ours, compiled[0]}, true
+	return protoVersion{files: files, ours: ours, compiled: compiled[0]}, true
 }
 
 // protoPair returns a schema and a changed one, in any order.

@@ -84,7 +84,7 @@ func parse(file string, script []byte) (finding, error) {
 			return finding{}, fmt.Errorf("line 2 names version %s, and the script does not install it", v)
 		}
 	}
-	return finding{file, strings.TrimSuffix(product, "."), surprise}, nil
+	return finding{file: file, product: strings.TrimSuffix(product, "."), surprise: surprise}, nil
 }
 
 // sentence returns what follows start in a line of the head, if that ends with a period.

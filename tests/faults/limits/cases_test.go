@@ -44,7 +44,7 @@ func casesOf(key kmsg.Key, version int16) (cases []sweepCase) {
 	for _, script := range scriptsOf(key) {
 		add := func(path []string, limits ...limit) {
 			for _, l := range limits {
-				cases = append(cases, sweepCase{key, version, script, path, l})
+				cases = append(cases, sweepCase{key: key, version: version, script: script, path: path, limit: l})
 			}
 		}
 		add(nil, plain, fullClient, closeClient)

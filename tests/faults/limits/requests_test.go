@@ -162,7 +162,7 @@ func scriptsOf(key kmsg.Key) []script {
 	case kmsg.AlterConfigs, kmsg.DescribeConfigs:
 		return []script{{before: []kmsg.Key{kmsg.CreateTopics}}, {variant: "group"}, {variant: "metrics"}, {variant: "broker"}}
 	case kmsg.IncrementalAlterConfigs:
-		return append(scriptsOf(kmsg.AlterConfigs), script{"append", []kmsg.Key{kmsg.CreateTopics}, nil})
+		return append(scriptsOf(kmsg.AlterConfigs), script{variant: "append", before: []kmsg.Key{kmsg.CreateTopics}, after: nil})
 	case kmsg.FindCoordinator:
 		return []script{{}, {variant: "transaction"}}
 	case kmsg.DeleteACLs, kmsg.DescribeACLs:

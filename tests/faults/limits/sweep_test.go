@@ -389,9 +389,9 @@ func TestPlainRequestsSucceed(t *testing.T) {
 // These two cases have ended the broker: a message that quotes a long name, and a setting that grows by appends.
 func TestLongGroupNameAndAppendedSetting(t *testing.T) {
 	b := startTarget(t)
-	describe := sweepCase{kmsg.DescribeGroups, 6, script{}, []string{"Groups"}, fullString}
-	appendTo := sweepCase{kmsg.IncrementalAlterConfigs, 1, script{"append", []kmsg.Key{kmsg.CreateTopics}, nil},
-		[]string{"Resources", "Configs", "Value"}, fullString}
+	describe := sweepCase{key: kmsg.DescribeGroups, version: 6, script: script{}, path: []string{"Groups"}, limit: fullString}
+	appendTo := sweepCase{key: kmsg.IncrementalAlterConfigs, version: 1, script: script{variant: "append", before: []kmsg.Key{kmsg.CreateTopics}, after: nil},
+		path: []string{"Resources", "Configs", "Value"}, limit: fullString}
 	if err := b.run(describe, prefixUser); err != protocol.ErrGroupIDNotFound {
 		t.Errorf("%v: %v", describe, err)
 	}

@@ -55,7 +55,7 @@ func (c *client) joined(group string) (member, error) {
 	if resp.ErrorCode != 0 {
 		return member{}, fmt.Errorf("join: %w", protocol.ErrorCode(resp.ErrorCode))
 	}
-	return member{group, resp.MemberID, resp.Generation}, nil
+	return member{group: group, id: resp.MemberID, generation: resp.Generation}, nil
 }
 
 // alone makes the client the only member, and the leader, of a group whose assignment it has not sent.

@@ -120,8 +120,8 @@ func isAttainable(app *Application, limits figures) bool {
 					for count := low; count <= low+width; count++ {
 						distance, sum := count-base, processSquares
 						to := partial{
-							from.extras + distance, from.moves + max(0, len(app.Threads[m].Active)-count),
-							from.squares + distance*distance, from.inProcess + count,
+							extras: from.extras + distance, moves: from.moves + max(0, len(app.Threads[m].Active)-count),
+							squares: from.squares + distance*distance, inProcess: from.inProcess + count,
 						}
 						if i == len(threads)-1 {
 							sum += to.inProcess * to.inProcess * wholeNumbers / len(threads)

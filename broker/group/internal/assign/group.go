@@ -55,7 +55,7 @@ func (g *Group) pools() []pool {
 	}
 	pools := make([]pool, topicCount)
 	for t := range pools {
-		pools[t] = pool{g.Starts[t], g.Starts[t+1], subscribers.of(int32(t))}
+		pools[t] = pool{first: g.Starts[t], end: g.Starts[t+1], members: subscribers.of(int32(t))}
 	}
 	return pools
 }
@@ -72,7 +72,7 @@ func newLists[T any](sizes []int32) lists[T] {
 		starts[i] = total
 		total += size
 	}
-	return lists[T]{starts, slices.Clone(starts), make([]T, total)}
+	return lists[T]{starts: starts, ends: slices.Clone(starts), items: make([]T, total)}
 }
 
 func (l *lists[T]) add(list int32, item T) {

@@ -150,7 +150,7 @@ func (s *sharing) begin(d division) {
 	for _, p := range d.partitions {
 		for i, m := range s.previous.of(p) {
 			if s.pairs[m] != nil {
-				s.pairs[m] = append(s.pairs[m], pair{m, p, s.previous.starts[p] + int32(i)})
+				s.pairs[m] = append(s.pairs[m], pair{member: m, partition: p, index: s.previous.starts[p] + int32(i)})
 			}
 		}
 	}

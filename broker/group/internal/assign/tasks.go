@@ -134,7 +134,7 @@ func (s *taskState) newThreadCursors(load func(thread int32) int32) threadCursor
 	for m, p := range s.processOf {
 		levels[p] = min(levels[p], load(int32(m)))
 	}
-	return threadCursors{s, load, levels, make([]int, len(levels))}
+	return threadCursors{state: s, load: load, levels: levels, positions: make([]int, len(levels))}
 }
 
 // leastLoaded returns the first thread with the lowest load in a process.

@@ -113,7 +113,7 @@ func (o *Options) patterns(p acl.PatternType) []Pattern {
 	add := func(kind acl.ResourceType, names []string) {
 		for _, name := range names {
 			name = strings.TrimSpace(name)
-			list = append(list, Pattern{kind, &name, p})
+			list = append(list, Pattern{Kind: kind, Name: &name, Type: p})
 		}
 	}
 	add(acl.TopicResource, o.topics)
@@ -335,7 +335,7 @@ func EntryText(b *acl.Binding) string {
 
 func clusterPattern() Pattern {
 	name := acl.ClusterName
-	return Pattern{acl.ClusterResource, &name, acl.Literal}
+	return Pattern{Kind: acl.ClusterResource, Name: &name, Type: acl.Literal}
 }
 
 // ParseOperation parses the name of an operation. Any other name is a usage error.

@@ -309,7 +309,7 @@ func (o *dumper) dumpIndex(file string, entrySize int) error {
 	var batches []batchSummary
 	log := strings.TrimSuffix(file, filepath.Ext(file)) + ".log"
 	if _, _, err := eachBatch(log, 1<<62, func(position int64, _ []byte, h *protocol.RecordBatch) error {
-		batches = append(batches, batchSummary{position, h.LastOffset(), h.MaxTimestamp})
+		batches = append(batches, batchSummary{position: position, last: h.LastOffset(), timestamp: h.MaxTimestamp})
 		return nil
 	}); err != nil {
 		return err

@@ -30,7 +30,7 @@ func startAudited(t *testing.T, more ...string) auditedBroker {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	options := slices.Concat(withSCRAM, more, []string{"barnabas.audit.log.file=" + path, "barnabas.audit.fail.closed=true",
 		"delegation.token.secret.key=a secret", "offsets.topic.num.partitions=1"})
-	return auditedBroker{brokertest.Start(t, secured(options...)...), t, path}
+	return auditedBroker{Broker: brokertest.Start(t, secured(options...)...), t: t, path: path}
 }
 
 // changes has a line for each change that has succeeded: principal, listener, API, resource, and what was done.

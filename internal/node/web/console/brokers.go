@@ -164,7 +164,7 @@ func (v *pageRequest) quorum() *quorum {
 		end = max(end, r.LogEndOffset)
 	}
 	for _, r := range p.CurrentVoters {
-		q.Voters = append(q.Voters, voter{r.ReplicaID, end - r.LogEndOffset, r.ReplicaID == p.LeaderID})
+		q.Voters = append(q.Voters, voter{ID: r.ReplicaID, Lag: end - r.LogEndOffset, Lead: r.ReplicaID == p.LeaderID})
 	}
 	return q
 }

@@ -169,7 +169,7 @@ func (b *browser) open(url string) *tab {
 	b.call("", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": context.BrowserContextID}, &target)
 	var attached struct{ SessionID string }
 	b.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
-	p := &tab{b, attached.SessionID, url}
+	p := &tab{browser: b, session: attached.SessionID, url: url}
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
 		p.call(p.session, domain+".enable", map[string]any{}, nil)
 	}

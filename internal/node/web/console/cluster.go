@@ -206,7 +206,7 @@ func (c *cluster) describe() (*clusterInfo, error) {
 	}
 	info := &clusterInfo{ID: resp.ClusterID, Controller: resp.ControllerID}
 	for _, b := range resp.Brokers {
-		info.Brokers = append(info.Brokers, brokerInfo{b.NodeID, fmt.Sprintf("%s:%d", b.Host, b.Port), text(b.Rack), b.IsFenced})
+		info.Brokers = append(info.Brokers, brokerInfo{ID: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Rack: text(b.Rack), Offline: b.IsFenced})
 	}
 	slices.SortFunc(info.Brokers, func(a, b brokerInfo) int { return int(a.ID) - int(b.ID) })
 	return info, nil
@@ -278,7 +278,7 @@ func (c *cluster) topics(names []string) (map[string]*topicMetadata, error) {
 	for _, t := range resp.Topics {
 		name := text(t.Topic)
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-		found[name] = &topicMetadata{name, t.IsInternal, t.Partitions, responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
+		found[name] = &topicMetadata{name: name, internal: t.IsInternal, partitions: t.Partitions, err: responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
 	}
 	return found, nil
 }

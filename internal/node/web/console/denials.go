@@ -38,7 +38,7 @@ type denialRemedy struct {
 // otherwise to add an Allow ACL.
 func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
 	if denial != nil {
-		return &denialRemedy{"Delete the denial", denial.DeleteCommand(), deleteACLLink(denial)}
+		return &denialRemedy{Text: "Delete the denial", Command: denial.DeleteCommand(), Link: deleteACLLink(denial)}
 	}
 	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
 	// user.
@@ -193,7 +193,7 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 	}
 	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
 	for _, c := range x.ACLs {
-		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow{*c.Binding}, c.Binding == x.Decision.Binding, c.Why})
+		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow: aclRow{*c.Binding}, Decides: c.Binding == x.Decision.Binding, Why: c.Why})
 	}
 	slices.SortStableFunc(p.ACLs, func(a, b evaluatedACLRow) int { return cmp.Compare(min(len(a.Why), 1), min(len(b.Why), 1)) })
 	p.More = max(0, len(p.ACLs)-aclsOnPage)

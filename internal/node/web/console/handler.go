@@ -219,7 +219,7 @@ type pageRequest struct {
 func (h *Handler) newPageRequest(w http.ResponseWriter, r *http.Request, serve func(*pageRequest) error) {
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	v := &pageRequest{&cluster{ctx: ctx, options: &h.options, who: web.CallerOf(r), conns: map[int32]*brokerConn{}}, h, w, r}
+	v := &pageRequest{cluster: &cluster{ctx: ctx, options: &h.options, who: web.CallerOf(r), conns: map[int32]*brokerConn{}}, h: h, w: w, r: r}
 	defer v.close()
 	if err := serve(v); err != nil {
 		status, f := v.explainError(err)

@@ -268,7 +268,7 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not respond.", part.Partition))
 			continue
 		}
-		s := offsetRange{part.Partition, part.Leader, start, end, start, end, end, math.MaxInt64, -1}
+		s := offsetRange{partition: part.Partition, leader: part.Leader, start: start, end: end, first: start, last: end, until: end, oldestMs: math.MaxInt64, unread: -1}
 		switch p.From {
 		case "offset":
 			s.first = min(max(offset, start), end)

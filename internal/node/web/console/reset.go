@@ -137,7 +137,7 @@ func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, erro
 			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(c.Partition)))
 		}
 		if c.Offset != c.From {
-			plan = append(plan, plannedOffsetChange{c.Topic, c.Partition, c.From, c.Offset})
+			plan = append(plan, plannedOffsetChange{Topic: c.Topic, Partition: c.Partition, From: c.From, To: c.Offset})
 		}
 	}
 	return plan, nil
@@ -159,7 +159,7 @@ func readResetPlan(fields []string) (plan []plannedOffsetChange, err error) {
 		if err1 != nil || err2 != nil || partition < 0 || to < 0 {
 			return nil, inputError("the plan is damaged: create it again")
 		}
-		plan = append(plan, plannedOffsetChange{words[0], int32(partition), -1, to})
+		plan = append(plan, plannedOffsetChange{Topic: words[0], Partition: int32(partition), From: -1, To: to})
 	}
 	if len(plan) == 0 {
 		return nil, inputError("the plan is empty")

@@ -22,7 +22,7 @@ type configResource struct {
 }
 
 func topicConfigResource(name string) configResource {
-	return configResource{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
+	return configResource{kind: kmsg.ConfigResourceTypeTopic, name: name, broker: anyBroker, own: kmsg.ConfigSourceDynamicTopicConfig, guard: acl.Topic(name)}
 }
 
 type settingRow struct {
@@ -55,7 +55,7 @@ func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, 
 			return nil, err
 		}
 		for _, c := range r.Configs {
-			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == of.own, c.ReadOnly, c.IsSensitive}
+			row := settingRow{Name: c.Name, Value: text(c.Value), Source: sources[c.Source], Changed: c.Source == of.own, Fixed: c.ReadOnly, Secret: c.IsSensitive}
 			if c.IsSensitive {
 				row.Value = "(secret)"
 			}
@@ -128,7 +128,7 @@ func (v *pageRequest) topicSettings() error {
 // brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
 func (v *pageRequest) brokerSettings() error {
 	name := v.r.PathValue("broker")
-	of, words := configResource{kmsg.ConfigResourceTypeBroker, "", anyBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, acl.Cluster()}, []string{"cluster"}
+	of, words := configResource{kind: kmsg.ConfigResourceTypeBroker, name: "", broker: anyBroker, own: kmsg.ConfigSourceDynamicDefaultBrokerConfig, guard: acl.Cluster()}, []string{"cluster"}
 	c := &changeForm{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
 	if name != "all" {
 		info, err := v.describe()

@@ -25,7 +25,7 @@ type subjectRow struct {
 }
 
 func subjectRowOf(subject string, s *sr.SubjectSchema) subjectRow {
-	return subjectRow{subject, s.Version, s.ID, schemaNames[s.Type]}
+	return subjectRow{Subject: subject, Version: s.Version, ID: s.ID, Type: schemaNames[s.Type]}
 }
 
 // Topic returns the topic that the subject is named after, or "".

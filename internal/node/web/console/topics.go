@@ -272,7 +272,7 @@ func (v *pageRequest) serveTopic() error {
 	t.partitions = t.partitions[from:to]
 	for _, part := range t.partitions {
 		p.Replicas = max(p.Replicas, len(part.Replicas))
-		p.Partitions = append(p.Partitions, partitionRow{part.Partition, part.Leader, part.Replicas, part.ISR, -1, -1, -1})
+		p.Partitions = append(p.Partitions, partitionRow{Partition: part.Partition, Leader: part.Leader, Replicas: part.Replicas, ISR: part.ISR, Start: -1, End: -1, Bytes: -1})
 	}
 	if err := v.addOffsets(p, t); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))

@@ -132,7 +132,7 @@ func (m *Metadata) merge(next *Metadata) *Metadata {
 	if m == nil || next == nil {
 		return cmp.Or(next, m)
 	}
-	merged := &Metadata{map[string][]string{}, map[string]string{}, sortedSet(slices.Concat(m.Sensitive, next.Sensitive))}
+	merged := &Metadata{Tags: map[string][]string{}, Properties: map[string]string{}, Sensitive: sortedSet(slices.Concat(m.Sensitive, next.Sensitive))}
 	for _, part := range []*Metadata{m, next} {
 		maps.Copy(merged.Tags, part.Tags)
 		maps.Copy(merged.Properties, part.Properties)
@@ -152,8 +152,8 @@ func (r *RuleSet) merge(next *RuleSet) *RuleSet {
 		}
 		return append(slices.DeleteFunc(slices.Clone(old), func(rule Rule) bool { return replaced[rule.Name] }), next...)
 	}
-	return &RuleSet{join(r.MigrationRules, next.MigrationRules), join(r.DomainRules, next.DomainRules),
-		join(r.EncodingRules, next.EncodingRules), cmp.Or(next.EnableAt, r.EnableAt)}
+	return &RuleSet{MigrationRules: join(r.MigrationRules, next.MigrationRules), DomainRules: join(r.DomainRules, next.DomainRules),
+		EncodingRules: join(r.EncodingRules, next.EncodingRules), EnableAt: cmp.Or(next.EnableAt, r.EnableAt)}
 }
 
 // equal reports whether both have the same JSON. It runs under the store's lock for each version of a subject, so it encodes nothing,

@@ -239,7 +239,7 @@ func chooseContentType(headers []string) (chosen string) {
 type noContent struct{}
 
 func (c *apiRequest) newWorkLimiter() workLimiter {
-	return workLimiter{c.h.turns, c.who.Client(), c.meter}
+	return workLimiter{turns: c.h.turns, from: c.who.Client(), meter: c.meter}
 }
 
 // auditResource names the subject of a change for the audit log.

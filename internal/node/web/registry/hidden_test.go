@@ -52,7 +52,7 @@ func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 			if method == "GET" || method == "DELETE" {
 				body = ""
 			}
-			calls = append(calls, hiddenCall{caller, method, path, body})
+			calls = append(calls, hiddenCall{user: caller, method: method, path: path, body: body})
 		}
 		for _, s := range hidden {
 			for _, query := range []string{"", "?deleted=true", "?permanent=true", "?defaultToGlobal=true"} {
@@ -78,7 +78,7 @@ func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 	}
 	change := func(method, path, body string) {
 		t.Helper()
-		c := hiddenCall{"alice", method, path, body}
+		c := hiddenCall{user: "alice", method: method, path: path, body: body}
 		if response := c.response(t, b); !strings.HasPrefix(response, "200") {
 			t.Fatalf("%s %s: %s", method, path, response)
 		}

@@ -31,7 +31,7 @@ func play(t *testing.T, b *brokertest.Broker, script string) {
 		}
 		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
 		f := append(strings.Fields(request), "")
-		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).response(t, b)
+		got := (&hiddenCall{user: f[0], method: f[1], path: f[2], body: f[3]}).response(t, b)
 		if got = strings.Replace(got, `{"error_code":`, "", 1); !matches(got, want) {
 			t.Errorf("%s: got %s, want %s", request, got, want)
 		}

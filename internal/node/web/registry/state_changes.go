@@ -243,7 +243,7 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 	if len(given.references) > 0 {
 		own += len(mustEncode(given.references)) + nameBytes*len(given.references)
 	}
-	key, size := mustEncode(schemaKey{"SCHEMA", subject, number, 1}), own+len(given.text)
+	key, size := mustEncode(schemaKey{KeyType: "SCHEMA", Subject: subject, Version: number, Magic: 1}), own+len(given.text)
 	for _, v := range s.subjects[subject] {
 		size += v.size + len(v.Schema.Text)
 		if v.Number == number {
@@ -299,7 +299,7 @@ func (s *State) planDeleteSubject(subject string, forGood bool) (numbers []int, 
 	if forGood {
 		return numbers, s.deletionRecordsWithSettings(all), nil
 	}
-	return numbers, []record{{mustEncode(subjectKey{"DELETE_SUBJECT", &subject, 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}, nil
+	return numbers, []record{{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &subject, Magic: 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}, nil
 }
 
 // deletionRecordsWithSettings is like deletionRecords, but also removes the subject's config and mode if it has no other version.
@@ -329,7 +329,7 @@ func (s *State) deletionRecords(versions []*Version) (records []record) {
 	}
 	context := versions[0].Schema.Context
 	name := context + highestID
-	return append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
+	return append(records, record{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &name, Magic: 0}), mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
 }
 
 // planDeleteVersion returns the number of the version to delete, and the records that delete it.

@@ -137,7 +137,7 @@ func (s *State) contextRecord(subject string) []record {
 		return nil
 	}
 	value := contextValue{"default", contextLabel(context)}
-	return []record{{mustEncode(contextKey{"CONTEXT", value, 0}), mustEncode(value)}}
+	return []record{{mustEncode(contextKey{KeyType: "CONTEXT", contextValue: value, Magic: 0}), mustEncode(value)}}
 }
 
 func (s *State) applyContext(label string, key, value []byte) error {

@@ -19,7 +19,7 @@ type Reference struct {
 // returns nil if there are none.
 func qualifyReferences(context string, references []Reference) (resolved []Reference) {
 	for _, r := range references {
-		resolved = append(resolved, Reference{r.Name, qualifySubject(context, r.Subject), r.Version})
+		resolved = append(resolved, Reference{Name: r.Name, Subject: qualifySubject(context, r.Subject), Version: r.Version})
 	}
 	return resolved
 }

@@ -40,7 +40,7 @@ func (s *State) applyConfig(subject string, key, value []byte) error {
 		return fmt.Errorf("there is no compatibility level %.100q", v.Level)
 	}
 	v.Level = level
-	next := config{v, key, raw}
+	next := config{Settings: v, key: key, value: raw}
 	s.configs[subject] = next
 	s.size += next.size()
 	if had {
@@ -235,9 +235,9 @@ func (s *State) keepsSettings(subject string, update map[string]json.RawMessage)
 // settingRecordKey returns the key of a setting of a subject, or of the global one if subject is "".
 func settingRecordKey(keyType, subject string) subjectKey {
 	if subject == "" {
-		return subjectKey{keyType, nil, 0}
+		return subjectKey{KeyType: keyType, Subject: nil, Magic: 0}
 	}
-	return subjectKey{keyType, &subject, 0}
+	return subjectKey{KeyType: keyType, Subject: &subject, Magic: 0}
 }
 
 // planRemoveConfig returns the settings of a subject or a context, and the record that removes them.

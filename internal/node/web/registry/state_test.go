@@ -214,7 +214,7 @@ func TestModes(t *testing.T) {
 func TestSchemasInUseAreNotDeleted(t *testing.T) {
 	s := newState()
 	registerIn(t, s, "used-value", `"int"`)
-	do(t, s, []record{{mustEncode(schemaKey{"SCHEMA", "t-value", 1, 1}),
+	do(t, s, []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "t-value", Version: 1, Magic: 1}),
 		[]byte(`{"subject":"t-value","version":1,"id":2,"schemaType":"JSON","schema":"{}","references":[{"name":"x","subject":"used-value","version":1}],"deleted":false}`)}}, nil)
 	if _, _, err := s.planDeleteSubject("used-value", false); err == nil {
 		t.Error("a subject is deleted though another one refers to it")

@@ -234,7 +234,7 @@ func TestRecordsThatANewLeaderHidesAreNotLeftOut(t *testing.T) {
 func TestUnreplicatedChangeIsNotOverlooked(t *testing.T) {
 	topic := &fakeTopic{}
 	mustRegister(t, newTestStore(topic), "a-value", `"int"`, 1)
-	records := []record{{mustEncode(schemaKey{"SCHEMA", "b-value", 1, 1}), mustEncode(schemaValue{Subject: "b-value", Version: 1, ID: 2, Schema: `"long"`})},
+	records := []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "b-value", Version: 1, Magic: 1}), mustEncode(schemaValue{Subject: "b-value", Version: 1, ID: 2, Schema: `"long"`})},
 		{mustEncode(settingRecordKey("CONFIG", "b-value")), []byte(`{"compatibilityLevel":"NONE"}`)}}
 	w, err := newPendingWrite(protocol.Producer{BaseSequence: 1}, records...)
 	if err != nil {

@@ -38,7 +38,7 @@ type callerIdentity struct {
 }
 
 func identityOf(who *request.Caller) callerIdentity {
-	return callerIdentity{who.Principal, who.Host, who.Listener, who.Certificate}
+	return callerIdentity{principal: who.Principal, host: who.Host, listener: who.Listener, certificate: who.Certificate}
 }
 
 // clientCache holds one Kafka client for each recent caller.

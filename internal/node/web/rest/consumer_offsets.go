@@ -59,13 +59,13 @@ func (c *apiRequest) seek(req seekRequest) (any, error) {
 		if o.Metadata != "" {
 			return nil, errSeekMetadata
 		}
-		targets = append(targets, seekTarget{o.topicPartition, o.Offset, false})
+		targets = append(targets, seekTarget{topicPartition: o.topicPartition, value: o.Offset, isLookUp: false})
 	}
 	for _, t := range req.Timestamps {
 		if t.Metadata != "" {
 			return nil, errSeekMetadata
 		}
-		targets = append(targets, seekTarget{t.topicPartition, t.Timestamp.UnixMilli(), true})
+		targets = append(targets, seekTarget{topicPartition: t.topicPartition, value: t.Timestamp.UnixMilli(), isLookUp: true})
 	}
 	if slices.ContainsFunc(targets, func(t seekTarget) bool { return t.value < 0 }) {
 		return nil, errorf(codeUnprocessable, "An offset must not be negative, and a timestamp not before 1970")
@@ -89,7 +89,7 @@ func (c *apiRequest) seekToEdge(partitions []topicPartition, edge int64) (any, e
 		}
 		var targets []seekTarget
 		for _, p := range partitions {
-			targets = append(targets, seekTarget{p, edge, true})
+			targets = append(targets, seekTarget{topicPartition: p, value: edge, isLookUp: true})
 		}
 		return noContent{}, i.seek(c.Context(), targets)
 	})
@@ -183,7 +183,7 @@ func (c *apiRequest) committedOffsets(req partitionList) (any, error) {
 			out := []offsetV2{}
 			for _, p := range req.Partitions {
 				if o, ok := committed.Lookup(p.Topic, p.Partition); ok && o.At >= 0 {
-					out = append(out, offsetV2{p, o.At, o.Metadata})
+					out = append(out, offsetV2{topicPartition: p, Offset: o.At, Metadata: o.Metadata})
 				}
 			}
 			return offsetList{out}, err

@@ -199,7 +199,7 @@ func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 		if r.format.hasSchemas() {
 			size += max(0, len(key)+len(value)-len(record.Key)-len(record.Value)) // the JSON can be much longer
 		}
-		out = append(out, recordV2{record.Topic, key, value, record.Partition, record.Offset})
+		out = append(out, recordV2{Topic: record.Topic, Key: key, Value: value, Partition: record.Partition, Offset: record.Offset})
 	}
 	if err := c.Context().Err(); err != nil {
 		return nil, err // the client may be gone, which a write would not detect; keep the records

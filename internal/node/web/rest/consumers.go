@@ -150,7 +150,7 @@ func (c *apiRequest) createConsumer(req consumerRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := instanceKey{c.who.Principal.WithoutGroups(), c.PathValue("group"), cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
+	key := instanceKey{principal: c.who.Principal.WithoutGroups(), group: c.PathValue("group"), name: cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
 	if err := c.h.consumers.add(&consumerInstance{instanceKey: key, consumerSettings: settings, owner: c.who.Client(), certificate: web.CertificateValidity(c.Request)}); err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ func (i *consumerInstance) scheduleCommit() {
 func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) (response T, err error) {
 	all := &c.h.consumers
 	all.mu.Lock()
-	i := all.of[instanceKey{c.who.Principal.WithoutGroups(), c.PathValue("group"), c.PathValue("instance")}]
+	i := all.of[instanceKey{principal: c.who.Principal.WithoutGroups(), group: c.PathValue("group"), name: c.PathValue("instance")}]
 	all.mu.Unlock()
 	if i == nil {
 		return response, errorf(codeInstanceNotFound, "Consumer instance not found.")

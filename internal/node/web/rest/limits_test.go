@@ -38,7 +38,7 @@ func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Cl
 		}
 	}
 	url := "http://" + b.Address("HTTP")
-	return b, admin, caller{t, url, "alice", "b"}, caller{t, url, "bob", "c"}
+	return b, admin, caller{t: t, url: url, user: "alice", pass: "b"}, caller{t: t, url: url, user: "bob", pass: "c"}
 }
 
 func (c caller) assigned(group string) string {
@@ -105,14 +105,14 @@ func TestInstanceStateIsBounded(t *testing.T) {
 		"body":       {instance + "/positions", strings.Repeat(" ", 1<<20) + `{}`, 413},
 	} {
 		t.Run(name, func(t *testing.T) {
-			caller{t, alice.url, alice.user, alice.pass}.do("POST", tt.path, jsonV2, tt.body, tt.status, "")
+			caller{t: t, url: alice.url, user: alice.user, pass: alice.pass}.do("POST", tt.path, jsonV2, tt.body, tt.status, "")
 		})
 	}
 }
 
 func TestHeadersOfARecordAreBounded(t *testing.T) {
 	b, _, alice, _ := guarded(t)
-	caller{t, alice.url, "admin", "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
+	caller{t: t, url: alice.url, user: "admin", pass: "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
 		`{"headers":[`+strings.Repeat(`{"name":""},`, 1000)+`{"name":""}]}`, 200, "may have 1000 elements")
 }
 
@@ -201,7 +201,7 @@ func TestForwardedAddressCountsForACLsAndGuesses(t *testing.T) {
 			t.Errorf("forwarded for %s: status %d, want %d", client, got, want)
 		}
 	}
-	for n := 0; (caller{t, alice.url, "alice", fmt.Sprint(n)}).forwarded("192.0.2.2", path) != 429; n++ {
+	for n := 0; (caller{t: t, url: alice.url, user: "alice", pass: fmt.Sprint(n)}).forwarded("192.0.2.2", path) != 429; n++ {
 		if n == 100 {
 			t.Fatal("guesses are not limited")
 		}

@@ -14,7 +14,7 @@ func TestOpenConnectionRejectsDeletedUser(t *testing.T) {
 		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=d]",
 		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 		"connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	dora := caller{t, "http://" + b.Address("HTTP"), "dora", "d"}
+	dora := caller{t: t, url: "http://" + b.Address("HTTP"), user: "dora", pass: "d"}
 	dora.do("GET", "/topics", jsonV2, "", 200, "[]")
 	results, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
 	if err != nil || results[0].Err != nil {
@@ -30,8 +30,8 @@ func TestUsersOfRestrictedListenerNeedTheSetting(t *testing.T) {
 		"listener.name.brokers." + module + `username="broker" password="b" user_broker="b";`,
 		"barnabas.http.listeners=HTTP://127.0.0.1:0", "listener.name.http.barnabas.sasl.anonymous.enable=true"}
 	b := brokertest.Start(t, options...)
-	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 401, "does not accept")
+	caller{t: t, url: "http://" + b.Address("HTTP"), user: "broker", pass: "b"}.do("GET", "/topics", jsonV2, "", 401, "does not accept")
 	b = brokertest.Start(t, append(options, "barnabas.http.login.listener=brokers")...)
-	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 200, "[]")
-	caller{t, "http://" + b.Address("HTTP"), "broker", "wrong"}.do("GET", "/topics", jsonV2, "", 401, "wrong")
+	caller{t: t, url: "http://" + b.Address("HTTP"), user: "broker", pass: "b"}.do("GET", "/topics", jsonV2, "", 200, "[]")
+	caller{t: t, url: "http://" + b.Address("HTTP"), user: "broker", pass: "wrong"}.do("GET", "/topics", jsonV2, "", 401, "wrong")
 }

@@ -68,7 +68,7 @@ func TestTopicIsCreatedOnDemandWithTheCallersPermissions(t *testing.T) {
 	alice.do("POST", "/topics/own-3", binaryV2, record, 422, "base64")
 	alice.do("POST", "/topics/own%20", jsonV2, record, 400, "")
 	alice.do("POST", "/topics/shared-1", jsonV2, record, 403, "40301")
-	caller{t, alice.url, "admin", "a"}.do("GET", "/topics", jsonV2, "", 200, `["orders","own-1","own-2"]`)
+	caller{t: t, url: alice.url, user: "admin", pass: "a"}.do("GET", "/topics", jsonV2, "", 200, `["orders","own-1","own-2"]`)
 }
 
 // stream is a v3 produce request that stays open.
@@ -144,7 +144,7 @@ func TestStreamEndsWhenUserIsDeleted(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=d]",
 		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;", "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	s := caller{t, "http://" + b.Address("HTTP"), "dora", "d"}.openStream("/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics/orders/records")
+	s := caller{t: t, url: "http://" + b.Address("HTTP"), user: "dora", pass: "d"}.openStream("/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics/orders/records")
 	s.exchange(`{}`, `"offset":0`)
 	_, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
 	check(t, err)

@@ -46,7 +46,7 @@ func shapeOfTopic(node *request.Context, name string) topicShape {
 	if t == nil {
 		return topicShape{}
 	}
-	return topicShape{name, t.ID, int32(len(t.Partitions)), batchBytesOf(node, name)}
+	return topicShape{name: name, id: t.ID, partitions: int32(len(t.Partitions)), batchBytes: batchBytesOf(node, name)}
 }
 
 // batchBytesOf returns the size of the largest batch that is written to a topic.

@@ -38,7 +38,7 @@ func untilThrottled(t *testing.T, b *brokertest.Broker, user string, kind quota.
 
 func TestQuotasApplyOverHTTP(t *testing.T) {
 	b, _, alice, bob := guarded(t)
-	admin := caller{t, alice.url, "admin", "a"}
+	admin := caller{t: t, url: alice.url, user: "admin", pass: "a"}
 	setQuota(t, b, "admin", "producer_byte_rate", 10_000)
 	untilThrottled(t, b, "admin", quota.Produce, func() {
 		admin.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":"`+strings.Repeat("a", 60_000)+`"}]}`, 200, `"error":null`)

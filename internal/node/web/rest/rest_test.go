@@ -182,7 +182,7 @@ func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := "http://" + b.Address("HTTP")
-	alice, bob := caller{t, url, "alice", "b"}, caller{t, url, "bob", "c"}
+	alice, bob := caller{t: t, url: url, user: "alice", pass: "b"}, caller{t: t, url: url, user: "bob", pass: "c"}
 	const record = `{"records":[{"value":1}]}`
 	caller{t: t, url: url}.do("GET", "/topics", jsonV2, "", 401, "log in")
 	alice.do("POST", "/topics/orders", jsonV2, record, 200, `"offset":0`)
@@ -192,7 +192,7 @@ func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
 	bob.do("GET", "/topics", jsonV2, "", 200, `[]`)
 	const avroV2, withSchema = "application/vnd.kafka.avro.v2+json", `{"value_schema":"\"int\"","records":[{"value":1}]}`
 	alice.do("POST", "/topics/secret", avroV2, withSchema, 403, "secret-value")
-	caller{t, url, "admin", "a"}.do("POST", "/topics/secret", avroV2, withSchema, 200, `"value_schema_id":1`)
+	caller{t: t, url: url, user: "admin", pass: "a"}.do("POST", "/topics/secret", avroV2, withSchema, 200, `"value_schema_id":1`)
 	alice.do("POST", "/topics/orders", avroV2, `{"value_schema_id":1,"records":[{"value":"x"}]}`, 403, "40301")
 	alice.do("POST", "/topics/orders", avroV2, withSchema, 200, `"value_schema_id":2`) // alice may not read the subject that has the id 1
 	instance := alice.newInstance("billing", `{"auto.offset.reset":"earliest"}`)

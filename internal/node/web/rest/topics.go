@@ -54,7 +54,7 @@ func toPartitionsV2(t kadm.TopicDetail) []partitionV2 {
 	for _, p := range t.Partitions.Sorted() {
 		out := partitionV2{Partition: p.Partition, Leader: p.Leader, Replicas: []replicaV2{}}
 		for _, r := range p.Replicas {
-			out.Replicas = append(out.Replicas, replicaV2{r, r == p.Leader, slices.Contains(p.ISR, r)})
+			out.Replicas = append(out.Replicas, replicaV2{Broker: r, Leader: r == p.Leader, InSync: slices.Contains(p.ISR, r)})
 		}
 		list = append(list, out)
 	}

@@ -96,7 +96,9 @@ type query struct {
 }
 
 func (c *apiRequest) withQuery(f func(query) (any, error)) (any, error) {
-	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) { return f(query{c, ctx, a}) })
+	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
+		return f(query{apiRequest: c, ctx: ctx, admin: a})
+	})
 }
 
 // listOf returns an endpoint for all that a lister finds. A list can be long, so each resource is written when it is found. After

@@ -26,8 +26,8 @@ type configScope struct {
 	locate func(owner string) (path, field string, value any)
 }
 
-var topicConfigs = configScope{"KafkaTopicConfig", kmsg.ConfigResourceTypeTopic,
-	func(q query) (names []string, err error) {
+var topicConfigs = configScope{kind: "KafkaTopicConfig", resourceType: kmsg.ConfigResourceTypeTopic,
+	owners: func(q query) (names []string, err error) {
 		if name := q.PathValue("topic"); name != "" {
 			return []string{name}, nil
 		}
@@ -39,27 +39,27 @@ var topicConfigs = configScope{"KafkaTopicConfig", kmsg.ConfigResourceTypeTopic,
 		}
 		return names, err
 	},
-	func(topic string) (string, string, any) {
+	locate: func(topic string) (string, string, any) {
 		return pathOf("topics", topic, "configs"), "topic_name", topic
 	},
 }
 
-var brokerConfigs = configScope{"KafkaBrokerConfig", kmsg.ConfigResourceTypeBroker,
-	func(q query) (ids []string, err error) {
+var brokerConfigs = configScope{kind: "KafkaBrokerConfig", resourceType: kmsg.ConfigResourceTypeBroker,
+	owners: func(q query) (ids []string, err error) {
 		brokers, err := q.brokers()
 		for _, b := range brokers {
 			ids = append(ids, fmt.Sprint(b.NodeID))
 		}
 		return ids, err
 	},
-	func(id string) (string, string, any) {
+	locate: func(id string) (string, string, any) {
 		return pathOf("brokers", id, "configs"), "broker_id", json.Number(id)
 	},
 }
 
-var clusterConfigs = configScope{"KafkaClusterConfig", kmsg.ConfigResourceTypeBroker,
-	func(query) ([]string, error) { return []string{""}, nil },
-	func(string) (string, string, any) { return "/broker-configs", "config_type", "BROKER" },
+var clusterConfigs = configScope{kind: "KafkaClusterConfig", resourceType: kmsg.ConfigResourceTypeBroker,
+	owners: func(query) ([]string, error) { return []string{""}, nil },
+	locate: func(string) (string, string, any) { return "/broker-configs", "config_type", "BROKER" },
 }
 
 func (s configScope) lister() lister { return lister{s.kind, s.find} }

@@ -14,7 +14,7 @@ const plainJSON = "application/json"
 // offset 3 of ten in partition 0 of the topic orders.
 func withGroup(t *testing.T) (admin, bob caller, cluster string) {
 	b, _, alice, bob := guarded(t)
-	admin = caller{t, alice.url, "admin", "a"}
+	admin = caller{t: t, url: alice.url, user: "admin", pass: "a"}
 	admin.do("POST", "/topics/orders/partitions/0", jsonV2, tenRecords, 200, `"offset":9`)
 	instance := alice.newInstance("billing", `{"auto.offset.reset":"earliest","auto.commit.enable":false}`)
 	alice.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")

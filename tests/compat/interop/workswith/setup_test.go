@@ -61,7 +61,7 @@ func startBroker(t *testing.T, cache *peers.Cache, options peers.BrokerOptions) 
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RetryTimeout(waitTimeout))
 	check(t, err)
 	t.Cleanup(client.Close)
-	return &broker{b.Addr, client, kadm.NewClient(client)}
+	return &broker{addr: b.Addr, client: client, admin: kadm.NewClient(client)}
 }
 
 // The topic and the group that createOrders makes.

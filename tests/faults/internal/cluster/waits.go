@@ -57,7 +57,7 @@ func (c *Cluster) Pace() {
 
 // Note records that a client has waited from began until now, with success.
 func (w *Waits) Note(client, what string, began time.Time) {
-	this := wait{waiter{client, what}, began, time.Since(began)}
+	this := wait{waiter: waiter{client, what}, began: began, took: time.Since(began)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.since.IsZero() && began.After(w.since) && this.took > w.longest[this.waiter].took {
@@ -177,6 +177,6 @@ func (c *Cluster) observe(name string) []kgo.Opt {
 	if !c.Planned {
 		return []kgo.Opt{kgo.WithLogger(logger)}
 	}
-	client := watched{logger, name, &c.Waits}
+	client := watched{Logger: logger, name: name, waits: &c.Waits}
 	return []kgo.Opt{kgo.WithLogger(client), kgo.WithHooks(client)}
 }

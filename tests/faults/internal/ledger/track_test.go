@@ -15,10 +15,10 @@ type event struct {
 
 func TestTrackFindsBrokenPromises(t *testing.T) {
 	read := func(offset int64, producer uint32, number int64) event {
-		return event{false, id{producer, number}, offset}
+		return event{acked: false, id: id{producer, number}, offset: offset}
 	}
 	acked := func(offset int64, producer uint32, number int64) event {
-		return event{true, id{producer, number}, offset}
+		return event{acked: true, id: id{producer, number}, offset: offset}
 	}
 	for _, tt := range []struct {
 		name       string

@@ -246,7 +246,7 @@ func (c *consumer) consume() {
 	offset := c.offset
 	call(c.cluster.network, &c.host, &to.host, 2*time.Second, func(reply func(response)) {
 		records, next, err := to.consume(c.partition, offset, c.committed)
-		reply(response{records, next, err})
+		reply(response{records: records, next: next, err: err})
 	}, func(a response, err error) {
 		var outside *log.OffsetOutOfRangeError
 		if errors.As(a.err, &outside) && c.topics == c.cluster.topics {

@@ -27,7 +27,7 @@ func (e *event) isBefore(f *event) bool { return e.at < f.at || (e.at == f.at &&
 // after has something happen later.
 func (w *world) after(d time.Duration, run func()) {
 	w.count++
-	w.events = append(w.events, event{w.now + max(d, 0), w.count, run})
+	w.events = append(w.events, event{at: w.now + max(d, 0), order: w.count, run: run})
 	for i := len(w.events) - 1; i > 0; {
 		parent := (i - 1) / 2
 		if !w.events[i].isBefore(&w.events[parent]) {
