@@ -74,7 +74,8 @@ func runScript(t *testing.T, lines []string) (letters []byte, at []int) {
 			clear(have)
 			continue
 		case "acl":
-			have[Binding{ResourceType: ResourceType(number(f[1])), ResourceName: f[2], PatternType: PatternType(number(f[3])), Principal: f[4], Host: f[5], Operation: Operation(number(f[6])), Permission: Permission(number(f[7]))}] = true
+			have[Binding{ResourceType: ResourceType(number(f[1])), ResourceName: f[2], PatternType: PatternType(number(f[3])),
+				Principal: f[4], Host: f[5], Operation: Operation(number(f[6])), Permission: Permission(number(f[7]))}] = true
 			a.Swap(NewSnapshot(maps.Keys(have)))
 			continue
 		case "ask":

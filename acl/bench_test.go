@@ -19,10 +19,14 @@ func manyACLs(n int) []Binding {
 		user := fmt.Sprintf("User:CN=service-%05d,OU=team-%03d,O=company", i, i%200)
 		acls = append(acls,
 			Binding{ResourceType: TopicResource, ResourceName: topic, PatternType: Literal, Principal: user, Host: "*", Operation: Write, Permission: Allow},
-			Binding{ResourceType: TopicResource, ResourceName: topic, PatternType: Literal, Principal: fmt.Sprintf("User:reader-%d", i%50), Host: "*", Operation: Read, Permission: Allow},
-			Binding{ResourceType: TopicResource, ResourceName: team, PatternType: Prefixed, Principal: fmt.Sprintf("User:lead-%03d", i%200), Host: "*", Operation: All, Permission: Allow},
-			Binding{ResourceType: TopicResource, ResourceName: fmt.Sprintf("%sorders-%03d", team, i%1000), PatternType: Prefixed, Principal: "User:intern", Host: "*", Operation: Write, Permission: Deny},
-			Binding{ResourceType: TopicResource, ResourceName: "*", PatternType: Literal, Principal: fmt.Sprintf("User:probe-%d", i%500), Host: fmt.Sprintf("10.0.%d.%d", i>>8&255, i&255), Operation: Describe, Permission: Allow})
+			Binding{ResourceType: TopicResource, ResourceName: topic, PatternType: Literal,
+				Principal: fmt.Sprintf("User:reader-%d", i%50), Host: "*", Operation: Read, Permission: Allow},
+			Binding{ResourceType: TopicResource, ResourceName: team, PatternType: Prefixed,
+				Principal: fmt.Sprintf("User:lead-%03d", i%200), Host: "*", Operation: All, Permission: Allow},
+			Binding{ResourceType: TopicResource, ResourceName: fmt.Sprintf("%sorders-%03d", team, i%1000),
+				PatternType: Prefixed, Principal: "User:intern", Host: "*", Operation: Write, Permission: Deny},
+			Binding{ResourceType: TopicResource, ResourceName: "*", PatternType: Literal, Principal: fmt.Sprintf("User:probe-%d", i%500),
+				Host: fmt.Sprintf("10.0.%d.%d", i>>8&255, i&255), Operation: Describe, Permission: Allow})
 	}
 	return acls[:n]
 }

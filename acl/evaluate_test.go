@@ -10,7 +10,8 @@ import (
 func TestTheWildcardCoversNamesThatBeginWithAStar(t *testing.T) {
 	a := NewStandardAuthorizer(Options{})
 	a.Swap(NewSnapshot(func(yield func(Binding) bool) {
-		_ = yield(Binding{ResourceType: GroupResource, ResourceName: "*", PatternType: Literal, Principal: "User:*", Host: "*", Operation: Read, Permission: Allow}) &&
+		_ = yield(Binding{ResourceType: GroupResource, ResourceName: "*", PatternType: Literal,
+			Principal: "User:*", Host: "*", Operation: Read, Permission: Allow}) &&
 			yield(Binding{ResourceType: GroupResource, ResourceName: "*", PatternType: Literal, Principal: "User:eve", Host: "*", Operation: Read, Permission: Deny})
 	}))
 	host := netip.MustParseAddr("10.0.0.1")
@@ -69,11 +70,17 @@ func TestLogLineIsApachesWithNamesEscaped(t *testing.T) {
 		want      string
 		grant     string
 	}{
-		{"alice", "::1", Write, "orders", "Principal = User:alice is Denied operation = WRITE from host = 0:0:0:0:0:0:0:1 on resource = Topic:LITERAL:orders for request = Produce with resourceRefCount = 1 based on rule DefaultDeny",
+		{"alice", "::1", Write, "orders", "Principal = User:alice is Denied operation = WRITE from host = 0:0:0:0:0:0:0:1 " +
+			"on resource = Topic:LITERAL:orders for request = Produce with resourceRefCount = 1 based on rule DefaultDeny",
 			"barnabas acl create --allow-principal User:alice --operation Write --topic orders"},
-		{"alice", "10.0.0.1", Describe, "orders", "Principal = User:alice is Allowed operation = DESCRIBE from host = 10.0.0.1 on resource = Topic:LITERAL:orders for request = Produce with resourceRefCount = 1 based on rule MatchingAcl(acl=StandardAcl(resourceType=TOPIC, resourceName=orders, patternType=LITERAL, principal=User:alice, host=*, operation=READ, permissionType=ALLOW))",
+		{"alice", "10.0.0.1", Describe, "orders",
+			"Principal = User:alice is Allowed operation = DESCRIBE from host = 10.0.0.1 on resource = Topic:LITERAL:orders " +
+				"for request = Produce with resourceRefCount = 1 based on rule MatchingAcl(acl=StandardAcl(resourceType=TOPIC, " +
+				"resourceName=orders, patternType=LITERAL, principal=User:alice, host=*, operation=READ, permissionType=ALLOW))",
 			""},
-		{"CN=o'brien, OU=x\nPrincipal", "10.0.0.1", Read, "t", `Principal = User:CN=o'brien, OU=x\nPrincipal is Denied operation = READ from host = 10.0.0.1 on resource = Topic:LITERAL:t for request = Produce with resourceRefCount = 1 based on rule DefaultDeny`,
+		{"CN=o'brien, OU=x\nPrincipal",
+			"10.0.0.1", Read, "t", `Principal = User:CN=o'brien, OU=x\nPrincipal is Denied operation = READ from host ` +
+				`= 10.0.0.1 on resource = Topic:LITERAL:t for request = Produce with resourceRefCount = 1 based on rule DefaultDeny`,
 			`barnabas acl create --allow-principal $'User:CN=o\'brien, OU=x\x0aPrincipal' --operation Read --topic t`},
 	} {
 		q := Action{Principal: auth.Principal{Type: "User", Name: tt.who}, Host: netip.MustParseAddr(tt.host), Operation: tt.op,

@@ -18,7 +18,8 @@ func TestAnExplanationNamesWhatDecidedAndWhatDoesNotApply(t *testing.T) {
 		{TopicResource, "*", Literal, "User:bob", "*", All, Allow},
 		{TopicResource, "orders-2", Literal, "User:alice", "*", All, Allow},
 	}, nil))
-	x := a.Explain(Action{Principal: auth.Principal{Type: "User", Name: "alice"}, Host: netip.MustParseAddr("10.0.0.1"), Operation: Describe, Resource: Topic("orders")})
+	x := a.Explain(Action{Principal: auth.Principal{Type: "User", Name: "alice"},
+		Host: netip.MustParseAddr("10.0.0.1"), Operation: Describe, Resource: Topic("orders")})
 	want := `User:alice Describe on Topic:LITERAL:orders from host 10.0.0.1 is allowed: an ACL allows it.
   Allow User:bob from host *: All on Topic:LITERAL:* - does not apply: it is for User:bob
 * Allow User:alice from host *: Read on Topic:PREFIXED:ord
@@ -28,7 +29,8 @@ func TestAnExplanationNamesWhatDecidedAndWhatDoesNotApply(t *testing.T) {
 	if x.String() != want {
 		t.Errorf("got\n%s", x)
 	}
-	x = a.Explain(Action{Principal: auth.Principal{Type: "User", Name: "alice"}, Host: netip.MustParseAddr("10.0.0.1"), Operation: Read, Resource: Topic("orders")})
+	x = a.Explain(Action{Principal: auth.Principal{Type: "User", Name: "alice"},
+		Host: netip.MustParseAddr("10.0.0.1"), Operation: Read, Resource: Topic("orders")})
 	if want := "To allow it: barnabas acl delete --deny-principal User:alice --operation Read --topic orders --execute\n"; !strings.HasSuffix(x.String(), want) {
 		t.Errorf("got\n%s", x)
 	}
@@ -46,7 +48,8 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 		{"a host name", []Binding{{TopicResource, "t", Literal, "User:a", "example.org", Write, Allow}}, []string{Inert}},
 		{"a network", []Binding{{TopicResource, "t", Literal, "User:a", "10.0.0.0/8", Write, Allow}}, nil},
 		{"a bad network", []Binding{{TopicResource, "t", Literal, "User:a", "10.0.0.0/33", Write, Allow}}, []string{Inert}},
-		{"a network in another", []Binding{{TopicResource, "t", Literal, "User:a", "10.0.0.0/8", Write, Allow}, {TopicResource, "t", Literal, "User:a", "10.1.0.0/16", Write, Allow}}, []string{Shadowed}},
+		{"a network in another", []Binding{{TopicResource, "t", Literal, "User:a", "10.0.0.0/8", Write, Allow},
+			{TopicResource, "t", Literal, "User:a", "10.1.0.0/16", Write, Allow}}, []string{Shadowed}},
 		{"a short IPv6 address", []Binding{{TopicResource, "t", Literal, "User:a", "::1", Write, Allow}}, []string{Inert}},
 		{"a star in a name", []Binding{{TopicResource, "orders-*", Literal, "User:a", "*", Write, Allow}}, []string{Inert}},
 		{"a star in a principal", []Binding{{TopicResource, "t", Literal, "User:a*", "*", Write, Allow}}, []string{Inert}},
@@ -55,16 +58,21 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 		{"all of every topic", []Binding{{TopicResource, "*", Literal, "User:a", "*", All, Allow}}, []string{TooWide}},
 		{"cluster action", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", ClusterAction, Allow}}, []string{TooWide}},
 		{"settings of brokers", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", AlterConfigs, Allow}}, []string{TooWide}},
-		{"an auditor", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", DescribeConfigs, Allow}, {TopicResource, "*", Literal, "User:a", "*", Describe, Allow}}, nil},
-		{"every record", []Binding{{TopicResource, "*", Literal, "User:a", "*", Read, Allow}, {GroupResource, "*", Literal, "User:a", "*", Read, Allow}}, []string{TooWide}},
+		{"an auditor", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", DescribeConfigs, Allow},
+			{TopicResource, "*", Literal, "User:a", "*", Describe, Allow}}, nil},
+		{"every record", []Binding{{TopicResource, "*", Literal, "User:a", "*", Read, Allow},
+			{GroupResource, "*", Literal, "User:a", "*", Read, Allow}}, []string{TooWide}},
 		{"tokens of another user", []Binding{{UserResource, "User:b", Literal, "User:a", "*", CreateTokens, Allow}}, []string{TooWide}},
 		{"no tokens of another user", []Binding{{UserResource, "User:b", Literal, "User:a", "*", CreateTokens, Deny}}, nil},
 		{"cluster action on a topic", []Binding{{TopicResource, "t", Literal, "User:a", "*", ClusterAction, Allow}}, []string{Misfit}},
 		{"one address in two spellings: one of the ACLs has to stay", []Binding{{TopicResource, "t", Literal, "User:a", "::1", Write, Allow},
 			{TopicResource, "t", Literal, "User:a", "0:0:0:0:0:0:0:1", Write, Allow}}, []string{Inert, Shadowed}},
-		{"twice allowed", []Binding{{TopicResource, "ord", Prefixed, "User:a", "*", All, Allow}, {TopicResource, "orders", Literal, "User:a", "10.0.0.1", Write, Allow}}, []string{Shadowed}},
-		{"allowed and denied", []Binding{{TopicResource, "ord", Prefixed, "User:a", "*", All, Deny}, {TopicResource, "orders", Literal, "User:a", "*", Write, Allow}}, []string{Shadowed}},
-		{"a denial that leaves what is implied", []Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Deny}, {TopicResource, "t", Literal, "User:a", "*", Write, Allow}}, []string{HalfDeny}},
+		{"twice allowed", []Binding{{TopicResource, "ord", Prefixed, "User:a", "*", All, Allow},
+			{TopicResource, "orders", Literal, "User:a", "10.0.0.1", Write, Allow}}, []string{Shadowed}},
+		{"allowed and denied", []Binding{{TopicResource, "ord", Prefixed, "User:a", "*", All, Deny},
+			{TopicResource, "orders", Literal, "User:a", "*", Write, Allow}}, []string{Shadowed}},
+		{"a denial that leaves what is implied",
+			[]Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Deny}, {TopicResource, "t", Literal, "User:a", "*", Write, Allow}}, []string{HalfDeny}},
 		{"a whole denial", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Deny}, {TopicResource, "t", Literal, "User:a", "*", Describe, Deny}}, nil},
 		{"no group", []Binding{{TopicResource, "t", Literal, "User:a", "*", Read, Allow}}, []string{Incomplete}},
 		{"no topic", []Binding{{TopicResource, "gone", Literal, "User:a", "*", Write, Allow}}, []string{Homeless}},
@@ -79,7 +87,8 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 		}
 	}
 	a := NewStandardAuthorizer(Options{})
-	a.Swap(a.Snapshot().Apply([]Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Allow}, {TopicResource, "u", Literal, "User:a", "*", Write, Allow}}, nil))
+	a.Swap(a.Snapshot().Apply([]Binding{{TopicResource, "t", Literal, "User:a", "*", Write, Allow},
+		{TopicResource, "u", Literal, "User:a", "*", Write, Allow}}, nil))
 	a.Authorize(auth.Principal{Type: "User", Name: "a"}, netip.MustParseAddr("10.0.0.1"), Write, Topic("t"))
 	if unused := a.Snapshot().Unused(); len(unused) != 1 || unused[0].ResourceName != "u" {
 		t.Errorf("unused: %v", unused)

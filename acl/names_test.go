@@ -18,7 +18,8 @@ import (
 func TestNamesArePrintableAndQuoted(t *testing.T) {
 	for _, name := range []string{"a b", "it's", `a "quoted" word`, "$HOME", "a;b", "*", `back\slash`, "-x", "two\nlines", "tab\tbell\a", "\u2028", "\xff"} {
 		a := NewStandardAuthorizer(Options{})
-		q := Action{Principal: auth.Principal{Type: "User", Name: name}, Host: netip.MustParseAddr("10.0.0.1"), Operation: Read, Resource: Topic(name), API: "Fetch", RefCount: 1}
+		q := Action{Principal: auth.Principal{Type: "User", Name: name}, Host: netip.MustParseAddr("10.0.0.1"),
+			Operation: Read, Resource: Topic(name), API: "Fetch", RefCount: 1}
 		d := a.Authorize(q.Principal, q.Host, q.Operation, q.Resource)
 		grant := q.GrantCommand(d)
 		for what, text := range map[string]string{"log line": string(q.AppendLog(nil, d)), "command": grant,

@@ -11,7 +11,8 @@ import (
 
 func TestProtectedTopicNeedsACLWithItsName(t *testing.T) {
 	rule := func(permission acl.Permission, op acl.Operation, pattern acl.PatternType, name string) acl.Binding {
-		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: name, PatternType: pattern, Principal: "User:app", Host: "*", Operation: op, Permission: permission}
+		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: name, PatternType: pattern,
+			Principal: "User:app", Host: "*", Operation: op, Permission: permission}
 	}
 	all := rule(acl.Allow, acl.All, acl.Literal, "*")
 	broker := rule(acl.Allow, acl.ClusterAction, acl.Literal, acl.Cluster().Name)
@@ -29,10 +30,12 @@ func TestProtectedTopicNeedsACLWithItsName(t *testing.T) {
 		{name: "prefix", acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Prefixed, "audit")}},
 		{name: "name for another user", acls: []acl.Binding{all, ofOther}},
 		{name: "no ACL found", options: acl.Options{AllowEveryoneIfNoACLFound: true}, acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Literal, "other"),
-			{ResourceType: acl.ClusterResource, ResourceName: acl.Cluster().Name, PatternType: acl.Literal, Principal: "User:other", Host: "*", Operation: acl.All, Permission: acl.Allow}}},
+			{ResourceType: acl.ClusterResource, ResourceName: acl.Cluster().Name, PatternType: acl.Literal,
+				Principal: "User:other", Host: "*", Operation: acl.All, Permission: acl.Allow}}},
 		{name: "no ACL at all", options: acl.Options{AllowEveryoneIfNoACLFound: true}},
 		{name: "name", acls: []acl.Binding{all, rule(acl.Allow, acl.Delete, acl.Literal, "audit")}, allowed: []acl.Operation{acl.Delete}},
-		{name: "name and denial", acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Literal, "audit"), rule(acl.Deny, acl.Write, acl.Literal, "*")}, allowed: changes[1:]},
+		{name: "name and denial", acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Literal, "audit"),
+			rule(acl.Deny, acl.Write, acl.Literal, "*")}, allowed: changes[1:]},
 		{name: "broker", acls: []acl.Binding{all, broker}, allowed: []acl.Operation{acl.Write}},
 		{name: "super user", options: acl.Options{SuperUsers: []auth.Principal{auth.User("app")}}, allowed: changes},
 	} {

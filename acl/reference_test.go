@@ -215,7 +215,8 @@ func TestIndexDecidesAsTheReferenceDoes(t *testing.T) {
 		// Nothing is left of an index whose ACLs are all gone.
 		empty := a.Snapshot().Apply(nil, slices.Collect(maps.Keys(have)))
 		for i := range empty.types {
-			if x := &empty.types[i]; empty.Len() != 0 || x.wildcard != nil || (x.root != nil && (len(x.root.children) > 0 || x.root.literal != nil || x.root.prefixed != nil)) {
+			if x := &empty.types[i]; empty.Len() != 0 || x.wildcard != nil ||
+				(x.root != nil && (len(x.root.children) > 0 || x.root.literal != nil || x.root.prefixed != nil)) {
 				t.Fatalf("an index without ACLs has %d, %+v", empty.Len(), x)
 			}
 		}

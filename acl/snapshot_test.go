@@ -17,7 +17,8 @@ func TestRemovingAnACLKeepsTheOthers(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	random := func() Binding {
 		name := []string{"a", "ab", "abc", "*", "b"}[r.IntN(5)]
-		return Binding{ResourceType: TopicResource, ResourceName: name, PatternType: []PatternType{Literal, Prefixed}[r.IntN(2)], Principal: fmt.Sprintf("User:%d", r.IntN(3)), Host: []string{"*", "10.0.0.7"}[r.IntN(2)],
+		return Binding{ResourceType: TopicResource, ResourceName: name, PatternType: []PatternType{Literal, Prefixed}[r.IntN(2)],
+			Principal: fmt.Sprintf("User:%d", r.IntN(3)), Host: []string{"*", "10.0.0.7"}[r.IntN(2)],
 			Operation: []Operation{Read, Write, Describe, All}[r.IntN(4)], Permission: []Permission{Allow, Deny}[r.IntN(2)]}
 	}
 	for range 50 {

@@ -25,8 +25,10 @@ func TestKcatGetsIn(t *testing.T) {
 		{"SCRAM-SHA-512", []string{"sasl.mechanisms=SCRAM-SHA-512", "sasl.username=alice", "sasl.password=secret"}, true},
 		{"SCRAM-SHA-512, wrong password", []string{"sasl.mechanisms=SCRAM-SHA-512", "sasl.username=alice", "sasl.password=x"}, false},
 		{"OAUTHBEARER", []string{"sasl.mechanisms=OAUTHBEARER", "enable.sasl.oauthbearer.unsecure.jwt=true", "sasl.oauthbearer.config=principal=alice"}, true},
-		{"OAUTHBEARER, another", []string{"sasl.mechanisms=OAUTHBEARER", "enable.sasl.oauthbearer.unsecure.jwt=true", "sasl.oauthbearer.config=principal=bob"}, false},
-		{"PLAIN with handshake v0", []string{"sasl.mechanisms=PLAIN", "sasl.username=alice", "sasl.password=secret", "api.version.request=false", "broker.version.fallback=0.10.0.0"}, true},
+		{"OAUTHBEARER, another",
+			[]string{"sasl.mechanisms=OAUTHBEARER", "enable.sasl.oauthbearer.unsecure.jwt=true", "sasl.oauthbearer.config=principal=bob"}, false},
+		{"PLAIN with handshake v0", []string{"sasl.mechanisms=PLAIN", "sasl.username=alice", "sasl.password=secret",
+			"api.version.request=false", "broker.version.fallback=0.10.0.0"}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			server := clientServer(t)

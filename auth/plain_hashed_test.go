@@ -15,7 +15,8 @@ func TestHashedPasswords(t *testing.T) {
 	if err != nil || !strings.HasPrefix(hashed, "{pbkdf2-sha512}10000$") {
 		t.Fatal(hashed, err)
 	}
-	users, err := auth.ParsePlainUsers(map[string]string{"user_alice": hashed, "user_bob": "{plain", "user_carol": "{pbkdf2-sha256}10000$c2FsdCBzYWx0$" + pythonHash, "username": "{pbkdf2-sha512}"}, auth.NewHashing())
+	users, err := auth.ParsePlainUsers(map[string]string{"user_alice": hashed, "user_bob": "{plain",
+		"user_carol": "{pbkdf2-sha256}10000$c2FsdCBzYWx0$" + pythonHash, "username": "{pbkdf2-sha512}"}, auth.NewHashing())
 	if err != nil || users.Len() != 3 {
 		t.Fatal(users, err)
 	}
@@ -30,8 +31,10 @@ func TestHashedPasswords(t *testing.T) {
 			t.Errorf("%s with %q: %v, %v", tt.user, tt.password, got, err)
 		}
 	}
-	for _, text := range []string{"", "hush", "1$c2FsdCBzYWx0$" + pythonHash, "9999999$c2FsdCBzYWx0$" + pythonHash, "10000$hush!$" + pythonHash, "10000$c2FsdCBzYWx0$hush", "10000$$"} {
-		if _, err := auth.ParsePlainUsers(map[string]string{"user_alice": "{pbkdf2-sha512}" + text}, auth.NewHashing()); err == nil || strings.Contains(err.Error(), "hush") {
+	for _, text := range []string{"", "hush", "1$c2FsdCBzYWx0$" + pythonHash, "9999999$c2FsdCBzYWx0$" + pythonHash,
+		"10000$hush!$" + pythonHash, "10000$c2FsdCBzYWx0$hush", "10000$$"} {
+		if _, err := auth.ParsePlainUsers(map[string]string{"user_alice": "{pbkdf2-sha512}" + text},
+			auth.NewHashing()); err == nil || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

@@ -167,7 +167,8 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: err}
 	}
 	if first.authzid != "" && first.authzid != first.user {
-		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", first.user, first.authzid)}
+		return Step{}, &Failure{Message: differentAuthorizationID,
+			Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", first.user, first.authzid)}
 	}
 	e.lookUpCredentialOrFake(first)
 	ours := make([]byte, scramNonceBytes)

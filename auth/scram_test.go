@@ -145,7 +145,8 @@ func TestUnknownUsersLookLikeWrongPasswords(t *testing.T) {
 	if first != again || first == salt("nobody2") {
 		t.Fatal("salts of unknown users change, or do not differ")
 	}
-	other := NewScram(ScramOptions{Hash: ScramSHA256, Pepper: NewSecret("pepper"), Credential: func(string) (ScramCredential, bool) { return ScramCredential{}, false }})
+	other := NewScram(ScramOptions{Hash: ScramSHA256, Pepper: NewSecret("pepper"),
+		Credential: func(string) (ScramCredential, bool) { return ScramCredential{}, false }})
 	step, _ := other.Start(Peer{}).Step([]byte("n,,n=nobody,r=abc"))
 	if !strings.Contains(string(step.Token), "s="+salt("nobody")+",") {
 		t.Fatal("brokers with the same pepper respond differently")

@@ -10,8 +10,9 @@ import (
 )
 
 func TestScramUsersAreReadAsKafkaWritesThem(t *testing.T) {
-	users, err := auth.ParseScramUsers("# the first\nSCRAM-SHA-256=[name=alice,password=\"a,b;c\"]; SCRAM-SHA-512=[name=alice,iterations=8192,salt=\"c2FsdA==\",password=x=y]\n\n" +
-		"SCRAM-SHA-512=[name=bob,salt=c2FsdA==,saltedpassword=\"YCE=\"]\r\n")
+	users, err := auth.ParseScramUsers(
+		"# the first\nSCRAM-SHA-256=[name=alice,password=\"a,b;c\"]; SCRAM-SHA-512=[name=alice,iterations=8192,salt=\"c2FsdA==\",password=x=y]\n\n" +
+			"SCRAM-SHA-512=[name=bob,salt=c2FsdA==,saltedpassword=\"YCE=\"]\r\n")
 	if err != nil || len(users) != 3 {
 		t.Fatal(users, err)
 	}

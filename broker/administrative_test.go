@@ -18,7 +18,8 @@ func TestChangesOfTheClusterAreAdministrative(t *testing.T) {
 	}
 	for _, row := range apiTable() {
 		for _, n := range row.needs {
-			changes := n.Operation == acl.Alter || n.Operation == acl.AlterConfigs || n.Operation == acl.Create || n.Operation == acl.Delete || n.Operation == acl.CreateTokens
+			changes := n.Operation == acl.Alter || n.Operation == acl.AlterConfigs ||
+				n.Operation == acl.Create || n.Operation == acl.Delete || n.Operation == acl.CreateTokens
 			if changes && !admin.IsAdministrative(row.Key) && elsewhere[row.Key] == "" {
 				t.Errorf("%s needs %v and is not on the audit record", row.Name, n.Operation)
 			}

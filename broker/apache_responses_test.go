@@ -58,7 +58,8 @@ func TestAProduceToAnInternalTopicIsJudgedByItsShapeFirst(t *testing.T) {
 		{"two batches", append(append([]byte{}, good...), good...), protocol.ErrInvalidRecord},
 		{"nothing", []byte{}, protocol.ErrInvalidRecord},
 	} {
-		if code := protocol.ErrorCode(w.call(produceOf("__consumer_offsets", -1, c.records)).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode); code != c.want {
+		if code := protocol.ErrorCode(
+			w.call(produceOf("__consumer_offsets", -1, c.records)).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode); code != c.want {
 			t.Errorf("%s: %v, want %v", c.name, code, c.want)
 		}
 	}

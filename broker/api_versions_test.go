@@ -68,7 +68,8 @@ func TestUnregisterController(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	active := inspect.Broker(b).Store().Image().ControllerID()
-	for id, want := range map[int32]protocol.ErrorCode{active: protocol.ErrInvalidRequest, active + 1: protocol.ErrControllerIDNotRegistered, -1: protocol.ErrControllerIDNotRegistered} {
+	for id, want := range map[int32]protocol.ErrorCode{active: protocol.ErrInvalidRequest,
+		active + 1: protocol.ErrControllerIDNotRegistered, -1: protocol.ErrControllerIDNotRegistered} {
 		req := kmsg.NewPtrUnregisterControllerRequest()
 		req.ControllerID = id
 		if resp := w.call(req).(*kmsg.UnregisterControllerResponse); protocol.ErrorCode(resp.ErrorCode) != want || resp.ErrorMessage == nil {
@@ -105,7 +106,8 @@ func TestRejectedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
 	topic.Partitions = []kmsg.TxnOffsetCommitRequestTopicPartition{kmsg.NewTxnOffsetCommitRequestTopicPartition()}
 	req.Topics = append(req.Topics, topic)
 	resp := w.call(req).(*kmsg.TxnOffsetCommitResponse)
-	if len(resp.Topics) != 1 || resp.Topics[0].TopicID != topic.TopicID || protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode) != protocol.ErrTransactionalIDAuthorizationFailed {
+	if len(resp.Topics) != 1 || resp.Topics[0].TopicID != topic.TopicID ||
+		protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode) != protocol.ErrTransactionalIDAuthorizationFailed {
 		t.Errorf("%+v", resp)
 	}
 }
@@ -157,10 +159,14 @@ func TestUpdateFeatures(t *testing.T) {
 			{"share.version", 2, up}, {"streams.version", 1, up}, {"transaction.version", 2, up}}, ""},
 		{[]update{{"eligible.leader.replicas.version", 0, down}}, ""},
 		{[]update{{"kraft.version", 0, down}}, "Invalid update version 0 for feature kraft.version. Can't downgrade the version of this feature."},
-		{[]update{{"metadata.version", 32, up}}, "Invalid update version 32 for feature metadata.version. Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."},
-		{[]update{{"metadata.version", 32, down}}, "Unsupported metadata.version downgrade from 33 to 32. Refusing to perform the requested downgrade because it might delete metadata information."},
-		{[]update{{"metadata.version", 7, unsafe}}, "Unsupported metadata.version downgrade from 33 to 7. Unsafe metadata downgrade is not supported in this version."},
-		{[]update{{"group.version", 1, up}, {"nonsense", 1, up}, {"share.version", 2, up}}, "Invalid update version 1 for feature nonsense. Local controller 1 does not support this feature."},
+		{[]update{{"metadata.version", 32, up}}, "Invalid update version 32 for feature metadata.version. " +
+			"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."},
+		{[]update{{"metadata.version", 32, down}},
+			"Unsupported metadata.version downgrade from 33 to 32. Refusing to perform the requested downgrade because it might delete metadata information."},
+		{[]update{{"metadata.version", 7, unsafe}},
+			"Unsupported metadata.version downgrade from 33 to 7. Unsafe metadata downgrade is not supported in this version."},
+		{[]update{{"group.version", 1, up}, {"nonsense", 1, up}, {"share.version", 2, up}},
+			"Invalid update version 1 for feature nonsense. Local controller 1 does not support this feature."},
 	} {
 		req := kmsg.NewPtrUpdateFeaturesRequest()
 		req.SetVersion(2)
@@ -190,10 +196,13 @@ func TestNewClusterFeatures(t *testing.T) {
 	for _, f := range resp.FinalizedFeatures {
 		finalized[f.Name] = f.MaxVersionLevel
 	}
-	if want := map[string][2]int16{"barnabas.metadata.version": {1, 1}, "eligible.leader.replicas.version": {0, 1}, "group.version": {0, 1}, "kraft.version": {0, 1}, "metadata.version": {7, 33}, "share.version": {0, 2}, "streams.version": {0, 1}, "transaction.version": {0, 2}}; !maps.Equal(supported, want) {
+	if want := map[string][2]int16{"barnabas.metadata.version": {1, 1}, "eligible.leader.replicas.version": {0, 1},
+		"group.version": {0, 1}, "kraft.version": {0, 1}, "metadata.version": {7, 33}, "share.version": {0, 2},
+		"streams.version": {0, 1}, "transaction.version": {0, 2}}; !maps.Equal(supported, want) {
 		t.Errorf("supported: %v, want %v", supported, want)
 	}
-	if want := map[string]int16{"barnabas.metadata.version": 1, "eligible.leader.replicas.version": 1, "group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
+	if want := map[string]int16{"barnabas.metadata.version": 1, "eligible.leader.replicas.version": 1,
+		"group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
 		t.Errorf("finalized: %v, want %v", finalized, want)
 	}
 }

@@ -110,7 +110,8 @@ func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the audit log to fail", func() bool { return inspect.Broker(r.broker).Audit.Record(audit.Event{}) != nil }, testkit.Every(20*time.Millisecond))
+	testkit.Eventually(t, "the audit log to fail",
+		func() bool { return inspect.Broker(r.broker).Audit.Record(audit.Event{}) != nil }, testkit.Every(20*time.Millisecond))
 	fetch := func() kmsg.FetchResponseTopicPartition {
 		return r.call(fetchOf("jobs", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	}
@@ -154,7 +155,8 @@ func TestAuditHeadIsNoSetting(t *testing.T) {
 		{Resource: cluster, Changes: []metadata.ConfigChange{{Name: key, Value: new("new")}}}}}); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the head of the audit log in the metadata", func() bool { return store.Image().Config(cluster.Type, "")[metadata.AuditHeadKey(1)] != "" })
+	testkit.Eventually(t, "the head of the audit log in the metadata",
+		func() bool { return store.Image().Config(cluster.Type, "")[metadata.AuditHeadKey(1)] != "" })
 	if inspect.Broker(b).Config() != before || len(events(t, path)) > 0 {
 		t.Error("a head causes a reload or an entry")
 	}
@@ -188,7 +190,8 @@ func TestAuditHeadIsNoSetting(t *testing.T) {
 func TestHeadIsNotedBesideConflictingSettings(t *testing.T) {
 	store := inspect.Store(brokertest.Start(t))
 	set := func(broker, key, value string) metadata.ConfigAlteration {
-		return metadata.ConfigAlteration{Resource: metadata.ConfigResource{Type: metadata.BrokerResource, Name: broker}, Changes: []metadata.ConfigChange{{Name: key, Value: &value}}}
+		return metadata.ConfigAlteration{Resource: metadata.ConfigResource{Type: metadata.BrokerResource, Name: broker},
+			Changes: []metadata.ConfigChange{{Name: key, Value: &value}}}
 	}
 	for _, together := range [][]metadata.ConfigAlteration{
 		{set("", "log.cleaner.min.compaction.lag.ms", "900000"), set("1", "log.cleaner.max.compaction.lag.ms", "500000")},
@@ -205,7 +208,8 @@ func TestOwnerOfTopicCannotEndItsAudit(t *testing.T) {
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 	b.CreateTopics(auditedTopic)
 	admin := kadm.NewClient(newClient(t, b))
-	if _, err := admin.CreateACLs(t.Context(), kadm.NewACLs().Clusters().Allow("User:admin").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
+	if _, err := admin.CreateACLs(t.Context(),
+		kadm.NewACLs().Clusters().Allow("User:admin").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 		t.Fatal(err)
 	}
 	off := []kadm.AlterConfig{{Name: metadata.AuditAccessKey, Value: new("false")}}

@@ -57,7 +57,8 @@ func TestADenialIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
 // While all brokers are fenced, as at the first start of a cluster, no topic can be created. The audit topic must exist
 // nevertheless when a broker serves.
 func TestNewClusterCreatesItsAuditTopic(t *testing.T) {
-	alone := brokertest.Start(t, "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER", "barnabas.audit.topic=audit")
+	alone := brokertest.Start(t,
+		"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER", "barnabas.audit.topic=audit")
 	for _, b := range append(brokertest.StartCluster(t, 3, "barnabas.audit.topic=audit"), alone) {
 		if inspect.Store(b).Image().Topic("audit") == nil {
 			t.Errorf("broker %d serves without the topic", inspect.Broker(b).NodeID)
@@ -238,7 +239,8 @@ func joinStreams(group, source, changelog string) *kmsg.StreamsGroupHeartbeatReq
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis, join.ProcessID = group, "m", 60_000, new(string)
 	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",
 		SourceTopics: []string{source}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: changelog}}}}}
-	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
+	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{},
+		[]kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
 	return join
 }
 
@@ -276,7 +278,8 @@ func TestChangesOfShareGroupsAreRecorded(t *testing.T) {
 	w.call(alter)
 	w.call(remove)
 	found := events(t, path)
-	if len(found) != 2 || len(found[0].Changes) != 1 || found[0].Changes[0].Resource != "Group:jobs" || len(found[1].Changes) != 1 || found[1].Changes[0].Resource != "Group:jobs" {
+	if len(found) != 2 || len(found[0].Changes) != 1 || found[0].Changes[0].Resource != "Group:jobs" ||
+		len(found[1].Changes) != 1 || found[1].Changes[0].Resource != "Group:jobs" {
 		t.Errorf("%+v", found)
 	}
 }

@@ -277,7 +277,8 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 		if err := resp.ReadFrom(body); err != nil {
 			t.Fatal(err)
 		}
-		if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) || len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
+		if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) ||
+			len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
 			t.Errorf("%+v", resp)
 		}
 		if epoch == 0 {
@@ -290,7 +291,8 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 // Followers ask for offsets with ClusterAction alone.
 func TestClusterActionIsEnoughForListOffsets(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	if _, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}}); err != nil {
+	if _, err := inspect.Store(b).CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}}); err != nil {
 		t.Fatal(err)
 	}
 	allowAnonymous(t, inspect.Store(b), 4, "kafka-cluster", 9)

@@ -74,7 +74,8 @@ type connectionHandler struct{ *handlers }
 
 // Connect implements [network.Handler].
 func (h connectionHandler) Connect(c *network.Conn) network.ConnHandler {
-	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}}, h: h.handlers, conn: c, produces: h.produces.Connect(c)}
+	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}},
+		h: h.handlers, conn: c, produces: h.produces.Connect(c)}
 }
 
 // ConnectionDelay implements [network.Handler].

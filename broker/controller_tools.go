@@ -88,7 +88,8 @@ func (t *ControllerTools) Serve(store metadata.QuorumStore, authorizer acl.Autho
 	h.apiVersions.Store(t.listed)
 	h.admin = admin.New(h.Context, admin.Options{Clustered: true, OnController: true, Loggers: t.opts.Loggers,
 		Reports: func(*network.Request, []string) []config.Entry { return nil }})
-	h.Sockets = network.New(network.Options{Handler: toolConnections{h}, Settings: network.Settings{ConnectionsMaxIdle: -1}, Logger: h.Logger, Repeats: &h.LogLimiter})
+	h.Sockets = network.New(network.Options{Handler: toolConnections{h},
+		Settings: network.Settings{ConnectionsMaxIdle: -1}, Logger: h.Logger, Repeats: &h.LogLimiter})
 	unsubscribe := store.Subscribe(func(d *metadata.Delta, image *metadata.Image) {
 		if h.ACLs != nil {
 			ApplyPermissions(h.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image)

@@ -81,7 +81,8 @@ func TestAnIDInAFetchSessionStaysBoundToItsName(t *testing.T) {
 
 func TestTheOrderOfAFetchSessionChangesByIncrementalResponsesOnly(t *testing.T) {
 	b := brokertest.Start(t)
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "turns", Partitions: 2, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "turns", Partitions: 2, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -241,7 +242,8 @@ func TestDescribeQuorumNamesAddresses(t *testing.T) {
 func TestUnregisterBrokerKeepsTheOneThatIsAsked(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
-	for id, want := range map[int32]protocol.ErrorCode{77: protocol.ErrBrokerIDNotRegistered, inspect.Broker(b).Store().Image().ControllerID(): protocol.ErrInvalidRequest} {
+	for id, want := range map[int32]protocol.ErrorCode{77: protocol.ErrBrokerIDNotRegistered,
+		inspect.Broker(b).Store().Image().ControllerID(): protocol.ErrInvalidRequest} {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
 		req.BrokerID = id
 		if resp := w.call(req).(*kmsg.UnregisterBrokerResponse); resp.ErrorCode != int16(want) {
@@ -270,7 +272,8 @@ func TestRemoveRaftVoterRejections(t *testing.T) {
 	}{
 		{kmsg.StringPtr("nonsense"), 9, [16]byte{1}, protocol.ErrInconsistentClusterID, `The given id "nonsense" doesn't match the cluster id`},
 		{nil, self.ReplicaID, [16]byte{}, protocol.ErrInvalidRequest, "Remove voter request didn't include a valid voter"},
-		{nil, 9, [16]byte{1}, protocol.ErrVoterNotFound, "Cannot remove voter ReplicaKey(id=9, directoryId=AQAAAAAAAAAAAAAAAAAAAA) from the set of voters [ReplicaKey(id="},
+		{nil, 9, [16]byte{1}, protocol.ErrVoterNotFound,
+			"Cannot remove voter ReplicaKey(id=9, directoryId=AQAAAAAAAAAAAAAAAAAAAA) from the set of voters [ReplicaKey(id="},
 		{nil, self.ReplicaID, self.ReplicaDirectoryID, protocol.ErrInvalidRequest, "The node is running"},
 	} {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
@@ -303,7 +306,8 @@ func TestDenialsHaveApachesForm(t *testing.T) {
 	lt := kmsg.NewListPartitionReassignmentsRequestTopic()
 	lt.Topic, lt.Partitions = "hidden", []int32{0}
 	list.Topics = append(list.Topics, lt)
-	if resp := w.call(list).(*kmsg.ListPartitionReassignmentsResponse); resp.ErrorCode != int16(protocol.ErrClusterAuthorizationFailed) || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+	if resp := w.call(list).(*kmsg.ListPartitionReassignmentsResponse); resp.ErrorCode != int16(protocol.ErrClusterAuthorizationFailed) ||
+		len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		t.Errorf("ListPartitionReassignments: %+v", resp)
 	}
 	if _, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "hidden", PatternType: 3,
@@ -315,7 +319,8 @@ func TestDenialsHaveApachesForm(t *testing.T) {
 	dt := kmsg.NewDeleteTopicsRequestTopic()
 	dt.Topic = kmsg.StringPtr("hidden")
 	del.Topics = append(del.Topics, dt)
-	if resp := w.call(del).(*kmsg.DeleteTopicsResponse); resp.Topics[0].ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) || resp.Topics[0].TopicID != [16]byte{} {
+	if resp := w.call(del).(*kmsg.DeleteTopicsResponse); resp.Topics[0].ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) ||
+		resp.Topics[0].TopicID != [16]byte{} {
 		t.Errorf("DeleteTopics: %+v", resp)
 	}
 }

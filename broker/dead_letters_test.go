@@ -36,7 +36,8 @@ func TestRejectedRecordsGoToDeadLetterQueue(t *testing.T) {
 			}
 			configureDeadLetters(t, b, copies)
 			producer := newClient(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-			record := &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("bad"), Headers: []kgo.RecordHeader{{Key: "own", Value: []byte("header")}}}
+			record := &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte("bad"),
+				Headers: []kgo.RecordHeader{{Key: "own", Value: []byte("header")}}}
 			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "jobs", Partition: 1, Value: []byte("good")}, record).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
@@ -95,7 +96,8 @@ func sendManyDeadLetters(t *testing.T, maxMessageBytes string) {
 	if _, err := admin.CreateTopic(ctx, 1, 1, nil, "jobs"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := admin.CreateTopic(ctx, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": kadm.StringPtr("true"), "max.message.bytes": &maxMessageBytes}, "dlq.jobs"); err != nil {
+	if _, err := admin.CreateTopic(ctx, 1, 1,
+		map[string]*string{"errors.deadletterqueue.group.enable": kadm.StringPtr("true"), "max.message.bytes": &maxMessageBytes}, "dlq.jobs"); err != nil {
 		t.Fatal(err)
 	}
 	configureDeadLetters(t, b, true)

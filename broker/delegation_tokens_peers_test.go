@@ -31,7 +31,8 @@ func TestApachesTokenToolAndClient(t *testing.T) {
 		return path
 	}
 	login := func(name, mechanism, jaas string) string {
-		return file(name, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism="+mechanism+"\nsasl.jaas.config="+jaas+"\ndefault.api.timeout.ms=20000\nrequest.timeout.ms=20000\n")
+		return file(name,
+			"security.protocol=SASL_PLAINTEXT\nsasl.mechanism="+mechanism+"\nsasl.jaas.config="+jaas+"\ndefault.api.timeout.ms=20000\nrequest.timeout.ms=20000\n")
 	}
 	tool := func(class string, args ...string) string {
 		t.Helper()
@@ -43,7 +44,8 @@ func TestApachesTokenToolAndClient(t *testing.T) {
 	const tokens, topics = "org.apache.kafka.tools.DelegationTokenCommand", "org.apache.kafka.tools.TopicCommand"
 	alice := login("alice", "PLAIN", `org.apache.kafka.common.security.plain.PlainLoginModule required username="alice" password="secret";`)
 	bob := login("bob", "PLAIN", `org.apache.kafka.common.security.plain.PlainLoginModule required username="bob" password="other";`)
-	created := tool(tokens, "--command-config", alice, "--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob", "--owner-principal", "User:carol")
+	created := tool(tokens, "--command-config", alice,
+		"--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob", "--owner-principal", "User:carol")
 	row := regexp.MustCompile(`(?m)^(\S{22})\s+(\S{88})\s+User:carol\s+User:alice\s+\[User:bob\]`).FindStringSubmatch(created)
 	if row == nil {
 		t.Fatalf("created:\n%s", created)
@@ -66,7 +68,8 @@ func TestApachesTokenToolAndClient(t *testing.T) {
 		if out := tool(topics, "--command-config", byToken, "--create", "--topic", "carols"); !strings.Contains(out, "Authorization failed") {
 			t.Errorf("%s:\n%s", mechanism, out)
 		}
-		if out := tool(tokens, "--command-config", byToken, "--create", "--max-life-time-period", "-1"); !strings.Contains(out, "DelegationToken") || !strings.Contains(out, "not allowed") {
+		if out := tool(tokens, "--command-config", byToken,
+			"--create", "--max-life-time-period", "-1"); !strings.Contains(out, "DelegationToken") || !strings.Contains(out, "not allowed") {
 			t.Errorf("%s:\n%s", mechanism, out)
 		}
 	}

@@ -362,7 +362,8 @@ func TestTokensOutliveTheBroker(t *testing.T) {
 func TestWithoutASecretKeyThereAreNoTokens(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
 	alice := plainClient(t, b, "alice", "secret")
-	if got := createToken(t, alice, "", -1); got.ErrorCode != int16(protocol.ErrDelegationTokenAuthDisabled) || got.MaxTimestamp != 0 || got.PrincipalName != "alice" {
+	if got := createToken(t, alice, "", -1); got.ErrorCode != int16(protocol.ErrDelegationTokenAuthDisabled) ||
+		got.MaxTimestamp != 0 || got.PrincipalName != "alice" {
 		t.Errorf("%+v", got)
 	}
 	if at, code := renewToken(t, alice, []byte("x"), -1); code != protocol.ErrDelegationTokenAuthDisabled || at != 0 {

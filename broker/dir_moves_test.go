@@ -204,7 +204,8 @@ func TestALogThatMovesTakesChangedSettingsAlong(t *testing.T) {
 	setThrottle(t, adm, 20_000)
 	moveTo(t, b, "moving", to)
 	size := "500"
-	if _, err := adm.AlterTopicConfigs(context.Background(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "max.message.bytes", Value: &size}}, "moving"); err != nil {
+	if _, err := adm.AlterTopicConfigs(context.Background(),
+		[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: "max.message.bytes", Value: &size}}, "moving"); err != nil {
 		t.Fatal(err)
 	}
 	waitForDir(t, b, to)

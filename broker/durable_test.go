@@ -123,7 +123,8 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 
 	// The power cut is a copy of the directory, in which logs that were never synced are empty. The copy is repeated if
 	// the broker renames a file during it.
-	testkit.Eventually(t, "a copy of the data directory", func() bool { return os.RemoveAll(afterCut) == nil && os.CopyFS(afterCut, os.DirFS(dir)) == nil }, testkit.Every(20*time.Millisecond))
+	testkit.Eventually(t, "a copy of the data directory",
+		func() bool { return os.RemoveAll(afterCut) == nil && os.CopyFS(afterCut, os.DirFS(dir)) == nil }, testkit.Every(20*time.Millisecond))
 	os.Remove(filepath.Join(afterCut, ".barnabas-progress"))
 	for l := range inspect.Broker(b).Parts().Logs.Logs() {
 		if l.DurableOffset() == 0 && l.LogEndOffset() > 0 {

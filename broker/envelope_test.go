@@ -83,8 +83,10 @@ func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 		"barnabas.audit.log.file="+path, "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.http.trusted.proxies=127.0.0.1")
 	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Partitions: 2})
 	allowed := []metadata.ACL{
-		{ResourceType: acl.TopicResource, ResourceName: "orders", PatternType: acl.Literal, Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Describe, Permission: acl.Allow},
-		{ResourceType: acl.TopicResource, ResourceName: "other", PatternType: acl.Literal, Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Write, Permission: acl.Allow},
+		{ResourceType: acl.TopicResource, ResourceName: "orders", PatternType: acl.Literal,
+			Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Describe, Permission: acl.Allow},
+		{ResourceType: acl.TopicResource, ResourceName: "other", PatternType: acl.Literal,
+			Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Write, Permission: acl.Allow},
 	}
 	if _, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), allowed); err != nil {
 		t.Fatal(err)

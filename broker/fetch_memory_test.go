@@ -145,7 +145,8 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	waiting, before := fetchFrom(3, batches-2, 1<<30), inspect.Broker(b).Metrics.FetchConversion.Load()
 	waiting.MinBytes = 1 << 20
 	w.send(waiting)
-	testkit.Eventually(t, "a conversion that releases its memory", func() bool { return inspect.Broker(b).Metrics.FetchConversion.Load() > before && converted() == 0 })
+	testkit.Eventually(t, "a conversion that releases its memory",
+		func() bool { return inspect.Broker(b).Metrics.FetchConversion.Load() > before && converted() == 0 })
 }
 
 // A record without key and value takes about 8 bytes in a batch, and 34 as a message.

@@ -24,7 +24,8 @@ func TestPartitionsAreLookedUpWhileTheirTopicGrows(t *testing.T) {
 		}
 	}()
 	for n := int32(2); n <= 21; n++ {
-		made, err := inspect.Broker(b).Store().CreatePartitions(t.Context(), metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "growing", Count: n}}})
+		made, err := inspect.Broker(b).Store().CreatePartitions(t.Context(),
+			metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "growing", Count: n}}})
 		if err != nil || made[0].Err != nil {
 			t.Fatal(err, made)
 		}
@@ -38,7 +39,8 @@ func TestInternalTopicsGetNoMorePartitions(t *testing.T) {
 	admin := kadm.NewClient(newClient(t, b))
 	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
 		store := inspect.Broker(b).Store()
-		if _, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}}); err != nil {
+		if _, err := store.CreateTopics(t.Context(),
+			metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}}); err != nil {
 			t.Fatal(err)
 		}
 		count := len(store.Image().Topic(name).Partitions)

@@ -79,7 +79,8 @@ func TestInternalTopicsLeaveOutDrainedBrokers(t *testing.T) {
 		t.Helper()
 		id := "3"
 		out, err := inspect.Store(brokers[0]).IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
-			Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: metadata.DrainedBrokersKey, Op: op, Value: &id}}}}})
+			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+			Changes:  []metadata.ConfigChange{{Name: metadata.DrainedBrokersKey, Op: op, Value: &id}}}}})
 		if err != nil || out[0].Err != nil {
 			t.Fatal(err, out)
 		}
@@ -104,10 +105,12 @@ func TestInternalTopicsOfASingleNode(t *testing.T) {
 		options []string
 		want    protocol.ErrorCode
 	}{
-		{"no other can join", []string{"offsets.topic.replication.factor=3", "transaction.state.log.replication.factor=3", "share.coordinator.state.topic.replication.factor=3"}, protocol.None},
+		{"no other can join", []string{"offsets.topic.replication.factor=3", "transaction.state.log.replication.factor=3",
+			"share.coordinator.state.topic.replication.factor=3"}, protocol.None},
 		{"with a controller listener", []string{"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER"}, protocol.None},
 		{"that is to have company", []string{"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER",
-			"offsets.topic.replication.factor=3", "transaction.state.log.replication.factor=3", "share.coordinator.state.topic.replication.factor=3"}, protocol.ErrCoordinatorNotAvailable},
+			"offsets.topic.replication.factor=3", "transaction.state.log.replication.factor=3",
+			"share.coordinator.state.topic.replication.factor=3"}, protocol.ErrCoordinatorNotAvailable},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := brokertest.Start(t, tt.options...)

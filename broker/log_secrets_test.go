@@ -55,7 +55,8 @@ func (l *lockedBuffer) String() string {
 // startLogged starts a broker with all loggers at TRACE. Its log begins with the lines that the program logs at its start.
 func startLogged(t *testing.T, options ...string) *loggedBroker {
 	t.Helper()
-	c, err := config.Load(config.Options{SecureListeners: true, Overrides: append([]string{"log.dirs=" + t.TempDir(), "barnabas.admin.listener=", "group.initial.rebalance.delay.ms=0"}, options...)})
+	c, err := config.Load(config.Options{SecureListeners: true,
+		Overrides: append([]string{"log.dirs=" + t.TempDir(), "barnabas.admin.listener=", "group.initial.rebalance.delay.ms=0"}, options...)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +96,8 @@ func (b *loggedBroker) client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 func TestNoSecretIsLogged(t *testing.T) {
 	p := &secretProbe{secrets: map[string][]byte{}}
 	auditFile := filepath.Join(t.TempDir(), "audit")
-	options := saslOptions("SASL_PLAINTEXT", "delegation.token.secret.key="+p.secret("token key"), "ssl.key.password="+p.secret("key password"), "ssl.truststore.password="+p.secret("trust store"),
+	options := saslOptions("SASL_PLAINTEXT", "delegation.token.secret.key="+p.secret("token key"),
+		"ssl.key.password="+p.secret("key password"), "ssl.truststore.password="+p.secret("trust store"),
 		"some.plugin.password="+p.secret("unknown key"), "barnabas.audit.log.file="+auditFile, "delegation.token.expiry.check.interval.ms=100")
 	for i, o := range options {
 		if strings.HasPrefix(o, plainJAASKey+"=") {
@@ -120,7 +122,8 @@ func TestNoSecretIsLogged(t *testing.T) {
 	}
 
 	// If a bad setting stops the start, the error names the setting but not its value.
-	for _, bad := range []string{plainJAASKey + "=" + p.secret("bad JAAS at start"), plainJAASKey + `=x.Y required user_a="` + p.secret("module at start") + `";`, "ssl.keystore.key=" + p.secret("key at start"),
+	for _, bad := range []string{plainJAASKey + "=" + p.secret("bad JAAS at start"),
+		plainJAASKey + `=x.Y required user_a="` + p.secret("module at start") + `";`, "ssl.keystore.key=" + p.secret("key at start"),
 		"listeners=SSL://127.0.0.1:0", "num.partitions=none", "delegation.token.master.key=" + p.secret("old key")} {
 		err := startError(t, append(append([]string{}, options...), bad))
 		fmt.Fprintf(&p.responses, "%s: %v\n", bad[:strings.IndexByte(bad, '=')], err)
@@ -131,11 +134,13 @@ func TestNoSecretIsLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := b.log.String()
-	if !strings.Contains(log, "failed authentication") || !strings.Contains(log, `"level":"DEBUG"`) || len(auditText) == 0 || !strings.Contains(log, "created a delegation token") {
+	if !strings.Contains(log, "failed authentication") || !strings.Contains(log, `"level":"DEBUG"`) ||
+		len(auditText) == 0 || !strings.Contains(log, "created a delegation token") {
 		t.Fatalf("the log lacks expected lines:\n%s", log)
 	}
 	for what, value := range p.secrets {
-		for form, text := range map[string]string{"as it is": string(value), "in base 64": base64.StdEncoding.EncodeToString(value), "in hexadecimal": hex.EncodeToString(value),
+		for form, text := range map[string]string{"as it is": string(value),
+			"in base 64": base64.StdEncoding.EncodeToString(value), "in hexadecimal": hex.EncodeToString(value),
 			"as numbers": strings.Trim(fmt.Sprint(value), "[]")} {
 			for where, place := range map[string]string{"the log": log, "the record": string(auditText), "a response": p.responses.String()} {
 				if i := strings.Index(place, text); i >= 0 {
@@ -173,7 +178,8 @@ func (p *secretProbe) keepResponse(resp kmsg.Response, err error) {
 // failLogins sends logins that fail at each step, and bytes that are not a login at all. The audit log may have every user name that was
 // tried, so user names are no secrets here.
 func (p *secretProbe) failLogins(t *testing.T, b *loggedBroker) {
-	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00a password for a name\x00x", p.secret("no PLAIN"), "x\x00alice\x00" + p.secret("for another")} {
+	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00a password for a name\x00x",
+		p.secret("no PLAIN"), "x\x00alice\x00" + p.secret("for another")} {
 		w := dialAddress(t, b.address)
 		p.keepResponse(w.call(handshake("PLAIN", 1)), nil)
 		req := kmsg.NewPtrSASLAuthenticateRequest()

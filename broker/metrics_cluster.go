@@ -99,7 +99,8 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge(controller+"preferredreplicaimbalancecount", "Partitions of the cluster that are not led by their preferred replica.", imbalanced)
 	w.Gauge(controller+"activebrokercount", "Brokers that serve.", active)
 	w.Gauge(controller+"fencedbrokercount", "Brokers that are registered but fenced.", fenced)
-	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean leader elections in the cluster: the new leader was not in sync, so records were lost. Every node counts them.", m.uncleanElections.Load())
+	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total",
+		"Unclean leader elections in the cluster: the new leader was not in sync, so records were lost. Every node counts them.", m.uncleanElections.Load())
 	w.Counter("barnabas_controller_leader_elections_total", "Partition leader changes in the cluster. Every node counts them.", m.elections.Load())
 	w.Gauge("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being reassigned.", moving)
 	w.Gauge("barnabas_metadata_version", "Version of the current metadata image; it grows with each change.", image.Version())

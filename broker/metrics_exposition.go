@@ -63,7 +63,8 @@ func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 	w.Counter("kafka_server_brokertopicmetrics_bytesout_total", "Bytes of records sent to consumers.", m.BytesOut.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.BytesOut })
 	w.Counter("kafka_server_brokertopicmetrics_replicationbytesout_total", "Bytes of records sent to followers.", m.ReplicationBytesOut.Load())
-	w.Gauge("barnabas_replication_streamed_partitions", "Partitions that this broker follows by replica streams, and not by Fetch.", int64(b.Replicas.StreamedPartitions()))
+	w.Gauge("barnabas_replication_streamed_partitions", "Partitions that this broker follows by replica streams, and not by Fetch.",
+		int64(b.Replicas.StreamedPartitions()))
 	w.Counter("kafka_server_brokertopicmetrics_replicationbytesin_total", "Bytes of records received from leaders.", b.Replicas.ReplicationBytesIn.Load())
 	if topics { // Kafka has no such series by topic, so dashboards add up all series of the two names above
 		w.Counter("barnabas_replication_sent_bytes_total", "Bytes of a topic's records sent to followers.")
@@ -71,18 +72,28 @@ func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 		w.Counter("barnabas_replication_received_bytes_total", "Bytes of a topic's records received from leaders.")
 		byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.ReplicationBytesIn })
 	}
-	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records rejected because a batch was larger than max.message.bytes.", m.BytesRejected.Load())
-	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total", "Produce requests, counted once for each partition that had records for a log on this broker.", m.Produces.Load())
+	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records rejected because a batch was larger than max.message.bytes.",
+		m.BytesRejected.Load())
+	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total",
+		"Produce requests, counted once for each partition that had records for a log on this broker.", m.Produces.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Produces })
-	w.Counter("kafka_server_brokertopicmetrics_totalfetchrequests_total", "Fetch requests, counted once for each partition read; a request that waits for records reads its partitions again.", m.Fetches.Load())
+	w.Counter("kafka_server_brokertopicmetrics_totalfetchrequests_total",
+		"Fetch requests, counted once for each partition read; a request that waits for records reads its partitions again.", m.Fetches.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Fetches })
-	w.Counter("kafka_server_brokertopicmetrics_failedproducerequests_total", "Produce requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, not the leader, failed disk, corrupt or too large batch.", m.FailedProduce.Load())
+	w.Counter("kafka_server_brokertopicmetrics_failedproducerequests_total",
+		"Produce requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, "+
+			"not the leader, failed disk, corrupt or too large batch.", m.FailedProduce.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.FailedProduces })
-	w.Counter("kafka_server_brokertopicmetrics_failedfetchrequests_total", "Fetch requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, not the leader, wrong epoch, failed disk, offset out of range.", m.FailedFetch.Load())
+	w.Counter("kafka_server_brokertopicmetrics_failedfetchrequests_total",
+		"Fetch requests that failed, counted per partition. As in Kafka, these errors are not counted: unknown topic, "+
+			"not the leader, wrong epoch, failed disk, offset out of range.", m.FailedFetch.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.FailedFetches })
-	w.Counter("kafka_server_brokertopicmetrics_producemessageconversions_total", "Batches of an old format converted when they were produced.", m.ProduceConversion.Load())
-	w.Counter("kafka_server_brokertopicmetrics_fetchmessageconversions_total", "Partitions of Fetch requests converted to an old format.", m.FetchConversion.Load())
-	w.Counter("barnabas_broker_sendfile_bytes_total", "Bytes of records sent from file to socket inside the kernel (zero-copy).", b.Sockets.Metrics.SendfileBytes.Load())
+	w.Counter("kafka_server_brokertopicmetrics_producemessageconversions_total", "Batches of an old format converted when they were produced.",
+		m.ProduceConversion.Load())
+	w.Counter("kafka_server_brokertopicmetrics_fetchmessageconversions_total", "Partitions of Fetch requests converted to an old format.",
+		m.FetchConversion.Load())
+	w.Counter("barnabas_broker_sendfile_bytes_total", "Bytes of records sent from file to socket inside the kernel (zero-copy).",
+		b.Sockets.Metrics.SendfileBytes.Load())
 	sessions, cached, evicted := b.fetches.Sessions()
 	w.Gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions (KIP-227).", int64(sessions))
 	w.Gauge("kafka_server_fetchsessioncache_numincrementalfetchpartitionscached", "Partitions in all fetch sessions.", int64(cached))
@@ -105,7 +116,8 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 			fn("FetchFollower", a)
 		}
 	}
-	w.Counter("kafka_network_requestmetrics_requests_total", "Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
+	w.Counter("kafka_network_requestmetrics_requests_total",
+		"Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
 	used(func(name string, a *network.APIMetrics) {
 		for version := range a.Versions {
 			n := a.Versions[version].Load()
@@ -119,7 +131,8 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 			w.Int(n, "request", name, "version", label)
 		}
 	})
-	w.Summary("kafka_network_requestmetrics_totaltimems", "Milliseconds from reading a request to writing its response to the socket, derived from the histogram of durations.")
+	w.Summary("kafka_network_requestmetrics_totaltimems",
+		"Milliseconds from reading a request to writing its response to the socket, derived from the histogram of durations.")
 	used(func(name string, a *network.APIMetrics) {
 		w.Total(a.Finished(), float64(a.Nanos.Load())/1e6, "request", name)
 	})
@@ -130,14 +143,16 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 		bounds[i] = bound.Seconds()
 	}
 	counts := make([]int64, len(network.LatencyBuckets)+1)
-	w.Histogram("barnabas_broker_request_duration_seconds", "Time from reading a request to writing its response to the socket, including intended delays such as a fetch's wait.")
+	w.Histogram("barnabas_broker_request_duration_seconds",
+		"Time from reading a request to writing its response to the socket, including intended delays such as a fetch's wait.")
 	used(func(name string, a *network.APIMetrics) {
 		for i := range counts {
 			counts[i] = a.Buckets[i].Load()
 		}
 		w.Buckets(bounds, counts, time.Duration(a.Nanos.Load()).Seconds(), "api", name)
 	})
-	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes of memory still available for decoded requests.", b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())
+	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes of memory still available for decoded requests.",
+		b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())
 	w.Gauge("kafka_network_socketserver_memorypoolused", "Bytes of memory used by decoded requests.", b.Sockets.WorkBytes())
 	responses := b.Sockets.ResponseUsage()
 	w.Gauge("barnabas_broker_response_memory_bytes", "Bytes of memory reserved for large responses, without their records.", responses.HeldBytes)
@@ -148,9 +163,11 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 // handling requests. Here the same threads do both, so the idle metrics for the two thread pools have the same value.
 func (b *Broker) writeCapacityMetrics(w *exposition.Writer) {
 	idle := b.cpu.idleShare()
-	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
+	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent",
+		"Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
 	w.Float(idle)
-	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")
+	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
+		"Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")
 	w.Float(idle)
 	totals := processIOTotals()
 	for _, m := range processIOMetrics {
@@ -183,7 +200,8 @@ func (b *Broker) writeConnectionMetrics(w *exposition.Writer) {
 	w.Counter("barnabas_broker_slow_connections_closed_total", "Connections closed because a request arrived too slowly, or the client did not read its response.")
 	w.Int(m.SlowRequests.Load(), "of", "request")
 	w.Int(m.StalledResponses.Load(), "of", "answer")
-	w.Counter("barnabas_broker_panics_total", "Panics while a request was decoded or a client authenticated. They end the connection; the log says where.", m.Panics.Load())
+	w.Counter("barnabas_broker_panics_total", "Panics while a request was decoded or a client authenticated. They end the connection; the log says where.",
+		m.Panics.Load())
 	w.Gauge("kafka_server_kafkaserver_brokerstate", "1 starting, 3 running, 7 shutting down.")
 	switch {
 	case b.Sockets.Closing():
@@ -303,7 +321,8 @@ func (b *Broker) writeGroupMetrics(w *exposition.Writer) {
 	w.Gauge(manager+"numgroupscompletingrebalance", "Groups that wait for their leader's assignment.", int64(s.GroupsCompleting))
 	w.Gauge(manager+"numgroupsstable", "Groups whose members have their assignments.", int64(s.GroupsStable))
 	w.Gauge(manager+"numoffsets", "Committed offsets kept.", int64(s.Offsets))
-	w.Gauge(coordinator+"group_count", "Groups coordinated here, by protocol. Kafka 4.4 replaces the metrics of GroupMetadataManager with this one and the next two.")
+	w.Gauge(coordinator+"group_count",
+		"Groups coordinated here, by protocol. Kafka 4.4 replaces the metrics of GroupMetadataManager with this one and the next two.")
 	w.Int(int64(s.Classic.Total()), "protocol", "classic")
 	w.Int(int64(s.ConsumerGroups), "protocol", "consumer")
 	w.Int(int64(s.ShareGroups), "protocol", "share")
@@ -347,11 +366,16 @@ var leaderMetrics = []struct {
 	name, help string
 	value      func(*replication.Role) int64
 }{
-	{"kafka_cluster_partition_replicascount", "Replicas assigned, where this broker leads; else 0.", func(r *replication.Role) int64 { return int64(r.Assigned()) }},
-	{"kafka_cluster_partition_insyncreplicascount", "Replicas in sync, where this broker leads; else 0.", func(r *replication.Role) int64 { return int64(len(r.ISR)) }},
-	{"kafka_cluster_partition_underreplicated", "1 where this broker leads and a replica is not in sync.", func(r *replication.Role) int64 { return oneIf(r.IsUnderReplicated()) }},
-	{"kafka_cluster_partition_underminisr", "1 where this broker leads and fewer replicas are in sync than min.insync.replicas.", func(r *replication.Role) int64 { return oneIf(len(r.ISR) < r.MinISR) }},
-	{"kafka_cluster_partition_atminisr", "1 where this broker leads and exactly min.insync.replicas replicas are in sync.", func(r *replication.Role) int64 { return oneIf(len(r.ISR) == r.MinISR) }},
+	{"kafka_cluster_partition_replicascount", "Replicas assigned, where this broker leads; else 0.",
+		func(r *replication.Role) int64 { return int64(r.Assigned()) }},
+	{"kafka_cluster_partition_insyncreplicascount", "Replicas in sync, where this broker leads; else 0.",
+		func(r *replication.Role) int64 { return int64(len(r.ISR)) }},
+	{"kafka_cluster_partition_underreplicated", "1 where this broker leads and a replica is not in sync.",
+		func(r *replication.Role) int64 { return oneIf(r.IsUnderReplicated()) }},
+	{"kafka_cluster_partition_underminisr", "1 where this broker leads and fewer replicas are in sync than min.insync.replicas.",
+		func(r *replication.Role) int64 { return oneIf(len(r.ISR) < r.MinISR) }},
+	{"kafka_cluster_partition_atminisr", "1 where this broker leads and exactly min.insync.replicas replicas are in sync.",
+		func(r *replication.Role) int64 { return oneIf(len(r.ISR) == r.MinISR) }},
 }
 
 func oneIf(condition bool) int64 {

@@ -38,7 +38,8 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 		o := &offsets[i]
 		w.Int(o.Offset, "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
 	}
-	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, on the broker that coordinates the group. Missing while the leader does not respond.")
+	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, "+
+		"on the broker that coordinates the group. Missing while the leader does not respond.")
 	for i := range offsets {
 		o := &offsets[i]
 		if end := ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]; end >= 0 {

@@ -12,14 +12,18 @@ import (
 const throttledMost = 20
 
 func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
-	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.", b.Metrics.DeniedAuthorizations.Load())
-	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.", b.Sockets.Metrics.Authentications.Load())
+	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.",
+		b.Metrics.DeniedAuthorizations.Load())
+	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.",
+		b.Sockets.Metrics.Authentications.Load())
 	w.Counter("barnabas_broker_authentications_failed_total", "Authentications that failed.", b.Sockets.Metrics.FailedAuthentications.Load())
 	w.Counter("barnabas_broker_sessions_expired_total", "Connections closed because their session had expired.", b.Sockets.Metrics.ExpiredSessions.Load())
 	unauthenticated := b.Sockets.Unauthenticated()
-	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections on TLS or SASL listeners that have not authenticated yet.", int64(unauthenticated.Connections))
+	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections on TLS or SASL listeners that have not authenticated yet.",
+		int64(unauthenticated.Connections))
 	w.Gauge("barnabas_broker_unauthenticated_bytes", "Memory held for data received from unauthenticated connections.", unauthenticated.Bytes)
-	w.Counter("barnabas_broker_unauthenticated_refused_total", "New connections refused because their address has too many unauthenticated connections.", unauthenticated.Refused)
+	w.Counter("barnabas_broker_unauthenticated_refused_total", "New connections refused because their address has too many unauthenticated connections.",
+		unauthenticated.Refused)
 	w.Counter("barnabas_broker_unauthenticated_shed_total", "Unauthenticated connections closed to make room for others.", unauthenticated.Closed)
 	acls := 0
 	if b.ACLs != nil {
@@ -66,7 +70,8 @@ func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
 
 // writeCertExpiryMetrics writes when certificates expire, so that an alert can fire some weeks before.
 func (b *Broker) writeCertExpiryMetrics(w *exposition.Writer) {
-	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the earliest certificate in a listener's stores expires, in seconds since 1970, by use: key, chain or trusted.")
+	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds",
+		"When the earliest certificate in a listener's stores expires, in seconds since 1970, by use: key, chain or trusted.")
 	for _, l := range b.listeners {
 		written := map[string]bool{}
 		for _, e := range l.security.Expiries() { // sorted by expiry, earliest first

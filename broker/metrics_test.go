@@ -27,7 +27,8 @@ import (
 func metricsOf(t *testing.T) string {
 	t.Helper()
 	b := brokertest.Start(t, "message.max.bytes=5000")
-	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("seen"), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(),
+		kgo.DefaultProduceTopic("seen"), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ConsumerGroup("watchers"), kgo.ConsumeTopics("seen"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
@@ -267,7 +268,8 @@ stand by topic beside that of all topics: sum what has a topic, or take the one 
 	}
 	table("# HELP barnabas_info The program's version.\n# TYPE barnabas_info gauge\n" +
 		"# HELP barnabas_broker_ready 1 while clients are served.\n# TYPE barnabas_broker_ready gauge\n" + broker)
-	b.WriteString("\nAPIs that have not been called since the start are left out of the metrics by API. What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")
+	b.WriteString("\nAPIs that have not been called since the start are left out of the metrics by API. " +
+		"What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")
 	table(process)
 	return b.Bytes()
 }

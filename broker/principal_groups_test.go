@@ -106,7 +106,8 @@ func (w *wire) showToken(text string) bool {
 func TestGroupsOfATokenDecide(t *testing.T) {
 	for _, su := range []string{"false", "true"} {
 		i := newIssuer(t)
-		b, _ := brokerWithACLs(t, i.groupOptions("super.users=User:alice;Group:ops", "delegation.token.secret.key=a secret of this test", "barnabas.su.enable="+su)...)
+		b, _ := brokerWithACLs(t,
+			i.groupOptions("super.users=User:alice;Group:ops", "delegation.token.secret.key=a secret of this test", "barnabas.su.enable="+su)...)
 		storeACL(t, b, acl.Allow, "Group:ops", acl.All, acl.Topic("t"))
 		storeACL(t, b, acl.Deny, "Group:guests", acl.Read, acl.Topic("t"))
 		member := i.token("carl", "kafka", time.Hour, "ops")
@@ -260,7 +261,8 @@ func TestNodesLogInWithTokensAndPassGroupsOn(t *testing.T) {
 			"listener.name.controller.oauthbearer.sasl.jaas.config="+oauthModule+` clientId="node" clientSecret="hush";`, "sasl.oauthbearer.scope=brokers",
 			"listener.name.sasl_plaintext.sasl.oauthbearer.client.credentials.client.id=node",
 			"listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.client.credentials.client.secret=hush",
-			"node.id=2", "process.roles=broker", "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "barnabas.http.listeners=HTTP://127.0.0.1:0")...), more...)
+			"node.id=2", "process.roles=broker", "offsets.topic.replication.factor=1",
+			"offsets.topic.num.partitions=1", "barnabas.http.listeners=HTTP://127.0.0.1:0")...), more...)
 	}
 	first := brokertest.Start(t, options("node.id=1", "process.roles=broker,controller", "listeners=SASL_PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)...)
 	if err := creates(t, saslClient(t, first, oauth.Auth{Token: i.token("alice", "kafka", time.Hour)}.AsMechanism()), "t"); err != nil {
@@ -296,7 +298,8 @@ func TestNodesLogInWithTokensAndPassGroupsOn(t *testing.T) {
 		}
 	}
 	for _, rejected := range []string{config.TokenEndpointKey + "=http://issuer.invalid", config.TokenEndpointKey + "=", "sasl.oauthbearer.assertion.file=a.jwt",
-		"sasl.login.callback.handler.class=com.example.Login", "sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever"} {
+		"sasl.login.callback.handler.class=com.example.Login",
+		"sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever"} {
 		key, _, _ := strings.Cut(rejected, "=")
 		if err := startError(t, options("node.id=3", rejected)); !strings.Contains(fmt.Sprint(err), key) {
 			t.Errorf("%s: %v", rejected, err)

@@ -88,7 +88,8 @@ func TestUsersThatDoNotExistLookLikeThoseThatDo(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "inter.broker.listener.name=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256", "connection.failed.authentication.delay.ms=0",
 		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config="+scramLogin, "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config="+scramLogin,
-		"barnabas.scram.users=SCRAM-SHA-256=[name=alice,password=a,iterations=8192];SCRAM-SHA-256=[name=bob,password=b,iterations=8192];SCRAM-SHA-256=[name=carol,password=c]")
+		"barnabas.scram.users=SCRAM-SHA-256=[name=alice,password=a,iterations=8192];SCRAM-SHA-256=[name=bob,"+
+			"password=b,iterations=8192];SCRAM-SHA-256=[name=carol,password=c]")
 	check := func(mechanism, user, want string) {
 		t.Helper()
 		salt, iterations := saltAndIterationsOf(t, b.Address(), mechanism, user)

@@ -31,8 +31,9 @@ func TestInitialUsersExistBeforeFirstConnection(t *testing.T) {
 	if err := os.WriteFile(file, []byte("# more of them\nSCRAM-SHA-512=[name=bob,password=b]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=first];SCRAM-SHA-256=[name=alice,password=other]",
-		"barnabas.scram.users.file="+file)...)
+	b := brokertest.Start(t,
+		saslOptions("SASL_PLAINTEXT", "barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=first];SCRAM-SHA-256=[name=alice,password=other]",
+			"barnabas.scram.users.file="+file)...)
 	alice := scramClient(t, b, "alice", "first")
 	if err := creates(t, alice, "alices"); err != nil {
 		t.Fatal(err)
@@ -59,7 +60,8 @@ type strugglingStore struct {
 	asked int
 }
 
-func (s *strugglingStore) AlterUserScramCredentials(ctx context.Context, d []metadata.ScramDeletion, u []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
+func (s *strugglingStore) AlterUserScramCredentials(ctx context.Context, d []metadata.ScramDeletion,
+	u []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	s.asked++
 	if len(s.errs) == 0 {
 		return s.Store.AlterUserScramCredentials(ctx, d, u)
@@ -165,7 +167,8 @@ func TestSeedsInExistingCluster(t *testing.T) {
 				}
 				if tt.note != "" {
 					s.IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
-						Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
+						Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+						Changes:  []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
 				}
 				return earlierController{s}
 			}, "barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=first]")

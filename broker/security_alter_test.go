@@ -48,7 +48,8 @@ func TestPasswordsChangeWithoutARestart(t *testing.T) {
 	if code, message := alterBroker(t, alice, key, strings.Replace(plainLogin, "secret", "sesame", 1)); code != protocol.None {
 		t.Fatal(code, message)
 	}
-	testkit.Eventually(t, "the new password to work", func() bool { return creates(t, plainClient(t, b, "alice", "sesame"), "new-password") == nil }, testkit.Every(20*time.Millisecond))
+	testkit.Eventually(t, "the new password to work",
+		func() bool { return creates(t, plainClient(t, b, "alice", "sesame"), "new-password") == nil }, testkit.Every(20*time.Millisecond))
 	if err := creates(t, plainClient(t, b, "alice", "secret"), "old-password"); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		t.Errorf("the old password: %v", err)
 	}
@@ -77,20 +78,24 @@ func TestPasswordsChangeWithoutARestart(t *testing.T) {
 func TestBrokersUseTheirChangedPasswordToo(t *testing.T) {
 	const key = "listener.name.plaintext.plain.sasl.jaas.config"
 	login := func(password string) string {
-		return strings.ReplaceAll(`org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="PASSWORD" user_node="PASSWORD";`, "PASSWORD", password)
+		return strings.ReplaceAll(`org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="PASSWORD" user_node="PASSWORD";`,
+			"PASSWORD", password)
 	}
 	brokers := brokertest.StartCluster(t, 2, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
 		"sasl.mechanism.inter.broker.protocol=PLAIN", key+"="+login("secret"), "min.insync.replicas=2")
 	changed := login("sesame")
-	responses, err := kadm.NewClient(plainClient(t, brokers[0], "node", "secret")).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &changed}}, 1, 2)
+	responses, err := kadm.NewClient(plainClient(t, brokers[0], "node", "secret")).AlterBrokerConfigs(t.Context(),
+		[]kadm.AlterConfig{{Name: key, Value: &changed}}, 1, 2)
 	if err != nil || responses[0].Err != nil || responses[1].Err != nil {
 		t.Fatal(responses, err)
 	}
 	for _, b := range brokers {
-		testkit.Eventually(t, "the new password to work", func() bool { return plainClient(t, b, "node", "sesame").Ping(t.Context()) == nil }, testkit.Every(20*time.Millisecond))
+		testkit.Eventually(t, "the new password to work",
+			func() bool { return plainClient(t, b, "node", "sesame").Ping(t.Context()) == nil }, testkit.Every(20*time.Millisecond))
 	}
 	brokers[1].Restart()
-	producer := saslClient(t, brokers[0], plain.Auth{User: "node", Pass: "sesame"}.AsMechanism(), kgo.AllowAutoTopicCreation(), kgo.RecordDeliveryTimeout(time.Minute), kgo.RequestRetries(100))
+	producer := saslClient(t, brokers[0], plain.Auth{User: "node", Pass: "sesame"}.AsMechanism(),
+		kgo.AllowAutoTopicCreation(), kgo.RecordDeliveryTimeout(time.Minute), kgo.RequestRetries(100))
 	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "copied", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Error(err)
 	}
@@ -132,7 +137,8 @@ func TestUnsignedTokensNeedTheirKey(t *testing.T) {
 		"org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
 	options := func(more ...string) []string {
 		return saslOptions("SASL_PLAINTEXT", append([]string{"sasl.enabled.mechanisms=PLAIN,OAUTHBEARER",
-			"listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredValidatorRequiredScope=\"kafka\";"}, more...)...)
+			"listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule " +
+				"required unsecuredValidatorRequiredScope=\"kafka\";"}, more...)...)
 	}
 	if startError(t, options()) == nil || startError(t, options(handler)) == nil {
 		t.Error("the broker started")

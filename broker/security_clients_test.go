@@ -120,7 +120,8 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 	b, alice := brokerWithACLs(t)
 	adm := kadm.NewClient(alice)
-	acls := kadm.NewACLs().Allow("User:hidden-user").AllowHosts("10.9.8.7").Topics("hidden-topic").Groups("hidden-group").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	acls := kadm.NewACLs().Allow("User:hidden-user").AllowHosts("10.9.8.7").Topics("hidden-topic").Groups(
+		"hidden-group").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
 	if _, err := adm.CreateACLs(t.Context(), acls); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +132,9 @@ func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 	if err := adm.CommitAllOffsets(t.Context(), "hidden-group", kadm.OffsetsFromRecords(kgo.Record{Topic: "hidden-topic", Offset: 1})); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := adm.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: kmsg.StringPtr("hidden-user")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e9}}}}); err != nil {
+	if _, err := adm.AlterClientQuotas(t.Context(),
+		[]kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: kmsg.StringPtr("hidden-user")}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e9}}}}); err != nil {
 		t.Fatal(err)
 	}
 	// reveals reports whether the response to a user has the hidden name. An empty request asks for everything.
@@ -303,7 +306,8 @@ func TestIncompleteTLSStopsTheStart(t *testing.T) {
 	good := sslOptions(f, "required")
 	for _, wrong := range [][]string{
 		{"listeners=SSL://127.0.0.1:0", "security.inter.broker.protocol=SSL"}, // no key store
-		{"listeners=SASL_SSL://127.0.0.1:0", "security.inter.broker.protocol=SASL_SSL", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN"},
+		{"listeners=SASL_SSL://127.0.0.1:0", "security.inter.broker.protocol=SASL_SSL",
+			"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN"},
 		{"listeners=PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SSL"},
 		{"listeners=INTERNAL://127.0.0.1:0", "listener.security.protocol.map=INTERNAL:TLS", "inter.broker.listener.name=INTERNAL"},
 		{"listeners=INTERNAL://127.0.0.1:0", "inter.broker.listener.name=INTERNAL"},
@@ -321,7 +325,8 @@ func TestIncompleteTLSStopsTheStart(t *testing.T) {
 	if err := startError(t, good); err != nil {
 		t.Fatal(err)
 	}
-	for misspelt, meant := range map[string]string{"ssl.client.auht=required": "ssl.client.auth", "ssl.truststore.loction=/x": "ssl.truststore.location", "ssl.keystore.lcation=/x": "ssl.keystore.location"} {
+	for misspelt, meant := range map[string]string{"ssl.client.auht=required": "ssl.client.auth",
+		"ssl.truststore.loction=/x": "ssl.truststore.location", "ssl.keystore.lcation=/x": "ssl.keystore.location"} {
 		c, err := config.Load(config.Options{SecureListeners: true, Overrides: append(append([]string{"log.dirs=" + t.TempDir()}, good...), misspelt)})
 		if err != nil {
 			continue // as good
@@ -394,7 +399,8 @@ func TestClientNamesAreEscapedInLog(t *testing.T) {
 	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", authorizerOption, "barnabas.audit.log.file="+audit)
 	names := []string{"${name} %s {}", "two\nlines", "two\r\nlines", "\x1b[31mred", "\u2028", `a "quoted" word`}
 	for _, name := range names {
-		for _, key := range []int16{protocol.KeyMetadata, protocol.KeyFetch, protocol.KeyProduce, protocol.KeyCreateTopics, protocol.KeyFindCoordinator, protocol.KeyJoinGroup,
+		for _, key := range []int16{protocol.KeyMetadata, protocol.KeyFetch, protocol.KeyProduce,
+			protocol.KeyCreateTopics, protocol.KeyFindCoordinator, protocol.KeyJoinGroup,
 			protocol.KeyOffsetFetch, protocol.KeyInitProducerID, protocol.KeyDescribeConfigs, protocol.KeyIncrementalAlterConfigs, protocol.KeyCreateACLs} {
 			w := dialAddress(t, b.address)
 			req := sweepRequest(key, 1, name)

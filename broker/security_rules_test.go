@@ -275,7 +275,8 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	bob.authenticate("bob", "other")
 	acls := kmsg.NewPtrCreateACLsRequest()
 	acls.SetVersion(3)
-	acls.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: "app", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+	acls.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeGroup,
+		ResourceName: "app", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:bob", Host: "*", Operation: kmsg.ACLOperationDescribe, PermissionType: kmsg.ACLPermissionTypeAllow}}
 	member.call(acls)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
@@ -283,8 +284,10 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	member.call(find)
 	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis, join.ProcessID = "app", "m", 60_000, new(string)
-	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"hidden"}}}}
-	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
+	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",
+		SourceTopics: []string{"hidden"}}}}
+	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{},
+		[]kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
 	testkit.Eventually(t, "the coordinator to load", func() bool {
 		code := protocol.ErrorCode(member.call(join).(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode)
 		if code == protocol.None {
@@ -309,7 +312,8 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 		t.Fatalf("for a user that may see everything: %+v", seen)
 	}
 	denied := bob.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
-	if protocol.ErrorCode(denied.ErrorCode) != protocol.ErrTopicAuthorizationFailed || denied.Topology != nil || len(denied.Members) != 0 || denied.TopologyDescription != nil {
+	if protocol.ErrorCode(denied.ErrorCode) != protocol.ErrTopicAuthorizationFailed ||
+		denied.Topology != nil || len(denied.Members) != 0 || denied.TopologyDescription != nil {
 		t.Errorf("for a user that may not see the topic: %+v", denied)
 	}
 }

@@ -150,7 +150,8 @@ func TestShareFetchOfManyPartitions(t *testing.T) {
 // partition because of that.
 func TestAcknowledgementOfAnUnreadPartitionLeavesNothing(t *testing.T) {
 	b := brokertest.Start(t)
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -235,7 +236,8 @@ func TestShareOffsetsOfWhatIsNamedAgainAndAgain(t *testing.T) {
 func TestSharePartitionNamedManyTimesIsOneCall(t *testing.T) {
 	const times = 5000
 	brokers := brokertest.StartCluster(t, 2, "share.coordinator.state.topic.num.partitions=2")
-	created, err := inspect.Broker(brokers[0]).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 2, ReplicationFactor: 1}}})
+	created, err := inspect.Broker(brokers[0]).Store().CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 2, ReplicationFactor: 1}}})
 	if err != nil || created[0].Err != nil {
 		t.Fatal(err, created)
 	}
@@ -277,7 +279,8 @@ func TestSharePartitionNamedManyTimesIsOneCall(t *testing.T) {
 	before = calls(protocol.KeyReadShareGroupStateSummary)
 	for _, b := range brokers { // one of them does not have the state
 		req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-		req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g", Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: "jobs", Partitions: make([]int32, times)}}}}
+		req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g",
+			Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: "jobs", Partitions: make([]int32, times)}}}}
 		partitions := dial(t, b).call(req).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions
 		if len(partitions) != times || partitions[0].StartOffset != times-2 || partitions[times-1].StartOffset != times-2 {
 			t.Errorf("%d partitions are described, the first as %+v, the last as %+v", len(partitions), partitions[0], partitions[times-1])
@@ -301,7 +304,8 @@ type shareReader struct {
 func startShareReader(t *testing.T, records int, startOffset int64, options ...string) *shareReader {
 	t.Helper()
 	b := brokertest.Start(t, options...)
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -311,7 +315,8 @@ func startShareReader(t *testing.T, records int, startOffset int64, options ...s
 	find.CoordinatorKey = r.group
 	r.call(find)
 	set := kmsg.NewPtrAlterShareGroupOffsetsRequest()
-	set.GroupID, set.Topics = r.group, []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "jobs", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: startOffset}}}}
+	set.GroupID, set.Topics = r.group, []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "jobs",
+		Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: startOffset}}}}
 	testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 		resp := r.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
 		return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
@@ -359,8 +364,10 @@ func TestShareGroupGoesBackToTheEndOfTheLog(t *testing.T) {
 func TestShareGroupGoesOnWhereTheLogHasLostItsEnd(t *testing.T) {
 	r := startShareReader(t, 10, 0)
 	state := kmsg.NewPtrWriteShareGroupStateRequest()
-	state.GroupID, state.Topics = r.group, []kmsg.WriteShareGroupStateRequestTopic{{TopicID: r.topicID, Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{{
-		StateEpoch: 100, StateBatches: []kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{{FirstOffset: 5, LastOffset: 19, DeliveryState: 2, DeliveryCount: 1}}}}}}
+	state.GroupID, state.Topics = r.group,
+		[]kmsg.WriteShareGroupStateRequestTopic{{TopicID: r.topicID, Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{{
+			StateEpoch: 100, StateBatches: []kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{{FirstOffset: 5,
+				LastOffset: 19, DeliveryState: 2, DeliveryCount: 1}}}}}}
 	if p := r.call(state).(*kmsg.WriteShareGroupStateResponse).Topics[0].Partitions[0]; p.ErrorCode != 0 {
 		t.Fatalf("WriteShareGroupState: %d", p.ErrorCode)
 	}
@@ -381,7 +388,8 @@ func TestShareGroupGoesOnWhereTheLogHasLostItsEnd(t *testing.T) {
 func TestShareOffsetsAreSetWhileASessionIsOpen(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	const partitions = 6
-	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
+	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -412,7 +420,8 @@ func TestShareOffsetsAreSetWhileASessionIsOpen(t *testing.T) {
 		testkit.Eventually(t, "the share group's offsets to be set", func() bool {
 			return slices.ContainsFunc(wires, func(w *wire) bool {
 				resp := w.call(set).(*kmsg.AlterShareGroupOffsetsResponse)
-				return resp.ErrorCode == 0 && !slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.AlterShareGroupOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
+				return resp.ErrorCode == 0 &&
+					!slices.ContainsFunc(resp.Topics[0].Partitions, func(p kmsg.AlterShareGroupOffsetsResponseTopicPartition) bool { return p.ErrorCode != 0 })
 			})
 		})
 	}

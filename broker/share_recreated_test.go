@@ -17,8 +17,9 @@ import (
 // its first member comes before the former one gives the records back or after. Another broker keeps the state.
 func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 2, "share.coordinator.state.topic.num.partitions=1", "offsets.topic.num.partitions=1")
-	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: -1, ReplicationFactor: -1,
-		Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 1, Brokers: []int32{2}}}}}})
+	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: -1, ReplicationFactor: -1,
+			Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 1, Brokers: []int32{2}}}}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -47,7 +48,8 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 		}
 		// fetch returns the first offset that a member acquires in the partition that a broker leads.
 		fetch := func(n int32, member string, epoch int32) int64 {
-			req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &group, MemberID: &member, ShareSessionEpoch: epoch, MaxWaitMillis: 20_000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1,
+			req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &group, MemberID: &member, ShareSessionEpoch: epoch,
+				MaxWaitMillis: 20_000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1,
 				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: made[0].ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: n}}}}}
 			for _, topic := range wires[n].call(req).(*kmsg.ShareFetchResponse).Topics {
 				if got := topic.Partitions[0].AcquiredRecords; len(got) > 0 {

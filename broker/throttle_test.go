@@ -199,7 +199,8 @@ func TestTopicsMadeOnTheWayCountInTheMutationQuota(t *testing.T) {
 
 func createTopic(t *testing.T, b *brokertest.Broker, name string) {
 	t.Helper()
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}

@@ -156,7 +156,8 @@ func (p *transactor) stableOffset() string {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.SetVersion(9)
 	req.RequireStable = true
-	req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "grp", MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "orders", Partitions: []int32{0}}}}}
+	req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "grp", MemberEpoch: -1,
+		Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "orders", Partitions: []int32{0}}}}}
 	got := p.call(req).(*kmsg.OffsetFetchResponse).Groups[0].Topics[0].Partitions[0]
 	return fmt.Sprintf("%d %d", got.ErrorCode, got.Offset)
 }

@@ -71,8 +71,10 @@ func TestEnvironmentNamesKerberosConfiguration(t *testing.T) {
 		t.Run(variable, func(t *testing.T) {
 			t.Setenv(variable, value)
 			t.Setenv("JAVA_TOOL_OPTIONS", "-Djdk.tls.client.protocols=TLSv1.3") // is for the application, and is not rejected
-			b, err := brokertest.Open("listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka",
-				`listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab="`+keytab+`" principal="kafka/localhost";`)
+			b, err := brokertest.Open("listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+				"sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka",
+				`listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab="`+
+					keytab+`" principal="kafka/localhost";`)
 			if err == nil {
 				b.Close()
 			}
@@ -84,7 +86,8 @@ func TestEnvironmentNamesKerberosConfiguration(t *testing.T) {
 }
 
 func TestRestartKeepsPortsAndData(t *testing.T) {
-	b := brokertest.Start(t, "listeners=ONE://127.0.0.1:0,TWO://127.0.0.1:0", "inter.broker.listener.name=ONE", "listener.security.protocol.map=ONE:PLAINTEXT,TWO:PLAINTEXT")
+	b := brokertest.Start(t,
+		"listeners=ONE://127.0.0.1:0,TWO://127.0.0.1:0", "inter.broker.listener.name=ONE", "listener.security.protocol.map=ONE:PLAINTEXT,TWO:PLAINTEXT")
 	adm, before := admin(t, b), inspect.Broker(b).Addresses()
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "kept"); err != nil {
 		t.Fatal(err)

@@ -150,7 +150,8 @@ func TestClockEndsLocksOfShareGroups(t *testing.T) {
 
 func TestClockExpiresTokens(t *testing.T) {
 	const prefix = "listener.name.sasl_plaintext."
-	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol=PLAIN",
+	b := brokertest.Start(t,
+		"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER", "delegation.token.secret.key=the key of a test", "barnabas.oauthbearer.unsecured.allowed=true",
 		prefix+`plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`,
 		prefix+`scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;`,

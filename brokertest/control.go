@@ -67,7 +67,8 @@ func (b *Broker) Control() http.Handler {
 		}
 		return map[string]int32{"broker": id}, err
 	}))
-	mux.Handle("POST /topics", postHandler(http.StatusNoContent, func(ctx context.Context, t topicsJSON) (any, error) { return nil, b.createTopics(ctx, t.Topics) }))
+	mux.Handle("POST /topics",
+		postHandler(http.StatusNoContent, func(ctx context.Context, t topicsJSON) (any, error) { return nil, b.createTopics(ctx, t.Topics) }))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(openAPI)

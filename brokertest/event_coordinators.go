@@ -118,16 +118,19 @@ func membersOf(ctx context.Context, at *kgo.Broker, group string) (members []mem
 		case *kmsg.ConsumerGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
 				members = append(members, member{id: m.MemberID, clientID: m.ClientID,
-					leave: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
+					leave: &kmsg.ConsumerGroupHeartbeatRequest{Group: group, MemberID: m.MemberID,
+						MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
 			}
 		case *kmsg.ShareGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
-				members = append(members, member{id: m.MemberID, clientID: m.ClientID, leave: &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch}})
+				members = append(members,
+					member{id: m.MemberID, clientID: m.ClientID, leave: &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch}})
 			}
 		case *kmsg.StreamsGroupDescribeResponse:
 			for _, m := range r.Groups[0].Members {
 				members = append(members, member{id: m.MemberID, clientID: m.ClientID,
-					leave: &kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: m.MemberID, MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
+					leave: &kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: m.MemberID,
+						MemberEpoch: leaveEpoch, InstanceID: m.InstanceID, RebalanceTimeoutMillis: -1}})
 			}
 		}
 		if len(members) > 0 {
@@ -159,7 +162,8 @@ func (c *cluster) fenceProducer(ctx context.Context, e Event) (int32, error) {
 	}
 	return noBroker, retryUntilOK(ctx, func() error {
 		done := make(chan protocol.ErrorCode, 1)
-		transactions.InitProducerID(ctx, coordinator.NoOwner, e.TransactionalID, d.TimeoutMs, txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
+		transactions.InitProducerID(ctx, coordinator.NoOwner, e.TransactionalID, d.TimeoutMs,
+			txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
 		select {
 		case code := <-done:
 			if code != protocol.None { // retry: the code is CONCURRENT_TRANSACTIONS until the open transaction is aborted

@@ -111,7 +111,8 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 	b.RecordRequests(t)
 	b.CreateTopics(orders())
 	// Without a refresh of its metadata, the producer learns of a new leader only from the old one.
-	producer, reader := retryingClient(t, b, kgo.ClientID("producer")), consumer(t, b, kgo.ClientID("reader"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit(),
+	producer, reader := retryingClient(t, b, kgo.ClientID("producer")), consumer(t, b,
+		kgo.ClientID("reader"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit(),
 		kgo.HeartbeatInterval(200*time.Millisecond), kgo.FetchMaxWait(time.Second), kgo.RequestRetries(1000))
 	flows := func(t *testing.T) {
 		t.Helper()

@@ -50,7 +50,8 @@ func TestOpenAPIDescribesTheControlAPI(t *testing.T) {
 			}
 		}
 	}
-	for name, of := range map[string]any{"Rule": brokertest.Rule{}, "Condition": brokertest.Condition{}, "Event": brokertest.Event{}, "Topic": brokertest.Topic{}} {
+	for name, of := range map[string]any{"Rule": brokertest.Rule{}, "Condition": brokertest.Condition{},
+		"Event": brokertest.Event{}, "Topic": brokertest.Topic{}} {
 		var fields []string
 		for field := range reflect.TypeOf(of).Fields() {
 			if tag, _, _ := strings.Cut(field.Tag.Get("json"), ","); tag != "-" {

@@ -69,9 +69,12 @@ func (r *apacheRelease) isAtLeast(major, minor int) bool {
 
 // lowest holds the minimum version of each API since Kafka 4.0 (KIP-896), for the APIs where it is not 0.
 var lowest = map[int16]int16{
-	protocol.KeyFetch: 4, protocol.KeyListOffsets: 1, protocol.KeyOffsetCommit: 2, protocol.KeyOffsetFetch: 1, protocol.KeyCreateTopics: 2, protocol.KeyDeleteTopics: 1,
-	protocol.KeyOffsetForLeaderEpoch: 2, protocol.KeyWriteTxnMarkers: 1, protocol.KeyDescribeACLs: 1, protocol.KeyCreateACLs: 1, protocol.KeyDeleteACLs: 1, protocol.KeyDescribeConfigs: 1,
-	protocol.KeyAlterReplicaLogDirs: 1, protocol.KeyDescribeLogDirs: 1, protocol.KeyCreateDelegationToken: 1, protocol.KeyRenewDelegationToken: 1, protocol.KeyExpireDelegationToken: 1,
+	protocol.KeyFetch: 4, protocol.KeyListOffsets: 1, protocol.KeyOffsetCommit: 2,
+	protocol.KeyOffsetFetch: 1, protocol.KeyCreateTopics: 2, protocol.KeyDeleteTopics: 1,
+	protocol.KeyOffsetForLeaderEpoch: 2, protocol.KeyWriteTxnMarkers: 1, protocol.KeyDescribeACLs: 1,
+	protocol.KeyCreateACLs: 1, protocol.KeyDeleteACLs: 1, protocol.KeyDescribeConfigs: 1,
+	protocol.KeyAlterReplicaLogDirs: 1, protocol.KeyDescribeLogDirs: 1, protocol.KeyCreateDelegationToken: 1,
+	protocol.KeyRenewDelegationToken: 1, protocol.KeyExpireDelegationToken: 1,
 	protocol.KeyDescribeDelegationToken: 1, protocol.KeyAlterPartition: 2,
 	protocol.KeyShareGroupHeartbeat: 1, protocol.KeyShareGroupDescribe: 1, protocol.KeyShareFetch: 1, protocol.KeyShareAcknowledge: 1,
 }

@@ -81,8 +81,10 @@ func TestFranzGoWorksWithOlderReleases(t *testing.T) {
 }
 
 func TestOlderReleaseHasItsVersionsAfterLogin(t *testing.T) {
-	secured := brokertest.Start(t, "as=2.8", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
-		"sasl.mechanism.inter.broker.protocol=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`)
+	secured := brokertest.Start(t,
+		"as=2.8", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+		"sasl.mechanism.inter.broker.protocol=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`)
 	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client(t, secured, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
 	if highest, _ := kversion.FromString("2.8").LookupMaxKeyVersion(int16(kmsg.Metadata)); err != nil || metadata.Version != highest {
 		t.Errorf("after a login: %+v, %v", metadata, err)

@@ -97,7 +97,8 @@ func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	if !rec.on.Load() {
 		return nil
 	}
-	k := &recordedRequest{Request: Request{Time: time.Now(), Broker: receivingBrokerID(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
+	k := &recordedRequest{Request: Request{Time: time.Now(), Broker: receivingBrokerID(r), ClientID: r.ClientID,
+		API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
 	if len(r.Body) <= keptBytes {
 		k.body.bytes = slices.Clone(r.Body)
 	}

@@ -110,7 +110,8 @@ func TestAwaitCountsNoMarkerForShareGroup(t *testing.T) {
 	startAt := func(offset int64) {
 		req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 		req.GroupID = "billing"
-		req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}}}
+		req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
+			Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}}}
 		if resp, err := req.RequestWith(t.Context(), retryingClient(t, b)); err != nil || resp.ErrorCode != 0 {
 			t.Fatal(resp, err)
 		}

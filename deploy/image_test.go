@@ -117,7 +117,8 @@ func TestVolumesOfOtherImagesCanBeWritten(t *testing.T) {
 		}
 		writable[strings.Trim(h.Name, "/")] = h.Uid == 1000 && h.Gid == 0 && h.Mode&0o770 == 0o770
 	}
-	for _, dir := range []string{"var/lib/barnabas", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
+	for _, dir := range []string{"var/lib/barnabas", "var/lib/kafka/data", "bitnami", "bitnami/kafka",
+		"bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
 		if !writable[dir] {
 			t.Errorf("the broker cannot write to a volume at /%s", dir)
 		}

@@ -84,7 +84,8 @@ func needOverlay(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("an overlay of the file system needs root")
 	}
-	probe := fmt.Sprintf("cd %s && mount -t tmpfs tmpfs . && mkdir upper work root && mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root && chroot root true", t.TempDir())
+	probe := fmt.Sprintf("cd %s && mount -t tmpfs tmpfs . && mkdir upper work root && mount -t overlay "+
+		"overlay -o lowerdir=/,upperdir=upper,workdir=work root && chroot root true", t.TempDir())
 	if out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-c", probe).CombinedOutput(); err != nil {
 		t.Skipf("no overlay of the file system can be had here: %v\n%s", err, out) // as in some containers
 	}
@@ -163,7 +164,8 @@ END
 chroot root sh /packages/test || { cat root/packages/log; exit 1; }
 `, dir, packageOf(t, tt.format, oldVersion), packageOf(t, tt.format, newVersion), port, tt.install, port, tt.upgrade, tt.upgrade, tt.remove)
 			out := run(t, "unshare", "--mount", "--propagation", "private", "sh", "-c", script)
-			for _, want := range []string{"barnabas 750\n", "completed: topic\n", "root barnabas 640\n", "barnabas " + newVersion + "\n", "\nkept\n", "cannot restart\n", "owner 12345\n", "cannot access '/usr/bin/barnabas'", "\n/var/lib/barnabas/meta.properties\n"} {
+			for _, want := range []string{"barnabas 750\n", "completed: topic\n", "root barnabas 640\n", "barnabas " + newVersion + "\n",
+				"\nkept\n", "cannot restart\n", "owner 12345\n", "cannot access '/usr/bin/barnabas'", "\n/var/lib/barnabas/meta.properties\n"} {
 				if !strings.Contains(out, want) {
 					t.Errorf("%q is missing", want)
 				}
@@ -221,7 +223,8 @@ chroot root sh /packages/test
 `, t.TempDir(), packageOf(t, tt.format, newVersion), packageWithLinks(t, tt.format), tt.install, tt.remove)
 			out := run(t, "unshare", "--mount", "--propagation", "private", "sh", "-c", script)
 			const all = "kafka-run-class.sh kafka-server-start.sh kafka-topics.sh of 3\n"
-			for _, want := range []string{"installed: " + all, "/usr/bin/barnabas\n0\n", "removed: " + all, "replaced: kafka-run-class.sh of 4\n", "upgraded: " + all, "removed again: " + all} {
+			for _, want := range []string{"installed: " + all, "/usr/bin/barnabas\n0\n", "removed: " + all,
+				"replaced: kafka-run-class.sh of 4\n", "upgraded: " + all, "removed again: " + all} {
 				if !strings.Contains(out, want) {
 					t.Errorf("%q is missing", want)
 				}
@@ -269,7 +272,8 @@ func TestUpgradeFollowsNoLinksOutOfApacheKafka(t *testing.T) {
 // packageWithLinks writes a package that has links in /opt/kafka/bin, as those before version 1 had.
 func packageWithLinks(t *testing.T, format string) string {
 	t.Helper()
-	info := nfpm.WithDefaults(&nfpm.Info{Name: "barnabas", Arch: "amd64", Version: "0.0.1", VersionSchema: "none", Maintainer: "The Barnabas maintainers <maintainers@barnabas.invalid>"})
+	info := nfpm.WithDefaults(&nfpm.Info{Name: "barnabas", Arch: "amd64", Version: "0.0.1", VersionSchema: "none",
+		Maintainer: "The Barnabas maintainers <maintainers@barnabas.invalid>"})
 	for _, tool := range []string{"kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh"} {
 		info.Contents = append(info.Contents, &files.Content{Source: "/usr/bin/barnabas", Destination: "/opt/kafka/bin/" + tool, Type: files.TypeSymlink})
 	}

@@ -72,7 +72,8 @@ func (p *podman) runDocumented(t *testing.T, archive string) {
 			continue
 		}
 		command, _, _ = strings.Cut(command, "#")
-		args := strings.Fields(strings.NewReplacer("dist/barnabas-image-amd64.tar", archive, "barnabas:TAG", "localhost/barnabas:test", "9092:9092", "127.0.0.1::9092").Replace(command))
+		args := strings.Fields(strings.NewReplacer("dist/barnabas-image-amd64.tar", archive,
+			"barnabas:TAG", "localhost/barnabas:test", "9092:9092", "127.0.0.1::9092").Replace(command))
 		if args[0] == "run" {
 			args = append([]string{"run", "-d"}, args[1:]...)
 		}
@@ -150,7 +151,8 @@ func startPodman(t *testing.T) *podman {
 		t.Fatal(err)
 	}
 	// Its defaults are limits that a container of a container may not set.
-	conf := fmt.Sprintf("[containers]\ndefault_ulimits = [\"nofile=%d:%d\", \"nproc=4096:4096\"]\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\nruntime = \"runc\"\n",
+	conf := fmt.Sprintf("[containers]\ndefault_ulimits = [\"nofile=%d:%d\", \"nproc=4096:4096\"]\n[engine]\n"+
+		"cgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\nruntime = \"runc\"\n",
 		min(files.Max, 4096), min(files.Max, 4096))
 	if err := os.WriteFile(filepath.Join(dir, "containers.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
@@ -158,7 +160,8 @@ func startPodman(t *testing.T) *podman {
 	socket := filepath.Join(dir, "docker.sock")
 	p := &podman{t: t, global: []string{"--root", filepath.Join(dir, "root"), "--runroot", filepath.Join(dir, "run")},
 		env: append(os.Environ(), "CONTAINERS_CONF="+filepath.Join(dir, "containers.conf"), "DOCKER_HOST=unix://"+socket,
-			"TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_CHECKS_DISABLE=true", "TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1", "TESTCONTAINERS_CONNECTION_MODE=docker_host")}
+			"TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_CHECKS_DISABLE=true",
+			"TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1", "TESTCONTAINERS_CONNECTION_MODE=docker_host")}
 	service := p.command("system", "service", "-t", "0", "unix://"+socket)
 	var log bytes.Buffer
 	service.Stderr = &log

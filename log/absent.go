@@ -55,8 +55,9 @@ func (m *Manager) CheckAbsent(tp protocol.TopicPartition) error {
 		return broken
 	}
 	if len(m.absentDirs) > 0 {
-		return protocol.Errorf(protocol.ErrKafkaStorageError, "the log of %v is not in any data directory, and %d of this broker's data directories (directory.id %v) cannot be found: "+
-			"mount its disk, or name it in log.dirs again; if its data is lost, delete the topic", tp, len(m.absentDirs), m.absentDirs)
+		return protocol.Errorf(protocol.ErrKafkaStorageError,
+			"the log of %v is not in any data directory, and %d of this broker's data directories (directory.id %v) cannot be found: "+
+				"mount its disk, or name it in log.dirs again; if its data is lost, delete the topic", tp, len(m.absentDirs), m.absentDirs)
 	}
 	if absent := m.absent[tp]; absent != nil {
 		m.broken[tp] = absent // keeps its checkpoint entry, so the next start also finds it absent

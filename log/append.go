@@ -239,7 +239,8 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatc
 			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batch at offset %d of %v from the leader: %v", h.baseOffset, l.partition, err)
 		}
 		if h.baseOffset <= set.lastOffset {
-			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batches of %v from the leader are out of order: %d after %d", l.partition, h.baseOffset, set.lastOffset)
+			return set, protocol.Errorf(protocol.ErrCorruptMessage, "batches of %v from the leader are out of order: %d after %d",
+				l.partition, h.baseOffset, set.lastOffset)
 		}
 		if set.count == 0 {
 			set.firstOffset, set.rollOffset = h.baseOffset, h.baseOffset

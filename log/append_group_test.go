@@ -217,7 +217,8 @@ func TestGroupReportsWhichOfItsAppendsWereWritten(t *testing.T) {
 		return nil
 	})
 	producer := protocol.Producer{ID: 1}
-	transactional, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &producer, Transactional: true}, protocol.Record{Value: []byte("v")})
+	transactional, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &producer, Transactional: true},
+		protocol.Record{Value: []byte("v")})
 	if err != nil {
 		t.Fatal(err)
 	}

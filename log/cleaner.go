@@ -104,7 +104,8 @@ func (o CleanerOptions) settings() (cleanerSettings, error) {
 	if float64(o.DedupeBufferSize/int64(o.Threads)/offsetMapSlotSize)*o.LoadFactor <= 1 {
 		return cleanerSettings{}, fmt.Errorf("the dedupe buffer of %d bytes is too small for %d cleaner threads", o.DedupeBufferSize, o.Threads)
 	}
-	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize, ioBufferSize: o.IOBufferSize, maxBytesPerSecond: o.MaxBytesPerSecond, backoff: o.Backoff}, nil
+	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize,
+		ioBufferSize: o.IOBufferSize, maxBytesPerSecond: o.MaxBytesPerSecond, backoff: o.Backoff}, nil
 }
 
 // cleanerState exists for a partition only while the cleaner is working on it or it is paused.

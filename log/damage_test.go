@@ -152,7 +152,8 @@ func TestAFileInAPartitionsPlaceTakesOnlyThatPartitionOffline(t *testing.T) {
 	noError(t, os.RemoveAll(partition))
 	noError(t, os.WriteFile(partition, nil, 0o644))
 	m := testManager(t, dir, nil)
-	if _, err := m.Create(testPartition, protocol.NewUUID(), nil, ""); !errors.Is(err, protocol.ErrKafkaStorageError) || !strings.Contains(err.Error(), partition) {
+	if _, err := m.Create(testPartition, protocol.NewUUID(), nil, ""); !errors.Is(err, protocol.ErrKafkaStorageError) ||
+		!strings.Contains(err.Error(), partition) {
 		t.Errorf("a log where a file is: %v", err)
 	}
 	wantHealthy(t, m)

@@ -244,7 +244,8 @@ func TestRecordsAreRejectedBeforeTheDiskIsFull(t *testing.T) {
 	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = fsys })
 	l := testLog(t, m, nil)
 	var full *DiskFullError
-	if _, err := appendAsLeader(l, testBatch(t, 1, 10, 1), AppendOptions{RequestVersion: 9}); !errors.As(err, &full) || !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if _, err := appendAsLeader(l, testBatch(t, 1, 10, 1), AppendOptions{RequestVersion: 9}); !errors.As(err, &full) ||
+		!errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Fatalf("a client's append: %v", err)
 	}
 	if _, err := appendAsLeader(l, testBatch(t, 1, 10, 1), AppendOptions{RequestVersion: 9, Origin: OriginCoordinator}); err != nil {

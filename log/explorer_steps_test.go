@@ -60,7 +60,8 @@ func (p *process) resume(part *partitionModel) *violation {
 
 // create makes a new log for a partition that has none.
 func (p *process) create(part *partitionModel) *violation {
-	*part = partitionModel{tp: part.tp, id: part.id, config: part.config, epoch: part.epoch + 1, deleting: true, truncations: part.truncations&^1 + 2, unclean: part.unclean&^1 + 2}
+	*part = partitionModel{tp: part.tp, id: part.id, config: part.config, epoch: part.epoch + 1,
+		deleting: true, truncations: part.truncations&^1 + 2, unclean: part.unclean&^1 + 2}
 	if p.has["enospc"] || p.has["emfile"] || p.has["eio"] {
 		part.rememberedFrom = math.MaxInt64 // retention does not wait for a snapshot that cannot be written
 	}
@@ -209,7 +210,8 @@ func (p *process) append(part *partitionModel, l *Log) {
 	for ; count > 0 && len(raw) < 250; count-- {
 		b = part.next(p.r, end, max(l.LocalStartOffset(), part.maxStart), p.has["txn"], &p.serial)
 		part.batches, raw, end = append(part.batches, b), append(raw, b.raw...), b.last+1
-		p.tracef("%v append %d..%d epoch %d leader %v producer %d sequence %d txn %v marker %v commit %v", part.tp, b.base, b.last, b.epoch, leads, b.producer, b.sequence, b.txn, b.marker, b.commit)
+		p.tracef("%v append %d..%d epoch %d leader %v producer %d sequence %d txn %v marker %v commit %v",
+			part.tp, b.base, b.last, b.epoch, leads, b.producer, b.sequence, b.txn, b.marker, b.commit)
 	}
 	part.end = end
 	if p.r.IntN(4) == 0 {

@@ -32,7 +32,8 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 					}
 					return nil
 				})
-				if _, err := appendAsLeader(l, protocol.AppendEndTxnBatch(nil, producer, 0, 1, protocol.EndTxnMarker{}), AppendOptions{RequestVersion: 11, Origin: OriginCoordinator}); err != nil {
+				if _, err := appendAsLeader(l, protocol.AppendEndTxnBatch(nil, producer, 0, 1, protocol.EndTxnMarker{}),
+					AppendOptions{RequestVersion: 11, Origin: OriginCoordinator}); err != nil {
 					t.Fatalf("the marker of producer %d: %v", producer, err)
 				}
 				clock.advance(2 * fullRetryMs * time.Millisecond)

@@ -138,7 +138,8 @@ func testGoldenRound(t *testing.T, fsys fs.FS, r goldenRound, modified map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	if picked.firstUncleanableOffset != r.values["uncleanable"] || picked.cleanBytes != r.values["cleanBytes"] || picked.cleanableBytes != r.values["cleanableBytes"] {
+	if picked.firstUncleanableOffset != r.values["uncleanable"] || picked.cleanBytes != r.values["cleanBytes"] ||
+		picked.cleanableBytes != r.values["cleanableBytes"] {
 		t.Errorf("assessed as %+v, Apache's: %v", picked, r.values)
 	}
 	if picked.cleanableBytes == 0 {
@@ -339,9 +340,11 @@ func TestGoldenDirectoryFiles(t *testing.T) {
 			want MetaProperties
 		}{
 			{"meta.properties.v0", MetaProperties{Version: 0, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7}},
-			{"meta.properties.v0-directory", MetaProperties{Version: 0, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7, DirectoryID: mustUUID(t, "JTGg2i9kTU-RxKQ0x8E6Gw")}},
+			{"meta.properties.v0-directory",
+				MetaProperties{Version: 0, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7, DirectoryID: mustUUID(t, "JTGg2i9kTU-RxKQ0x8E6Gw")}},
 			{"meta.properties.v1", MetaProperties{Version: 1, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7}},
-			{"meta.properties.v1-directory", MetaProperties{Version: 1, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7, DirectoryID: mustUUID(t, "JTGg2i9kTU-RxKQ0x8E6Gw")}},
+			{"meta.properties.v1-directory",
+				MetaProperties{Version: 1, ClusterID: "z0Yy1Xx2Ww3Vv4Uu5Tt6Ss", NodeID: 7, DirectoryID: mustUUID(t, "JTGg2i9kTU-RxKQ0x8E6Gw")}},
 			{"meta.properties.v1-odd", MetaProperties{Version: 1, ClusterID: " odd: cluster=id\\ #!é", NodeID: 7}},
 		} {
 			b, err := fs.ReadFile(fsys, tt.file)

@@ -20,7 +20,8 @@ func (l *Log) journalTail() (t journalTail, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.segments.Load().active()
-	t = journalTail{log: l, truncations: l.truncations.Load(), segment: s, from: l.durableOffset.Load(), end: l.logEndOffset.Load(), pos: l.durablePos, size: s.size.Load()}
+	t = journalTail{log: l, truncations: l.truncations.Load(), segment: s, from: l.durableOffset.Load(),
+		end: l.logEndOffset.Load(), pos: l.durablePos, size: s.size.Load()}
 	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.needsDirSync() &&
 		l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
 	return t, ok

@@ -116,7 +116,8 @@ func (r *logLoad) loadProducers(end int64) error {
 		return err
 	}
 	newest, _ := p.LatestSnapshot()
-	if n := r.note; n != nil && n.noProducers && r.txnsFrom == noTxnsDoubted && n.base >= 0 && n.logEndOffset <= end && n.logEndOffset >= l.logStartOffset.Load() && newest <= n.logEndOffset {
+	if n := r.note; n != nil && n.noProducers && r.txnsFrom == noTxnsDoubted && n.base >= 0 &&
+		n.logEndOffset <= end && n.logEndOffset >= l.logStartOffset.Load() && newest <= n.logEndOffset {
 		// The log had no producers when its progress note (see progressFile) was written, so only the batches after the note
 		// have to be replayed.
 		if err := l.replayProducers(p, r.segments, r.note.logEndOffset, end); err != nil {

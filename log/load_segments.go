@@ -88,7 +88,8 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 	case !isCorruptBatch(err):
 		return 0, false, err
 	}
-	r.log.manager.opts.Logger.Warn("found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
+	r.log.manager.opts.Logger.Warn("found a corrupt segment although the shutdown was clean, checking it",
+		"partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
 	sound, err = r.isDamagedOnlyInMiddle(s)
 	return r.recoveryPoint, sound, err
 }

@@ -283,7 +283,8 @@ func (r *dirLoad) loadOne(name string) {
 		return
 	}
 	if load.recovered && !r.clean {
-		m.opts.Logger.Info("recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LocalStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
+		m.opts.Logger.Info("recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LocalStartOffset(),
+			"logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
 	l.loadBounds(r.boundsOf(tp))
 	r.addLoaded(l, !r.clean || load.recovered || load.tidied)

@@ -15,7 +15,8 @@ func TestProducersAreLimited(t *testing.T) {
 	write := func(l *Log, id int64, sequence int32, transactional bool) AppendInfo {
 		t.Helper()
 		producer := protocol.Producer{ID: id, BaseSequence: sequence}
-		b, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &producer, Transactional: transactional}, protocol.Record{Timestamp: 1, Value: []byte("x")})
+		b, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &producer, Transactional: transactional},
+			protocol.Record{Timestamp: 1, Value: []byte("x")})
 		if err != nil {
 			t.Fatal(err)
 		}

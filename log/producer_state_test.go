@@ -215,7 +215,8 @@ func TestUnreadableSnapshotsGiveWayToOlderOnes(t *testing.T) {
 	dir := t.TempDir()
 	config := &ProducerStateConfig{}
 	config.ExpirationMs.Store(1 << 40)
-	good := AppendProducerSnapshot(nil, []ProducerSnapshotEntry{{ProducerID: 7, LastSequence: 3, LastOffset: 9, Timestamp: 1, CoordinatorEpoch: -1, TxnFirstOffset: -1}})
+	good := AppendProducerSnapshot(nil,
+		[]ProducerSnapshotEntry{{ProducerID: 7, LastSequence: 3, LastOffset: 9, Timestamp: 1, CoordinatorEpoch: -1, TxnFirstOffset: -1}})
 	bad := slices.Clone(good)
 	bad[20] ^= 1
 	for offset, b := range map[int64][]byte{4: good, 10: good, 20: bad, 30: good[:8], 99: good} {

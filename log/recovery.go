@@ -376,7 +376,8 @@ func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache,
 			return nil
 		})
 		if isCorruptBatch(err) {
-			l.manager.opts.Logger.Warn("found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
+			l.manager.opts.Logger.Warn("found a corrupt segment, leader epochs that start after the corruption are unknown",
+				"partition", l.partition, "baseOffset", s.baseOffset, "err", err)
 		} else if err != nil {
 			return nil, err
 		}

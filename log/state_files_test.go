@@ -93,7 +93,8 @@ func TestEpochsAreTruncated(t *testing.T) {
 	for _, tt := range []struct {
 		start int64
 		want  []int64
-	}{{5, []int64{2, 10, 3, 20, 7, 30}}, {10, []int64{2, 10, 3, 20, 7, 30}}, {15, []int64{2, 15, 3, 20, 7, 30}}, {20, []int64{3, 20, 7, 30}}, {99, []int64{7, 99}}} {
+	}{{5, []int64{2, 10, 3, 20, 7, 30}}, {10, []int64{2, 10, 3, 20, 7, 30}},
+		{15, []int64{2, 15, 3, 20, 7, 30}}, {20, []int64{3, 20, 7, 30}}, {99, []int64{7, 99}}} {
 		c := cacheOf(t, 2, 10, 3, 20, 7, 30)
 		changed := c.TruncateFromStart(tt.start)
 		if got := c.Entries(); !slices.Equal(got, epochs(tt.want...)) || changed != (tt.start > 10) {

@@ -83,7 +83,8 @@ func TestATimeIndexIsBuiltAnewWithAnUnsoundOffsetIndex(t *testing.T) {
 		if err != nil || found.Offset != 0 {
 			t.Errorf("start %d: offset %d for the largest timestamp, %v", start, found.Offset, err)
 		}
-		if e, count, err := lastIndexEntry(OS{}, l.segments.Load().active().path(l.Dir(), timeIndexSuffix), timeEntrySize); err != nil || count != 1 || e.key != 5000 {
+		if e, count, err := lastIndexEntry(OS{}, l.segments.Load().active().path(l.Dir(), timeIndexSuffix),
+			timeEntrySize); err != nil || count != 1 || e.key != 5000 {
 			t.Errorf("start %d: %d entries in the time index, the last %v, %v", start, count, e, err)
 		}
 		m.RunProgress()

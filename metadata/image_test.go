@@ -62,7 +62,8 @@ func TestImageIsNotChangedByItsSuccessors(t *testing.T) {
 }
 
 func TestTopicDeletedAndCreatedAgainIsInBothLists(t *testing.T) {
-	one, _ := apply(t, EmptyImage(), append(testTopic(1, 1), &ConfigRecord{Resource: ConfigResource{TopicResource, "topic-00001"}, Name: "k", Value: new(string)})...)
+	one, _ := apply(t, EmptyImage(),
+		append(testTopic(1, 1), &ConfigRecord{Resource: ConfigResource{TopicResource, "topic-00001"}, Name: "k", Value: new(string)})...)
 	id := testID(2)
 	_, delta := apply(t, one, &RemoveTopicRecord{testID(1)}, &TopicRecord{"topic-00001", id},
 		&PartitionsRecord{TopicID: id, Partitions: []*Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}}})
@@ -202,10 +203,13 @@ func sampleRecords() []Record {
 		&ConfigRecord{Resource: ConfigResource{BrokerResource, ""}, Name: "log.retention.ms", Value: nil},
 		&QuotaRecord{Entity: QuotaEntity{User: user, ClientID: QuotaName{Set: true}}, Key: "producer_byte_rate", Value: 1e6},
 		&QuotaRecord{Entity: QuotaEntity{IP: user}, Key: "connection_creation_rate", Remove: true},
-		&ScramCredentialRecord{ScramCredential{User: "alice", Mechanism: ScramSHA512, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000, Old: nil}},
-		&ScramCredentialRecord{ScramCredential{User: "carl", Mechanism: ScramSHA512, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000,
+		&ScramCredentialRecord{ScramCredential{User: "alice", Mechanism: ScramSHA512, Salt: []byte("salt"),
+			StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000, Old: nil}},
+		&ScramCredentialRecord{ScramCredential{User: "carl", Mechanism: ScramSHA512, Salt: []byte("salt"),
+			StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 1_800_000_000_000,
 			Old: &OldPassword{StoredKey: []byte("old stored"), ServerKey: []byte("old server"), ExpiryMs: 1_900_000_000_000}}},
-		&ScramCredentialRecord{ScramCredential{User: "bob", Mechanism: ScramSHA256, Salt: []byte("salt"), StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 0, Old: nil}},
+		&ScramCredentialRecord{ScramCredential{User: "bob", Mechanism: ScramSHA256, Salt: []byte("salt"),
+			StoredKey: []byte("stored"), ServerKey: []byte("server"), Iterations: 4096, SetTimeMs: 0, Old: nil}},
 		&RemoveScramCredentialRecord{ScramDeletion{"bob", ScramSHA256}},
 		&DelegationTokenRecord{DelegationToken{ID: "t1", Owner: "User:a", Requester: "User:b", Renewers: []string{"User:c"},
 			IssueTimestampMs: 1, ExpiryTimestampMs: 2, MaxTimestampMs: 3}},
@@ -219,7 +223,8 @@ func sampleRecords() []Record {
 		&RemoveMirrorRecord{"other"},
 		&TopicRecord{"mirrored", protocol.UUID{77}},
 		&PartitionsRecord{TopicID: protocol.UUID{77}, Partitions: []*Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}}},
-		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorWritable, Version: 2, Partitions: []PartitionMirror{{1, 2, 3, PartitionLoss{SourceEnd: 4, CompleteMs: 5, Aborted: 6, FirstAborted: 7}}}}},
+		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorWritable, Version: 2,
+			Partitions: []PartitionMirror{{1, 2, 3, PartitionLoss{SourceEnd: 4, CompleteMs: 5, Aborted: 6, FirstAborted: 7}}}}},
 		&LeaderEpochRecord{TopicID: protocol.UUID{77}, Partition: 0, LeaderEpoch: 1000},
 	}
 	records = append(records, testTopic(1, 3)...)

@@ -92,7 +92,8 @@ func (m *Image) CheckOpensWith(source *keys.Source) error {
 
 func (m *Image) lockedError(source *keys.Source) error {
 	if source == nil {
-		return fmt.Errorf("the cluster is encrypted with the key %s, and this node has no key: set barnabas.encryption.key.file or barnabas.encryption.key.command", m.OperatorKey())
+		return fmt.Errorf("the cluster is encrypted with the key %s, and this node has no key: "+
+			"set barnabas.encryption.key.file or barnabas.encryption.key.command", m.OperatorKey())
 	}
 	return fmt.Errorf("the cluster is encrypted with the key %s, and this node has only %s: add the key to its key file or to the output of its key command",
 		m.OperatorKey(), strings.Join(source.Known().IDs(), ", "))

@@ -82,12 +82,16 @@ func sameFetch(ours *protocol.FetchRequest, theirs *kmsg.FetchRequest) error {
 		cluster = *theirs.ClusterID
 	}
 	o := head{
-		version: ours.Version, replicaID: ours.ReplicaID, replicaEpoch: ours.ReplicaEpoch, wait: int(ours.MaxWaitMs), minBytes: int(ours.MinBytes), maxBytes: int(ours.MaxBytes), isolation: int(ours.IsolationLevel),
-		session: int(ours.SessionID), epoch: int(ours.SessionEpoch), topics: len(ours.Topics), forgotten: len(ours.Forgotten), rack: string(ours.RackID), cluster: string(ours.ClusterID), clusterNull: ours.ClusterID == nil,
+		version: ours.Version, replicaID: ours.ReplicaID, replicaEpoch: ours.ReplicaEpoch, wait: int(ours.MaxWaitMs),
+		minBytes: int(ours.MinBytes), maxBytes: int(ours.MaxBytes), isolation: int(ours.IsolationLevel),
+		session: int(ours.SessionID), epoch: int(ours.SessionEpoch), topics: len(ours.Topics), forgotten: len(ours.Forgotten),
+		rack: string(ours.RackID), cluster: string(ours.ClusterID), clusterNull: ours.ClusterID == nil,
 	}
 	k := head{
-		version: theirs.Version, replicaID: replicaID, replicaEpoch: replicaEpoch, wait: int(theirs.MaxWaitMillis), minBytes: int(theirs.MinBytes), maxBytes: int(theirs.MaxBytes), isolation: int(theirs.IsolationLevel),
-		session: int(theirs.SessionID), epoch: int(theirs.SessionEpoch), topics: len(theirs.Topics), forgotten: len(theirs.ForgottenTopics), rack: theirs.Rack, cluster: cluster, clusterNull: theirs.ClusterID == nil,
+		version: theirs.Version, replicaID: replicaID, replicaEpoch: replicaEpoch, wait: int(theirs.MaxWaitMillis),
+		minBytes: int(theirs.MinBytes), maxBytes: int(theirs.MaxBytes), isolation: int(theirs.IsolationLevel),
+		session: int(theirs.SessionID), epoch: int(theirs.SessionEpoch), topics: len(theirs.Topics),
+		forgotten: len(theirs.ForgottenTopics), rack: theirs.Rack, cluster: cluster, clusterNull: theirs.ClusterID == nil,
 	}
 	if o != k {
 		return fmt.Errorf("head differs:\n%+v\n%+v", o, k)
@@ -218,10 +222,13 @@ func TestDecodeRejects(t *testing.T) {
 		{"produce with more tags than bytes", produce.Decode, 9, "00 0001 00000000 01 02 00", protocol.ErrTruncated},
 		{"fetch v19", fetch.Decode, 19, "", protocol.ErrUnsupportedVersion},
 		{"fetch of more partitions than bytes", fetch.Decode, 0, "ffffffff 00000000 00000000 00000001 000161 00000001", protocol.ErrTruncated},
-		{"fetch that forgets more partitions than bytes", fetch.Decode, 7, "ffffffff 00000000 00000000 00000000 00 00000000 00000000 00000000 00000001 000161 00000001", protocol.ErrTruncated},
+		{"fetch that forgets more partitions than bytes",
+			fetch.Decode, 7, "ffffffff 00000000 00000000 00000000 00 00000000 00000000 00000000 00000001 000161 00000001", protocol.ErrTruncated},
 		{"fetch with more tags than bytes", fetch.Decode, 12, "ffffffff 00000000 00000000 00000000 00 00000000 ffffffff 01 01 01 02 00", protocol.ErrTruncated},
-		{"fetch with a replica state before v15", fetch.Decode, 12, "ffffffff 00000000 00000000 00000000 00 00000000 ffffffff 01 01 01 01 01 0d 00000001 0000000000000002 00", protocol.ErrMalformed},
-		{"fetch with a replica state too long", fetch.Decode, 15, "00000000 00000000 00000000 00 00000000 ffffffff 01 01 01 01 01 0e 00000001 0000000000000002 00 00", protocol.ErrMalformed},
+		{"fetch with a replica state before v15",
+			fetch.Decode, 12, "ffffffff 00000000 00000000 00000000 00 00000000 ffffffff 01 01 01 01 01 0d 00000001 0000000000000002 00", protocol.ErrMalformed},
+		{"fetch with a replica state too long",
+			fetch.Decode, 15, "00000000 00000000 00000000 00 00000000 ffffffff 01 01 01 01 01 0e 00000001 0000000000000002 00 00", protocol.ErrMalformed},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if err := tt.decode(tt.v, unhex(t, tt.body), 0); !errors.Is(err, tt.want) {
@@ -264,7 +271,8 @@ func TestDecodeAllocatesNothingOnceWarm(t *testing.T) {
 		req := randomFetch(r, version)
 		req.Topics = make([]kmsg.FetchRequestTopic, 10)
 		for i := range req.Topics {
-			req.Topics[i] = kmsg.FetchRequestTopic{Topic: "orders", Partitions: slices.Repeat([]kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}, 10)}
+			req.Topics[i] = kmsg.FetchRequestTopic{Topic: "orders",
+				Partitions: slices.Repeat([]kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}, 10)}
 		}
 		body := req.AppendTo(nil)
 		var ours protocol.FetchRequest
@@ -367,7 +375,8 @@ func fetchToKmsg(r *protocol.FetchResponse, records [][]byte, version int16) *km
 				kp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 			}
 			for _, a := range p.AbortedTransactions {
-				kp.AbortedTransactions = append(kp.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
+				kp.AbortedTransactions = append(kp.AbortedTransactions,
+					kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
 			}
 			if e := p.DivergingEpoch; e != nil {
 				kp.DivergingEpoch.Epoch, kp.DivergingEpoch.EndOffset = e.Epoch, e.EndOffset

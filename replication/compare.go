@@ -67,7 +67,8 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, fe
 // response without records. Such a response proves nothing by itself, because the leader also sends one if other
 // partitions filled the response or if it is throttling this follower. The high watermark in the response is no proof
 // either, because a new leader may have an older high watermark than this follower.
-func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
+func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPartition,
+	fetched *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
 	if fetched.HighWatermark > p.compared {
 		return false, nil, nil
 	}

@@ -71,7 +71,8 @@ func TestFollowerCopiesABatchInWhichTheLeadersLogBegins(t *testing.T) {
 			mustApply(t, follows, command(1, 2, 1, 1, 1))
 			testkit.Eventually(t, "the follower to have the leader's offsets", func() error {
 				if oldLog.LogEndOffset() != leader.LogEndOffset() || oldLog.LocalStartOffset() != leader.LocalStartOffset() {
-					return fmt.Errorf("the follower's log is %d..%d, the leader's %d..%d", oldLog.LocalStartOffset(), oldLog.LogEndOffset(), leader.LocalStartOffset(), leader.LogEndOffset())
+					return fmt.Errorf("the follower's log is %d..%d, the leader's %d..%d",
+						oldLog.LocalStartOffset(), oldLog.LogEndOffset(), leader.LocalStartOffset(), leader.LogEndOffset())
 				}
 				return nil
 			})

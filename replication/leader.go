@@ -225,7 +225,8 @@ func (l *leader) follower(broker int32) *follower {
 // or registered again. It must then catch up anew, like a new replica. If the leader still treated it as having kept up, the
 // high watermark would stall for up to maxLag while the follower copies the records that it missed.
 func (l *leader) hasReturned(f *follower, e *event) bool {
-	return (f.provenOffset < 0 || !f.disconnectedAt.IsZero() || f.epoch != e.brokerEpoch) && !slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
+	return (f.provenOffset < 0 || !f.disconnectedAt.IsZero() || f.epoch != e.brokerEpoch) &&
+		!slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
 }
 
 // noteFetch notes that a follower has everything below the offset that it asks for, and when it last had the whole log.

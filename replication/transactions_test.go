@@ -133,7 +133,8 @@ func (c *testCluster) checkTransactions() {
 		}
 		ends[id] = l.LogEndOffset()
 		if l.LogEndOffset() != ends[1] || l.HighWatermark() != l.LogEndOffset() || l.LastStableOffset() != l.LogEndOffset() {
-			t.Errorf("broker %d: log %d..%d, high watermark %d, last stable offset %d; broker 1 ends at %d", id, l.LocalStartOffset(), l.LogEndOffset(), l.HighWatermark(), l.LastStableOffset(), ends[1])
+			t.Errorf("broker %d: log %d..%d, high watermark %d, last stable offset %d; broker 1 ends at %d",
+				id, l.LocalStartOffset(), l.LogEndOffset(), l.HighWatermark(), l.LastStableOffset(), ends[1])
 			continue
 		}
 		data, aborted := map[int64]int64{}, map[int64]int64{} // first offset by producer
@@ -183,7 +184,8 @@ func (c *testCluster) checkTransactions() {
 			if reported := slices.ContainsFunc(read.AbortedTransactions, func(a log.AbortedTransaction) bool { return a.ProducerID == h.ProducerID }); reported != is {
 				wrong++
 				if wrong == 1 {
-					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v", id, h.ProducerID, h.BaseOffset, is, reported, read.AbortedTransactions)
+					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v",
+						id, h.ProducerID, h.BaseOffset, is, reported, read.AbortedTransactions)
 				}
 			}
 		}

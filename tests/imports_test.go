@@ -210,7 +210,8 @@ func importersFrom(t *testing.T, root string) map[string]string {
 
 func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 	for pkg, by := range importersFrom(t, module+"broker") {
-		for _, unwanted := range []string{module + "internal/node/web", module + "internal/schema/", module + "internal/node/balance", "protobuf", "protocompile", "html/template"} {
+		for _, unwanted := range []string{module + "internal/node/web", module + "internal/schema/",
+			module + "internal/node/balance", "protobuf", "protocompile", "html/template"} {
 			if strings.Contains(pkg, unwanted) {
 				t.Errorf("the broker depends on %s, through %s", pkg, by)
 			}

@@ -165,9 +165,10 @@ func leaderAndISRRequest(image *metadata.Image, brokerEpoch int64, commands []me
 			r.TopicStates = append(r.TopicStates, kmsg.LeaderAndISRRequestTopicState{Topic: c.Topic, TopicID: c.TopicID})
 		}
 		t := &r.TopicStates[len(r.TopicStates)-1]
-		t.PartitionStates = append(t.PartitionStates, kmsg.LeaderAndISRRequestTopicPartition{Topic: c.Topic, Partition: c.Partition, ControllerEpoch: c.ControllerEpoch,
-			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, ISR: p.ISR, ZKVersion: p.PartitionEpoch, Replicas: p.Replicas, AddingReplicas: p.Adding,
-			RemovingReplicas: p.Removing, IsNew: c.IsNew, LeaderRecoveryState: int8(p.Recovery)})
+		t.PartitionStates = append(t.PartitionStates,
+			kmsg.LeaderAndISRRequestTopicPartition{Topic: c.Topic, Partition: c.Partition, ControllerEpoch: c.ControllerEpoch,
+				Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, ISR: p.ISR, ZKVersion: p.PartitionEpoch, Replicas: p.Replicas, AddingReplicas: p.Adding,
+				RemovingReplicas: p.Removing, IsNew: c.IsNew, LeaderRecoveryState: int8(p.Recovery)})
 		if leader := image.Broker(p.Leader); leader != nil && len(leader.Endpoints) > 0 &&
 			!slices.ContainsFunc(r.LiveLeaders, func(l kmsg.LeaderAndISRRequestLiveLeader) bool { return l.BrokerID == p.Leader }) {
 			e := leader.Endpoints[0]
@@ -211,8 +212,9 @@ func updateMetadataRequest(delta *metadata.Delta, brokerEpoch int64) kmsg.Reques
 		}
 		topic := &r.TopicStates[len(r.TopicStates)-1]
 		offline := slices.DeleteFunc(slices.Clone(p.Replicas), image.IsAlive)
-		topic.PartitionStates = append(topic.PartitionStates, kmsg.UpdateMetadataRequestTopicPartition{Topic: t.Name, Partition: number, ControllerEpoch: image.ControllerEpoch(),
-			Leader: leader, LeaderEpoch: leaderEpoch, ISR: p.ISR, ZKVersion: partitionEpoch, Replicas: p.Replicas, OfflineReplicas: offline})
+		topic.PartitionStates = append(topic.PartitionStates,
+			kmsg.UpdateMetadataRequestTopicPartition{Topic: t.Name, Partition: number, ControllerEpoch: image.ControllerEpoch(),
+				Leader: leader, LeaderEpoch: leaderEpoch, ISR: p.ISR, ZKVersion: partitionEpoch, Replicas: p.Replicas, OfflineReplicas: offline})
 	}
 	for _, t := range delta.TopicsDeleted {
 		for n, p := range t.Partitions {

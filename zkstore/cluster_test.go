@@ -59,7 +59,8 @@ func (c *cluster) start(id int32) *zkstore.Store {
 
 func (c *cluster) open(id int32) *zkstore.Store {
 	c.Helper()
-	options := zkstore.Options{Connect: c.connect, NodeID: id, NoRebalance: true, Dial: func(_ context.Context, b *metadata.Broker) (zkstore.Conn, error) { return link{c, b.ID}, nil }}
+	options := zkstore.Options{Connect: c.connect, NodeID: id, NoRebalance: true,
+		Dial: func(_ context.Context, b *metadata.Broker) (zkstore.Conn, error) { return link{c, b.ID}, nil }}
 	for _, change := range c.options {
 		change(&options)
 	}
@@ -71,7 +72,8 @@ func (c *cluster) register(id int32, s *zkstore.Store) *zkstore.Store {
 	c.mu.Lock()
 	c.stores[id] = s
 	c.mu.Unlock()
-	r := metadata.BrokerRegistration{ID: id, Incarnation: protocol.NewUUID(), PreviousEpoch: -1, Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 9000 + id}}}
+	r := metadata.BrokerRegistration{ID: id, Incarnation: protocol.NewUUID(), PreviousEpoch: -1,
+		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 9000 + id}}}
 	if _, err := s.RegisterBroker(context.Background(), r); err != nil {
 		c.Fatal(err)
 	}
@@ -130,7 +132,8 @@ func (c *cluster) write(path, data string) {
 func (c *cluster) follow() {
 	c.Helper()
 	_, err := c.other.Multi(&zk.DeleteRequest{Path: c.path("/controller"), Version: -1},
-		&zk.CreateRequest{Path: c.path("/controller"), Data: []byte(`{"version":1,"brokerid":9,"timestamp":"1"}`), Acl: zk.WorldACL(zk.PermAll), Flags: zk.FlagEphemeral})
+		&zk.CreateRequest{Path: c.path("/controller"), Data: []byte(`{"version":1,"brokerid":9,"timestamp":"1"}`),
+			Acl: zk.WorldACL(zk.PermAll), Flags: zk.FlagEphemeral})
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -194,7 +197,8 @@ func TestUnreadableZnodeDoesNotHideBrokers(t *testing.T) {
 	s := c.stores[1]
 	resume := s.HoldChanges()
 	c.write("/brokers/topics/broken", "{")
-	c.write("/brokers/ids/7", `{"version":5,"host":"localhost","port":9007,"endpoints":["PLAINTEXT://localhost:9007"],"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"features":{},"jmx_port":-1,"timestamp":"1","program":"barnabas"}`)
+	c.write("/brokers/ids/7", `{"version":5,"host":"localhost","port":9007,"endpoints":["PLAINTEXT://localhost:9007"],`+
+		`"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"features":{},"jmx_port":-1,"timestamp":"1","program":"barnabas"}`)
 	resume()
 	waitForImage(t, s, "the other broker", func(m *metadata.Image) bool { return m.Broker(7) != nil })
 }
@@ -280,7 +284,8 @@ func TestLeaderThatWasReplacedHearsOfItFromTheNextController(t *testing.T) {
 func TestToolAddsPartitions(t *testing.T) {
 	c := newCluster(t, 1)
 	c.createTopic("orders", 1)
-	if _, err := c.other.Set(c.path("/brokers/topics/orders"), []byte(`{"version":2,"partitions":{"0":[1],"1":[1]},"adding_replicas":{},"removing_replicas":{}}`), -1); err != nil {
+	if _, err := c.other.Set(c.path("/brokers/topics/orders"),
+		[]byte(`{"version":2,"partitions":{"0":[1],"1":[1]},"adding_replicas":{},"removing_replicas":{}}`), -1); err != nil {
 		t.Fatal(err)
 	}
 	waitForImage(t, c.stores[1], "the partition", func(m *metadata.Image) bool {
@@ -368,7 +373,8 @@ func (c *cluster) setISR(topic string, isr ...int32) {
 	for _, id := range isr {
 		change.ISR = append(change.ISR, metadata.ISRMember{Broker: id, Epoch: -1})
 	}
-	results, err := c.stores[1].AlterPartition(context.Background(), metadata.AlterPartition{Broker: p.Leader, Epoch: image.Broker(p.Leader).Epoch, Partitions: []metadata.ISRChange{change}})
+	results, err := c.stores[1].AlterPartition(context.Background(),
+		metadata.AlterPartition{Broker: p.Leader, Epoch: image.Broker(p.Leader).Epoch, Partitions: []metadata.ISRChange{change}})
 	if err != nil || (results[0].Err != nil && results[0].Err != protocol.ErrNewLeaderElected) {
 		c.Fatal(err, results)
 	}
@@ -419,7 +425,8 @@ func TestControllerElectsAllUncleanLeaders(t *testing.T) {
 	waitForImage(t, s, "the loss of the leaders", hasLeaders(metadata.NoLeader))
 	value := "true"
 	results, err := s.IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
-		Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: "unclean.leader.election.enable", Value: &value}}}}})
+		Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+		Changes:  []metadata.ConfigChange{{Name: "unclean.leader.election.enable", Value: &value}}}}})
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)
 	}
@@ -429,7 +436,8 @@ func TestControllerElectsAllUncleanLeaders(t *testing.T) {
 func TestToolReassignsPartitions(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 1)
-	c.write("/admin/reassign_partitions", `{"version":1,"partitions":[{"topic":"unknown","partition":0,"replicas":[1]},{"topic":"orders","partition":0,"replicas":[2]}]}`)
+	c.write("/admin/reassign_partitions",
+		`{"version":1,"partitions":[{"topic":"unknown","partition":0,"replicas":[1]},{"topic":"orders","partition":0,"replicas":[2]}]}`)
 	waitForImage(t, c.stores[1], "the reassignment", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].IsReassigning() })
 	if !c.exists("/admin/reassign_partitions") {
 		t.Error("the request ended before the reassignment was complete")
@@ -514,7 +522,8 @@ func TestTopicOnDemandDoesNotWaitForADeletion(t *testing.T) {
 	waitForImage(t, second, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	results, err := second.CreateTopics(ctx, metadata.CreateTopics{OnDemand: true, Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}})
+	results, err := second.CreateTopics(ctx,
+		metadata.CreateTopics{OnDemand: true, Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || !errors.Is(results[0].Err, protocol.ErrTopicAlreadyExists) {
 		t.Error(err, results)
 	}
@@ -535,7 +544,8 @@ func TestZnodesOfEntitiesWithoutQuotasGo(t *testing.T) {
 	alter := func(value float64, components ...metadata.QuotaComponent) {
 		t.Helper()
 		change := metadata.QuotaChange{Key: "producer_byte_rate", Value: value, Remove: value == 0}
-		results, err := c.stores[1].AlterClientQuotas(context.Background(), []metadata.QuotaAlteration{{Entity: components, Changes: []metadata.QuotaChange{change}}}, false)
+		results, err := c.stores[1].AlterClientQuotas(context.Background(),
+			[]metadata.QuotaAlteration{{Entity: components, Changes: []metadata.QuotaChange{change}}}, false)
 		if err != nil || results[0].Err != nil {
 			t.Fatal(err, results)
 		}
@@ -863,7 +873,8 @@ func TestRevocationWithoutSessionTakesEffect(t *testing.T) {
 			for range m.AllQuotas() {
 				quotas++
 			}
-			return m.ScramCredential("al/ice", metadata.ScramSHA256) != nil == want && m.DelegationToken("token") != nil == want && acls > 0 == want && quotas > 0 == want
+			return m.ScramCredential("al/ice", metadata.ScramSHA256) != nil == want &&
+				m.DelegationToken("token") != nil == want && acls > 0 == want && quotas > 0 == want
 		}
 	}
 	waitForImage(t, second, "all that is to be revoked", has(true))
@@ -879,7 +890,8 @@ func TestRevocationWithoutSessionTakesEffect(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := first.AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{
-			{Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}, {Type: "client-id", Name: &client}}, Changes: []metadata.QuotaChange{{Key: "producer_byte_rate", Remove: true}}},
+			{Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}, {Type: "client-id", Name: &client}},
+				Changes: []metadata.QuotaChange{{Key: "producer_byte_rate", Remove: true}}},
 			{Entity: []metadata.QuotaComponent{{Type: "user"}}, Changes: []metadata.QuotaChange{{Key: "request_percentage", Remove: true}}},
 		}, false); err != nil {
 			t.Error(err)
@@ -973,7 +985,8 @@ func TestOldControllerNamesPartitionsOneByOne(t *testing.T) {
 		r := kmsg.NewPtrUpdateMetadataRequest()
 		r.Version, r.ControllerID, r.ControllerEpoch = 4, 9, 100
 		for _, n := range partitions {
-			r.PartitionStates = append(r.PartitionStates, kmsg.UpdateMetadataRequestTopicPartition{Topic: topic, Partition: n, Leader: 9, ISR: []int32{9}, Replicas: []int32{9}})
+			r.PartitionStates = append(r.PartitionStates,
+				kmsg.UpdateMetadataRequestTopicPartition{Topic: topic, Partition: n, Leader: 9, ISR: []int32{9}, Replicas: []int32{9}})
 		}
 		if response := s.HandleRequest(t.Context(), r).(*kmsg.UpdateMetadataResponse); response.ErrorCode != 0 {
 			t.Errorf("%s: %v", topic, protocol.ErrorCode(response.ErrorCode))

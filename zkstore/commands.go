@@ -15,7 +15,8 @@ type decisionRunner func(context.Context, decision) error
 
 // runDecision passes the function decide to the runner, and returns the result of the decision or the error of the whole
 // command.
-func runDecision[T any](ctx context.Context, run decisionRunner, decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, T, error)) (T, error) {
+func runDecision[T any](ctx context.Context, run decisionRunner,
+	decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, T, error)) (T, error) {
 	var result T
 	err := run(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, err error) {
 		records, result, err = decide(c, m)
@@ -48,7 +49,8 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		var rejected []metadata.CreateTopicResult
 		for _, t := range in.Topics {
 			if s.deletions[t.Name] != nil {
-				rejected = append(rejected, metadata.CreateTopicResult{Name: t.Name, Err: protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", t.Name)})
+				rejected = append(rejected,
+					metadata.CreateTopicResult{Name: t.Name, Err: protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", t.Name)})
 			} else {
 				kept.Topics = append(kept.Topics, t)
 			}
@@ -61,9 +63,10 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
 	reject := func(r *metadata.DeleteTopicResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Name)) }
-	results, err := runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult) {
-		return c.DeleteTopics(m, topics)
-	})
+	results, err := runItems(ctx, s.runAndAwaitDelivery, reject,
+		func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult) {
+			return c.DeleteTopics(m, topics)
+		})
 	var names []string
 	for _, r := range results {
 		names = append(names, r.Name)
@@ -196,7 +199,8 @@ func rejectConfig(r *metadata.ConfigResult, all rejections) { r.Err = cmp.Or(r.E
 
 // alterConfigs rejects the items for which the check function returns an error, and passes the remaining items to the
 // alter function.
-func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error), alter func([]T) ([]metadata.ConfigResult, error)) ([]metadata.ConfigResult, error) {
+func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error),
+	alter func([]T) ([]metadata.ConfigResult, error)) ([]metadata.ConfigResult, error) {
 	kept, rejected := make([]T, 0, len(all)), make([]metadata.ConfigResult, len(all))
 	for i := range all {
 		rejected[i].Resource, rejected[i].Err = check(&all[i])

@@ -182,9 +182,10 @@ func (s *Store) startAsController(epoch int32) error {
 // elections and reassignments. The caller must hold mu.
 func (s *Store) finishTakeover() error {
 	// The steps are independent. One that fails, for example on a malformed znode, must not hold up the others.
-	err := errors.Join(s.deleteMarkedTopics(), s.electInitialLeaders(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
-		return c.TakeOver(m), nil
-	}), s.handleFailedDirReports(), s.runRequestedElections(), s.runRequestedReassignments())
+	err := errors.Join(s.deleteMarkedTopics(), s.electInitialLeaders(),
+		s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+			return c.TakeOver(m), nil
+		}), s.handleFailedDirReports(), s.runRequestedElections(), s.runRequestedReassignments())
 	s.takeoverFinished = err == nil
 	return err
 }

@@ -82,7 +82,8 @@ func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistr
 	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
 	for {
-		responses, err := s.session.multi(&zk.CreateRequest{Path: path, Acl: s.aclFor(path), Flags: zk.FlagEphemeral}, &zk.SetDataRequest{Path: path, Data: node, Version: 0})
+		responses, err := s.session.multi(&zk.CreateRequest{Path: path, Acl: s.aclFor(path), Flags: zk.FlagEphemeral},
+			&zk.SetDataRequest{Path: path, Data: node, Version: 0})
 		if err == nil {
 			return responses[1].Stat.Czxid, nil
 		}

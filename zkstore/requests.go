@@ -78,9 +78,10 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 			in.Partitions = append(in.Partitions, change)
 		}
 	}
-	results, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
-		return c.AlterPartition(m, in)
-	})
+	results, err := runDecision(ctx, s.runAsController,
+		func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+			return c.AlterPartition(m, in)
+		})
 	if err != nil {
 		resp.ErrorCode = codeOf(err)
 		return resp
@@ -119,13 +120,14 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	for {
-		result, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
-			epoch := r.BrokerEpoch
-			if b := m.Broker(r.BrokerID); b != nil && r.Version < 2 {
-				epoch = b.Epoch
-			}
-			return c.Heartbeat(m, metadata.BrokerHeartbeat{ID: r.BrokerID, Epoch: epoch, ImageVersion: m.Version(), WantShutDown: true})
-		})
+		result, err := runDecision(ctx, s.runAsController,
+			func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+				epoch := r.BrokerEpoch
+				if b := m.Broker(r.BrokerID); b != nil && r.Version < 2 {
+					epoch = b.Epoch
+				}
+				return c.Heartbeat(m, metadata.BrokerHeartbeat{ID: r.BrokerID, Epoch: epoch, ImageVersion: m.Version(), WantShutDown: true})
+			})
 		switch {
 		case err == protocol.ErrNotController:
 			resp.ErrorCode = int16(protocol.ErrStaleControllerEpoch)
@@ -186,7 +188,8 @@ func (s *Store) handleLeaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 		for _, p := range t.PartitionStates {
 			commands = append(commands, metadata.ReplicaCommand{
 				TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, TopicID: t.TopicID, ControllerEpoch: r.ControllerEpoch, IsNew: p.IsNew,
-				State: normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Adding: p.AddingReplicas, Removing: p.RemovingReplicas, Leader: p.Leader,
+				State: normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR,
+					Adding: p.AddingReplicas, Removing: p.RemovingReplicas, Leader: p.Leader,
 					LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion, Recovery: metadata.LeaderRecoveryState(p.LeaderRecoveryState)}),
 			})
 		}
@@ -330,7 +333,8 @@ func (s *Store) stopReplica(r *kmsg.StopReplicaRequest) kmsg.Response {
 	code := s.checkControllerRequest(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 1, r.BrokerEpoch), r.IsKRaftController)
 	resp.ErrorCode = int16(code)
 	for i, code := range s.executeReplicaCommands(code, commands) {
-		resp.Partitions = append(resp.Partitions, kmsg.StopReplicaResponsePartition{Topic: commands[i].Topic, Partition: commands[i].Partition, ErrorCode: int16(code)})
+		resp.Partitions = append(resp.Partitions,
+			kmsg.StopReplicaResponsePartition{Topic: commands[i].Topic, Partition: commands[i].Partition, ErrorCode: int16(code)})
 	}
 	return resp
 }
@@ -416,7 +420,8 @@ func (s *Store) liveBrokerRecords(image *metadata.Image, live []kmsg.UpdateMetad
 			if name == "" { // before version 3
 				name = metadata.SecurityProtocol(e.SecurityProtocol).String()
 			}
-			now.Endpoints = append(now.Endpoints, metadata.Endpoint{Name: name, Host: e.Host, Port: e.Port, SecurityProtocol: metadata.SecurityProtocol(e.SecurityProtocol)})
+			now.Endpoints = append(now.Endpoints,
+				metadata.Endpoint{Name: name, Host: e.Host, Port: e.Port, SecurityProtocol: metadata.SecurityProtocol(e.SecurityProtocol)})
 		}
 		if len(b.Endpoints) == 0 {
 			now.Endpoints = []metadata.Endpoint{{Name: "PLAINTEXT", Host: b.Host, Port: b.Port}}
@@ -485,7 +490,8 @@ func (s *Store) applyTopicState(draft *metadata.Draft, image *metadata.Image, t 
 				return err
 			}
 			for key, value := range config {
-				if err := draft.Apply(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: t.Topic}, Name: key, Value: &value}); err != nil {
+				if err := draft.Apply(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: t.Topic},
+					Name: key, Value: &value}); err != nil {
 					return err
 				}
 			}
@@ -502,7 +508,8 @@ func (s *Store) applyTopicState(draft *metadata.Draft, image *metadata.Image, t 
 				continue
 			}
 		}
-		state := normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})
+		state := normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR,
+			Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})
 		if err := draft.PutPartition(id, p.Partition, state); err != nil {
 			return err
 		}

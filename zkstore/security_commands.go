@@ -33,7 +33,8 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 }
 
 // AlterUserScramCredentials implements metadata.Store. As with Apache Kafka, clients must send it to the controller.
-func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
+func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion,
+	upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	var results []metadata.UserResult
 	isController := false
 	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {

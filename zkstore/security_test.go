@@ -61,7 +61,8 @@ func (c *cluster) revoke(broker int32, user string) {
 
 func (c *cluster) waitForACLs(broker int32, user string, n int) {
 	c.Helper()
-	waitForImage(c.T, c.stores[broker], fmt.Sprintf("%d ACLs of %s on broker %d", n, user, broker), func(m *metadata.Image) bool { return countACLs(m, user) == n })
+	waitForImage(c.T, c.stores[broker], fmt.Sprintf("%d ACLs of %s on broker %d", n, user, broker),
+		func(m *metadata.Image) bool { return countACLs(m, user) == n })
 }
 
 func (c *cluster) must(err error) {

@@ -56,7 +56,8 @@ func (s *Store) changeSecurity(ctx context.Context, decide func(*controller.Cont
 	}
 }
 
-func (s *Store) decideAndWriteSecurity(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (securityRejections, error) {
+func (s *Store) decideAndWriteSecurity(ctx context.Context,
+	decide func(*controller.Controller, *metadata.Image) []metadata.Record) (securityRejections, error) {
 	// A revocation that is decided on a stale image would miss what another broker has just granted, and report success.
 	session, err := s.awaitCurrentSecurity(ctx)
 	if err != nil {

@@ -36,7 +36,8 @@ func TestControllerLetsOneOfTwoReplicasStop(t *testing.T) {
 func TestApacheControllerIsNotAskedWhetherToStop(t *testing.T) {
 	c := newCluster(t, 1)
 	c.follow() // first: a controller of ours that sees a broker of Apache Kafka deletes the controller's znode
-	c.write("/brokers/ids/9", `{"version":5,"host":"localhost","port":9009,"endpoints":["PLAINTEXT://localhost:9009"],"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"}}`)
+	c.write("/brokers/ids/9",
+		`{"version":5,"host":"localhost","port":9009,"endpoints":["PLAINTEXT://localhost:9009"],"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"}}`)
 	if result := c.askToStop(1); result.MayStop || result.WaitReason != "" {
 		t.Errorf("%+v", result)
 	}

@@ -111,13 +111,15 @@ func fill(t *testing.T, s *zkstore.Store) {
 	}
 	user, client := "al/ice", "app 1"
 	quotas, err := s.AlterClientQuotas(ctx, []metadata.QuotaAlteration{
-		{Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}, {Type: "client-id", Name: &client}}, Changes: []metadata.QuotaChange{{Key: "producer_byte_rate", Value: 5000}}},
+		{Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}, {Type: "client-id", Name: &client}},
+			Changes: []metadata.QuotaChange{{Key: "producer_byte_rate", Value: 5000}}},
 		{Entity: []metadata.QuotaComponent{{Type: "user"}}, Changes: []metadata.QuotaChange{{Key: "request_percentage", Value: 12.5}}},
 	}, false)
 	if err != nil || quotas[0].Err != nil || quotas[1].Err != nil {
 		t.Fatal(err, quotas)
 	}
-	users, err := s.AlterUserScramCredentials(ctx, nil, []metadata.ScramUpsertion{{User: user, Mechanism: metadata.ScramSHA256, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 32)}})
+	users, err := s.AlterUserScramCredentials(ctx, nil,
+		[]metadata.ScramUpsertion{{User: user, Mechanism: metadata.ScramSHA256, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 32)}})
 	if err != nil || users[0].Err != nil {
 		t.Fatal(err, users)
 	}
@@ -149,7 +151,8 @@ func TestReopenedStoreHasTheSameMetadata(t *testing.T) {
 	s.Close()
 	s = open(t, zkstore.Options{Connect: connect, NodeID: 1})
 	d := metadata.Diff(before, s.Image())
-	if len(d.TopicsCreated)+len(d.TopicsDeleted)+len(d.Partitions)+len(d.Quotas)+len(d.ScramCredentials)+len(d.ACLsAdded)+len(d.ACLsRemoved)+len(d.DelegationTokens) > 0 {
+	if len(d.TopicsCreated)+len(d.TopicsDeleted)+len(d.Partitions)+len(d.Quotas)+len(d.ScramCredentials)+
+		len(d.ACLsAdded)+len(d.ACLsRemoved)+len(d.DelegationTokens) > 0 {
 		t.Errorf("after a restart there differ: %+v", d)
 	}
 	for _, r := range []metadata.ConfigResource{{Type: metadata.TopicResource, Name: "orders"}, {Type: metadata.BrokerResource}} {
@@ -157,7 +160,8 @@ func TestReopenedStoreHasTheSameMetadata(t *testing.T) {
 			t.Errorf("%v had %v, and has %v after a restart", r, was, is)
 		}
 	}
-	if before.ClusterID() != s.Image().ClusterID() || before.NextProducerID() != s.Image().NextProducerID() || s.Image().ControllerEpoch() != before.ControllerEpoch()+1 {
+	if before.ClusterID() != s.Image().ClusterID() || before.NextProducerID() != s.Image().NextProducerID() ||
+		s.Image().ControllerEpoch() != before.ControllerEpoch()+1 {
 		t.Errorf("cluster id %q and %q, producer ids from %d and %d, controller epochs %d and %d", before.ClusterID(), s.Image().ClusterID(),
 			before.NextProducerID(), s.Image().NextProducerID(), before.ControllerEpoch(), s.Image().ControllerEpoch())
 	}
@@ -170,7 +174,8 @@ func TestExpiredSessionIsReplaced(t *testing.T) {
 	epoch := s.Image().ControllerEpoch()
 	s.EndSession()
 	waitForImage(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() == epoch+1 })
-	if out, err := s.CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "later", Partitions: 1, ReplicationFactor: 1}}}); err != nil || out[0].Err != nil {
+	if out, err := s.CreateTopics(context.Background(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "later", Partitions: 1, ReplicationFactor: 1}}}); err != nil || out[0].Err != nil {
 		t.Error(err, out)
 	}
 }

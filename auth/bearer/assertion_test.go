@@ -114,7 +114,8 @@ var assertionCases = []struct{ settings, want string }{
 	{asGrant + "assertion.file=jwt scope=a",
 		"map[assertion:[" + assertionInFile + "] grant_type:[urn:ietf:params:oauth:grant-type:jwt-bearer] scope:[a]]"},
 	{asGrant + "assertion.private.key.file=rsa assertion.claim.iss=i assertion.claim.sub=s assertion.claim.aud=a assertion.claim.jti.include=true",
-		`map[assertion:[map[alg:"RS256" typ:"JWT"] map[aud:"a" exp:300 iat:0 iss:"i" jti:any nbf:-60 sub:"s"]] grant_type:[urn:ietf:params:oauth:grant-type:jwt-bearer]]`},
+		`map[assertion:[map[alg:"RS256" typ:"JWT"] map[aud:"a" exp:300 iat:0 iss:"i" jti:any ` +
+			`nbf:-60 sub:"s"]] grant_type:[urn:ietf:params:oauth:grant-type:jwt-bearer]]`},
 	{"assertion.private.key.file=rsa assertion.claim.iss=i assertion.claim.sub=s assertion.template.file=template assertion.claim.exp.seconds=9 " +
 		"assertion.claim.nbf.seconds=0 client.credentials.client.id=me client.credentials.client.secret=unused",
 		`map[client_assertion:[map[alg:"RS256" kid:"one" typ:"JWT"] map[exp:9 iat:0 iss:"i" n:12345678901234567 nbf:0 roles:["a"] sub:"of the template"]] ` +

@@ -595,7 +595,8 @@ func TestKeySourceErrorsHideTheContent(t *testing.T) {
 }
 
 func TestKeySourceErrorsHideThePassword(t *testing.T) {
-	for _, url := range []string{"https://user:sesame@issuer:port/keys", "https://user:sesame/x@issuer/keys", "user:sesame@issuer/keys", "http://user:sesame@issuer/keys"} {
+	for _, url := range []string{"https://user:sesame@issuer:port/keys", "https://user:sesame/x@issuer/keys",
+		"user:sesame@issuer/keys", "http://user:sesame@issuer/keys"} {
 		if _, err := NewKeySource(SourceOptions{URL: url}); err == nil || strings.Contains(err.Error(), "sesame") {
 			t.Errorf("%s: %v", url, err)
 		}

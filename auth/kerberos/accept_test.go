@@ -94,7 +94,8 @@ func TestInvalidTicketsAreRejected(t *testing.T) {
 			i.ticket.CRealm, i.auth.CRealm = "OTHER", "OTHER"
 			i.ticket.Transited.Contents = []byte("MIDDLE")
 		}},
-		{name: "an address that is not the client's", change: func(i *initiator) { i.ticket.CAddr = types.HostAddresses{{AddrType: 2, Address: []byte{10, 1, 2, 4}}} }},
+		{name: "an address that is not the client's",
+			change: func(i *initiator) { i.ticket.CAddr = types.HostAddresses{{AddrType: 2, Address: []byte{10, 1, 2, 4}}} }},
 		{name: "user-to-user", change: func(i *initiator) { types.SetFlag(&i.options, optionUseSessionKey) }},
 		{name: "DCE style", change: func(i *initiator) { i.flags |= contextDCEStyle }},
 		{name: "a checksum that is none of GSSAPI", change: func(i *initiator) { i.auth.Cksum = types.Checksum{CksumType: 16, Checksum: make([]byte, 24)} }},

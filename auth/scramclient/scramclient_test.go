@@ -62,7 +62,8 @@ func TestNamesAndPasswordsAreSentAsKafkaDoes(t *testing.T) {
 
 func TestServerCannotAskForMuchWork(t *testing.T) {
 	for _, login := range []Login{{User: "alice", Password: "secret"}, {User: "id", Password: "secret", Token: true}} {
-		for _, message := range []string{"i=1000001", "i=4095", "i=many", "i=", "i=99999999999999999999", "i=4096,i=1000001", "i=4096," + strings.Repeat("x", 4<<10)} {
+		for _, message := range []string{"i=1000001", "i=4095", "i=many", "i=", "i=99999999999999999999",
+			"i=4096,i=1000001", "i=4096," + strings.Repeat("x", 4<<10)} {
 			session, first, err := New(auth.MechanismScramSHA256, login).Authenticate(context.Background(), "localhost")
 			if err != nil {
 				t.Fatal(err)

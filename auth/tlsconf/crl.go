@@ -83,7 +83,8 @@ func readCRL(der []byte, authorities []*x509.Certificate, revoked map[certificat
 		return err == nil && subject.String() == out.Issuer && c.CheckCRLSignature(list) == nil
 	})
 	if signer < 0 {
-		return out, fmt.Errorf("the list of %s has no valid signature of an authority in the trust store; for an intermediate authority, add its certificate to this file", out.Issuer)
+		return out, fmt.Errorf("the list of %s has no valid signature of an authority in the trust store; "+
+			"for an intermediate authority, add its certificate to this file", out.Issuer)
 	}
 	extensions := content.Extensions
 	for _, entry := range content.RevokedCertificates {

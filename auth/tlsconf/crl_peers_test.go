@@ -19,7 +19,8 @@ func TestRevocationListsOfOpenSSL(t *testing.T) {
 	stolen, other := clientCertificate(t, ca), clientCertificate(t, ca)
 	for _, version2 := range []string{"", "crlnumber=number\n"} {
 		dir := t.TempDir()
-		for name, content := range map[string][]byte{"index": nil, "number": []byte("01\n"), "ca": orPanic(ca.Pair()).Joined(), "stolen": pemCertificate(stolen.Leaf.Raw),
+		for name, content := range map[string][]byte{"index": nil, "number": []byte("01\n"),
+			"ca": orPanic(ca.Pair()).Joined(), "stolen": pemCertificate(stolen.Leaf.Raw),
 			"conf": []byte("[ca]\ndefault_ca=d\n[d]\ndatabase=index\ncertificate=ca\nprivate_key=ca\ndefault_md=sha256\ndefault_crl_days=1\n" + version2)} {
 			if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 				t.Fatal(err)

@@ -64,9 +64,11 @@ func dnCases(t testing.TB) []dnCase {
 		return sequence(t, set(t, attribute(t, oid, tag, value)))
 	}
 	return []dnCase{
-		{"the order is turned", sequence(t, set(t, attribute(t, oidC, printable, "DE")), set(t, attribute(t, oidO, utf8, "Acme")), set(t, attribute(t, oidCN, utf8, "broker"))), `CN=broker,O=Acme,C=DE`},
+		{"the order is turned", sequence(t, set(t, attribute(t, oidC, printable, "DE")), set(t, attribute(t, oidO, utf8, "Acme")),
+			set(t, attribute(t, oidCN, utf8, "broker"))), `CN=broker,O=Acme,C=DE`},
 		{"nothing", sequence(t), ``},
-		{"several attributes in one part", sequence(t, set(t, attribute(t, oidOU, utf8, "R&D"), attribute(t, oidO, utf8, "Acme, Inc")), set(t, attribute(t, oidCN, utf8, "x"))), `CN=x,OU=R&D+O=Acme\, Inc`},
+		{"several attributes in one part", sequence(t, set(t, attribute(t, oidOU, utf8, "R&D"), attribute(t, oidO, utf8, "Acme, Inc")),
+			set(t, attribute(t, oidCN, utf8, "x"))), `CN=x,OU=R&D+O=Acme\, Inc`},
 		{"special characters", one(oidCN, utf8, `a,b=c+d<e>f#g;h"i\j`), `CN=a\,b\=c\+d\<e\>f\#g\;h\"i\\j`},
 		{"a leading hash", one(oidCN, utf8, "#1"), `CN=\#1`},
 		{"blanks at the ends", one(oidCN, utf8, "  a b  "), `CN=\ \ a b\ \ `},
@@ -78,7 +80,8 @@ func dnCases(t testing.TB) []dnCase {
 		{"a serial number", one(oidSN, printable, "42"), `2.5.4.5=#13023432`},
 		{"a postal code", one(oidPost, utf8, "1"), `2.5.4.17=#0c0131`},
 		{"a user id", one(oidUID, utf8, "u1"), `UID=u1`},
-		{"domain components", sequence(t, set(t, attribute(t, oidDC, ia5, "com")), set(t, attribute(t, oidDC, ia5, "example")), set(t, attribute(t, oidCN, utf8, "x"))), `CN=x,DC=example,DC=com`},
+		{"domain components", sequence(t, set(t, attribute(t, oidDC, ia5, "com")), set(t, attribute(t, oidDC, ia5, "example")),
+			set(t, attribute(t, oidCN, utf8, "x"))), `CN=x,DC=example,DC=com`},
 		{"16 bits a character", one(oidCN, bmp, "\x00a\x00b"), `CN=\00a\00b`},
 		{"two bytes that are no UTF-8", one(oidCN, asn1.TagT61String, "a\xfc\xfcb"), "CN=a\ufffd\ufffdb"},
 		{"a character cut short", one(oidCN, utf8, "a\xe2\x82b"), "CN=a\ufffdb"},

@@ -33,7 +33,8 @@ func tlsVersionRange(enabled []string, protocol string) (lowest, highest uint16,
 		}
 	}
 	if len(unknown) == len(enabled) {
-		return 0, 0, nil, fmt.Errorf("ssl.enabled.protocols: %s: not supported; use TLSv1.2 or TLSv1.3 (TLSv1 and TLSv1.1 can also be enabled)", strings.Join(unknown, ", "))
+		return 0, 0, nil, fmt.Errorf("ssl.enabled.protocols: %s: not supported; use TLSv1.2 or TLSv1.3 (TLSv1 and TLSv1.1 can also be enabled)",
+			strings.Join(unknown, ", "))
 	}
 	if len(unknown) > 0 {
 		warnings = append(warnings, fmt.Sprintf("ssl.enabled.protocols: %s: not supported, and left out", strings.Join(unknown, ", ")))
@@ -99,7 +100,8 @@ func cipherSuiteIDs(names []string, lowest, highest uint16) (ids []uint16, newLo
 		}
 	}
 	if old+modern == 0 {
-		return nil, 0, 0, nil, fmt.Errorf("ssl.cipher.suites: %s: not supported; the supported suites are %s", strings.Join(missing, ", "), strings.Join(suiteNames(), ", "))
+		return nil, 0, 0, nil, fmt.Errorf("ssl.cipher.suites: %s: not supported; the supported suites are %s",
+			strings.Join(missing, ", "), strings.Join(suiteNames(), ", "))
 	}
 	if len(missing) > 0 {
 		warnings = append(warnings, fmt.Sprintf("ssl.cipher.suites: %s: not supported, and left out", strings.Join(missing, ", ")))

@@ -239,7 +239,8 @@ func (o *Options) load() (*loadedStores, error) {
 // isFormatMismatch reports whether a store's actual format differs from its configured type. Mixing up JKS and PKCS12 is not a
 // mismatch, because Java reads both formats with either type.
 func isFormatMismatch(configured string, found Format) bool {
-	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isSupportedStoreType(configured) || strings.EqualFold(configured, string(PEM)))
+	return configured != "" && !strings.EqualFold(configured, string(found)) &&
+		(found == PEM || !isSupportedStoreType(configured) || strings.EqualFold(configured, string(PEM)))
 }
 
 // strongSuites are the suites of TLS 1.2 with forward secrecy and authenticated encryption. All suites of TLS 1.3 have both.

@@ -121,7 +121,8 @@ func encryptPKCS8(key []byte, password string) ([]byte, error) {
 	data := append(bytes.Clone(key), bytes.Repeat([]byte{byte(padding)}, padding)...)
 	cipher.NewCBCEncrypter(block, iv).CryptBlocks(data, data)
 	kdf := pbkdf2Parameters{Salt: salt, Iterations: pkcs12Iterations, KeySize: 32, PRF: algorithmIdentifier(oidHMACSHA256, asn1.NullRawValue)}
-	return marshalDER(encryptedPrivateKeyInfo{algorithmIdentifier(oidPBES2, pbes2Parameters{algorithmIdentifier(oidPBKDF2, kdf), algorithmIdentifier(oidAES256CBC, iv)}), data}), nil
+	return marshalDER(encryptedPrivateKeyInfo{algorithmIdentifier(oidPBES2,
+		pbes2Parameters{algorithmIdentifier(oidPBKDF2, kdf), algorithmIdentifier(oidAES256CBC, iv)}), data}), nil
 }
 
 // sealPKCS12 puts contents into a store with a MAC.

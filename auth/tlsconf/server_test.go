@@ -178,12 +178,13 @@ func TestClientAuthModes(t *testing.T) {
 		o.ClientAuth = tt.mode
 		s := mustServer(t, o)
 		addr, who := listen(t, s, mapper)
-		err = dial(addr, &tls.Config{RootCAs: pool(ca.Certificate()), ServerName: "localhost", MaxVersion: tt.version, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if len(tt.certs) == 0 {
-				return new(tls.Certificate), nil
-			}
-			return &tt.certs[0], nil
-		}})
+		err = dial(addr, &tls.Config{RootCAs: pool(ca.Certificate()), ServerName: "localhost", MaxVersion: tt.version,
+			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				if len(tt.certs) == 0 {
+					return new(tls.Certificate), nil
+				}
+				return &tt.certs[0], nil
+			}})
 		got := <-who
 		if tt.want == "" {
 			if err == nil || !strings.HasPrefix(got, "rejected") {
@@ -225,7 +226,8 @@ func TestOptionsThatAreWrong(t *testing.T) {
 		{"no key store", func(o *Options) { o.KeystoreLocation = "" }, "ssl.keystore.location is not set"},
 		{"no such file", func(o *Options) { o.KeystoreLocation = "x" }, "not exist"},
 		{"a password with PEM", func(o *Options) { o.KeystorePassword = secret("x") }, "PEM"},
-		{"a password without location", func(o *Options) { o.KeystoreType, o.KeystoreLocation, o.KeystorePassword = "", "", secret("x") }, "without ssl.keystore.location"},
+		{"a password without location",
+			func(o *Options) { o.KeystoreType, o.KeystoreLocation, o.KeystorePassword = "", "", secret("x") }, "without ssl.keystore.location"},
 		{"JKS without password", func(o *Options) { o.KeystoreType, o.KeystoreLocation = "JKS", "jks" }, "ssl.keystore.location"},
 		{"inline without type", func(o *Options) { o.KeystoreType, o.KeystoreKey = "", secret("x") }, "PEM"},
 		{"inline and file", func(o *Options) { o.KeystoreKey = secret("x") }, "together"},
@@ -255,7 +257,8 @@ func TestOptionsThatAreWrong(t *testing.T) {
 		}, "ssl.truststore.type=BKS"},
 		{"the bound takes all", func(o *Options) { o.EnabledProtocols, o.Protocol = []string{"TLSv1.3"}, "TLSv1.2" }, "ssl.protocol"},
 		{"an unknown bound", func(o *Options) { o.Protocol = "X" }, "ssl.protocol"},
-		{"no cipher suite that there is", func(o *Options) { o.CipherSuites = []string{"TLS_DHE_RSA_WITH_AES_128_GCM_SHA256"} }, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
+		{"no cipher suite that there is",
+			func(o *Options) { o.CipherSuites = []string{"TLS_DHE_RSA_WITH_AES_128_GCM_SHA256"} }, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"},
 		{"RC4", func(o *Options) { o.CipherSuites = []string{"TLS_ECDHE_RSA_WITH_RC4_128_SHA"} }, "TLS_ECDHE_RSA_WITH_RC4_128_SHA"},
 		{"a list for Java", func(o *Options) {
 			o.CipherSuites = []string{"TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS_EMPTY_RENEGOTIATION_INFO_SCSV"}
@@ -385,7 +388,8 @@ func TestWatchTakesWhatHasSettled(t *testing.T) {
 	shortPair, longPair := mustIssue(t, ca, short), mustIssue(t, ca, long)
 	f.set("key", shortPair.Joined())
 	synctest.Test(t, func(t *testing.T) {
-		s, err := NewServer(Options{KeystoreType: "PEM", KeystoreLocation: "key", TruststoreType: "PEM", TruststoreCertificates: auth.NewSecret(string(ca.Certificate())), ReadFile: f.read})
+		s, err := NewServer(Options{KeystoreType: "PEM", KeystoreLocation: "key", TruststoreType: "PEM",
+			TruststoreCertificates: auth.NewSecret(string(ca.Certificate())), ReadFile: f.read})
 		if err != nil {
 			t.Fatal(err)
 		}

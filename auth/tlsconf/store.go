@@ -99,7 +99,8 @@ func ParseKeyStore(data []byte, passwords Passwords) (*KeyStore, error) {
 func (s *KeyStore) CheckTrust() error {
 	switch {
 	case s.hasRevocationList:
-		return errors.New("the trust store has a certificate revocation list; Barnabas does not read lists there, so revoked certificates would be accepted. Remove it from the store; listeners take lists from barnabas.tls.crl.files")
+		return errors.New("the trust store has a certificate revocation list; Barnabas does not read lists there, " +
+			"so revoked certificates would be accepted. Remove it from the store; listeners take lists from barnabas.tls.crl.files")
 	case len(s.Trusted) == 0:
 		return noTrustedCertsError(s)
 	}

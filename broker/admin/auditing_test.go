@@ -22,8 +22,10 @@ func TestAuditNamesWhatARequestChanges(t *testing.T) {
 			Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{1}}}}}}, audit.Change{Resource: "Topic:t-1", What: "move to /b"}},
 		{&kmsg.CreatePartitionsRequest{ValidateOnly: true, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 2}}},
 			audit.Change{Resource: "Topic:t", What: "validate only: partitions=2"}},
-		{&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "sasl.oauthbearer.jwks.endpoint.url", Value: new("https://app:secret@issuer/keys?key=secret")}}}}},
+		{&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+			ResourceName: "1",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "sasl.oauthbearer.jwks.endpoint.url",
+				Value: new("https://app:secret@issuer/keys?key=secret")}}}}},
 			audit.Change{Resource: "BROKER:1", What: "SET sasl.oauthbearer.jwks.endpoint.url=https://" + config.Redacted + "@issuer/keys?" + config.Redacted}},
 	} {
 		if got := requestedChangesForAudit(c.request); !slices.Equal(got, []audit.Change{c.want}) {

@@ -116,7 +116,8 @@ func (h *Handlers) HandleDescribeClientQuotas(r *network.Request) {
 		filter[c.EntityType] = c
 	}
 	if _, ip := filter["ip"]; ip && len(filter) > 1 {
-		fail(protocol.Errorf(protocol.ErrInvalidRequest, "Invalid entity filter component combination, IP filter component should not be used with user or clientId filter component."))
+		fail(protocol.Errorf(protocol.ErrInvalidRequest,
+			"Invalid entity filter component combination, IP filter component should not be used with user or clientId filter component."))
 		return
 	}
 	resp.Entries, resp.ErrorMessage = []kmsg.DescribeClientQuotasResponseEntry{}, new(string)
@@ -159,7 +160,8 @@ func deref(s *string) string {
 }
 
 // matchQuota reports whether an entity matches a filter, and returns its entry for the response.
-func matchQuota(entity metadata.QuotaEntity, filter map[string]kmsg.DescribeClientQuotasRequestComponent, strict bool) (kmsg.DescribeClientQuotasResponseEntry, bool) {
+func matchQuota(entity metadata.QuotaEntity, filter map[string]kmsg.DescribeClientQuotasRequestComponent,
+	strict bool) (kmsg.DescribeClientQuotasResponseEntry, bool) {
 	out := kmsg.NewDescribeClientQuotasResponseEntry()
 	matched := 0
 	for _, part := range []struct {

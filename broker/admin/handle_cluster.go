@@ -169,7 +169,8 @@ func rejectInvalidCursor(r *network.Request, req *kmsg.DescribeTopicPartitionsRe
 	r.Reply(resp)
 }
 
-func (h *Handlers) describedPartition(r *network.Request, image *metadata.Image, topic *metadata.Topic, n int32) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func (h *Handlers) describedPartition(r *network.Request, image *metadata.Image,
+	topic *metadata.Topic, n int32) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	p := topic.Partitions[n]
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	out.Partition, out.LeaderID, out.LeaderEpoch = n, p.Leader, p.LeaderEpoch

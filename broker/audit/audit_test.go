@@ -105,7 +105,8 @@ func TestUsersThatWereTriedAreOnRecord(t *testing.T) {
 	l := New(Options{Sinks: []Sink{m}, Now: func() time.Time { return now }})
 	try := func(peer string, users, times int) {
 		for n := range users * times {
-			l.Record(Event{Kind: Authentication, Outcome: Failed, Mechanism: "PLAIN", Peer: peer, Reason: fmt.Sprintf("unknown user \"u%d\" or wrong password", n%users)})
+			l.Record(Event{Kind: Authentication, Outcome: Failed, Mechanism: "PLAIN", Peer: peer,
+				Reason: fmt.Sprintf("unknown user \"u%d\" or wrong password", n%users)})
 		}
 	}
 	try("10.0.0.1", 5, 100)

@@ -131,7 +131,8 @@ func (l *Log) writeRateLimited(e Event, stored func(error)) {
 		// The reason of a failed authentication contains the user name that was tried. Passing it as the variant gets
 		// attempts with different user names written too.
 		subject := e.Peer + " " + e.Token + " " + e.Serial + " " + e.Resource
-		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), subject, e.Reason, e.Time)
+		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer),
+			fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), subject, e.Reason, e.Time)
 		if !ok {
 			stored(nil)
 			return

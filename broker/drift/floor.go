@@ -30,7 +30,8 @@ type Floor struct {
 
 // KeepAll returns the floor under which nothing is deleted or compacted.
 func KeepAll() Floor {
-	return Floor{Age: log.Forever, Bytes: math.MaxInt64, Tombstones: log.Forever, CompactionLag: log.Forever, Offsets: log.Forever, NoDelete: true, NoCompact: true}
+	return Floor{Age: log.Forever, Bytes: math.MaxInt64, Tombstones: log.Forever,
+		CompactionLag: log.Forever, Offsets: log.Forever, NoDelete: true, NoCompact: true}
 }
 
 // unreachablePeerPlaceholder stands for a broker that has not responded yet. It may keep everything.

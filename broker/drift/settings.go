@@ -41,7 +41,8 @@ var brokerKeys = []string{
 
 // switchKeys are compared only by whether they are set: a secret, a path on the broker's machine, a class that has
 // another name with ZooKeeper than with KRaft, and the addresses without which a broker does not protect _schemas.
-var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file", "barnabas.audit.key.file", "barnabas.tls.crl.files", keyAuthorizer, keyRegistry}
+var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file",
+	"barnabas.audit.key.file", "barnabas.tls.crl.files", keyAuthorizer, keyRegistry}
 
 // hiddenKeys are no secrets, but DescribeConfigs lists them only if they are set, and without a value, as Apache Kafka
 // does. Barnabas gives their values to other brokers; see [adminapi.HiddenSettings].

@@ -74,7 +74,8 @@ func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, assignors [
 	case req.ServerAssignor != nil && !slices.Contains(assignors, *req.ServerAssignor):
 		// In Apache Kafka's order: uniform first.
 		supported := slices.SortedFunc(slices.Values(assignors), func(a, b string) int { return strings.Compare(b, a) })
-		return protocol.Errorf(protocol.ErrUnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *req.ServerAssignor, strings.Join(supported, ", "))
+		return protocol.Errorf(protocol.ErrUnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.",
+			*req.ServerAssignor, strings.Join(supported, ", "))
 	}
 	return nil
 }
@@ -181,7 +182,8 @@ func (m *consumerMember) applyHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest)
 		var compiled *pattern.Pattern
 		if *req.SubscribedTopicRegex != "" {
 			if compiled, err = pattern.Compile(*req.SubscribedTopicRegex); err != nil {
-				return false, protocol.Errorf(protocol.ErrInvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", *req.SubscribedTopicRegex, err)
+				return false, protocol.Errorf(protocol.ErrInvalidRegularExpression,
+					"SubscribedTopicRegex `%s` is not a valid regular expression: %v.", *req.SubscribedTopicRegex, err)
 			}
 		}
 		m.pattern = *req.SubscribedTopicRegex
@@ -257,7 +259,8 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		resp, more := c.reconcileConsumerAndRespond(g, known, e, partitionSet{}, changed, true)
 		return resp, append(records, more...), nil
 	case replaced != nil && replaced.classic == nil && replaced.epoch != epochStaticLeave && c.now.monotonicMs < replaced.deadlineMs-c.staticTakeoverDelayMs(g):
-		return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
+		return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID,
+			"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
 			id, m.instanceID, replaced.id)
 	case replaced == nil && len(cg.members) >= c.cfg.ConsumerMaxSize:
 		return nil, nil, protocol.Errorf(protocol.ErrGroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.cfg.ConsumerMaxSize)
@@ -329,7 +332,8 @@ func (c *core) reconcileMember(g *group, m *consumerMember, topics Topics, owned
 }
 
 // reconcileConsumerAndRespond calls advance for a heartbeat, and also returns the response.
-func (c *core) reconcileConsumerAndRespond(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
+func (c *core) reconcileConsumerAndRespond(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet,
+	changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
 	before, epoch := m.assigned, m.epoch
 	g.consumer.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
 	records := c.reconcileMember(g, m, e.topics, owned, changed, joining)

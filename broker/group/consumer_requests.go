@@ -11,7 +11,8 @@ import (
 
 // ConsumerGroupHeartbeat serves ConsumerGroupHeartbeat v0-v1 (KIP-848). topics are the topics that the member may
 // see.
-func (c *Coordinator) ConsumerGroupHeartbeat(rc RequestContext, req *kmsg.ConsumerGroupHeartbeatRequest, topics Topics, done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
+func (c *Coordinator) ConsumerGroupHeartbeat(rc RequestContext, req *kmsg.ConsumerGroupHeartbeatRequest,
+	topics Topics, done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	if req.Group == "" {
 		done(heartbeatFailed(req.Version, protocol.Errorf(protocol.ErrInvalidRequest, "GroupId can't be empty.")))
 		return
@@ -36,28 +37,29 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 		out.Group = id
 		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
-	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.ConsumerGroupDescribeResponseGroup) func() int {
-		g := core.groups[id]
-		if g == nil || g.consumer == nil {
-			return nil
-		}
-		cg := g.consumer
-		out.State = cg.stateName()
-		out.Epoch = cg.groupEpoch()
-		out.AssignmentEpoch = cg.epoch
-		out.AssignorName = cg.chooseAssignor()
-		members := make([]consumerMember, 0, len(cg.members))
-		for _, memberID := range slices.Sorted(maps.Keys(cg.members)) {
-			members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
-		}
-		return func() (size int) {
-			for i := range members {
-				out.Members = append(out.Members, describeConsumerMember(&members[i], nameOf))
-				size += 256 + 16*(len(members[i].assigned)+len(members[i].revoking)+len(members[i].target))
+	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin,
+		func(core *core, id string, out *kmsg.ConsumerGroupDescribeResponseGroup) func() int {
+			g := core.groups[id]
+			if g == nil || g.consumer == nil {
+				return nil
 			}
-			return size
-		}
-	})
+			cg := g.consumer
+			out.State = cg.stateName()
+			out.Epoch = cg.groupEpoch()
+			out.AssignmentEpoch = cg.epoch
+			out.AssignorName = cg.chooseAssignor()
+			members := make([]consumerMember, 0, len(cg.members))
+			for _, memberID := range slices.Sorted(maps.Keys(cg.members)) {
+				members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
+			}
+			return func() (size int) {
+				for i := range members {
+					out.Members = append(out.Members, describeConsumerMember(&members[i], nameOf))
+					size += 256 + 16*(len(members[i].assigned)+len(members[i].revoking)+len(members[i].target))
+				}
+				return size
+			}
+		})
 	done(resp)
 }
 

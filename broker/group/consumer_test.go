@@ -49,7 +49,8 @@ type consumers struct {
 
 func newConsumers(t *testing.T, counts map[string]int32) *consumers {
 	cfg := Config{}.withDefaults()
-	s := &consumers{t: t, core: newCore(&cfg, protocol.NewUUID, &Stats{}), topics: fixedTopics{1, counts}, nowMs: 1, log: map[string]record{}, times: map[string]int64{}}
+	s := &consumers{t: t, core: newCore(&cfg, protocol.NewUUID, &Stats{}), topics: fixedTopics{1, counts},
+		nowMs: 1, log: map[string]record{}, times: map[string]int64{}}
 	cfg.Topics = func() Topics { return s.topics }
 	return s
 }
@@ -244,7 +245,8 @@ func TestConsumerGroupRejections(t *testing.T) {
 
 func TestMemberInWrongEpochMustRejoin(t *testing.T) {
 	for epoch, than := range map[int32]string{1: "smaller", 9: "greater"} {
-		want := fmt.Sprintf("The streams group member has a %s member epoch (%d) than the one known by the group coordinator (5). The member must abandon all its partitions and rejoin.", than, epoch)
+		want := fmt.Sprintf("The streams group member has a %s member epoch (%d) than the one known by the group coordinator (5). "+
+			"The member must abandon all its partitions and rejoin.", than, epoch)
 		if err := fencedMemberEpochError("streams", epoch, 5); !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("epoch %d of 5 gets %q, want %q", epoch, err, want)
 		}
@@ -341,12 +343,14 @@ func (s *consumers) reload() {
 	l.activateGroups(eventTime{s.nowMs, s.nowMs})
 	before, after := s.core.groups["g"], next.groups["g"]
 	if before != nil && before.consumer != nil {
-		if after == nil || after.consumer == nil || after.consumer.epoch != before.consumer.groupEpoch() || len(after.consumer.members) != len(before.consumer.members) {
+		if after == nil || after.consumer == nil || after.consumer.epoch != before.consumer.groupEpoch() ||
+			len(after.consumer.members) != len(before.consumer.members) {
 			s.t.Fatalf("after a load the group is %+v, was %+v", after, before.consumer)
 		}
 		for id, m := range before.consumer.members {
 			n := after.consumer.members[id]
-			if n == nil || n.epoch != m.epoch || n.state != m.state || !maps.Equal(n.assigned, m.assigned) || !maps.Equal(n.revoking, m.revoking) || !maps.Equal(n.target, m.target) {
+			if n == nil || n.epoch != m.epoch || n.state != m.state || !maps.Equal(n.assigned, m.assigned) ||
+				!maps.Equal(n.revoking, m.revoking) || !maps.Equal(n.target, m.target) {
 				s.t.Fatalf("after a load member %s is %+v, was %+v", id, n, m)
 			}
 		}
@@ -412,7 +416,8 @@ func TestLoadedConsumerGroupKeepsItsAssignment(t *testing.T) {
 func TestOffsetsSetInAnEmptyConsumerGroupHaveTheirRetention(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	commit := func(m *client, partition int32) {
-		offsets := []partitionOffset{{partition: partitionKey{"a", partition}, offset: offsetAndMetadata{offset: 5, commitTimestampMs: s.nowMs, expireTimestampMs: -1}}}
+		offsets := []partitionOffset{{partition: partitionKey{"a", partition},
+			offset: offsetAndMetadata{offset: 5, commitTimestampMs: s.nowMs, expireTimestampMs: -1}}}
 		s.step(commitEvent{groupID: "g", memberID: m.id, generation: m.epoch, version: 9, offsets: offsets, done: func() {}})
 		if offsets[0].code != protocol.None {
 			t.Fatal(offsets[0].code)
@@ -492,7 +497,8 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 		p := partitionKey{topic, 0}
 		s.core.setOffset(g, p, committedOffset{offsetAndMetadata: offsetAndMetadata{offset: 7, leaderEpoch: -1, expireTimestampMs: -1, commitTimestampMs: s.nowMs}})
 		value := g.offsets[p].offsetAndMetadata
-		s.save([]*write{{timestampMs: s.nowMs, finish: func(*core, protocol.ErrorCode) {}, records: []record{{appendOffsetKey(nil, keyOffsetCommit, "g", p), appendOffsetValue(nil, &value)}}}}, s.step)
+		s.save([]*write{{timestampMs: s.nowMs, finish: func(*core, protocol.ErrorCode) {},
+			records: []record{{appendOffsetKey(nil, keyOffsetCommit, "g", p), appendOffsetValue(nil, &value)}}}}, s.step)
 		s.nowMs += 6 * day // the members send heartbeats
 		s.reload()
 		s.nowMs += 100_000
@@ -653,7 +659,8 @@ func TestHeartbeatIntervalLeavesTimeForTheResponse(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	s.beat(&client{id: "m", names: []string{"a"}})
 	for i, want := range []int32{500, 4000, 5000} {
-		s.core.step(eventTime{s.nowMs, s.nowMs}, writeResultEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
+		s.core.step(eventTime{s.nowMs, s.nowMs},
+			writeResultEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
 		if resp := s.beat(&client{id: fmt.Sprint("m", i), names: []string{"a"}}); resp.HeartbeatIntervalMillis != want {
 			t.Errorf("after a write of %d ms a member is to come after %d ms, want %d", 800*i, resp.HeartbeatIntervalMillis, want)
 		}

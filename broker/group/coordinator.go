@@ -70,7 +70,8 @@ func New(opts Options) *Coordinator {
 		opts.Shares = noShareStates{}
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
-	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic, Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
+	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic,
+		Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock, Budget: opts.Budget})
 	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireOffsetsEvent{})
 	return c

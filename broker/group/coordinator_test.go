@@ -131,7 +131,8 @@ func leave(t *testing.T, c *Coordinator, group, memberID string) protocol.ErrorC
 	return protocol.ErrorCode(s.get().ErrorCode)
 }
 
-func commit(t *testing.T, c *Coordinator, version int16, group, memberID string, generation int32, topic string, offsets ...int64) *slot[kmsg.OffsetCommitResponse] {
+func commit(t *testing.T, c *Coordinator, version int16, group, memberID string, generation int32,
+	topic string, offsets ...int64) *slot[kmsg.OffsetCommitResponse] {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version = version
 	req.Group, req.MemberID, req.Generation = group, memberID, generation

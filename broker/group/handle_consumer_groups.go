@@ -23,7 +23,8 @@ type visibleTopics struct {
 
 // describableTopics returns the topics that the sender of a request may describe.
 func (h *Handlers) describableTopics(r *network.Request) visibleTopics {
-	return visibleTopics{image: sync.OnceValue(h.Metadata.Image), newest: h.Metadata.Image, may: func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
+	return visibleTopics{image: sync.OnceValue(h.Metadata.Image), newest: h.Metadata.Image,
+		may: func(name string) bool { return h.Decide(r, acl.Describe, acl.Topic(name)).Allowed }}
 }
 
 // AllTopics returns a [Topics] in which any topic can be looked up by name or id, without authorization. Its Names method

@@ -177,7 +177,9 @@ func fencedMemberEpochError(kind string, epoch, known int32) error {
 	if epoch > known {
 		than = "greater"
 	}
-	return protocol.Errorf(protocol.ErrFencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", kind, than, epoch, known)
+	return protocol.Errorf(protocol.ErrFencedMemberEpoch,
+		"The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). "+
+			"The member must abandon all its partitions and rejoin.", kind, than, epoch, known)
 }
 
 // setRevocationDeadline sets the deadline by which a member must have given up the units that it is revoking: one rebalance
@@ -297,7 +299,8 @@ func (r *memberTable[U, S, M]) find(groupID, memberID string, instanceID *string
 	m, ok := r.members[memberID]
 	if instanceID != nil {
 		if owner, taken := r.static[*instanceID]; taken && owner.common().id != memberID {
-			return m, protocol.Errorf(protocol.ErrFencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", memberID, *instanceID, owner.common().id)
+			return m, protocol.Errorf(protocol.ErrFencedInstanceID, "Static member %s with instance id %s was fenced by member %s.",
+				memberID, *instanceID, owner.common().id)
 		}
 	}
 	if !ok {

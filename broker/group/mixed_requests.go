@@ -217,7 +217,8 @@ func (c *core) classicLeaveConsumerGroup(g *group, e leaveEvent) {
 		resp.ErrorCode = leave(req.MemberID, nil)
 	} else {
 		for _, asked := range req.Members {
-			resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: asked.MemberID, InstanceID: asked.InstanceID, ErrorCode: leave(asked.MemberID, asked.InstanceID)})
+			resp.Members = append(resp.Members,
+				kmsg.LeaveGroupResponseMember{MemberID: asked.MemberID, InstanceID: asked.InstanceID, ErrorCode: leave(asked.MemberID, asked.InstanceID)})
 		}
 	}
 	if len(leaving) == 0 {

@@ -500,7 +500,8 @@ func TestSyncThatMeetsTheDowngradeIsRepeated(t *testing.T) {
 // With group.consumer.migration.policy=disabled a consumer group is kept to its protocol, as by Apache Kafka 4.3 and later. The other
 // policies let classic members in.
 func TestClassicMemberIsRejectedWithoutMigration(t *testing.T) {
-	for policy, want := range map[MigrationPolicy]protocol.ErrorCode{MigrateNever: protocol.ErrInconsistentGroupProtocol, MigrateUpgrade: protocol.None, MigrateDowngrade: protocol.None} {
+	for policy, want := range map[MigrationPolicy]protocol.ErrorCode{MigrateNever: protocol.ErrInconsistentGroupProtocol,
+		MigrateUpgrade: protocol.None, MigrateDowngrade: protocol.None} {
 		s := newConsumers(t, map[string]int32{"orders": 2})
 		s.core.cfg.ConsumerMigration = policy
 		s.beat(&client{id: "new", names: []string{"orders"}})
@@ -520,7 +521,8 @@ func TestClassicMemberGetsItsIDWithoutASubscription(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"orders": 2})
 	s.beat(&client{id: "new", names: []string{"orders"}})
 	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.SessionTimeoutMillis, req.ProtocolType, req.Protocols = 9, "g", 45_000, "consumer", []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
+	req.Version, req.Group, req.SessionTimeoutMillis, req.ProtocolType, req.Protocols = 9,
+		"g", 45_000, "consumer", []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 	for _, want := range []protocol.ErrorCode{protocol.ErrMemberIDRequired, protocol.ErrInconsistentGroupProtocol} {
 		s.step(joinEvent{req: req, topics: s.topics, done: func(r *kmsg.JoinGroupResponse) {
 			if got := protocol.ErrorCode(r.ErrorCode); got != want {

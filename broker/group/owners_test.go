@@ -102,7 +102,8 @@ func (o *owners) send(m *slowClient, mayLose bool) {
 		o.note("%d ms: %s sends epoch %d, %v; the response %d, %v is lost", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.MemberEpoch, resp.Assignment)
 		return
 	}
-	o.note("%d ms: %s sends epoch %d, %v; the response is %d, %d, %v", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.ErrorCode, resp.MemberEpoch, resp.Assignment)
+	o.note("%d ms: %s sends epoch %d, %v; the response is %d, %d, %v",
+		o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.ErrorCode, resp.MemberEpoch, resp.Assignment)
 	m.inFlight = resp
 }
 
@@ -262,7 +263,8 @@ func (o *owners) finishChange() {
 	}
 	cg := o.core.groups["g"].consumer
 	for id, m := range cg.members {
-		o.note("%s: epoch %d of %d, state %d, assigned %v, revoking %v, target %v", id, m.epoch, cg.epoch, m.state, m.assigned.sorted(), m.revoking.sorted(), m.target.sorted())
+		o.note("%s: epoch %d of %d, state %d, assigned %v, revoking %v, target %v",
+			id, m.epoch, cg.epoch, m.state, m.assigned.sorted(), m.revoking.sorted(), m.target.sorted())
 	}
 	have, wanted := o.owned()
 	o.fatalf("the members have %d of %d partitions, the group is %s", have, wanted, cg.stateName())

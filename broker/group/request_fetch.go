@@ -12,7 +12,8 @@ import (
 // TOPIC_AUTHORIZATION_FAILED or UNKNOWN_TOPIC_ID, all partitions of the topic get that error; UNKNOWN_TOPIC_OR_PARTITION is
 // returned in v0 and ignored in later versions. If the request asks for all topics, the function is called for every topic
 // with a committed offset. The response then omits topics with TOPIC_AUTHORIZATION_FAILED and, in v10, topics without an id.
-func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
+func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest,
+	groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = req.Version
 	var again repeatedEntryTracker
@@ -28,7 +29,8 @@ func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchReques
 }
 
 // fetchSingleGroupOffsets serves the versions that request a single group, by converting to and from the multi-group format.
-func (c *Coordinator) fetchSingleGroupOffsets(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *repeatedEntryTracker, resp *kmsg.OffsetFetchResponse) {
+func (c *Coordinator) fetchSingleGroupOffsets(req *kmsg.OffsetFetchRequest, groups GroupFilter,
+	topics TopicLookup, again *repeatedEntryTracker, resp *kmsg.OffsetFetchResponse) {
 	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
 		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
@@ -90,7 +92,8 @@ func (c *Coordinator) fetchGroupOffsets(req *kmsg.OffsetFetchRequest, asked *kms
 	}
 }
 
-func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup,
+	topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	found := make([]Topic, len(asked.Topics)) // filled without the lock, because the lookup function is the caller's code
 	for i := range asked.Topics {
 		found[i] = lookUpTopicByIDOrName(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
@@ -130,7 +133,8 @@ func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked 
 }
 
 // fetchAllOffsets returns the offset of every partition that the group has committed.
-func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup,
+	again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	if again.rejectsGroup(groupID) {
 		return protocol.ErrInvalidRequest
 	}

@@ -326,7 +326,8 @@ func (f GroupFilter) check(groupID string) protocol.ErrorCode {
 
 // DescribeGroups serves DescribeGroups v0-v6. If the request asks for authorized operations, the function operations is
 // called for each group that has no error. If operations is nil, the field stays unset.
-func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroupsRequest, groups GroupFilter, operations func(groupID string) int32, done func(*kmsg.DescribeGroupsResponse)) {
+func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroupsRequest, groups GroupFilter,
+	operations func(groupID string) int32, done func(*kmsg.DescribeGroupsResponse)) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = req.Version
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))

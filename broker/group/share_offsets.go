@@ -66,14 +66,15 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 		c.removeShareStates(sg, e.partitions, abandon, finish)
 		return
 	}
-	c.startShareStateChange(sg, records, &shareStateChange{partitions: e.partitions, abandon: abandon, finish: func(c *core, sg *shareGroup, w *shareStateChange, errs []error) {
-		for i := range w.partitions {
-			if p := &w.partitions[i]; errs[i] == nil && !c.deleted.has(p.TopicID) {
-				sg.noteInitialized(p)
+	c.startShareStateChange(sg, records,
+		&shareStateChange{partitions: e.partitions, abandon: abandon, finish: func(c *core, sg *shareGroup, w *shareStateChange, errs []error) {
+			for i := range w.partitions {
+				if p := &w.partitions[i]; errs[i] == nil && !c.deleted.has(p.TopicID) {
+					sg.noteInitialized(p)
+				}
 			}
-		}
-		finish(c, errs)
-	}})
+			finish(c, errs)
+		}})
 }
 
 // SetShareOffsets sets the offsets at which a share group begins. The group is created if it does not exist. done

@@ -11,7 +11,8 @@ import (
 )
 
 // ShareGroupHeartbeat serves ShareGroupHeartbeat v1 (KIP-932). topics are the topics that the member may see.
-func (c *Coordinator) ShareGroupHeartbeat(rc RequestContext, req *kmsg.ShareGroupHeartbeatRequest, topics Topics, done func(*kmsg.ShareGroupHeartbeatResponse)) {
+func (c *Coordinator) ShareGroupHeartbeat(rc RequestContext, req *kmsg.ShareGroupHeartbeatRequest,
+	topics Topics, done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	if req.GroupID == "" {
 		done(shareHeartbeatFailed(req.Version, protocol.Errorf(protocol.ErrInvalidRequest, "GroupId can't be empty.")))
 		return
@@ -35,27 +36,28 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 		out.GroupID = id
 		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
-	resp.Groups = describeGroupsOfKind(c, req.GroupIDs, groups, operations, begin, func(core *core, id string, out *kmsg.ShareGroupDescribeResponseGroup) func() int {
-		sg := core.shares[id]
-		if sg == nil {
-			return nil
-		}
-		out.GroupState = sg.state().String()
-		out.GroupEpoch = sg.epoch
-		out.AssignmentEpoch = sg.epoch
-		out.Assignor = "simple"
-		members := make([]shareMember, 0, len(sg.members))
-		for _, memberID := range slices.Sorted(maps.Keys(sg.members)) {
-			members = append(members, *sg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
-		}
-		return func() (size int) {
-			for i := range members {
-				out.Members = append(out.Members, describeShareMember(&members[i], nameOf))
-				size += 256 + 16*len(members[i].assigned)
+	resp.Groups = describeGroupsOfKind(c, req.GroupIDs, groups, operations, begin,
+		func(core *core, id string, out *kmsg.ShareGroupDescribeResponseGroup) func() int {
+			sg := core.shares[id]
+			if sg == nil {
+				return nil
 			}
-			return size
-		}
-	})
+			out.GroupState = sg.state().String()
+			out.GroupEpoch = sg.epoch
+			out.AssignmentEpoch = sg.epoch
+			out.Assignor = "simple"
+			members := make([]shareMember, 0, len(sg.members))
+			for _, memberID := range slices.Sorted(maps.Keys(sg.members)) {
+				members = append(members, *sg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
+			}
+			return func() (size int) {
+				for i := range members {
+					out.Members = append(out.Members, describeShareMember(&members[i], nameOf))
+					size += 256 + 16*len(members[i].assigned)
+				}
+				return size
+			}
+		})
 	slices.SortStableFunc(resp.Groups, func(a, b kmsg.ShareGroupDescribeResponseGroup) int { // as Apache Kafka: empty ids come first
 		return cmp.Compare(min(len(a.GroupID), 1), min(len(b.GroupID), 1))
 	})

@@ -201,7 +201,8 @@ func (s *simulation) sync(g string) {
 	id, generation := s.member(g)
 	req := &kmsg.SyncGroupRequest{Version: 3, Group: g, MemberID: id, Generation: generation}
 	for other := range maps.Keys(s.members[g]) {
-		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: other, MemberAssignment: fmt.Append(nil, s.step, " to ", other)})
+		req.GroupAssignment = append(req.GroupAssignment,
+			kmsg.SyncGroupRequestGroupAssignment{MemberID: other, MemberAssignment: fmt.Append(nil, s.step, " to ", other)})
 	}
 	done := s.once()
 	s.feed(syncEvent{req: req, done: func(r *kmsg.SyncGroupResponse) {

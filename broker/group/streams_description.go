@@ -75,7 +75,8 @@ func (sg *streamsGroup) describeTopology(out *kmsg.StreamsGroupDescribeResponseG
 		return 0
 	}
 	out.TopologyDescriptionStatus = descriptionAvailable
-	out.TopologyDescription = &kmsg.StreamsGroupDescribeResponseGroupTopologyDescription{Subtopologies: sg.description.Subtopologies, GlobalStores: sg.description.GlobalStores}
+	out.TopologyDescription = &kmsg.StreamsGroupDescribeResponseGroupTopologyDescription{Subtopologies: sg.description.Subtopologies,
+		GlobalStores: sg.description.GlobalStores}
 	size = 512 * len(sg.description.GlobalStores)
 	for i := range sg.description.Subtopologies {
 		size += 256 * (1 + len(sg.description.Subtopologies[i].Nodes))

@@ -130,7 +130,8 @@ func (c *core) streamsHeartbeatResponse(e *streamsHeartbeatEvent) (*kmsg.Streams
 	return resp, records, nil
 }
 
-var errTopologyDiffers = protocol.Errorf(protocol.ErrInvalidRequest, "The topology differs from that of the group. It can only change while the group has no other members.")
+var errTopologyDiffers = protocol.Errorf(protocol.ErrInvalidRequest,
+	"The topology differs from that of the group. It can only change while the group has no other members.")
 
 func ownedTasks(req *kmsg.StreamsGroupHeartbeatRequest) streamsTasks {
 	if req.ActiveTasks == nil {
@@ -199,7 +200,8 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 		}
 		switch {
 		case replaced != nil && replaced.epoch != epochStaticLeave:
-			return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
+			return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID,
+				"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
 				req.MemberID, *req.InstanceID, replaced.id)
 		case others > 0 && !topology.equal(g.streams.topology):
 			return nil, nil, errTopologyDiffers
@@ -273,7 +275,8 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 
 // reconcileStreamsAndRespond computes new targets if the members or the topics have changed, and then moves the member one step
 // towards its target. It returns the response, and the records that must be replicated before it is sent.
-func (c *core) reconcileStreamsAndRespond(g *group, m *streamsMember, e *streamsHeartbeatEvent, owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
+func (c *core) reconcileStreamsAndRespond(g *group, m *streamsMember, e *streamsHeartbeatEvent,
+	owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
 	sg := g.streams
 	before, epoch := m.assigned, m.epoch
 	sg.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
@@ -439,11 +442,13 @@ func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatRes
 		out.UserEndpoint.Host, out.UserEndpoint.Port = m.endpoint.host, m.endpoint.port
 		active := sg.topology.inputPartitions(m.assigned.active, topics)
 		for _, name := range slices.Sorted(maps.Keys(active)) {
-			out.ActivePartitions = append(out.ActivePartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: name, Partitions: active[name]})
+			out.ActivePartitions = append(out.ActivePartitions,
+				kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: name, Partitions: active[name]})
 		}
 		standby := sg.topology.inputPartitions(m.assigned.standby, topics)
 		for _, name := range slices.Sorted(maps.Keys(standby)) {
-			out.StandbyPartitions = append(out.StandbyPartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: name, Partitions: standby[name]})
+			out.StandbyPartitions = append(out.StandbyPartitions,
+				kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: name, Partitions: standby[name]})
 		}
 		list = append(list, out)
 	}

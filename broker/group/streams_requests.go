@@ -11,7 +11,8 @@ import (
 
 // StreamsGroupHeartbeat serves StreamsGroupHeartbeat v0-v1 (KIP-1071). Besides the response, the callback done receives the
 // internal topics that the application needs and that do not exist yet.
-func (c *Coordinator) StreamsGroupHeartbeat(rc RequestContext, req *kmsg.StreamsGroupHeartbeatRequest, topics Topics, done func(*kmsg.StreamsGroupHeartbeatResponse, []InternalTopic)) {
+func (c *Coordinator) StreamsGroupHeartbeat(rc RequestContext, req *kmsg.StreamsGroupHeartbeatRequest,
+	topics Topics, done func(*kmsg.StreamsGroupHeartbeatResponse, []InternalTopic)) {
 	if req.Group == "" {
 		done(streamsHeartbeatFailed(req.Version, protocol.Errorf(protocol.ErrInvalidRequest, "GroupId can't be empty.")), nil)
 		return
@@ -34,17 +35,18 @@ func (c *Coordinator) StreamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest
 		out.Group = id
 		return &out, describedGroup{errorCode: &out.ErrorCode, errorMessage: &out.ErrorMessage, authorizedOperations: &out.AuthorizedOperations}
 	}
-	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.StreamsGroupDescribeResponseGroup) func() int {
-		g := core.groups[id]
-		if g == nil || g.streams == nil {
-			return nil
-		}
-		size := g.streams.describe(out)
-		if req.IncludeTopologyDescription {
-			size += g.streams.describeTopology(out)
-		}
-		return func() int { return size }
-	})
+	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin,
+		func(core *core, id string, out *kmsg.StreamsGroupDescribeResponseGroup) func() int {
+			g := core.groups[id]
+			if g == nil || g.streams == nil {
+				return nil
+			}
+			size := g.streams.describe(out)
+			if req.IncludeTopologyDescription {
+				size += g.streams.describeTopology(out)
+			}
+			return func() int { return size }
+		})
 	done(resp)
 }
 

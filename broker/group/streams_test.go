@@ -151,7 +151,8 @@ func newStreamsApp(t *testing.T, standbys int, counts map[string]int32) *consume
 func TestStreamsHeartbeatReturnsSettings(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	s.core.cfg.Settings = func(string) GroupSettings {
-		return GroupSettings{StreamsSessionTimeout: time.Minute, StreamsHeartbeatInterval: time.Second, StreamsTaskOffsetInterval: 20 * time.Second, StreamsRecoveryLag: 7}
+		return GroupSettings{StreamsSessionTimeout: time.Minute, StreamsHeartbeatInterval: time.Second,
+			StreamsTaskOffsetInterval: 20 * time.Second, StreamsRecoveryLag: 7}
 	}
 	a := newInstance("a", "one")
 	if resp := s.beatStreams(a); resp.TaskOffsetIntervalMillis != 20_000 || resp.AcceptableRecoveryLag != 7 {
@@ -162,7 +163,8 @@ func TestStreamsHeartbeatReturnsSettings(t *testing.T) {
 func TestStreamsGroupSharesTasks(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	a, b := newInstance("a", "one"), newInstance("b", "two")
-	if resp := s.beatStreams(a); resp.MemberEpoch != 1 || !slices.Equal(a.status, []int8{streamsAssignmentDelayed, StreamsMissingInternalTopics}) || resp.HeartbeatIntervalMillis >= 5000 {
+	if resp := s.beatStreams(a); resp.MemberEpoch != 1 ||
+		!slices.Equal(a.status, []int8{streamsAssignmentDelayed, StreamsMissingInternalTopics}) || resp.HeartbeatIntervalMillis >= 5000 {
 		t.Errorf("the first response has epoch %d, status %v and the interval %d", resp.MemberEpoch, a.status, resp.HeartbeatIntervalMillis)
 	}
 	if s.topics.counts["again"] != 2 || s.topics.counts["counts"] != 2 {
@@ -495,12 +497,14 @@ func (s *consumers) reloadStreams() {
 	if before == nil || before.streams == nil {
 		return
 	}
-	if after == nil || after.streams == nil || !after.streams.topology.equal(before.streams.topology) || len(after.streams.members) != len(before.streams.members) {
+	if after == nil || after.streams == nil || !after.streams.topology.equal(before.streams.topology) ||
+		len(after.streams.members) != len(before.streams.members) {
 		s.t.Fatalf("after a load the group is %+v, was %+v", after, before.streams)
 	}
 	for id, m := range before.streams.members {
 		n := after.streams.members[id]
-		if n == nil || n.epoch != m.epoch || n.state != m.state || n.processID != m.processID || !n.assigned.equal(m.assigned) || !n.revoking.equal(m.revoking) || !n.target.equal(m.target) {
+		if n == nil || n.epoch != m.epoch || n.state != m.state || n.processID != m.processID ||
+			!n.assigned.equal(m.assigned) || !n.revoking.equal(m.revoking) || !n.target.equal(m.target) {
 			s.t.Fatalf("after a load member %s is %+v, was %+v", id, n, m)
 		}
 	}
@@ -624,9 +628,10 @@ func TestStreamsMemberJoinsWhileItsGroupIsDeleted(t *testing.T) {
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis, req.Topology, req.ProcessID = 1, "g", next.id, 60_000, next.topology, &next.process
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-	joined := s.core.step(eventTime{s.nowMs, s.nowMs}, streamsHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.StreamsGroupHeartbeatResponse, _ []InternalTopic) {
-		next.epoch = r.MemberEpoch
-	}}).writes
+	joined := s.core.step(eventTime{s.nowMs, s.nowMs},
+		streamsHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.StreamsGroupHeartbeatResponse, _ []InternalTopic) {
+			next.epoch = r.MemberEpoch
+		}}).writes
 	s.save(append(deletion, joined...), s.step)
 	s.reloadStreams()
 	if active, _ := s.settleStreams(next); active != 4 {

@@ -196,7 +196,8 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 		}
 	}
 	if count > maxTasks || reads > maxTaskReads {
-		return fail(streamsWronglyPartitioned, "The topology has %d tasks, which read %d partitions. At most %d and %d are possible.", count, reads, maxTasks, maxTaskReads)
+		return fail(streamsWronglyPartitioned, "The topology has %d tasks, which read %d partitions. At most %d and %d are possible.",
+			count, reads, maxTasks, maxTaskReads)
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(internal)) {

@@ -91,7 +91,8 @@ func TestMemberKeepsPartitionsWhilePatternIsMatched(t *testing.T) {
 		return resp
 	}
 	some := map[string]patternMatch{"clicks-.*": {names: []string{"clicks-1"}}}
-	for _, topics := range []Topics{matchedTopics{Topics: s.topics, matchedVersion: 1, found: some}, matchedTopics{Topics: s.topics, matchedVersion: -1, found: nil}} {
+	for _, topics := range []Topics{matchedTopics{Topics: s.topics, matchedVersion: 1, found: some},
+		matchedTopics{Topics: s.topics, matchedVersion: -1, found: nil}} {
 		if resp := beat(topics); resp.ErrorCode != 0 || resp.MemberEpoch != m.epoch || resp.Assignment != nil {
 			t.Errorf("the member in epoch %d gets %+v", m.epoch, resp)
 		}

@@ -499,10 +499,12 @@ func showResponse(resp kmsg.Response) string {
 		b.WriteString(strings.Join(lines, ""))
 	case *kmsg.DescribeGroupsResponse:
 		for _, g := range r.Groups {
-			fmt.Fprintf(&b, "%s %s %s state=%s type=%q protocol=%q ops=%d\n", g.Group, showCode(g.ErrorCode), showString(g.ErrorMessage), g.State, g.ProtocolType, g.Protocol, g.AuthorizedOperations)
+			fmt.Fprintf(&b, "%s %s %s state=%s type=%q protocol=%q ops=%d\n",
+				g.Group, showCode(g.ErrorCode), showString(g.ErrorMessage), g.State, g.ProtocolType, g.Protocol, g.AuthorizedOperations)
 			var lines []string
 			for _, m := range g.Members {
-				lines = append(lines, fmt.Sprintf("  %s instance=%s client=%s metadata=%d bytes assignment=%q\n", m.MemberID, showString(m.InstanceID), m.ClientID, len(m.ProtocolMetadata), m.MemberAssignment))
+				lines = append(lines, fmt.Sprintf("  %s instance=%s client=%s metadata=%d bytes assignment=%q\n",
+					m.MemberID, showString(m.InstanceID), m.ClientID, len(m.ProtocolMetadata), m.MemberAssignment))
 			}
 			slices.Sort(lines)
 			b.WriteString(strings.Join(lines, ""))
@@ -534,7 +536,8 @@ func showOffsetFetch(r *kmsg.OffsetFetchResponse) string {
 		var lines []string
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
+				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n",
+					t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
 			}
 		}
 		slices.Sort(lines)
@@ -548,7 +551,8 @@ func showOffsetFetch(r *kmsg.OffsetFetchResponse) string {
 		var lines []string
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
+				lines = append(lines, fmt.Sprintf("  %s/%d offset=%d epoch=%d metadata=%s %s\n",
+					t.Topic, p.Partition, p.Offset, p.LeaderEpoch, showString(p.Metadata), showCode(p.ErrorCode)))
 			}
 		}
 		slices.Sort(lines)
@@ -755,9 +759,11 @@ func showRecord(r *protocol.Record) string {
 		if err != nil {
 			return head + " " + err.Error() + "\n"
 		}
-		out := fmt.Sprintf("%s value %d generation=%d type=%q protocol=%q/%v leader=%s\n", head, binary.BigEndian.Uint16(r.Value), g.generation, g.protocolType, g.protocol, g.hasProtocol, g.leader)
+		out := fmt.Sprintf("%s value %d generation=%d type=%q protocol=%q/%v leader=%s\n",
+			head, binary.BigEndian.Uint16(r.Value), g.generation, g.protocolType, g.protocol, g.hasProtocol, g.leader)
 		for _, m := range g.members {
-			out += fmt.Sprintf("  %s instance=%q/%v client=%s host=%s rebalance=%d session=%d subscription=%d bytes assignment=%q\n", m.memberID, m.instanceID, m.isStatic,
+			out += fmt.Sprintf("  %s instance=%q/%v client=%s host=%s rebalance=%d session=%d subscription=%d bytes assignment=%q\n",
+				m.memberID, m.instanceID, m.isStatic,
 				m.clientID, m.clientHost, m.rebalanceTimeoutMs, m.sessionTimeoutMs, len(m.subscription), m.assignment)
 		}
 		return out
@@ -766,7 +772,8 @@ func showRecord(r *protocol.Record) string {
 	if err != nil {
 		return head + " " + err.Error() + "\n"
 	}
-	return fmt.Sprintf("%s value %d offset=%d epoch=%d metadata=%q expires=%v\n", head, binary.BigEndian.Uint16(r.Value), o.offset, o.leaderEpoch, o.metadata, o.expireTimestampMs >= 0)
+	return fmt.Sprintf("%s value %d offset=%d epoch=%d metadata=%q expires=%v\n",
+		head, binary.BigEndian.Uint16(r.Value), o.offset, o.leaderEpoch, o.metadata, o.expireTimestampMs >= 0)
 }
 
 // apacheWorld is a running broker; each request goes over a connection of its own.

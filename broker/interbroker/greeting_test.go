@@ -27,7 +27,8 @@ func TestResponsesBeforeTheLoginAreBounded(t *testing.T) {
 		_, err := (&Conn{conn: ours}).Request(t.Context(), request)
 		return err
 	}
-	for _, request := range []kmsg.Request{&kmsg.ApiVersionsRequest{Version: 3}, &kmsg.SASLHandshakeRequest{Version: 1}, &kmsg.SASLAuthenticateRequest{Version: 1}} {
+	for _, request := range []kmsg.Request{&kmsg.ApiVersionsRequest{Version: 3},
+		&kmsg.SASLHandshakeRequest{Version: 1}, &kmsg.SASLAuthenticateRequest{Version: 1}} {
 		response := request.ResponseKind()
 		response.SetVersion(request.GetVersion())
 		body := response.AppendTo(nil)

@@ -59,15 +59,16 @@ func TestOnlyNodesOfTheClusterOpenStreams(t *testing.T) {
 		dialer   *Dialer
 		rejected string // part of the error; empty if it gets in
 	}{
-		"plaintext, as a file says":    {NetworkOptions{}, &Dialer{}, ""},
-		"plaintext without permission": {NetworkOptions{Authorize: func(auth.Principal, netip.Addr) error { return errors.New("denied") }}, &Dialer{}, "CLUSTER_AUTHORIZATION_FAILED"},
-		"a password":                   {byPassword, logIn("broker", "broker-secret"), ""},
-		"a wrong password":             {byPassword, logIn("broker", "guess"), "Authentication failed"},
-		"a client's password":          {byPassword, logIn("alice", "alice-secret"), "CLUSTER_AUTHORIZATION_FAILED"},
-		"no password":                  {byPassword, &Dialer{}, "EOF"},
-		"the secret":                   {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "a").Config}, ""},
-		"another secret":               {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "b").Config}, "another barnabas.cluster.secret"},
-		"no secret":                    {NetworkOptions{Secret: secret}, &Dialer{}, "connect to"},
+		"plaintext, as a file says": {NetworkOptions{}, &Dialer{}, ""},
+		"plaintext without permission": {NetworkOptions{Authorize: func(auth.Principal, netip.Addr) error { return errors.New("denied") }},
+			&Dialer{}, "CLUSTER_AUTHORIZATION_FAILED"},
+		"a password":          {byPassword, logIn("broker", "broker-secret"), ""},
+		"a wrong password":    {byPassword, logIn("broker", "guess"), "Authentication failed"},
+		"a client's password": {byPassword, logIn("alice", "alice-secret"), "CLUSTER_AUTHORIZATION_FAILED"},
+		"no password":         {byPassword, &Dialer{}, "EOF"},
+		"the secret":          {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "a").Config}, ""},
+		"another secret":      {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "b").Config}, "another barnabas.cluster.secret"},
+		"no secret":           {NetworkOptions{Secret: secret}, &Dialer{}, "connect to"},
 		"a certificate of another kind": {NetworkOptions{Secret: secret},
 			&Dialer{tls: func() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }}, "certificate"},
 	} {

@@ -89,7 +89,8 @@ func (n *Network) Recheck() {
 func (n *Network) closeDenied(s *stream, err error) {
 	n.auditDenial(s, acl.ClusterAction, err)
 	s.closeSocket()
-	n.warnRateLimited(limit.NetworkOf(s.address).String(), s.address.String(), "closing a connection from another node, which is no longer authorized to act as a cluster node",
+	n.warnRateLimited(limit.NetworkOf(s.address).String(), s.address.String(),
+		"closing a connection from another node, which is no longer authorized to act as a cluster node",
 		"peer", s.raw.RemoteAddr().String(), "principal", s.principal.String(), "err", err)
 }
 

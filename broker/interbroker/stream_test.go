@@ -81,9 +81,11 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 // A delegation token must not make its holder a node of the cluster: it acts as its owner, such as a super user, only
 // until it expires. Nodes never have tokens.
 func TestDelegationTokenOpensNoStream(t *testing.T) {
-	gate := &auth.GateOptions{Mechanisms: []auth.Mechanism{anyPassword{auth.Identity{Principal: auth.User("broker"), TokenID: "t"}}}, APIVersionsMax: 4, Now: time.Now}
+	gate := &auth.GateOptions{Mechanisms: []auth.Mechanism{anyPassword{auth.Identity{Principal: auth.User("broker"), TokenID: "t"}}},
+		APIVersionsMax: 4, Now: time.Now}
 	_, address := listen(t, NetworkOptions{Authenticator: testAuthenticator{gate}})
-	if _, err := dial(t, &Dialer{mechanism: plain.Auth{User: "broker", Pass: "x"}.AsMechanism()}, address); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+	if _, err := dial(t, &Dialer{mechanism: plain.Auth{User: "broker", Pass: "x"}.AsMechanism()},
+		address); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
 		t.Errorf("got %v", err)
 	}
 }

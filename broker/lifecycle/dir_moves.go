@@ -94,7 +94,8 @@ func (m *dirMoves) startPendingMoves() {
 			continue
 		}
 		if err := m.start(tp, dir); err != nil {
-			m.n.Logger.Warn("cannot move a new replica to the data directory that was requested for it", "topic", tp.Topic, "partition", tp.Partition, "dir", dir, "err", err)
+			m.n.Logger.Warn("cannot move a new replica to the data directory that was requested for it",
+				"topic", tp.Topic, "partition", tp.Partition, "dir", dir, "err", err)
 		}
 	}
 }
@@ -142,7 +143,8 @@ func (m *dirMoves) restartUnfinished() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
 			tp := future.Partition()
-			m.n.Logger.Warn("cannot resume the move of a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir(), "err", err)
+			m.n.Logger.Warn("cannot resume the move of a log to another data directory",
+				"topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir(), "err", err)
 		}
 	}
 }

@@ -83,8 +83,9 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		{"no controller responds", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{FixedStore: metadatatest.FixedStore{Served: inSync}, current: tt.current, failures: tt.failures, response: tt.response},
-				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
+			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1,
+				Metadata: &laggingStore{FixedStore: metadatatest.FixedStore{Served: inSync}, current: tt.current, failures: tt.failures, response: tt.response},
+				Config:   func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 			start := time.Now()
 			n.awaitPermissionToStop(t.Context())
 			if waited := time.Since(start); waited != tt.want {
@@ -124,7 +125,8 @@ func TestNoEarlierHeartbeatFollowsTheRequestToShutDown(t *testing.T) {
 	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
 	defer replicas.Close()
 	all := []int32{1, 2, 3}
-	store := &slowStore{FixedStore: metadatatest.FixedStore{Served: imageOfThree(t, all, all, 0)}, isUnderWay: make(chan struct{}), release: make(chan struct{}), arrived: make(chan bool, 2)}
+	store := &slowStore{FixedStore: metadatatest.FixedStore{Served: imageOfThree(t, all, all, 0)},
+		isUnderWay: make(chan struct{}), release: make(chan struct{}), arrived: make(chan bool, 2)}
 	n := &Node{opts: Options{Logs: logs, Clustered: true, Ready: func() bool { return true }}, Context: &request.Context{NodeID: 1,
 		Metadata: store, Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 

@@ -29,8 +29,9 @@ func TestEmptiedDiskIsLoggedWithWhatItCosts(t *testing.T) {
 	} {
 		topic, lost := protocol.NewUUID(), protocol.NewUUID()
 		draft := metadata.NewDraft(metadata.EmptyImage())
-		for _, r := range []metadata.Record{&metadata.TopicRecord{Name: "orders", ID: topic}, &metadata.PartitionsRecord{TopicID: topic, Partitions: []*metadata.Partition{
-			{Replicas: []int32{1, 2}, ISR: tt.isr, Leader: tt.isr[0], Directories: []protocol.UUID{lost, {}}}}},
+		for _, r := range []metadata.Record{&metadata.TopicRecord{Name: "orders", ID: topic},
+			&metadata.PartitionsRecord{TopicID: topic, Partitions: []*metadata.Partition{
+				{Replicas: []int32{1, 2}, ISR: tt.isr, Leader: tt.isr[0], Directories: []protocol.UUID{lost, {}}}}},
 			&metadata.BrokerRecord{Broker: metadata.Broker{ID: 1, LogDirs: []protocol.UUID{lost}}}} {
 			if err := draft.Apply(r); err != nil {
 				t.Fatal(err)
@@ -38,7 +39,8 @@ func TestEmptiedDiskIsLoggedWithWhatItCosts(t *testing.T) {
 		}
 		image, _ := draft.Finish(1)
 		var logged strings.Builder
-		n := &Node{Context: &request.Context{NodeID: 1, Metadata: metadatatest.FixedStore{Served: image}, Logger: slog.New(slog.NewTextHandler(&logged, nil))}, opts: Options{Logs: logs}}
+		n := &Node{Context: &request.Context{NodeID: 1, Metadata: metadatatest.FixedStore{Served: image},
+			Logger: slog.New(slog.NewTextHandler(&logged, nil))}, opts: Options{Logs: logs}}
 		if absent := n.absentLogDirs(nil); len(absent) != 1 || !strings.Contains(logged.String(), tt.want) {
 			t.Errorf("in sync %v: %v are absent, and the log has %s", tt.isr, absent, &logged)
 		}

@@ -46,7 +46,8 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 func (c *Conn) Represent(r Represented) error {
 	if err := c.server.countAsRepresented(c, r.Address); err != nil {
 		if skipped, ok := c.server.options.Repeats.Allow(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
-			c.logger().Info("rejected a connection for a client of another broker", "reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
+			c.logger().Info("rejected a connection for a client of another broker",
+				"reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
 		}
 		return err
 	}

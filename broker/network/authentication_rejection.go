@@ -58,7 +58,8 @@ func (c *Conn) rejectionResponse(frame []byte, v *auth.Verdict) error {
 }
 
 // identifyingFields are the fields of a response that name the resource it is about.
-var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": true, "Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
+var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": true,
+	"Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
 	"SessionID": true, "Type": true, "TransactionalID": true, "ProducerID": true, "Feature": true, "User": true}
 
 // fillRejection fills in a response, or a part of one, from the same part of the request: the error code, the message, and

@@ -177,7 +177,8 @@ func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, 
 		a.Previous = c.gate.Identity().Principal
 	}
 	c.server.handler.Authenticated(c, &a)
-	if skipped, ok := c.server.options.Repeats.Allow(limit.NetworkOf(c.address()).String(), "authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
+	if skipped, ok := c.server.options.Repeats.Allow(limit.NetworkOf(c.address()).String(),
+		"authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
 		c.logger().Info("failed authentication", "mechanism", mechanism, "reason", reason, "repeated", skipped)
 	}
 }

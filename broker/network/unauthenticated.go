@@ -47,7 +47,8 @@ type unauthenticatedLimits struct {
 const authTimeout = 10 * time.Second
 
 func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
-	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt),
+	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20},
+		now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt),
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }
 

@@ -155,7 +155,8 @@ func (p *produce) appendAll() {
 
 // findAuthorizedTopic finds the topic that the request names. rejection is the error code if the topic does not exist or the client may
 // not write to it.
-func (p *produce) findAuthorizedTopic(image *metadata.Image, asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, rejection protocol.ErrorCode) {
+func (p *produce) findAuthorizedTopic(image *metadata.Image,
+	asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, rejection protocol.ErrorCode) {
 	topic = p.c.target.topicOf(image, p.r.Version, asked)
 	switch {
 	case topic != nil:
@@ -237,7 +238,8 @@ func isTransactional(records []byte) bool {
 }
 
 // append writes one partition's records.
-func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *protocol.ProducePartition, out *protocol.ProduceResponsePartition, counts *appendCounts) error {
+func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *protocol.ProducePartition,
+	out *protocol.ProduceResponsePartition, counts *appendCounts) error {
 	partition := p.c.target.partitionOf(p.h, image, topic, asked.Index)
 	if partition == nil {
 		return p.h.WhyNotHosted(topic.Name, asked.Index)

@@ -49,14 +49,16 @@ func idleConn(t *testing.T) *network.Conn {
 
 // A producer retries a batch whose schemas cannot be read at the moment.
 func TestBatchThatWaitsForSchemasIsRetriable(t *testing.T) {
-	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true, Logger: slog.New(slog.DiscardHandler)})
+	logs, err := log.OpenManager(t.Context(),
+		log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer logs.Close(t.Context())
 	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
 	defer replicas.Close()
-	lead := replication.Command{TopicPartition: protocol.TopicPartition{Topic: "t"}, Action: replication.BecomeLeader, Leader: 1, Replicas: []int32{1}, ISR: []int32{1}, IsNew: true}
+	lead := replication.Command{TopicPartition: protocol.TopicPartition{Topic: "t"},
+		Action: replication.BecomeLeader, Leader: 1, Replicas: []int32{1}, ISR: []int32{1}, IsNew: true}
 	settings := func(string) replication.TopicSettings {
 		return replication.TopicSettings{Log: log.DefaultConfig(), MinInSyncReplicas: 1}
 	}
@@ -85,7 +87,8 @@ func TestBatchThatWaitsForSchemasIsRetriable(t *testing.T) {
 		}
 		registryErr = step.registry
 		p := &produce{h: h, c: c, r: &network.Request{Conn: conn, Version: 9}}
-		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch}, &protocol.ProduceResponsePartition{}, new(appendCounts)); !errors.Is(err, step.want) {
+		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch},
+			&protocol.ProduceResponsePartition{}, new(appendCounts)); !errors.Is(err, step.want) {
 			t.Errorf("request %d, with sequence %d: %v, want %v", i, step.sequence, err, step.want)
 		}
 	}

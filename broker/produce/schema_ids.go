@@ -82,10 +82,12 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	limits := l.Config()
 	var parts []*keysOrValues
 	if checks.keys {
-		parts = append(parts, &keysOrValues{name: "key", header: schemaid.KeyHeader, of: func(r *protocol.Record) []byte { return r.Key }, unknown: map[schemaid.Name]bool{}, headers: nil})
+		parts = append(parts, &keysOrValues{name: "key", header: schemaid.KeyHeader,
+			of: func(r *protocol.Record) []byte { return r.Key }, unknown: map[schemaid.Name]bool{}, headers: nil})
 	}
 	if checks.values {
-		parts = append(parts, &keysOrValues{name: "value", header: schemaid.ValueHeader, of: func(r *protocol.Record) []byte { return r.Value }, unknown: map[schemaid.Name]bool{}, headers: nil})
+		parts = append(parts, &keysOrValues{name: "value", header: schemaid.ValueHeader,
+			of: func(r *protocol.Record) []byte { return r.Value }, unknown: map[schemaid.Name]bool{}, headers: nil})
 	}
 	err = forEachRecord(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {

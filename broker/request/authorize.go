@@ -152,7 +152,8 @@ func (c *Context) logDenial(a acl.Action, d acl.Decision, event func(audit.Kind,
 		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
 	}
-	if skipped, ok := c.LogLimiter.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
+	if skipped, ok := c.LogLimiter.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(),
+		a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
 		logger := c.Logger
 		if a.Principal.Groups != "" {
 			logger = logger.With("memberOf", fmt.Sprintf("%.1000s", strings.Join(a.Principal.GroupNames(), "|")))

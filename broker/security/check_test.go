@@ -46,8 +46,10 @@ func TestKerberosErrorNamesTheConfigurationFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	jaas := `listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab="` + keytabFile + `" principal="kafka/localhost";`
-	for name, environment := range map[string][]string{conf: {"KRB5_CONFIG=" + conf}, "/nowhere/krb5.conf": {"KAFKA_OPTS=-Djava.security.krb5.conf=/nowhere/krb5.conf"}} {
+	jaas := `listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab="` +
+		keytabFile + `" principal="kafka/localhost";`
+	for name, environment := range map[string][]string{conf: {"KRB5_CONFIG=" + conf},
+		"/nowhere/krb5.conf": {"KAFKA_OPTS=-Djava.security.krb5.conf=/nowhere/krb5.conf"}} {
 		got := mechanismError(t, "GSSAPI", environment, jaas)
 		for _, want := range []string{name, "KRB5_CONFIG", "-Djava.security.krb5.conf"} {
 			if !strings.Contains(got, want) {

@@ -34,7 +34,8 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 		if err == nil {
 			return nil
 		}
-		return fmt.Errorf("%w (the Kerberos configuration is read from %s; the environment variable KRB5_CONFIG, or -Djava.security.krb5.conf=... in KAFKA_OPTS, names another file)", err, conf)
+		return fmt.Errorf("%w (the Kerberos configuration is read from %s; the environment variable KRB5_CONFIG, "+
+			"or -Djava.security.krb5.conf=... in KAFKA_OPTS, names another file)", err, conf)
 	}
 	settings, err := kerberos.LoadConf(conf)
 	if err != nil {

@@ -71,7 +71,8 @@ type Manager struct {
 
 // New returns a Manager without listeners.
 func New(opts Options) *Manager {
-	m := &Manager{opts: opts, logger: opts.Logger, tokens: newTokens(opts.Config), kerberosReplays: kerberos.NewReplayCache(), hashing: auth.NewHashing(), warned: map[string]bool{}}
+	m := &Manager{opts: opts, logger: opts.Logger, tokens: newTokens(opts.Config),
+		kerberosReplays: kerberos.NewReplayCache(), hashing: auth.NewHashing(), warned: map[string]bool{}}
 	m.scramPepper = m.tokens.scramPepper(opts.ScramPepper)
 	m.nodePrincipals = opts.Config.NodePrincipals()
 	m.config.Store(opts.Config)

@@ -65,7 +65,8 @@ func (m *Manager) newMechanism(c *config.Config, listener, name string, file con
 	case auth.MechanismGSSAPI:
 		return m.newKerberos(c, listener, file)
 	}
-	return preparedMechanism{}, fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
+	return preparedMechanism{},
+		fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
 }
 
 // scramCredential returns the credential of a user. It has the keys of the old password only while that is valid.

@@ -38,13 +38,15 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	url := text("jwks.endpoint.url")
 	allowed := c.ListenerSwitch(listener, "barnabas.oauthbearer.unsecured.allowed")
 	if unsecuredBearerHandlers[class] && !allowed {
-		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
+		return preparedMechanism{},
+			fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
 	}
 	if unsecuredBearerHandlers[class] || (class == "" && url == "" && allowed) {
 		return m.unsecuredBearer(listener, options, config.SplitCSV(groupClaims))
 	}
 	if url == "" {
-		return preparedMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
+		return preparedMechanism{}, errors.New(
+			"sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
 	}
 	if property := "org.apache.kafka.sasl.oauthbearer.allowed.urls"; !c.JVMAllows(property, url) {
 		return preparedMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not among the URLs of the JVM property " + property)
@@ -96,6 +98,7 @@ func (m *Manager) unsecuredBearer(listener string, options map[string]string, gr
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"], GroupClaims: groupClaims,
 		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
-	m.logger.Warn("unsigned OAUTHBEARER tokens are accepted, so a client can claim to be any user", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
+	m.logger.Warn("unsigned OAUTHBEARER tokens are accepted, so a client can claim to be any user",
+		"listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
 	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
 }

@@ -11,7 +11,8 @@ import (
 
 func TestPasswordChangeDuringLogin(t *testing.T) {
 	for _, binds := range []bool{true, false} {
-		m := &liveMechanism{manager: &Manager{opts: Options{Store: metadatatest.FixedStore{Served: metadata.EmptyImage()}}}, name: auth.MechanismPlain, bindsSessions: binds}
+		m := &liveMechanism{manager: &Manager{opts: Options{Store: metadatatest.FixedStore{Served: metadata.EmptyImage()}}},
+			name: auth.MechanismPlain, bindsSessions: binds}
 		set := func(password string) {
 			users := map[string]string{"user_alice": password}
 			m.replace(preparedMechanism{Mechanism: auth.NewPlain(auth.NewPlainUsers(users)), plain: users})

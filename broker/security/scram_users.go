@@ -95,7 +95,8 @@ func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 		}
 	}
 	if len(wanted) > MaxSeeds {
-		return nil, fmt.Errorf("barnabas.scram.users and its file have %d entries, and the limit is %d; create the other users with barnabas user create", len(wanted), MaxSeeds)
+		return nil, fmt.Errorf("barnabas.scram.users and its file have %d entries, and the limit is %d; create the other users with barnabas user create",
+			len(wanted), MaxSeeds)
 	}
 	return wanted, nil
 }
@@ -113,7 +114,8 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 			return nil
 		}
 		if slices.Contains(UsedSeeds(image, metadata.UsedScramSeedsKey), seedID(u)) {
-			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; remove the entry, or see 'Locked out' in docs/guides/security.md",
+			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; "+
+				"remove the entry, or see 'Locked out' in docs/guides/security.md",
 				"user", u.Name, "mechanism", u.Hash.Mechanism())
 			return nil
 		}

@@ -29,7 +29,8 @@ func TestListenersWithOneTrustStoreWarnOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Its subject is no name.
-	odd := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bytes.Replace(block.Bytes, certificate.RawSubject, make([]byte, len(certificate.RawSubject)), 1)})
+	odd := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE",
+		Bytes: bytes.Replace(block.Bytes, certificate.RawSubject, make([]byte, len(certificate.RawSubject)), 1)})
 	dir := t.TempDir()
 	for name, content := range map[string][]byte{"key.pem": pair.Joined(), "trust.pem": append(odd, ca.Certificate()...)} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
@@ -38,7 +39,8 @@ func TestListenersWithOneTrustStoreWarnOnce(t *testing.T) {
 	}
 	c, err := config.Load(config.Options{SecureListeners: true, Overrides: []string{
 		"listeners=ONE://127.0.0.1:0,TWO://127.0.0.1:0", "listener.security.protocol.map=ONE:SSL,TWO:SSL", "inter.broker.listener.name=ONE", "log.dirs=" + dir,
-		"ssl.keystore.type=PEM", "ssl.keystore.location=" + filepath.Join(dir, "key.pem"), "ssl.truststore.type=PEM", "ssl.truststore.location=" + filepath.Join(dir, "trust.pem")}})
+		"ssl.keystore.type=PEM", "ssl.keystore.location=" + filepath.Join(dir, "key.pem"),
+		"ssl.truststore.type=PEM", "ssl.truststore.location=" + filepath.Join(dir, "trust.pem")}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -141,7 +141,8 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 			if protocol.ErrorCode(out.ErrorCode) == protocol.ErrNotLeaderOrFollower {
 				leader, endpoint := h.leaderAndEndpoint(r, p.topic, p.partition)
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch
-				if endpoint != nil && !slices.ContainsFunc(resp.NodeEndpoints, func(e kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
+				if endpoint != nil &&
+					!slices.ContainsFunc(resp.NodeEndpoints, func(e kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
 					e := kmsg.NewShareAcknowledgeResponseNodeEndpoint()
 					e.NodeID = endpoint.NodeID
 					e.Host = endpoint.Host

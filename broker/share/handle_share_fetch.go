@@ -64,7 +64,8 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 		f.resp.ErrorCode, f.resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 		r.Reply(f.resp)
 	}
-	f.session = sessionRequest{shareMember: shareMember{stringOrEmpty(req.GroupID), stringOrEmpty(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
+	f.session = sessionRequest{shareMember: shareMember{stringOrEmpty(req.GroupID), stringOrEmpty(req.MemberID)},
+		client: shareClientOf(r), connection: r.Conn.ID(),
 		epoch: req.ShareSessionEpoch, fetches: true}
 	if !h.Authorize(r, acl.Read, acl.Group(f.session.group)) {
 		reject(protocol.ErrGroupAuthorizationFailed)

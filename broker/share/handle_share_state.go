@@ -121,7 +121,8 @@ func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 				u.Finished = p.DeliveryCompleteCount
 			}
 			for _, x := range p.StateBatches {
-				u.Batches = append(u.Batches, locks.Batch{First: x.FirstOffset, Last: x.LastOffset, State: locks.DeliveryState(x.DeliveryState), Deliveries: x.DeliveryCount})
+				u.Batches = append(u.Batches,
+					locks.Batch{First: x.FirstOffset, Last: x.LastOffset, State: locks.DeliveryState(x.DeliveryState), Deliveries: x.DeliveryCount})
 			}
 			s.do(shareStateCall{api: r.Key, update: u}, t.TopicID, p.Partition,
 				func(_ shareStateResult, err error) {

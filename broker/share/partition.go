@@ -37,7 +37,8 @@ type sharedPartitions struct {
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
 	// Divide by two, because limit.FairShare keeps a reserve of the same size on top of its limit.
 	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
-	return &sharedPartitions{h: h, held: limit.FairShare[limit.Client]{Max: most}, partitions: map[sharestate.Key]*sharedPartition{}, readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
+	return &sharedPartitions{h: h, held: limit.FairShare[limit.Client]{Max: most}, partitions: map[sharestate.Key]*sharedPartition{},
+		readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 
 // sharedPartition is the state of one share group in one partition, in memory while members read it.

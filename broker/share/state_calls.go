@@ -246,7 +246,8 @@ func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key
 			for _, p := range t.Partitions {
 				state := locks.State{Epoch: p.StateEpoch, StartOffset: p.StartOffset}
 				for _, b := range p.StateBatches {
-					state.Batches = append(state.Batches, locks.Batch{First: b.FirstOffset, Last: b.LastOffset, State: locks.DeliveryState(b.DeliveryState), Deliveries: b.DeliveryCount})
+					state.Batches = append(state.Batches,
+						locks.Batch{First: b.FirstOffset, Last: b.LastOffset, State: locks.DeliveryState(b.DeliveryState), Deliveries: b.DeliveryCount})
 				}
 				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{state: state})
 			}

@@ -146,7 +146,8 @@ func TestSubscriptionsMatchClients(t *testing.T) {
 		}
 		return m
 	}
-	w.subscribe("java", config.ClientSubscription{Metrics: []string{"a.", "b."}, IntervalMs: 5000, Match: match("client_software_name=apache-.*", "client_source_address=10[.].*")})
+	w.subscribe("java", config.ClientSubscription{Metrics: []string{"a.", "b."}, IntervalMs: 5000,
+		Match: match("client_software_name=apache-.*", "client_source_address=10[.].*")})
 	w.subscribe("slow", config.ClientSubscription{Metrics: []string{"b.", "c."}, IntervalMs: 3_600_000})
 	s, _ := w.Subscription(protocol.UUID{1}, Client{SoftwareName: "apache-kafka-java", Address: "10.0.0.1"})
 	if s.Interval != 5*time.Second || strings.Join(s.Metrics, " ") != "a. b. c." {

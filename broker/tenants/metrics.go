@@ -39,13 +39,15 @@ func (m *Monitor) WriteMetrics(w *exposition.Writer) {
 		func(t tenant.Status) int64 { return t.Topics })
 	byPrefix("barnabas_tenant_partitions", "Partitions of the topics with the prefix.",
 		func(t tenant.Status) int64 { return t.Partitions })
-	byPrefix("barnabas_tenant_stored_bytes", "Size of the partitions with the prefix at their leaders, times their replicas, plus their tiered copies, in the whole cluster.",
+	byPrefix("barnabas_tenant_stored_bytes",
+		"Size of the partitions with the prefix at their leaders, times their replicas, plus their tiered copies, in the whole cluster.",
 		func(t tenant.Status) int64 { return t.StoredBytes })
 	byPrefix("barnabas_tenant_offset_bytes", "The committed offsets of the groups with the prefix, which count as stored bytes too.",
 		func(t tenant.Status) int64 { return t.OffsetBytes })
 	byPrefix("barnabas_tenant_groups", "Groups of all kinds with the prefix, in the whole cluster.",
 		func(t tenant.Status) int64 { return t.Groups })
-	byPrefix("barnabas_tenant_violating_topics", "Topics with the prefix that break a rule on replicas, retention or a required value, by the defaults of this broker.",
+	byPrefix("barnabas_tenant_violating_topics",
+		"Topics with the prefix that break a rule on replicas, retention or a required value, by the defaults of this broker.",
 		func(t tenant.Status) int64 { return t.Violating })
 	sizes := m.currentRules().MetadataSizes(m.broker.Image())
 	byPrefix("barnabas_tenant_metadata_bytes", "What the topics and the settings of the groups with the prefix count in the metadata budget.",

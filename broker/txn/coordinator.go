@@ -31,7 +31,8 @@ func New(opts Options) *Coordinator {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), markers: opts.Markers, producerID: opts.ProducerID, logger: opts.Logger, clock: opts.Clock}
-	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic, Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
+	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic,
+		Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Clock: opts.Clock, Budget: opts.Budget})
 	c.Every(c.cfg.AbortTimedOutInterval, abortTimedOutEvent{})
 	c.Every(c.cfg.RemoveExpiredInterval, expireIDsEvent{})

@@ -239,7 +239,8 @@ func TestLogIsNotFloodedWhileReplicasAreOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stuckStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}, failing: 1}, err: protocol.ErrNotEnoughReplicas}
 		var out bytes.Buffer
-		c := New(Options{Storage: s, Markers: s, ProducerID: func(context.Context) (int64, error) { return 1, nil }, Logger: slog.New(slog.NewTextHandler(&out, nil))})
+		c := New(Options{Storage: s, Markers: s, ProducerID: func(context.Context) (int64, error) { return 1, nil },
+			Logger: slog.New(slog.NewTextHandler(&out, nil))})
 		c.BecomeLeader(0, 0)
 		c.BecomeLeader(1, 0)
 		c.BecomeLeader(2, 0)
@@ -373,7 +374,8 @@ func TestResigningFencesNoProducer(t *testing.T) {
 	s.stuck.Store(true)
 	codes := make(chan protocol.ErrorCode, 2)
 	c.EndTxn(t.Context(), "tx", p.Producer, false, 2, func(_ Producer, code protocol.ErrorCode) { codes <- code })
-	c.AddPartitions(Partitions{TransactionalID: "tx", Producer: Producer{ID: p.ID, Epoch: p.Epoch + 1}, Partitions: []protocol.TopicPartition{{Topic: "t"}}, Wait: true},
+	c.AddPartitions(Partitions{TransactionalID: "tx", Producer: Producer{ID: p.ID, Epoch: p.Epoch + 1},
+		Partitions: []protocol.TopicPartition{{Topic: "t"}}, Wait: true},
 		func(code protocol.ErrorCode, _ []protocol.TopicPartition) { codes <- code })
 	for n := range s.PartitionCount() {
 		c.Resign(n, -1)

@@ -78,7 +78,8 @@ func (h *Handlers) serveLocally(req kmsg.Request) kmsg.Response {
 		})
 		resp := &kmsg.ListTransactionsResponse{ErrorCode: int16(code)}
 		for _, d := range list {
-			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{TransactionalID: d.TransactionalID, ProducerID: d.Producer.ID})
+			resp.TransactionStates = append(resp.TransactionStates,
+				kmsg.ListTransactionsResponseTransactionState{TransactionalID: d.TransactionalID, ProducerID: d.Producer.ID})
 		}
 		return resp
 	}

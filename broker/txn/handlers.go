@@ -46,8 +46,9 @@ type Handlers struct {
 func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h := &Handlers{Context: c, opts: opts, ids: newProducerIDs(c, opts.BrokerEpoch)}
 	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, OnResponse: completeMarkers})
-	h.verifications = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, OnResponse: h.completeVerifications,
-		Together: canBatchVerification})
+	h.verifications = brokerclient.NewSender(opts.Peers,
+		brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, OnResponse: h.completeVerifications,
+			Together: canBatchVerification})
 	h.coordinator = New(Options{Budget: opts.Budget, Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.nextID, Logger: opts.Logger, Clock: c.Clock})
 	return h

@@ -46,7 +46,8 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	}
 	batch := protocol.AppendEndTxnBatch(nil, m.ProducerID, m.ProducerEpoch, h.Clock.Now().UnixMilli(),
 		protocol.EndTxnMarker{Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch})
-	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce, Origin: log.OriginCoordinator, TransactionVersion: m.TransactionVersion}
+	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce,
+		Origin: log.OriginCoordinator, TransactionVersion: m.TransactionVersion}
 	// The coordinator never writes a marker again once it has recorded the transaction as complete. So the marker has to be
 	// as durable as that record, also in a topic that is not durable itself.
 	internaltopic.AppendAndWait(p, batch, opts, h.opts.StateDurability(), func(err error) {

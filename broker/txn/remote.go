@@ -153,7 +153,8 @@ func (h *Handlers) completeVerifications(items []remoteVerification, response km
 // verificationOutcome extracts from a response either an error, or the partitions that are not in the transaction. A response
 // may not cover the requested partitions: if a request has several entries for the same transaction, Apache Kafka's
 // coordinator handles only the last entry, and repeats its result for each of them.
-func verificationOutcome(response *kmsg.AddPartitionsToTxnResponseTransaction, asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
+func verificationOutcome(response *kmsg.AddPartitionsToTxnResponseTransaction,
+	asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
 	hasResult := map[protocol.TopicPartition]bool{}
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {

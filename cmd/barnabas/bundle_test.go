@@ -18,7 +18,8 @@ func TestDebugBundleHasTheClusterAndNoPasswords(t *testing.T) {
 	const password = "not-for-strangers"
 	settings := []string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		"listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"broker\" password=\"" + password + "\" user_broker=\"" + password + "\";",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"broker\" password=\"" +
+			password + "\" user_broker=\"" + password + "\";",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:broker"}
 	b := brokertest.Start(t, settings...)
 	dir := t.TempDir()
@@ -37,7 +38,8 @@ func TestDebugBundleHasTheClusterAndNoPasswords(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, stderr.String())
 	}
 	files := untar(t, archive)
-	for name, want := range map[string]string{"version.txt": "barnabas", "configuration.txt": "node.id = 1", "doctor.txt": "SASL_PLAINTEXT", "cluster-status.txt": "healthy",
+	for name, want := range map[string]string{"version.txt": "barnabas", "configuration.txt": "node.id = 1",
+		"doctor.txt": "SASL_PLAINTEXT", "cluster-status.txt": "healthy",
 		"cluster-brokers.txt": "127.0.0.1", "log-1.txt": "a line of the log"} {
 		if !strings.Contains(files[name], want) {
 			t.Errorf("%s lacks %q: %s", name, want, files[name])
@@ -59,8 +61,9 @@ func TestDebugBundleHasNoSecretsOfWrongSettings(t *testing.T) {
 	t.Setenv(asProgram, "1")
 	t.Setenv("GORACE", "atexit_sleep_ms=0")
 	for name, setting := range map[string]string{
-		"a backslash":    `ssl.key.password=` + secret + `\user`,
-		"no quotes":      "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=my " + secret + ";",
+		"a backslash": `ssl.key.password=` + secret + `\user`,
+		"no quotes": "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=my " +
+			secret + ";",
 		"a key in lines": "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\n" + strings.Repeat(secret+"/", 4) + "\n-----END PRIVATE KEY-----",
 	} {
 		dir := t.TempDir()

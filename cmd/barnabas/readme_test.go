@@ -33,7 +33,8 @@ func TestReadmeRunsAsWritten(t *testing.T) {
 	address := peers.HoldAddress(t)
 	dir, bin := t.TempDir(), t.TempDir()
 	// The defaults are the machine's: port 9092 and the user's data directory.
-	start := fmt.Sprintf("barnabas start --override listeners=PLAINTEXT://%s --override log.dirs=%s/default --override barnabas.admin.listener=127.0.0.1:0 --override barnabas.console.listener=HTTP://127.0.0.1:0", address, dir)
+	start := fmt.Sprintf("barnabas start --override listeners=PLAINTEXT://%s --override log.dirs=%s/default "+
+		"--override barnabas.admin.listener=127.0.0.1:0 --override barnabas.console.listener=HTTP://127.0.0.1:0", address, dir)
 	rest, ok := strings.CutPrefix(w.Script, "make build\nexport PATH=\"$PWD/bin:$PATH\"\nbarnabas start") // the test binary is the program
 	if !ok {
 		t.Fatalf("README.md does not begin by building and starting the program:\n%s", w.Script)

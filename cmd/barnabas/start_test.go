@@ -26,7 +26,8 @@ func startProgram(t *testing.T, until string, command ...string) (process *os.Pr
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(command[0], append(command[1:], "--override", "log.dirs="+filepath.Join(t.TempDir(), "data"), "--override", "barnabas.admin.listener=127.0.0.1:0")...)
+	cmd := exec.Command(command[0],
+		append(command[1:], "--override", "log.dirs="+filepath.Join(t.TempDir(), "data"), "--override", "barnabas.admin.listener=127.0.0.1:0")...)
 	cmd.Env = append(os.Environ(), asProgram+"=1", "PROGRAM="+program)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -76,7 +77,8 @@ func TestStartEndsWithWhereEverythingIs(t *testing.T) {
 	wanted := []string{
 		`acknowledged records may be only in memory, as on Apache Kafka \(barnabas\.durable=off\)`,
 		`Transitioning from RECOVERY to RUNNING`, `Kafka Server started`, // Testcontainers wait for one of these
-		`data is stored in /.*/data `, `clients connect to 127\.0\.0\.1:\d+ \(PLAINTEXT: no authentication, no encryption\) `, `metrics are at http://127\.0\.0\.1:\d+/metrics `,
+		`data is stored in /.*/data `, `clients connect to 127\.0\.0\.1:\d+ \(PLAINTEXT: no authentication, no encryption\) `,
+		`metrics are at http://127\.0\.0\.1:\d+/metrics `,
 	}
 	for i, want := range wanted {
 		if line := lines[max(0, len(lines)-len(wanted)+i)]; !regexp.MustCompile(want).MatchString(line) {

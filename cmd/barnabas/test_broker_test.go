@@ -75,7 +75,8 @@ func TestTestBrokerEndsWithItsInput(t *testing.T) {
 	killed, _, _ := testBroker(t, dir, "barnabas", "test-broker")
 	killed.Process.Kill()
 	killed.Wait()
-	cmd, stdin, printed := testBroker(t, dir, "barnabas", "test-broker", "--override", "num.partitions=2", "--override", "barnabas.http.listeners=HTTP://127.0.0.1:0") // removes what the other has left
+	cmd, stdin, printed := testBroker(t, dir, "barnabas", "test-broker", "--override", "num.partitions=2",
+		"--override", "barnabas.http.listeners=HTTP://127.0.0.1:0") // removes what the other has left
 	if address := printed.Listeners["HTTP"]; printed.Listeners["PLAINTEXT"] != printed.Bootstrap || address == "" || strings.HasSuffix(address, ":0") {
 		t.Errorf("listeners: %v", printed.Listeners)
 	}
@@ -103,7 +104,8 @@ func TestTestBrokerRunsACluster(t *testing.T) {
 	if b := printed.Brokers; len(b) != 3 || printed.Bootstrap != b["1"]+","+b["2"]+","+b["3"] {
 		t.Errorf("%+v", printed)
 	}
-	for _, request := range [][2]string{{"/topics", `{"topics":[{"name":"orders","records":[{"value":"one"}]}]}`}, {"/events", `{"event":"newLeader","topic":"orders"}`}} {
+	for _, request := range [][2]string{{"/topics", `{"topics":[{"name":"orders","records":[{"value":"one"}]}]}`},
+		{"/events", `{"event":"newLeader","topic":"orders"}`}} {
 		resp, err := http.Post(printed.Control+request[0], "application/json", strings.NewReader(request[1]))
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +131,8 @@ func TestTestBrokerEndsWithItsParent(t *testing.T) {
 }
 
 func TestTestBrokerRejectsOtherDirectories(t *testing.T) {
-	for _, key := range []string{"log.dirs", "log.dir", "metadata.log.dir", "zookeeper.connect", "process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
+	for _, key := range []string{"log.dirs", "log.dir", "metadata.log.dir", "zookeeper.connect",
+		"process.roles", "controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		var errors strings.Builder
 		if code := run([]string{"test-broker", "--override", key + "=/var/lib/barnabas"}, io.Discard, &errors); code != 2 || !strings.Contains(errors.String(), key) {
 			t.Errorf("%s: exit code %d, %s", key, code, &errors)

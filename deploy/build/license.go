@@ -61,7 +61,8 @@ func license(source, dir, program string, systems ...string) ([]byte, error) {
 // findLicenses adds the paths of the files that apply to the program's packages, under the names MODULE@VERSION/FILE. A file applies
 // to its folder and all below it.
 func findLicenses(files map[string]string, dir, program, system string) error {
-	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}", program)
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-f",
+		"{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}", program)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH=amd64", "GOWORK=off")
 	listed, err := cmd.Output()

@@ -75,7 +75,8 @@ func TestCustomResourcesMeetTheirSchemas(t *testing.T) {
 	for _, c := range []struct{ object, values string }{
 		{"TLSRoute/barnabas-external-0", "external: {type: TLSRoute, domain: k.example, parentRefs: [{name: g, sectionName: tls}]}"},
 		{"TLSRoute/barnabas-external", "external: {type: TLSRoute, domain: k.example, parentRefs: [{name: g}], tlsRouteVersion: v1alpha2}"},
-		{"Certificate/barnabas", "tls: {issuerRef: {name: company, kind: ClusterIssuer}, extraHosts: [console.example]}\nexternal: {type: NodePort, domain: k.example}"},
+		{"Certificate/barnabas",
+			"tls: {issuerRef: {name: company, kind: ClusterIssuer}, extraHosts: [console.example]}\nexternal: {type: NodePort, domain: k.example}"},
 		{"PodMonitor/barnabas", "metrics: {port: 9646}\npodMonitor: {enabled: true, loginSecretName: '123'}\nnetworkPolicy: {enabled: false}"},
 	} {
 		document, _ := mustRender(t, secure+c.values)[c.object].(string)

@@ -77,14 +77,16 @@ files: [{mountPath: /a, configMap: {name: later}}, {mountPath: /b, projected: {s
 
 func TestValuesRestoreAndRecover(t *testing.T) {
 	for values, want := range map[string]string{
-		"restore: {enabled: true, readOnly: true, before: '2026-12-28T14:30:00Z'}": "restore /var/lib/barnabas/empty-at-restore --flag=--before=2026-12-28T14:30:00Z --flag=--read-only",
+		"restore: {enabled: true, readOnly: true, before: " +
+			"'2026-12-28T14:30:00Z'}": "restore /var/lib/barnabas/empty-at-restore --flag=--before=2026-12-28T14:30:00Z --flag=--read-only",
 		"recover: {name: monday}":          "recover /var/lib/barnabas/recovered-monday",
 		"recover: {name: monday, node: 0}": "recover /var/lib/barnabas/recovered-monday --node=0",
 	} {
 		objects := mustRender(t, secure+"declared: {topics: [{name: a}]}\n"+values)
 		pod := podOf(objects).Spec
 		step, broker := pod.InitContainers[1], pod.Containers[0]
-		if got := strings.Join(step.Command[2:], " "); got != want || !reflect.DeepEqual(step.Env, broker.Env) || !reflect.DeepEqual(step.VolumeMounts, broker.VolumeMounts) {
+		if got := strings.Join(step.Command[2:], " "); got != want || !reflect.DeepEqual(step.Env, broker.Env) ||
+			!reflect.DeepEqual(step.VolumeMounts, broker.VolumeMounts) {
 			t.Errorf("%s: the step is %s, or has other settings than the broker", values, got)
 		}
 		before := objects["Job/barnabas-before"].(*batchv1.Job).Spec.Template.Spec.Containers[0].Command

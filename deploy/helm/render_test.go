@@ -88,13 +88,14 @@ ssl.key.password: pa$$word
 		"everything": {
 			"replicas": 3, "clusterId": "5L6g3nShT-eMCtK--X86sw", "podMonitor": map[string]any{"enabled": true}, "metrics": map[string]any{"anonymous": true},
 			"tls": map[string]any{"secretName": "barnabas-tls"}, "listener": map[string]any{"securityProtocol": "SSL"},
-			"config":        settings.AsMap(),
-			"env":           []any{map[string]any{"name": "KAFKA_SUPER_USERS", "value": "User:admin"}},
-			"nodeSelector":  map[string]any{"disk": "ssd"},
-			"tolerations":   []any{map[string]any{"operator": "Exists"}},
-			"affinity":      map[string]any{"nodeAffinity": map[string]any{}},
-			"persistence":   map[string]any{"storageClassName": "fast"},
-			"networkPolicy": map[string]any{"clients": []any{map[string]any{"podSelector": map[string]any{}}}, "monitoring": []any{map[string]any{"namespaceSelector": map[string]any{}}}},
+			"config":       settings.AsMap(),
+			"env":          []any{map[string]any{"name": "KAFKA_SUPER_USERS", "value": "User:admin"}},
+			"nodeSelector": map[string]any{"disk": "ssd"},
+			"tolerations":  []any{map[string]any{"operator": "Exists"}},
+			"affinity":     map[string]any{"nodeAffinity": map[string]any{}},
+			"persistence":  map[string]any{"storageClassName": "fast"},
+			"networkPolicy": map[string]any{"clients": []any{map[string]any{"podSelector": map[string]any{}}},
+				"monitoring": []any{map[string]any{"namespaceSelector": map[string]any{}}}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +142,8 @@ func TestObjectNamesKeepKubernetesBounds(t *testing.T) {
 	label := regexp.MustCompile(`^[a-z]([-a-z0-9]*[a-z0-9])?$`)
 	long := "preview-environment-of-pull-request-1234-for-shop"
 	seen := map[string]string{}
-	for _, release := range []string{"barnabas", "orders", long, long + "-a", long + "-b", "preview-environment-of-pull-request-1234-shop-barnabas"[:53], "1234-orders", "shop.orders", "shop-orders"} {
+	for _, release := range []string{"barnabas", "orders", long, long + "-a", long + "-b",
+		"preview-environment-of-pull-request-1234-shop-barnabas"[:53], "1234-orders", "shop.orders", "shop-orders"} {
 		manifests, err := renderRelease("barnabas", map[string]any{"replicas": 3, "imagePullSecrets": []any{map[string]any{"name": "registry"}}},
 			common.ReleaseOptions{Name: release, Namespace: "default", Revision: 1, IsInstall: true})
 		if err != nil {

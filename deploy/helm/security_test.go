@@ -38,7 +38,8 @@ func openPorts(objects map[string]any) (ports []string) {
 }
 
 func TestMetricsAreClosedByDefault(t *testing.T) {
-	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: null, security: null, external: null, racks: null, declared: null, service: null, serviceAccount: null}"} { // the latter as of an earlier chart
+	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: " +
+		"null, security: null, external: null, racks: null, declared: null, service: null, serviceAccount: null}"} { // the latter as of an earlier chart
 		manifests, err := renderYAML(t, values)
 		if err != nil {
 			t.Fatal(err)
@@ -81,7 +82,8 @@ files: [{mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}]
 	objects := decode(t, manifests)
 	set := objects["StatefulSet"].(*appsv1.StatefulSet)
 	pod := set.Spec.Template.Spec
-	if mount, volume := pod.Containers[0].VolumeMounts[2], pod.Volumes[1]; mount.MountPath != "/etc/barnabas/kerberos" || mount.Name != volume.Name || volume.Secret.SecretName != "keytab" {
+	if mount, volume := pod.Containers[0].VolumeMounts[2], pod.Volumes[1]; mount.MountPath != "/etc/barnabas/kerberos" ||
+		mount.Name != volume.Name || volume.Secret.SecretName != "keytab" {
 		t.Errorf("mount %v of volume %v", mount, volume)
 	}
 	if ports := openPorts(objects); !slices.Equal(ports, []string{"clients", "console", "http"}) || len(pod.Containers[0].Ports) != 6 {
@@ -92,7 +94,8 @@ files: [{mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}]
 	secret.Data["users"] = []byte("SCRAM-SHA-512=[name=admin,password=a-long-secret]")
 	secret.Data["login"] = []byte(`org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="a-long-secret";`)
 	env := environment(t, set, secret, 0)
-	for _, want := range []string{"KAFKA_SECURITY_PROFILE=strict", "KAFKA_BARNABAS_CONSOLE_LISTENER=HTTPS://:9645", "KAFKA_BARNABAS_SCRAM_USERS=${pod:/etc/barnabas/settings:barnabas.scram.users}"} {
+	for _, want := range []string{"KAFKA_SECURITY_PROFILE=strict", "KAFKA_BARNABAS_CONSOLE_LISTENER=HTTPS://:9645",
+		"KAFKA_BARNABAS_SCRAM_USERS=${pod:/etc/barnabas/settings:barnabas.scram.users}"} {
 		if !slices.Contains(env, want) {
 			t.Errorf("%s is not in %v", want, env)
 		}

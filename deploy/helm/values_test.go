@@ -101,7 +101,8 @@ func TestBrokerHasNeitherTokenNorAuthority(t *testing.T) {
 			t.Errorf("the broker mounts %s", mount.Name)
 		}
 	}
-	if *pod.AutomountServiceAccountToken || objects["ClusterRole/barnabas.default"] == nil || objects["Role/barnabas"] == nil || len(pod.TopologySpreadConstraints) != 1 {
+	if *pod.AutomountServiceAccountToken || objects["ClusterRole/barnabas.default"] == nil ||
+		objects["Role/barnabas"] == nil || len(pod.TopologySpreadConstraints) != 1 {
 		t.Errorf("pod %+v, objects %v", pod, slices.Sorted(maps.Keys(objects)))
 	}
 }
@@ -123,7 +124,8 @@ declared:
 		job := objects["Job/barnabas-apply"].(*batchv1.Job).Spec.Template
 		generated := objects["Job/barnabas-secrets"].(*batchv1.Job).Spec.Template.Spec.Containers[0].Args
 		all := fmt.Sprint(file, job.Spec.Containers[0].Command, generated)
-		for _, want := range []string{"retention.ms: 1209600000", "/etc/barnabas/secrets/made-before/password", "--execute --prune --prefix=shop.", "--random=barnabas-user-shop/password"} {
+		for _, want := range []string{"retention.ms: 1209600000", "/etc/barnabas/secrets/made-before/password",
+			"--execute --prune --prefix=shop.", "--random=barnabas-user-shop/password"} {
 			if !strings.Contains(all, want) {
 				t.Errorf("%q is not in %s", want, all)
 			}

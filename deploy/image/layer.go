@@ -126,10 +126,12 @@ func rootFS(binary, license []byte) ([]byte, error) {
 	l.dir("var/lib/barnabas", 0o775, userID)
 	// Where compose files for the images of Apache Kafka, Confluent, Bitnami and wurstmeister mount volumes. A new volume
 	// gets the owner of the directory that it covers.
-	for _, d := range []string{"var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
+	for _, d := range []string{"var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka",
+		"bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
 		l.dir(d, 0o775, userID)
 	}
-	l.add(tar.Header{Name: "etc/passwd", Mode: 0o644}, fmt.Appendf(nil, "root:x:0:0:root:/:/sbin/nologin\nbarnabas:x:%d:%d:Barnabas:/var/lib/barnabas:/sbin/nologin\n", userID, groupID))
+	l.add(tar.Header{Name: "etc/passwd", Mode: 0o644},
+		fmt.Appendf(nil, "root:x:0:0:root:/:/sbin/nologin\nbarnabas:x:%d:%d:Barnabas:/var/lib/barnabas:/sbin/nologin\n", userID, groupID))
 	l.add(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\n"))
 	l.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, certificates())
 	l.add(tar.Header{Name: "usr/bin/barnabas", Mode: 0o755}, binary)

@@ -87,7 +87,8 @@ func write(deploy, out, built, format, arch, version string) (path string, err e
 		file(filepath.Join(deploy, "systemd/server.properties"), "/etc/barnabas/server.properties", files.TypeConfigNoReplace, 0o640),
 	}
 	zsh := map[string]string{"deb": "/usr/share/zsh/vendor-completions/_barnabas", "rpm": "/usr/share/zsh/site-functions/_barnabas"}[format]
-	for shell, path := range map[string]string{"bash": "/usr/share/bash-completion/completions/barnabas", "zsh": zsh, "fish": "/usr/share/fish/vendor_completions.d/barnabas.fish"} {
+	for shell, path := range map[string]string{"bash": "/usr/share/bash-completion/completions/barnabas",
+		"zsh": zsh, "fish": "/usr/share/fish/vendor_completions.d/barnabas.fish"} {
 		contents = append(contents, file(filepath.Join(deploy, "packages/completion", shell), path, files.TypeFile, 0o644))
 	}
 	// Kafka's commands are in a directory of our own: in /opt/kafka/bin, where scripts look for them, an unpacked Apache

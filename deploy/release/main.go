@@ -39,7 +39,8 @@ func main() {
 	flag.StringVar(&o.source, "source", "..", "root of the Barnabas repository")
 	flag.StringVar(&o.out, "out", "../dist", "directory to write to")
 	flag.StringVar(&o.version, "version", "devel", "version of the release")
-	platforms := flag.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64", "operating systems and CPU architectures, separated by commas")
+	platforms := flag.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64",
+		"operating systems and CPU architectures, separated by commas")
 	flag.StringVar(&o.image, "image", "", "repository that the images are pushed to, which the chart then installs; by default the chart's own")
 	flag.StringVar(&o.key, "key", "", "file with an OpenPGP private key that signs the checksums; $RELEASE_KEY_PASSPHRASE unlocks it")
 	flag.BoolVar(&o.fips, "fips", true, "also write the programs for Linux with the validated module of FIPS 140-3")

@@ -63,7 +63,8 @@ func run(ctx context.Context, name string, args []string) error {
 	}
 	runner, err := interp.New(
 		interp.StdIO(os.Stdin, os.Stdout, os.Stderr), interp.Params(append([]string{"--"}, params...)...),
-		interp.ExecHandlers(awaitCopy, commands, coreutils.ExecHandler, func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return interp.DefaultExecHandler(stopTimeout) }),
+		interp.ExecHandlers(awaitCopy, commands, coreutils.ExecHandler,
+			func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return interp.DefaultExecHandler(stopTimeout) }),
 	)
 	if err != nil {
 		return err

@@ -31,7 +31,8 @@ type aclRow struct {
 }
 
 func newACLRow(b *acl.Binding) aclRow {
-	return aclRow{ResourceType: b.ResourceType.Name(), ResourceName: b.ResourceName, PatternType: b.PatternType.Name(), Principal: b.Principal, Permission: b.Permission.Name(), Operation: b.Operation.Name(), Host: b.Host}
+	return aclRow{ResourceType: b.ResourceType.Name(), ResourceName: b.ResourceName, PatternType: b.PatternType.Name(),
+		Principal: b.Principal, Permission: b.Permission.Name(), Operation: b.Operation.Name(), Host: b.Host}
 }
 
 func (e *env) showACLs(list []acl.Binding) error {

@@ -108,7 +108,8 @@ func parseResource(text string) (acl.Resource, error) {
 	case t == acl.ClusterResource:
 		return acl.Cluster(), nil
 	case t <= acl.AnyResource || name == "":
-		return acl.Resource{}, cmdline.Usagef("%q is not a resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
+		return acl.Resource{},
+			cmdline.Usagef("%q is not a resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
 	}
 	return acl.Resource{Type: t, Name: name}, nil
 }
@@ -226,7 +227,8 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 		out.Host = x.Action.Host.String()
 	}
 	for _, c := range x.ACLs {
-		out.Considered = append(out.Considered, consideredACL{aclRow: newACLRow(c.Binding), Decides: x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, WhyNot: c.Why})
+		out.Considered = append(out.Considered,
+			consideredACL{aclRow: newACLRow(c.Binding), Decides: x.Decision.Binding != nil && *c.Binding == *x.Decision.Binding, WhyNot: c.Why})
 	}
 	return e.show(out, func(w io.Writer) error {
 		verdict, from := "is DENIED", ""

@@ -40,7 +40,8 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 				if adminURL != "" {
 					unused, err := unusedACLs(ctx, adminURL)
 					if err != nil {
-						return &session.Failure{What: "cannot query the administration port", Cause: err, Advice: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
+						return &session.Failure{What: "cannot query the administration port", Cause: err,
+							Advice: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
 					}
 					for i := range unused {
 						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has not decided any request since the broker started"})
@@ -87,7 +88,8 @@ func (e *env) showFindings(found []acl.Finding) error {
 			if f.Other != nil {
 				text += ": " + ops.FormatACL(f.Other)
 			}
-			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n", f.Kind, session.EscapeControls(ops.FormatACL(f.Binding)), session.EscapeControls(text)); err != nil {
+			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n",
+				f.Kind, session.EscapeControls(ops.FormatACL(f.Binding)), session.EscapeControls(text)); err != nil {
 				return err
 			}
 		}

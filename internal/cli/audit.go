@@ -213,7 +213,8 @@ func (s *auditFilter) matches(e *audit.Event) bool {
 		cmp.Or(s.kind, e.Kind) == e.Kind && cmp.Or(s.outcome, e.Outcome) == e.Outcome &&
 		strings.EqualFold(cmp.Or(s.api, e.API), e.API) && strings.EqualFold(cmp.Or(s.operation, e.Operation), e.Operation) &&
 		!e.Time.Before(s.since) && (s.until.IsZero() || e.Time.Before(s.until)) &&
-		(s.topic == "" || s.isTopic(e.Resource) || slices.ContainsFunc(e.Changes, func(c audit.Change) bool { return s.isTopic(withoutPartition(e.API, c.Resource)) }))
+		(s.topic == "" || s.isTopic(e.Resource) ||
+			slices.ContainsFunc(e.Changes, func(c audit.Change) bool { return s.isTopic(withoutPartition(e.API, c.Resource)) }))
 }
 
 func (s *auditFilter) matchesCredential(e *audit.Event) bool {

@@ -110,12 +110,14 @@ func writeManifest(w io.Writer, m *backup.Manifest) error {
 	if m.OperatorKey != "" {
 		fmt.Fprintln(w, "encrypted: a restore needs the key", m.OperatorKey)
 	}
-	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s", ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordUsersLine(m.Users))
+	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s",
+		ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordUsersLine(m.Users))
 	return err
 }
 
 func clusterConfigText(c *backup.ClusterConfig) string {
-	return fmt.Sprintf("%s, %s, %s for all brokers", ops.FormatCount(len(c.ACLs), "ACL"), ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting"))
+	return fmt.Sprintf("%s, %s, %s for all brokers", ops.FormatCount(len(c.ACLs), "ACL"),
+		ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting"))
 }
 
 // passwordUsersLine returns a line that names the users, or "" if there are none.

@@ -130,7 +130,8 @@ func TestRestoreBringsReferencedAndDeletedSchemas(t *testing.T) {
 	from, to := withRegistry(t), withRegistry(t)
 	from.register("unrelated-value", loginSchema)
 	from.register("Payment", paymentSchema)
-	from.askRegistry("POST", "/subjects/Refund/versions", `{"schema":"{\"type\":\"record\",\"name\":\"Refund\",\"fields\":[{\"name\":\"of\",\"type\":\"Payment\"}]}",
+	from.askRegistry("POST", "/subjects/Refund/versions",
+		`{"schema":"{\"type\":\"record\",\"name\":\"Refund\",\"fields\":[{\"name\":\"of\",\"type\":\"Payment\"}]}",
 		"references":[{"name":"Payment","subject":"Payment","version":1}]}`)
 	from.register("events-value", `"int"`)
 	from.run(0, "produce", "events", "--value-schema", "Refund", `{"of":`+payment+`}`)

@@ -26,7 +26,8 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 	from.run(0, "acl", "create", "--deny-principal", "User:guest", "--operation", "All", "--topic", "ord", "--resource-pattern-type", "prefixed")
 	from.run(0, "config", "set", "cluster", "log.retention.ms=3d")
 	from.run(0, "user", "create", "billing", "--generate")
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,14 +44,16 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 		must(client.EndTransaction(t.Context(), end))
 	}
 	transaction(kgo.TryAbort, kgo.StringRecord("aborted"))
-	transaction(kgo.TryCommit, kgo.StringRecord("first"), &kgo.Record{Key: []byte{0xff, 0}, Value: []byte{}, Headers: []kgo.RecordHeader{{Key: "none"}, {Key: "b", Value: []byte{0xfe}}}},
+	transaction(kgo.TryCommit, kgo.StringRecord("first"),
+		&kgo.Record{Key: []byte{0xff, 0}, Value: []byte{}, Headers: []kgo.RecordHeader{{Key: "none"}, {Key: "b", Value: []byte{0xfe}}}},
 		&kgo.Record{Key: []byte("deleted")})
 	admin := kadm.NewClient(client)
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: "orders", At: 3, LeaderEpoch: -1, Metadata: "AgAAAZt2yKgA"}) // behind "first", with a stream time of Kafka Streams
 	must(admin.CommitAllOffsets(t.Context(), "billing", offsets))
-	_, err = admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("billing")}, {Type: "client-id"}},
-		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}})
+	_, err = admin.AlterClientQuotas(t.Context(),
+		[]kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("billing")}, {Type: "client-id"}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}})
 	must(err)
 	from.run(0, "consume", "orders", "--from-beginning", "--read-committed", "--max", "3") // waits for the marker
 
@@ -64,7 +67,8 @@ func TestBackupIsRestoredInAnotherCluster(t *testing.T) {
 
 	// A backup is not signed, so its ACLs are shown, and created only when that is asked for.
 	unconfirmed := to.run(1, "restore", dir, "--execute")
-	for _, want := range []string{"ACL: Deny User:guest All on prefixed", "quota: client-id=<default>,user=billing producer_byte_rate=1000000", "setting: log.retention.ms=", "add --acls"} {
+	for _, want := range []string{"ACL: Deny User:guest All on prefixed",
+		"quota: client-id=<default>,user=billing producer_byte_rate=1000000", "setting: log.retention.ms=", "add --acls"} {
 		to.expect(want, unconfirmed)
 	}
 	to.expect("nothing was changed", to.run(0, "restore", dir, "--acls"))
@@ -137,7 +141,8 @@ func TestBackupNamesAnOpenTransaction(t *testing.T) {
 	broker := brokertest.Start(t)
 	o := newOperator(t, []*brokertest.Broker{broker})
 	o.run(0, "topic", "create", "orders", "-p", "1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute))
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()), kgo.DefaultProduceTopic("orders"),
+		kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,5 +154,6 @@ func TestBackupNamesAnOpenTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.run(0, "produce", "orders", "a", "b")
-	o.expect("orders-0 has an open transaction at offset 0, so the backup may lack the 3 records from there on", o.run(0, "backup", filepath.Join(t.TempDir(), "backup"), "orders"))
+	o.expect("orders-0 has an open transaction at offset 0, so the backup may lack the 3 records from there on",
+		o.run(0, "backup", filepath.Join(t.TempDir(), "backup"), "orders"))
 }

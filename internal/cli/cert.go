@@ -113,7 +113,8 @@ func certCACommand() *command {
 	name := caDefaultName
 	return &command{
 		name: "ca", summary: "Make a certificate authority for development",
-		detail: certDetail + "\nIt writes ca.pem (the certificate that clients and brokers trust), ca.p12 (the same for older Java clients),\nca-key.pem (the key) and password.txt (the password of all PKCS12 stores).",
+		detail: certDetail + "\nIt writes ca.pem (the certificate that clients and brokers trust), " +
+			"ca.p12 (the same for older Java clients),\nca-key.pem (the key) and password.txt (the password of all PKCS12 stores).",
 		flags: func(f *cmdline.FlagSet) {
 			d.addFlags(f)
 			f.String(&name, "name", 0, "NAME", "the authority's common name (default: "+caDefaultName+")")
@@ -217,7 +218,8 @@ func certServerCommand() *command {
 	name := ""
 	return &command{
 		name: "server", args: "HOST...", minArgs: 1, maxArgs: -1, summary: "Make a broker's certificate",
-		detail: certDetail + "\nList every name and address that clients connect to, including the advertised ones. The first HOST is the common name.\nIt writes NAME.pem, NAME.p12 and NAME.properties, which has the lines to add to the broker's server.properties.",
+		detail: certDetail + "\nList every name and address that clients connect to, including the advertised ones. " +
+			"The first HOST is the common name.\nIt writes NAME.pem, NAME.p12 and NAME.properties, which has the lines to add to the broker's server.properties.",
 		flags: func(f *cmdline.FlagSet) {
 			c.addFlags(f)
 			f.String(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
@@ -252,7 +254,10 @@ func certClientCommand() *command {
 	var c certFlags
 	return &command{
 		name: "client", args: "NAME", minArgs: 1, maxArgs: 1, summary: "Make a client's certificate, with configurations for clients of several languages",
-		detail: certDetail + "\nIt writes NAME.pem and NAME.p12, and configurations that connect with it by security.protocol=SSL: NAME.properties for Java and for\n--command-config, NAME-p12.properties for Java before Kafka 3.3, NAME-librdkafka.properties, NAME.go, NAME.py. The broker sees CN=NAME.",
+		detail: certDetail +
+			"\nIt writes NAME.pem and NAME.p12, and configurations that connect with it by security.protocol=SSL: " +
+			"NAME.properties for Java and for\n--command-config, NAME-p12.properties for Java before Kafka 3.3, " +
+			"NAME-librdkafka.properties, NAME.go, NAME.py. The broker sees CN=NAME.",
 		run: func(e *env, args []string) error {
 			if err := checkPlainFileName(args[0]); err != nil {
 				return err

@@ -32,7 +32,8 @@ func readCertificates(path, password string) ([]certificateRow, error) {
 		if err != nil {
 			return err
 		}
-		list = append(list, certificateRow{Alias: alias, Key: key, Subject: subject, Issuer: issuer, Hosts: certificateHosts(c), Expires: c.NotAfter.UTC().Format(time.RFC3339)})
+		list = append(list, certificateRow{Alias: alias, Key: key, Subject: subject, Issuer: issuer,
+			Hosts: certificateHosts(c), Expires: c.NotAfter.UTC().Format(time.RFC3339)})
 		return nil
 	}
 	for _, k := range s.Keys {

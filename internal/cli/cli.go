@@ -11,8 +11,10 @@ import (
 // rootCommand declares the tree of administration commands.
 func rootCommand() *command {
 	return &command{name: "barnabas", sub: []*command{
-		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
-		aclCommand(), userCommand(), quotaCommand(), tokenCommand(), certCommand(), keyCommand(), mirrorCommand(), remoteCommand(), auditCommand(), securityCommand(), applyCommand(), exportCommand(),
+		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(),
+		backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
+		aclCommand(), userCommand(), quotaCommand(), tokenCommand(), certCommand(), keyCommand(), mirrorCommand(),
+		remoteCommand(), auditCommand(), securityCommand(), applyCommand(), exportCommand(),
 		tenantCommand(), profileCommand(),
 	}}
 }
@@ -59,7 +61,8 @@ func (e *env) addGlobalFlags(f *cmdline.FlagSet, otherOutput func(string) error)
 	f.NotEmpty()
 	f.Add("command-config", 'C', "FILE", "properties of the client: security.protocol, sasl.*, ssl.* (BARNABAS_COMMAND_CONFIG)",
 		noted(&e.CommandConfig, &e.Flags.HasLogin))
-	f.Add("as-node", 0, "FILE|env", "connect with the identity of the broker that this server.properties, or this container's environment, configures (BARNABAS_AS_NODE)",
+	f.Add("as-node", 0,
+		"FILE|env", "connect with the identity of the broker that this server.properties, or this container's environment, configures (BARNABAS_AS_NODE)",
 		noted(&e.AsNode, &e.Flags.HasLogin))
 	f.Strings(&e.Properties, "client-property", 'X', "KEY=VALUE", "a property of the client; may be repeated")
 	f.Add("output", 'o', "table|json", "output format", func(s string) error {

@@ -20,7 +20,9 @@ import (
 
 func clusterCommand() *command {
 	return &command{name: "cluster", summary: "plan, show and operate a cluster: brokers, replicas, log directories, APIs, producers", sub: []*command{
-		clusterPlanCommand(), clusterStatusCommand(), clusterQuorumCommand(), clusterCanRestartCommand(), clusterReassignCommand(), clusterDrainCommand(), clusterRemoveCommand(), clusterBalanceCommand(), clusterElectCommand(), clusterFeaturesCommand(), clusterMoveLogsCommand(), clusterRecoverCommand(),
+		clusterPlanCommand(), clusterStatusCommand(), clusterQuorumCommand(), clusterCanRestartCommand(),
+		clusterReassignCommand(), clusterDrainCommand(), clusterRemoveCommand(), clusterBalanceCommand(),
+		clusterElectCommand(), clusterFeaturesCommand(), clusterMoveLogsCommand(), clusterRecoverCommand(),
 		clusterInfoCommand(), clusterBrokersCommand(), clusterLogDirsCommand(), clusterAPIVersionsCommand(), clusterProducersCommand(), clusterHangingCommand(),
 	}}
 }
@@ -71,7 +73,8 @@ func clusterInfoCommand() *command {
 				}
 				return e.show(info, func(w io.Writer) error {
 					fmt.Fprintf(w, "cluster %s  controller %d\n", session.EscapeControls(info.ClusterID), info.Controller)
-					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n", ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
+					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n",
+						ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
 						ops.FormatCount(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
 					if err != nil || len(features) == 0 {
 						return err
@@ -138,7 +141,8 @@ func clusterBrokersCommand() *command {
 				rows := []row{}
 				t := newTable(">ID", "HOST", ">PORT", "RACK", "CONTROLLER", ">LEADS", ">REPLICAS", ">IN SYNC")
 				for _, b := range m.Brokers {
-					r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID, Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
+					r := row{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: "", Controller: b.NodeID == m.ControllerID,
+						Leads: leads[b.NodeID], Replicas: replicas[b.NodeID], InSync: inSync[b.NodeID]}
 					if b.Rack != nil {
 						r.Rack = *b.Rack
 					}
@@ -147,7 +151,8 @@ func clusterBrokersCommand() *command {
 					if r.Controller {
 						controller = "yes"
 					}
-					t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack), session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+					t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack),
+						session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -320,9 +325,11 @@ func clusterProducersCommand() *command {
 						continue
 					}
 					for _, d := range p.ActiveProducers.Sorted() {
-						r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch, LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
+						r := row{Topic: d.Topic, Partition: d.Partition, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+							LastSequence: d.LastSequence, LastTimestamp: d.LastTimestamp, CoordinatorEpoch: d.CoordinatorEpoch, TxnStartOffset: d.CurrentTxnStartOffset}
 						rows = append(rows, r)
-						t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
+						t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch),
+							formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 					}
 				}
 				if len(rows) > 0 || len(errs) == 0 {

@@ -44,7 +44,8 @@ func (a *admin) updateDrainedForTask(ctx context.Context, s *ops.State, task *re
 			return false, err
 		}
 		if !known {
-			fmt.Fprintln(a.env.Stderr, "barnabas: warning: this cluster does not remember drained brokers, and may give them new partitions: drain all brokers that you want to remove in one command")
+			fmt.Fprintln(a.env.Stderr, "barnabas: warning: this cluster does not remember drained brokers, "+
+				"and may give them new partitions: drain all brokers that you want to remove in one command")
 		}
 		changed = known
 	}

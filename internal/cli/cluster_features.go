@@ -26,7 +26,8 @@ type featureChange struct {
 func clusterFeaturesCommand() *command {
 	var execute, latest bool
 	return &command{
-		name: "features", controllers: true, args: "[FEATURE=LEVEL...]", maxArgs: -1, summary: "Show the cluster's features, or raise or lower them after all nodes have been upgraded",
+		name: "features", controllers: true, args: "[FEATURE=LEVEL...]", maxArgs: -1,
+		summary: "Show the cluster's features, or raise or lower them after all nodes have been upgraded",
 		detail: `
 You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Raising
 barnabas.metadata.version prevents that rollback, and needs all nodes to run. Without --execute, the command asks the

@@ -114,14 +114,16 @@ func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) error {
 		if r.Ended {
 			outcome += ": done"
 		}
-		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
+		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset),
+			formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
 	}
 	if err := t.writeTo(w); err != nil || o.execute {
 		return err
 	}
 	next := "add --execute to end them"
 	if first := rows[0]; first.Outcome == "" {
-		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction", first.Partition, first.StartOffset, first.Topic)
+		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction",
+			first.Partition, first.StartOffset, first.Topic)
 	}
 	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", session.EscapeControls(next))
 	return err

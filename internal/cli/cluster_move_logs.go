@@ -95,7 +95,8 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 		}
 	}
 	if free := dirs[to].UsableBytes; free >= 0 && total > free {
-		return nil, &session.Failure{What: to + " has too little disk space", Why: fmt.Sprintf("it would get %s and has %s free", formatSize(total), formatSize(free))}
+		return nil, &session.Failure{What: to + " has too little disk space",
+			Why: fmt.Sprintf("it would get %s and has %s free", formatSize(total), formatSize(free))}
 	}
 	return moves, nil
 }

@@ -302,7 +302,8 @@ func checkDiskSpace(s *ops.State, moves []ops.Move, room map[int32]int64) error 
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(incoming)) {
 		if free, known := room[id]; known && incoming[id] > free {
-			errs = append(errs, &session.Failure{What: fmt.Sprintf("broker %d has too little disk space", id), Why: fmt.Sprintf("it would get %s and has %s free", formatSize(incoming[id]), formatSize(free))})
+			errs = append(errs, &session.Failure{What: fmt.Sprintf("broker %d has too little disk space", id),
+				Why: fmt.Sprintf("it would get %s and has %s free", formatSize(incoming[id]), formatSize(free))})
 		}
 	}
 	return errors.Join(errs...)

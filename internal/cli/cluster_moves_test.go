@@ -20,7 +20,8 @@ func TestRepeatedMovesWaitForWhatIsUnderWay(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "single", "--assignment", "3")
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(o.bootstrap, ",")...), kgo.DefaultProduceTopic("single"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(o.bootstrap, ",")...),
+		kgo.DefaultProduceTopic("single"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,8 +29,10 @@ func TestNewestMetadata(t *testing.T) {
 	t.Cleanup(func() { close(release) })
 
 	// Not by a command, which might ask the late broker to create it.
-	if out, err := inspect.Store(brokers[leader-1]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{
-		{Partition: 0, Brokers: []int32{1, 2}}, {Partition: 1, Brokers: []int32{2, 3}}, {Partition: 2, Brokers: []int32{3, 1}}}}}}); err != nil || out[0].Err != nil {
+	if out, err := inspect.Store(brokers[leader-1]).CreateTopics(t.Context(),
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{
+			{Partition: 0, Brokers: []int32{1, 2}}, {Partition: 1, Brokers: []int32{2, 3}}, {Partition: 2, Brokers: []int32{3, 1}}}}}}); err != nil ||
+		out[0].Err != nil {
 		t.Fatal(err, out)
 	}
 	beginsLate := newOperator(t, []*brokertest.Broker{late})

@@ -67,7 +67,8 @@ ones unchanged. To correct a plan, delete its directory first.`,
 				return err
 			}
 			logDirs := cmp.Or(givenLogDirs, defaultLogDirs)
-			if dirs := cmdline.SplitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
+			if dirs := cmdline.SplitList(logDirs); len(dirs) == 0 ||
+				slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
 				return cmdline.Usagef("--log-dirs must list absolute paths")
 			}
 			dir, err := filepath.Abs(out)
@@ -159,7 +160,8 @@ func (w *planWriter) createCAAndAdminCredentials(dir string, nodes []plannedNode
 	if err != nil {
 		return err
 	}
-	w.common += fmt.Sprintf("# The first start creates the administrator, once. Anyone who reads this line can log in as admin.\nbarnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
+	w.common += fmt.Sprintf("# The first start creates the administrator, once. Anyone who reads this line can log in as admin.\n"+
+		"barnabas.scram.users=SCRAM-SHA-512=[name=%s,iterations=%d,salt=\"%s\",saltedpassword=\"%s\"]\n",
 		adminName, userIterations, base64.StdEncoding.EncodeToString(users[0].Salt), base64.StdEncoding.EncodeToString(users[0].SaltedPassword()))
 	text := fmt.Sprintf(`# The administrator, for --command-config of barnabas and of Kafka's commands.
 bootstrap.servers=%s
@@ -180,7 +182,8 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	if w.secure {
 		// Use the same names as `barnabas cert server barnabas-node HOST`, so that the certificate can be renewed with that
 		// command: a running broker does not reload a certificate with different names.
-		pair, err := w.ca.Issue(tlsconf.DevCertificate{CommonName: nodeName, Hosts: []string{nodeName, n.Host}, Server: true, Client: true, Validity: plannedValidity})
+		pair, err := w.ca.Issue(tlsconf.DevCertificate{CommonName: nodeName, Hosts: []string{nodeName, n.Host},
+			Server: true, Client: true, Validity: plannedValidity})
 		if err != nil {
 			return err
 		}
@@ -231,7 +234,8 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 		return err
 	}
 	if len(before) < 3 {
-		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " + ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
+		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " +
+			ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
 			Advice: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/guides/cluster.md has the steps."}
 	}
 	if w.secure {
@@ -401,7 +405,8 @@ func (w *planWriter) nextSteps() planSteps {
 func (w *planWriter) printSummary(e *env) error {
 	steps := w.nextSteps()
 	if w.size == 2 {
-		fmt.Fprintln(e.Stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+		fmt.Fprintln(e.Stderr,
+			"barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
 	}
 	hasRack := func(n plannedNode) bool { return n.Rack != "" }
 	if rackless := slices.DeleteFunc(slices.Clone(w.nodes), hasRack); len(rackless) > 0 && len(rackless) < len(w.nodes) {

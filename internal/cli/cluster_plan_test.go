@@ -132,12 +132,14 @@ func TestPlanGrowsWithoutChangingFiles(t *testing.T) {
 	}
 	secret := regexp.MustCompile(`barnabas.cluster.secret=.*`)
 	d := after[filepath.Join(dir, "d", "server.properties")]
-	for _, want := range []string{"node.id=4\n", "voters=1@a:9193,2@b:9093,3@c:9093,4@d:9093\n", secret.FindString(before[filepath.Join(dir, "a", "server.properties")]), "security.profile=strict"} {
+	for _, want := range []string{"node.id=4\n", "voters=1@a:9193,2@b:9093,3@c:9093,4@d:9093\n",
+		secret.FindString(before[filepath.Join(dir, "a", "server.properties")]), "security.profile=strict"} {
 		if !strings.Contains(d, want) {
 			t.Errorf("there is no %q in\n%s", want, d)
 		}
 	}
-	if out := plan(t, 0, "--hosts", "a", "--out", dir); !strings.Contains(out, "BOOTSTRAP=a:9192,b:9092,c:9092,d:9092\n") || strings.Contains(out, "topic create") {
+	if out := plan(t, 0, "--hosts", "a", "--out", dir); !strings.Contains(out, "BOOTSTRAP=a:9192,b:9092,c:9092,d:9092\n") ||
+		strings.Contains(out, "topic create") {
 		t.Errorf("the commands of a machine that is replaced:\n%s", out)
 	}
 	// A machine that was removed is no voter for later ones.

@@ -31,7 +31,8 @@ Drained brokers get replicas only if you name them.`,
 			f.Int32(&o.replicas, "replicas", 'r', "N", "new number of replicas per partition")
 			f.String(&o.brokers, "brokers", 0, "1,2,3", "place the replicas only on these brokers")
 			f.NotEmpty()
-			f.String(&o.assignment, "assignment", 0, "1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
+			f.String(&o.assignment, "assignment", 0,
+				"1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
 			f.String(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
 			f.Bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
 			m.addFlags(f)
@@ -294,7 +295,8 @@ func planLeaderDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 			left.Add(t)
 		}
 		if left.Count > 0 {
-			return nil, &session.Failure{What: fmt.Sprintf("cannot move leadership away from broker %d", id), Why: left.AppendLine(nil, "no other replica is in sync")[0]}
+			return nil, &session.Failure{What: fmt.Sprintf("cannot move leadership away from broker %d", id),
+				Why: left.AppendLine(nil, "no other replica is in sync")[0]}
 		}
 	}
 	return p.Moves(), nil
@@ -305,7 +307,8 @@ func clusterBalanceCommand() *command {
 	var leaders, drained bool
 	return &command{
 		name: "balance", summary: "Spread replicas and leaders evenly over all brokers, including new ones",
-		detail: "Without --execute it only shows what it would do. It balances each topic first, then disk usage, then replica counts,\nthen the load (what producers have written in the last hour).\nIt never reduces the number of racks that a partition spans.",
+		detail: "Without --execute it only shows what it would do. It balances each topic first, then disk usage, then replica counts,\n" +
+			"then the load (what producers have written in the last hour).\nIt never reduces the number of racks that a partition spans.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&leaders, "leaders", 0, "balance only the leaders; no data is copied")
 			f.Bool(&drained, "drained", 0, "give replicas to drained brokers again")

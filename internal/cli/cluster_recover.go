@@ -134,7 +134,8 @@ type recovery struct {
 }
 
 func recoveryOf(s *raftstore.Stopped) *recovery {
-	r := &recovery{Node: s.NodeID, ClusterID: s.Image.ClusterID(), Term: s.Term, Entry: s.Index, Voters: s.Voters, Topics: s.Image.TopicCount(), WaitFor: []int32{}}
+	r := &recovery{Node: s.NodeID, ClusterID: s.Image.ClusterID(), Term: s.Term, Entry: s.Index,
+		Voters: s.Voters, Topics: s.Image.TopicCount(), WaitFor: []int32{}}
 	state := s.Image.BucketOwnership().State
 	r.HasObjectStore = state == metadata.BucketClaimed || state == metadata.BucketClaiming
 	if s.Damage != nil {

@@ -65,7 +65,8 @@ func planRemoval(s *ops.State, id int32, earlier []int32) (removePlan, error) {
 	}
 	switch {
 	case held.Count > 0:
-		return plan, &session.Failure{What: what, Why: held.AppendLine(nil, "it has replicas")[0], Advice: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
+		return plan, &session.Failure{What: what, Why: held.AppendLine(nil, "it has replicas")[0],
+			Advice: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
 	case s.IsLive(id):
 		return plan, &session.Failure{What: what, Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}
@@ -77,7 +78,8 @@ func clusterRemoveCommand() *command {
 	var wait time.Duration
 	return &command{
 		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
-		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\nunregistered, and the node remains a voter.",
+		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\n" +
+			"unregistered, and the node remains a voter.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
@@ -134,7 +136,8 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 var errRuns = errors.New("it is running")
 
 func (p *removePlan) writeTo(w io.Writer) error {
-	broker, vote := "broker %d would be unregistered\n", "node %d would leave the metadata quorum (unless its controller is still running): %s left, of which %d must be running\n"
+	broker, vote := "broker %d would be unregistered\n",
+		"node %d would leave the metadata quorum (unless its controller is still running): %s left, of which %d must be running\n"
 	if p.Done {
 		broker, vote = "broker %d is unregistered\n", "node %d leaves the metadata quorum: %s left, of which %d must be running\n"
 	}
@@ -184,7 +187,8 @@ func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 			}
 		}
 	} else if p.Votes {
-		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker), Why: "the voters of this cluster are fixed by controller.quorum.voters",
+		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker),
+			Why:    "the voters of this cluster are fixed by controller.quorum.voters",
 			Advice: "Remove it from there on every controller, and restart them one by one."}
 	}
 	if p.Registered {

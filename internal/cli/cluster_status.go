@@ -74,7 +74,8 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		if b.Address == "" {
 			state = "unknown"
 		}
-		out.Brokers = append(out.Brokers, brokerStatus{ID: b.ID, Address: b.Address, Rack: b.Rack, State: state, Metadata: s.Quorum.Role(b.ID), Leads: leads[b.ID], Replicas: replicas[b.ID], InSync: inSync[b.ID], Drained: slices.Contains(s.Drained, b.ID)})
+		out.Brokers = append(out.Brokers, brokerStatus{ID: b.ID, Address: b.Address, Rack: b.Rack, State: state,
+			Metadata: s.Quorum.Role(b.ID), Leads: leads[b.ID], Replicas: replicas[b.ID], InSync: inSync[b.ID], Drained: slices.Contains(s.Drained, b.ID)})
 	}
 	if q := s.Quorum; q != nil {
 		for _, v := range q.Voters {
@@ -94,8 +95,9 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		}
 	}
 	if s.ReassignmentRate > 0 {
-		out.Notices = append(out.Notices, fmt.Sprintf("In reassignments each broker copies at most %s per second. `barnabas config delete cluster %s` removes the limit",
-			formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
+		out.Notices = append(out.Notices,
+			fmt.Sprintf("In reassignments each broker copies at most %s per second. `barnabas config delete cluster %s` removes the limit",
+				formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
 	}
 	out.Problems = append(out.Problems, internalTopicProblems...)
 	out.permanentProblems += len(internalTopicProblems)
@@ -172,7 +174,8 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 		if b.Drained {
 			state += ", drained"
 		}
-		t.addRow(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state, session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
+		t.addRow(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state,
+			session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
 	}
 	for _, c := range s.Controllers {
 		t.addRow(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")

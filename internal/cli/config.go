@@ -59,7 +59,8 @@ func configDescribeCommand() *command {
 	var all, docs bool
 	var keys []string
 	return &command{
-		name: "describe", controllers: true, args: "TYPE [NAME] [KEY...]", minArgs: 1, maxArgs: -1, summary: "Show the settings that have been set explicitly, or all with --all", detail: configDetail,
+		name: "describe", controllers: true, args: "TYPE [NAME] [KEY...]", minArgs: 1, maxArgs: -1,
+		summary: "Show the settings that have been set explicitly, or all with --all", detail: configDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&all, "all", 'a', "include settings that have their default value")
@@ -120,7 +121,8 @@ func hasExplicitValue(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
 func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
+			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n",
+				c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
 			if err != nil {
 				return err
 			}
@@ -192,7 +194,8 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 func configDeleteCommand() *command {
 	var validateOnly bool
 	return &command{
-		name: "delete", destroys: true, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2, maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
+		name: "delete", destroys: true, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
+		maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")

@@ -24,7 +24,8 @@ func TestConsumeGoesOnAfterItsCoordinatorWasGone(t *testing.T) {
 	}
 	consumers := []*consumer{
 		{args: []string{"consume", "orders", "--group", "ours", "--from-beginning", "-n", "3", "--timeout", "300ms"}},
-		{args: []string{"kafka-console-consumer.sh", "--bootstrap-server", o.bootstrap, "--topic", "orders", "--group", "kafkas", "--from-beginning", "--max-messages", "3",
+		{args: []string{"kafka-console-consumer.sh", "--bootstrap-server", o.bootstrap,
+			"--topic", "orders", "--group", "kafkas", "--from-beginning", "--max-messages", "3",
 			"--consumer-property", "default.api.timeout.ms=300"}},
 	}
 	for _, c := range consumers {

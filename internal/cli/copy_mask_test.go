@@ -15,7 +15,8 @@ func TestCopyLeavesNoMaskedFieldInClear(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{"--mask value.email", []string{`{"email":"a@x"}`, `{"email":["b@x"]}`, `[{"email":{"string":"c@x"}}]`, `{"n":1}`}, 0, "value.email masked in 3 of 4 records"},
+		{"--mask value.email", []string{`{"email":"a@x"}`, `{"email":["b@x"]}`, `[{"email":{"string":"c@x"}}]`, `{"n":1}`},
+			0, "value.email masked in 3 of 4 records"},
 		{"--mask value.emial", []string{`{"email":"a@x"}`}, 1, "has value.emial"},
 		{"--mask value.items[].giftTo", []string{`{"items":[{"giftTo":"a@x"}]}`}, 1, "it lacks value.items[].giftTo, and has value.items.giftTo"},
 		{"--mask value.giftTo", []string{`{"giftTo":"a@x","GiftTo":"b@x"}`, `{"gift_to":"c@x"}`, `{"gift\u0054o":"d@x","giftTo":"e@x"}`}, 0, "masked in 3 of 3"},

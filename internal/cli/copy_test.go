@@ -18,7 +18,8 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 	run := func(code int, text string, args ...string) string {
 		t.Helper()
 		var out bytes.Buffer
-		got := cli.Run(append(args, "--timeout", "1m"), cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
+		got := cli.Run(append(args, "--timeout", "1m"),
+			cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
 		if got != code || !strings.Contains(out.String(), text) {
 			t.Fatalf("%v: exit code %d, want %d with %q:\n%s", args, got, code, text, out.String())
 		}
@@ -52,14 +53,17 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 	run(2, "--to is required", "copy", "orders*", from)
 	run(1, "no topic bills", "copy", "bills", from, to)
 	run(1, "the same cluster", "copy", "orders-eu", from, "--to="+prod.Address())
-	copied := run(0, "orders-eu", "copy", "orders*", from, to, "--groups", "--max", "5", "--since", "-1d", "--mask", "value.email", "--mask", "value.items.name", "--mask", "header.user")
-	for _, want := range []string{"orders-eu           2       10       1", "orders-us           1        0       0", "orders-eu: value.email masked in 9 of 10 records"} {
+	copied := run(0, "orders-eu", "copy", "orders*", from, to,
+		"--groups", "--max", "5", "--since", "-1d", "--mask", "value.email", "--mask", "value.items.name", "--mask", "header.user")
+	for _, want := range []string{"orders-eu           2       10       1",
+		"orders-us           1        0       0", "orders-eu: value.email masked in 9 of 10 records"} {
 		if !strings.Contains(copied, want) {
 			t.Errorf("the result lacks %q:\n%s", want, copied)
 		}
 	}
 	records := run(0, "", "consume", "orders-eu", "--from-beginning", "-e", "-o", "json", "--bootstrap-server="+test.Address())
-	if n := strings.Count(records, "\n"); n != 10 || strings.Contains(records, "example.com") || strings.Contains(records, `\"ann`) || !strings.Contains(records, `\"price\":12`) {
+	if n := strings.Count(records, "\n"); n != 10 || strings.Contains(records, "example.com") ||
+		strings.Contains(records, `\"ann`) || !strings.Contains(records, `\"price\":12`) {
 		t.Errorf("%d records, and these have what was masked, or lack what was not:\n%s", n, records)
 	}
 	// The emails of equal records are equal in the copy.

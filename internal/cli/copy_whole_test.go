@@ -16,7 +16,8 @@ import (
 // copyRun runs a command, and returns its exit code and all that it prints.
 func copyRun(args ...string) (code int, output string) {
 	var out bytes.Buffer
-	code = cli.Run(append(args, "--timeout", "1m"), cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
+	code = cli.Run(append(args, "--timeout", "1m"),
+		cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
 	return code, out.String()
 }
 
@@ -53,7 +54,8 @@ func TestCopyFailsIfTheEndOfAPartitionIsUnknown(t *testing.T) {
 	prod, _ := withRecords(t, "a", "b", "c")
 	prod.AddRule(brokertest.Rule{API: "ListOffsets", Count: 1, Delay: time.Millisecond}) // where it begins
 	prod.AddRule(brokertest.Rule{API: "ListOffsets", Error: "UNKNOWN_SERVER_ERROR"})
-	if code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", brokertest.Start(t).Address()); code != 1 || !strings.Contains(output, "cannot read orders-0") {
+	if code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", brokertest.Start(t).Address()); code != 1 ||
+		!strings.Contains(output, "cannot read orders-0") {
 		t.Errorf("exit code %d: %s", code, output)
 	}
 }

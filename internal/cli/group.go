@@ -87,7 +87,8 @@ func groupDeleteCommand() *command {
 func groupDeleteOffsetsCommand() *command {
 	var topics []string
 	return &command{
-		name: "delete-offsets", destroys: true, args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Delete a group's committed offsets of topics that it no longer reads",
+		name: "delete-offsets", destroys: true, args: "GROUP", minArgs: 1, maxArgs: 1,
+		summary:  "Delete a group's committed offsets of topics that it no longer reads",
 		complete: []string{"group"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")

@@ -52,7 +52,8 @@ func groupResetCommand() *command {
 		},
 		run: func(e *env, args []string) error {
 			if o.CountMethods() != 1 {
-				return cmdline.Usagef("this command needs one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
+				return cmdline.Usagef("this command needs one of --to-earliest, --to-latest, --to-current, " +
+					"--to-offset, --shift-by, --to-datetime, --by-duration and --from-file")
 			}
 			if o.execute && o.dryRun {
 				return cmdline.Usagef("--execute and --dry-run exclude each other")
@@ -105,7 +106,8 @@ func seekTo(o *planning.ResetOptions, where string) error {
 func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics []string, plan planning.ResetOptions, execute bool) error {
 	group := g.ID
 	if len(g.Members) > 0 {
-		return &session.Failure{What: "cannot reset the offsets of group " + group, Why: fmt.Sprintf("it has %s and is %s", ops.FormatCount(len(g.Members), "member"), g.State),
+		return &session.Failure{What: "cannot reset the offsets of group " + group,
+			Why:    fmt.Sprintf("it has %s and is %s", ops.FormatCount(len(g.Members), "member"), g.State),
 			Advice: session.AdviceForCode(kerr.NonEmptyGroup)}
 	}
 	moves, err := planning.PlanReset(ctx, a.Admin, g, topics, plan, e.Stdin)
@@ -113,7 +115,8 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics [
 		return err
 	}
 	if len(moves) == 0 {
-		return &session.Failure{What: "nothing to reset", Why: "group " + group + " has committed no offsets", Advice: "--topic names topics that the group has not read yet."}
+		return &session.Failure{What: "nothing to reset", Why: "group " + group + " has committed no offsets",
+			Advice: "--topic names topics that the group has not read yet."}
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
 	for _, m := range moves {

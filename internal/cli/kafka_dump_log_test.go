@@ -27,7 +27,8 @@ func TestDumpLogPrintsWhatApacheDoes(t *testing.T) {
 		protocol.Record{Key: []byte("k"), Value: []byte("v"), Timestamp: 1000, Headers: []protocol.Header{{Key: []byte("a")}, {Key: []byte("b")}}},
 		protocol.Record{Timestamp: 1001})
 	second := len(log)
-	log = batch(log, protocol.BatchOptions{Producer: &protocol.Producer{ID: 7, Epoch: 1, BaseSequence: 5}}, 102, protocol.Record{Value: []byte("x"), Timestamp: 1002})
+	log = batch(log, protocol.BatchOptions{Producer: &protocol.Producer{ID: 7, Epoch: 1, BaseSequence: 5}},
+		102, protocol.Record{Value: []byte("x"), Timestamp: 1002})
 	log[len(log)-2] ^= 1 // the checksum is wrong now
 	third := len(log)
 	log = protocol.AppendEndTxnBatch(log, 7, 1, 1003, protocol.EndTxnMarker{Commit: true, CoordinatorEpoch: 2})
@@ -80,7 +81,8 @@ func TestDumpLogDecodesRecordsAsApacheDoes(t *testing.T) {
 			continue
 		}
 		out.WriteString(line)
-		if code := cli.Run(strings.Fields(command), cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}); code != 0 {
+		if code := cli.Run(strings.Fields(command),
+			cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}); code != 0 {
 			t.Errorf("%sexit code %d", command, code)
 		}
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 func keyCommand() *command {
-	return &command{name: "key", summary: "create and rotate the keys for encryption at rest", sub: []*command{keyCreateCommand(), keyStatusCommand(), keyRotateCommand()}}
+	return &command{name: "key", summary: "create and rotate the keys for encryption at rest",
+		sub: []*command{keyCreateCommand(), keyStatusCommand(), keyRotateCommand()}}
 }
 
 func keyCreateCommand() *command {
@@ -134,7 +135,8 @@ AlterConfigs on the cluster or the topic.`,
 					}
 					r.From = status.InUse
 					if r.To, err = status.NextKey(); err != nil {
-						return &session.Failure{What: "cannot rotate the key", Why: err.Error(), Advice: "All nodes must run, and have the same first key. `barnabas key status` lists them, and `barnabas cluster remove` removes one that will not come back."}
+						return &session.Failure{What: "cannot rotate the key", Why: err.Error(), Advice: "All nodes must run, " +
+							"and have the same first key. `barnabas key status` lists them, and `barnabas cluster remove` removes one that will not come back."}
 					}
 				}
 				if err := a.RotateKey(ctx, metadata.KeyRotation{Topic: r.Topic, OperatorKey: r.To, ValidateOnly: !r.Executed}); err != nil {
@@ -162,8 +164,9 @@ func (r keyRotation) writeTo(w io.Writer) (err error) {
 	case r.From == "":
 		_, err = fmt.Fprintf(w, "the cluster %s the key %s; no node starts without it\n", uses, r.To)
 	default:
-		_, err = fmt.Fprintf(w, "the cluster %s the key %s instead of %s\nolder backups and copies of data directories still need %[3]s: keep it as long as you keep them\n"+
-			"an object store needs it until `barnabas key status` succeeds\n", uses, r.To, r.From)
+		_, err = fmt.Fprintf(w,
+			"the cluster %s the key %s instead of %s\nolder backups and copies of data directories still need %[3]s: keep it as long as you keep them\n"+
+				"an object store needs it until `barnabas key status` succeeds\n", uses, r.To, r.From)
 	}
 	return err
 }

@@ -114,7 +114,8 @@ func writeVerdict(w io.Writer, v kraft.Verdict) error {
 }
 
 func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
-	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", session.EscapeControls(p.ClusterID), ops.FormatCount(p.Partitions, "partition"), formatNumbers(p.Controllers), session.EscapeControls(p.Features))
+	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", session.EscapeControls(p.ClusterID),
+		ops.FormatCount(p.Partitions, "partition"), formatNumbers(p.Controllers), session.EscapeControls(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
 		t.addRow(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), formatSize(b.DataBytes), formatSize(b.FreeBytes), session.TextOrDash(b.Listeners))

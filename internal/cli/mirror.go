@@ -106,7 +106,8 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			f.String(&m.From, "from", 0, "HOST:PORT,...", "source cluster")
 			f.String(&c.fromConfig, "from-config", 0, "FILE", "client properties with which the brokers log in to the source")
 			f.NotEmpty()
-			f.Strings(&m.Groups, "group", 0, "GROUP", "name or pattern of the groups whose offsets are copied (default: all), or !GROUP to leave some out; may be repeated")
+			f.Strings(&m.Groups, "group", 0,
+				"GROUP", "name or pattern of the groups whose offsets are copied (default: all), or !GROUP to leave some out; may be repeated")
 			f.Strings(&m.Positions, "positions", 0, "TOPIC",
 				"name or pattern of further topics in which programs keep their position, or !TOPIC for one that only has such a name; may be repeated")
 			f.Bool(&c.noGroups, "no-groups", 0, "copy no offsets of groups")

@@ -102,7 +102,8 @@ func TestRollingRestart(t *testing.T) {
 func TestStatusNamesInternalTopicsWithTooFewReplicas(t *testing.T) {
 	controller := peers.HoldAddress(t)
 	common := []string{"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + controller, "offsets.topic.num.partitions=2"}
-	brokers := []*brokertest.Broker{brokertest.Start(t, append(common, "node.id=1", "process.roles=broker,controller", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)...)}
+	brokers := []*brokertest.Broker{brokertest.Start(t,
+		append(common, "node.id=1", "process.roles=broker,controller", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)...)}
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders")
 	o.run(0, "produce", "orders", "hello")
@@ -128,7 +129,8 @@ func TestFromOneNodeToThree(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	configuration := func(node int) (options []string) {
 		own := fmt.Sprint("kafka-", node+1)
-		text := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", node+1), "PLAINTEXT://kafka-1", "PLAINTEXT://"+own, "://:", "://"+own+":", "/var/lib/barnabas", dirs[node],
+		text := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", node+1),
+			"PLAINTEXT://kafka-1", "PLAINTEXT://"+own, "://:", "://"+own+":", "/var/lib/barnabas", dirs[node],
 			"MAKE-YOUR-OWN", "the secret of the cluster of a test").Replace(file)
 		for line := range strings.Lines(strings.ReplaceAll(text, "kafka-", network)) {
 			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {

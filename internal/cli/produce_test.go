@@ -33,7 +33,8 @@ func TestProduceOldRecordsToANewTopic(t *testing.T) {
 	b := brokertest.Start(t, "num.partitions=1")
 	for i := range 5 {
 		var out bytes.Buffer
-		streams := cli.Streams{Stdin: strings.NewReader(`{"value":"x","timestamp":1700000000000}`), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
+		streams := cli.Streams{Stdin: strings.NewReader(`{"value":"x","timestamp":1700000000000}`),
+			Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
 		if code := cli.Run([]string{"produce", "restored-" + string(rune('a'+i)), "--json", "-b", b.Address()}, streams); code != 0 {
 			t.Fatalf("exit code %d: %s", code, out.String())
 		}

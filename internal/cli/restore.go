@@ -138,7 +138,8 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
 	if len(t.rows) > 0 {
 		t.writeTo(&b)
 	}
-	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"), ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
+	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"),
+		ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
 	_, err := io.WriteString(w, b.String()+passwordUsersLine(r.Users))
 	return err
 }

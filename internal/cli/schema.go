@@ -119,8 +119,9 @@ func newestSchemas(ctx context.Context, registry *sr.Client) ([]sr.SubjectSchema
 func schemaShowCommand() *command {
 	var url string
 	return &command{
-		name: "show", args: "SUBJECT[:VERSION]|ID", minArgs: 1, maxArgs: 1, summary: "Print a schema: the newest of a subject, one of its versions, or the one with an id",
-		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url) },
+		name: "show", args: "SUBJECT[:VERSION]|ID", minArgs: 1, maxArgs: 1,
+		summary: "Print a schema: the newest of a subject, one of its versions, or the one with an id",
+		flags:   func(f *cmdline.FlagSet) { addRegistryFlag(f, &url) },
 		run: func(e *env, args []string) error {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				found, err := findSchema(ctx, registry, args[0])
@@ -309,7 +310,8 @@ func setBearerToken(r *http.Request, mechanism sasl.Mechanism) error {
 	return err
 }
 
-var errNoRegistry = &session.Failure{What: "the cluster has no schema registry", Why: "no broker has barnabas.http.listeners for this client", Advice: "--registry or BARNABAS_REGISTRY names another one."}
+var errNoRegistry = &session.Failure{What: "the cluster has no schema registry",
+	Why: "no broker has barnabas.http.listeners for this client", Advice: "--registry or BARNABAS_REGISTRY names another one."}
 
 // registryURLs returns the URLs of the cluster's own registry, from the settings of the brokers. If the client uses TLS, only
 // HTTPS URLs are returned, so that its password is never sent unencrypted.

@@ -67,7 +67,8 @@ func (s *schemaDecoder) decode(r *kgo.Record, part serde.Part) (text json.RawMes
 
 func (s *schemaDecoder) warn(r *kgo.Record, err error) {
 	if !s.warned {
-		fmt.Fprintf(s.e.Stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, session.EscapeControls(err.Error()))
+		fmt.Fprintf(s.e.Stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n",
+			r.Offset, r.Topic, r.Partition, session.EscapeControls(err.Error()))
 	}
 	s.warned = true
 }

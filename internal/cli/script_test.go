@@ -82,7 +82,8 @@ func TestSecureScripts(t *testing.T) {
 			}
 			for _, listener := range []string{"sasl_plaintext", "sasl_ssl"} {
 				options = append(options,
-					"listener.name."+listener+`.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="admin-secret" user_alice="alice-secret";`,
+					"listener.name."+listener+
+						`.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="admin-secret" user_alice="alice-secret";`,
 					"listener.name."+listener+".scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 					"listener.name."+listener+".scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
 			}
@@ -98,9 +99,11 @@ func TestSecureScripts(t *testing.T) {
 			write("admin.properties", properties("admin"))
 			write("alice.properties", properties("alice"))
 			write("node.properties", "node.id=7\nlisteners=SASL_SSL://127.0.0.1:9092\nadvertised.listeners=SASL_SSL://"+inspect.Broker(b).Addresses()["SASL_SSL"]+
-				"\nsecurity.inter.broker.protocol=SASL_SSL\nsasl.mechanism.inter.broker.protocol=PLAIN\nsasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nssl.truststore.location="+trust+
+				"\nsecurity.inter.broker.protocol=SASL_SSL\nsasl.mechanism.inter.broker.protocol=PLAIN\n"+
+				"sasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nssl.truststore.location="+trust+
 				"\nssl.keystore.type=PEM\nssl.keystore.location="+filepath.Join(env.WorkDir, "broker.pem")+
-				"\nlistener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"admin-secret\";\n")
+				"\nlistener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule "+
+				"required username=\"admin\" password=\"admin-secret\";\n")
 			env.Setenv("GORACE", "atexit_sleep_ms=0")
 			return nil
 		},

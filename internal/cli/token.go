@@ -57,7 +57,8 @@ certificate, and not by another token.`,
 				if err != nil {
 					return err
 				}
-				return e.reportDone(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC, "expires: "+formatTimestamp(t.Expires)+", at the latest "+formatTimestamp(t.Max))
+				return e.reportDone(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC,
+					"expires: "+formatTimestamp(t.Expires)+", at the latest "+formatTimestamp(t.Max))
 			})
 		},
 	}
@@ -130,7 +131,8 @@ func (h *tokenHMACSource) find(ctx context.Context, e *env, a *admin, args []str
 		}
 		i := slices.IndexFunc(list, func(t ops.DelegationToken) bool { return t.ID == args[0] })
 		if i < 0 || list[i].HMAC == "" {
-			return nil, &session.Failure{What: "there is no token " + args[0] + ", or you may not see it", Advice: "If you have the token's HMAC, leave out the id and pass the HMAC on standard input with --hmac-stdin."}
+			return nil, &session.Failure{What: "there is no token " + args[0] + ", or you may not see it",
+				Advice: "If you have the token's HMAC, leave out the id and pass the HMAC on standard input with --hmac-stdin."}
 		}
 		text = list[i].HMAC
 	}

@@ -115,7 +115,8 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 		return nil, err
 	}
 	status := summarizeCluster(state)
-	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
+	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers),
+		Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
 	now.Notices = status.Notices
 	now.Moving = status.Moving
 	// The requests below also go to dead brokers that the metadata still names. Each waits for them only briefly.
@@ -258,7 +259,8 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	if s.Moving > 0 {
 		partitions += fmt.Sprintf(", %d being reassigned", s.Moving)
 	}
-	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), partitions)
+	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"),
+		session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), partitions)
 	shown := slices.Concat(s.Problems, s.Notices)
 	shown = shown[:min(len(shown), 5)]
 	for _, p := range shown {

@@ -61,7 +61,8 @@ func topicListCommand() *command {
 					if d.IsInternal && !internal {
 						continue
 					}
-					r := row{Name: d.Topic, ID: ops.FormatTopicID(d.ID), Partitions: len(d.Partitions), ReplicationFactor: d.Partitions.NumReplicas(), Internal: d.IsInternal, Mirror: mirrors[d.Topic]}
+					r := row{Name: d.Topic, ID: ops.FormatTopicID(d.ID), Partitions: len(d.Partitions),
+						ReplicationFactor: d.Partitions.NumReplicas(), Internal: d.IsInternal, Mirror: mirrors[d.Topic]}
 					rows = append(rows, r)
 					t.addRow(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor), textIf(r.Mirror != "", "read-only mirror"))
 				}
@@ -128,7 +129,8 @@ func topicCreateCommand() *command {
 						errs = append(errs, err)
 						continue
 					}
-					results = append(results, result{Name: t.Topic, ID: ops.FormatTopicID(t.TopicID), Created: !o.validateOnly, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor})
+					results = append(results, result{Name: t.Topic, ID: ops.FormatTopicID(t.TopicID), Created: !o.validateOnly,
+						Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor})
 					verb := "created topic "
 					if o.validateOnly {
 						verb = "could create topic "

@@ -78,7 +78,8 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		fmt.Fprintf(w, "  a mirror that takes no writes, in the state %s: see `barnabas mirror describe`\n", session.EscapeControls(string(t.Mirror)))
 	}
 	if r := t.Remote; r != nil {
-		fmt.Fprintf(w, "  %s in the object store (other sizes are local); newest checkpoint: %s\n", formatSize(r.SizeBytes), ops.FormatMetadataSnapshotAge(r.MetadataSnapshotMs))
+		fmt.Fprintf(w, "  %s in the object store (other sizes are local); newest checkpoint: %s\n",
+			formatSize(r.SizeBytes), ops.FormatMetadataSnapshotAge(r.MetadataSnapshotMs))
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		fmt.Fprintf(w, "  %s=%s\n", key, ops.WithReadableUnit(key, session.EscapeControls(t.Configs[key])))
@@ -89,7 +90,8 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		if p.Leader < 0 {
 			leader = "none"
 		}
-		rows.addRow(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas), formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes))
+		rows.addRow(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas),
+			formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes))
 	}
 	return rows.writeTo(w)
 }

@@ -139,7 +139,8 @@ func userPasswordCommand() *command {
 	var keepOld time.Duration
 	return &command{
 		name: "password", args: "USER", minArgs: 1, maxArgs: 1, summary: "Change a user's password",
-		detail: passwordDetail + "\nNew connections need the new password. Existing ones stay open, unless the brokers have\nsecurity.profile=strict or barnabas.sasl.close.on.password.change=true." + keepOldDetail,
+		detail: passwordDetail + "\nNew connections need the new password. Existing ones stay open, unless the brokers have\n" +
+			"security.profile=strict or barnabas.sasl.close.on.password.change=true." + keepOldDetail,
 		flags: func(f *cmdline.FlagSet) {
 			s.addFlags(f, "all of the user's mechanisms")
 			addOldPasswordFlag(f, &keepOld, "keep-old", "keep the old password valid for this long, such as 24h")
@@ -297,7 +298,8 @@ func userDeleteCommand() *command {
 					return err
 				}
 				e.warnOfRemainingTokens(args[0])
-				return e.reportDone(map[string]any{"user": args[0], "mechanisms": gone}, fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))
+				return e.reportDone(map[string]any{"user": args[0], "mechanisms": gone},
+					fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))
 			})
 		},
 	}

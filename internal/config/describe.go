@@ -63,7 +63,8 @@ func (k *Key) isListedWhenUnset() bool {
 // brokers.
 func (k *Key) dynamicOnly() bool {
 	switch k.Name {
-	case "barnabas.drained.brokers", "barnabas.scram.users.used", "barnabas.apply.used", "leader.replication.throttled.rate", "follower.replication.throttled.rate",
+	case "barnabas.drained.brokers", "barnabas.scram.users.used", "barnabas.apply.used",
+		"leader.replication.throttled.rate", "follower.replication.throttled.rate",
 		"replica.alter.log.dirs.io.max.bytes.per.second":
 		return true
 	}

@@ -80,12 +80,14 @@ func compareGolden(t *testing.T, file string, entries []Entry, ownDefault ...str
 
 func TestDescribeBrokerIsApaches(t *testing.T) {
 	c := goldenConfig(t)
-	compareGolden(t, "apache-3.9.2/broker-static.txt", c.DescribeBroker(nil), "log.dir", "advertised.listeners", "group.consumer.migration.policy", "group.share.partition.max.record.locks", "log.message.timestamp.after.max.ms")
+	compareGolden(t, "apache-3.9.2/broker-static.txt", c.DescribeBroker(nil),
+		"log.dir", "advertised.listeners", "group.consumer.migration.policy", "group.share.partition.max.record.locks", "log.message.timestamp.after.max.ms")
 	c, notes := c.WithDynamic(goldenPerBroker, goldenClusterDefault)
 	if len(notes) > 0 {
 		t.Fatal(notes)
 	}
-	compareGolden(t, "apache-3.9.2/broker-dynamic.txt", c.DescribeBroker(nil), "log.dir", "advertised.listeners", "group.consumer.migration.policy", "group.share.partition.max.record.locks", "log.message.timestamp.after.max.ms")
+	compareGolden(t, "apache-3.9.2/broker-dynamic.txt", c.DescribeBroker(nil),
+		"log.dir", "advertised.listeners", "group.consumer.migration.policy", "group.share.partition.max.record.locks", "log.message.timestamp.after.max.ms")
 	compareGolden(t, "apache-3.9.2/broker-default.txt", c.DescribeBrokerDefault(nil))
 	if got := c.DescribeBroker([]string{"log.retention.ms", "nope"}); len(got) != 1 || got[0].Name != "log.retention.ms" {
 		t.Errorf("asked for one key: %v", got)

@@ -8,7 +8,8 @@ import (
 // NotesAlone returns a note for each internal topic whose replication factor is set to more than one. A broker that is
 // alone in its cluster creates these topics with one replica.
 func (c *Config) NotesAlone() (notes []Note) {
-	for _, key := range []string{"offsets.topic.replication.factor", "transaction.state.log.replication.factor", "share.coordinator.state.topic.replication.factor"} {
+	for _, key := range []string{"offsets.topic.replication.factor", "transaction.state.log.replication.factor",
+		"share.coordinator.state.topic.replication.factor"} {
 		if n := c.int64Value(key); n > 1 && c.IsSet(key) {
 			s, _ := c.lookup(key)
 			notes = append(notes, Note{Kind: NoteClamped, Setting: s,

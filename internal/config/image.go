@@ -149,7 +149,8 @@ func (l *loader) containerListeners() (list []imageenv.Listener) {
 // look for one at a path of their own, and do not start without it.
 func (l *loader) checkContainerTrustStores() {
 	if name := l.listenerWithoutTrustStore(); name != "" {
-		l.reject(Setting{File: FromEnvironment}, "listener "+name+" asks for client certificates (ssl.client.auth) and has no trust store, so it would accept those of every CA that "+
-			"this machine trusts. Set ssl.truststore.location, KAFKA_SSL_TRUSTSTORE_FILENAME or KAFKA_TLS_TRUSTSTORE_FILE")
+		l.reject(Setting{File: FromEnvironment},
+			"listener "+name+" asks for client certificates (ssl.client.auth) and has no trust store, so it would accept those of every CA that "+
+				"this machine trusts. Set ssl.truststore.location, KAFKA_SSL_TRUSTSTORE_FILENAME or KAFKA_TLS_TRUSTSTORE_FILE")
 	}
 }

@@ -161,7 +161,8 @@ var composeShapes = []composeShape{
 	{name: "Confluent, old authorizer", environ: "_AUTHORIZER_CLASS_NAME=kafka.security.auth.SimpleAclAuthorizer"},
 	{name: "Confluent, authorizer of a plug-in", environ: "_AUTHORIZER_CLASS_NAME=com.example.Authorizer", rejection: "cannot run the class"},
 	{name: "Confluent, its own variables", environ: "CONFLUENT_METRICS_ENABLE=true", warning: "CONFLUENT_METRICS_ENABLE: unknown variable"},
-	{name: "misspelt key", environ: "_SSL_KEYSTORE_PASWORD=s3cret", warning: "KAFKA_SSL_KEYSTORE_PASWORD: unknown variable; it has no effect. Did you mean the key ssl.keystore.password?"},
+	{name: "misspelt key", environ: "_SSL_KEYSTORE_PASWORD=s3cret",
+		warning: "KAFKA_SSL_KEYSTORE_PASWORD: unknown variable; it has no effect. Did you mean the key ssl.keystore.password?"},
 	{name: "Apache, one of three combined nodes", environ: apacheQuorum + `_PROCESS_ROLES=broker,controller
 		_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
 		_ADVERTISED_LISTENERS=PLAINTEXT://one:19092
@@ -176,10 +177,12 @@ var composeShapes = []composeShape{
 	{name: "Bitnami, aliases", environ: bitnamiPlaintext + "_MAX_MESSAGE_BYTES=2000000\n_NUM_PARTITIONS=2", want: "message.max.bytes=2000000\nnum.partitions=2"},
 	{name: "Bitnami's alias for another image", environ: "_LOGS_DIRS=/other", want: "log.dirs=", warning: "KAFKA_LOGS_DIRS: has no effect"},
 	{name: "Bitnami, no voters", environ: bitnamiPlaintext, want: "controller.quorum.voters=0@localhost:9093"},
-	{name: "Bitnami, initial controllers", environ: bitnamiPlaintext + "_INITIAL_CONTROLLERS=0@a:9093:AAAA,1@b:9093:BBBB", want: "controller.quorum.voters=0@a:9093,1@b:9093"},
+	{name: "Bitnami, initial controllers", environ: bitnamiPlaintext + "_INITIAL_CONTROLLERS=0@a:9093:AAAA,1@b:9093:BBBB",
+		want: "controller.quorum.voters=0@a:9093,1@b:9093"},
 	{name: "Bitnami, controller that joins", environ: bitnamiPlaintext + "CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=other:9093", want: "controller.quorum.voters="},
 	{name: "Bitnami, JKS in certs", environ: bitnamiClientTLS + "_CERTIFICATE_PASSWORD_FILE=/run/secrets/p",
-		files: containerFiles{"/opt/bitnami/kafka/config/certs/kafka.keystore.jks": "", "/bitnami/kafka/config/certs/kafka.truststore.jks": "", "/run/secrets/p": "s3cret\n"},
+		files: containerFiles{"/opt/bitnami/kafka/config/certs/kafka.keystore.jks": "",
+			"/bitnami/kafka/config/certs/kafka.truststore.jks": "", "/run/secrets/p": "s3cret\n"},
 		want: `ssl.keystore.location=/opt/bitnami/kafka/config/certs/kafka.keystore.jks
 		ssl.truststore.location=/bitnami/kafka/config/certs/kafka.truststore.jks
 		ssl.keystore.password=s3cret
@@ -202,8 +205,9 @@ var composeShapes = []composeShape{
 		listener.name.controller.sasl.enabled.mechanisms=PLAIN
 		listener.name.controller.plain.sasl.jaas.config=` + plainEntry + ` username="controller_user" password="s3cret3" "user_controller_user"="s3cret3";
 		barnabas.scram.users=SCRAM-SHA-256=[name="user",password="s3cret,2"]<newline>SCRAM-SHA-256=[name="shop",password="s3cret"]`},
-	{name: "Bitnami, mounted JAAS file", environ: bitnamiSASL, files: containerFiles{"/opt/bitnami/kafka/config/kafka_jaas.conf": "KafkaServer { " + plainEntry + "; };"},
-		want: "jaas=/opt/bitnami/kafka/config/kafka_jaas.conf\nsasl.enabled.mechanisms=PLAIN\nlistener.name.client.plain.sasl.jaas.config="},
+	{name: "Bitnami, mounted JAAS file", environ: bitnamiSASL,
+		files: containerFiles{"/opt/bitnami/kafka/config/kafka_jaas.conf": "KafkaServer { " + plainEntry + "; };"},
+		want:  "jaas=/opt/bitnami/kafka/config/kafka_jaas.conf\nsasl.enabled.mechanisms=PLAIN\nlistener.name.client.plain.sasl.jaas.config="},
 	{name: "Bitnami, JAAS file that its script writes",
 		environ: bitnamiSASL + "_CLIENT_PASSWORDS=s3cret\n_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf",
 		want:    "jaas=\nlistener.name.client.plain.sasl.jaas.config=" + plainEntry + ` "user_user"="s3cret";`},
@@ -211,7 +215,8 @@ var composeShapes = []composeShape{
 		want: "advertised.listeners=\noffsets.topic.replication.factor=1\ntopics=a:2:1:0;b:1:3:1;", warning: `"c" is not created`},
 	{name: "a directory of declarations", environ: "_BARNABAS_APPLY_FILES=/more.yaml", files: containerFiles{"/etc/barnabas/apply.d/a.yaml": ""},
 		want: "barnabas.apply.files=/more.yaml,/etc/barnabas/apply.d"},
-	{name: "wurstmeister, host name from a command", environ: confluentZooKeeper + "HOSTNAME_COMMAND=hostname", rejection: "HOSTNAME_COMMAND: Barnabas runs no commands"},
+	{name: "wurstmeister, host name from a command", environ: confluentZooKeeper + "HOSTNAME_COMMAND=hostname",
+		rejection: "HOSTNAME_COMMAND: Barnabas runs no commands"},
 }
 
 func TestShapesOfComposeFiles(t *testing.T) {
@@ -235,25 +240,31 @@ var closedShapes = []composeShape{
 	{name: "Bitnami's users and one key with its prefix for another image",
 		environ: confluentSASL + "_OPTS=-Djava.security.auth.login.config=/jaas.conf\n_CLIENT_PASSWORDS=s3cret\nCFG_NUM_PARTITIONS=2",
 		want:    "barnabas.scram.users=\nlistener.name.sasl_plaintext.plain.sasl.jaas.config=", warning: "KAFKA_CLIENT_PASSWORDS: has no effect"},
-	{name: "grant that Bitnami ignores", environ: bitnamiPlaintext + "_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true", rejection: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: most variables"},
+	{name: "grant that Bitnami ignores", environ: bitnamiPlaintext + "_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true",
+		rejection: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: most variables"},
 	{name: "grant that Confluent ignores", environ: confluentSASL + "CFG_SUPER_USERS=User:ANONYMOUS", rejection: "KAFKA_CFG_SUPER_USERS: most variables"},
-	{name: "listener that Confluent ignores", environ: confluentSASL + "CFG_LISTENERS=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", rejection: "KAFKA_CFG_LISTENERS: most variables"},
+	{name: "listener that Confluent ignores", environ: confluentSASL + "CFG_LISTENERS=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093",
+		rejection: "KAFKA_CFG_LISTENERS: most variables"},
 	{name: "exemption that Confluent ignores", environ: confluentTLS + "_SSL_TRUSTSTORE_FILENAME=ca.jks\n_TLS_SSL_CLIENT_AUTH=none", files: secretFiles,
 		want: "listener.name.ssl.ssl.client.auth=", warning: "KAFKA_TLS_SSL_CLIENT_AUTH: has no effect"},
 	{name: "grant in both forms", environ: bitnamiPlaintext + "CFG_SUPER_USERS=User:a\n_SUPER_USERS=User:a"},
 	{name: "variables beside Bitnami's file", environ: "CFG_AUTHORIZER_CLASS_NAME=",
 		files: containerFiles{"/bitnami/kafka/config/server.properties": "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"},
 		want:  "authorizer.class.name=kafka.security.authorizer.AclAuthorizer", warning: "KAFKA_CFG_AUTHORIZER_CLASS_NAME: has no effect"},
-	{name: "file in a directory of choice", environ: "_MOUNTED_CONF_DIR=/config", files: containerFiles{"/config/server.properties": "broker.rack=a"}, want: "broker.rack=a"},
+	{name: "file in a directory of choice", environ: "_MOUNTED_CONF_DIR=/config",
+		files: containerFiles{"/config/server.properties": "broker.rack=a"}, want: "broker.rack=a"},
 	{name: "file that cannot be read", files: containerFiles{"/mnt/shared/config/server.properties": unreadable}, rejection: "permission denied"},
-	{name: "file that wurstmeister edits", environ: confluentZooKeeper, files: containerFiles{"/opt/kafka/config/server.properties": ""}, rejection: "/opt/kafka/config/server.properties"},
-	{name: "file that Bitnami edits", files: containerFiles{"/opt/bitnami/kafka/config/server.properties": ""}, rejection: "/opt/bitnami/kafka/config/server.properties"},
+	{name: "file that wurstmeister edits", environ: confluentZooKeeper,
+		files: containerFiles{"/opt/kafka/config/server.properties": ""}, rejection: "/opt/kafka/config/server.properties"},
+	{name: "file that Bitnami edits", files: containerFiles{"/opt/bitnami/kafka/config/server.properties": ""},
+		rejection: "/opt/bitnami/kafka/config/server.properties"},
 	{name: "script", files: containerFiles{"/docker-entrypoint-initdb.d/acls.sh": ""}, rejection: "acls.sh: Barnabas runs no scripts"},
 	{name: "second key in a value", environ: "_BROKER_RACK=a<newline>ssl.key.password=s3cret", rejection: "KAFKA_BROKER_RACK: the value has several lines"},
 	{name: "client certificates and no trust store", environ: confluentTLS, files: secretFiles, rejection: "has no trust store"},
 	{name: "JVM property from a file", environ: "_OPTS_FILE=/opts", files: containerFiles{"/opts": "-Docsp.enable=true"}, rejection: "ocsp.enable"},
 	{name: "Bitnami's stores and only aliases", environ: "_LISTENERS=SSL://:9093\n_INTER_BROKER_LISTENER_NAME=SSL",
-		files: containerFiles{"/bitnami/kafka/config/certs/kafka.keystore.jks": "", "/bitnami/kafka/config/certs/kafka.truststore.jks": ""}, want: "ssl.client.auth=required"},
+		files: containerFiles{"/bitnami/kafka/config/certs/kafka.keystore.jks": "", "/bitnami/kafka/config/certs/kafka.truststore.jks": ""},
+		want:  "ssl.client.auth=required"},
 }
 
 func TestImageIsNoMoreOpenThanOtherImages(t *testing.T) {

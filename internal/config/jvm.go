@@ -29,7 +29,8 @@ func jvmPropertyRejectionReason(name, value string) string {
 	switch name {
 	case "com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP", "ocsp.enable":
 		if isOn {
-			return "Barnabas neither fetches revocation lists nor uses OCSP, so revoked certificates would be accepted; it reads lists from the files in barnabas.tls.crl.files"
+			return "Barnabas neither fetches revocation lists nor uses OCSP, so revoked certificates would be accepted; " +
+				"it reads lists from the files in barnabas.tls.crl.files"
 		}
 	case "zookeeper.ssl.crl", "zookeeper.ssl.ocsp":
 		if isOn {

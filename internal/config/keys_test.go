@@ -79,7 +79,8 @@ func keysSource(declared [ScopeClientMetrics + 1][]*Key) []byte {
 func structLiteral(v reflect.Value) string {
 	var fields []string
 	for i := range v.NumField() {
-		value := strings.NewReplacer("[]config.synonym", "[]synonym", "config.synonym{name:", "{name: ", " factor:", " factor: ").Replace(fmt.Sprintf("%#v", v.Field(i)))
+		value := strings.NewReplacer("[]config.synonym", "[]synonym", "config.synonym{name:", "{name: ",
+			" factor:", " factor: ").Replace(fmt.Sprintf("%#v", v.Field(i)))
 		if v.Field(i).Kind() == reflect.Struct {
 			value = v.Field(i).Type().Name() + structLiteral(v.Field(i))
 		}

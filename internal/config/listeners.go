@@ -202,7 +202,8 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 		}
 	}
 	if port, twice := findDuplicatePort(bound); twice {
-		fail("listeners", "each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address, %d appears twice", port)
+		fail("listeners",
+			"each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address, %d appears twice", port)
 	}
 	if !r.readProtocols(bound) {
 		return nil
@@ -389,7 +390,8 @@ func (r *listenerRules) checkAdvertisedHosts(list Listeners, key string) {
 			continue
 		}
 		if key == "listeners" {
-			r.fail(key, "%s binds 0.0.0.0, which clients cannot connect to: leave the host empty (%s://:%d) to bind all interfaces, or set advertised.listeners to a routable address",
+			r.fail(key, "%s binds 0.0.0.0, which clients cannot connect to: leave the host empty (%s://:%d) to bind all interfaces, "+
+				"or set advertised.listeners to a routable address",
 				l.Name, l.Name, l.Port)
 		} else {
 			r.fail(key, "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address")

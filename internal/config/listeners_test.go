@@ -41,10 +41,14 @@ func TestSettingsThatApacheRejectsAtStart(t *testing.T) {
 		{"two ids", "node.id=1\nbroker.id=2", "node.id", "same as broker.id"},
 		{"unknown role", "process.roles=king", "process.roles", "broker, controller"},
 		{"role twice", "process.roles=broker,broker\nnode.id=1\ncontroller.quorum.voters=2@h:1", "process.roles", "twice"},
-		{"roles without id", "process.roles=broker,controller\ncontroller.quorum.voters=1@h:1\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093", "node.id", "required"},
-		{"roles without voters", "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093", "controller.quorum.voters", "must be set"},
-		{"control plane in KRaft", kraft + "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontrol.plane.listener.name=PLAINTEXT", "control.plane.listener.name", ""},
-		{"controller not among its voters", strings.Replace(kraft, "1@h", "2@h", 1) + "listeners=PLAINTEXT://:9092,CONTROLLER://:9093", "controller.quorum.voters", "must be among"},
+		{"roles without id", "process.roles=broker,controller\ncontroller.quorum.voters=1@h:1\ncontroller.listener.names=CONTROLLER\n" +
+			"listeners=PLAINTEXT://:9092,CONTROLLER://:9093", "node.id", "required"},
+		{"roles without voters", "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n" +
+			"listeners=PLAINTEXT://:9092,CONTROLLER://:9093", "controller.quorum.voters", "must be set"},
+		{"control plane in KRaft",
+			kraft + "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontrol.plane.listener.name=PLAINTEXT", "control.plane.listener.name", ""},
+		{"controller not among its voters",
+			strings.Replace(kraft, "1@h", "2@h", 1) + "listeners=PLAINTEXT://:9092,CONTROLLER://:9093", "controller.quorum.voters", "must be among"},
 		{"controller without names", "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@h:1", "controller.listener.names", "at least one"},
 		{"controller name not bound", kraft, "controller.listener.names", "not among"},
 		{"voters unparseable", strings.Replace(kraft, "1@h:9093", "h:9093", 1), "controller.quorum.voters", "{id}@{host}:{port}"},
@@ -54,7 +58,8 @@ func TestSettingsThatApacheRejectsAtStart(t *testing.T) {
 		{"fetch wait past lag", "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms", "replica.lag.time.max.ms"},
 		{"no classic groups", "group.coordinator.rebalance.protocols=consumer", "group.coordinator.rebalance.protocols", "classic"},
 		{"TLS, for now", "listeners=SSL://:9093\nsecurity.inter.broker.protocol=SSL", "listeners", "so it cannot be opened"},
-		{"a third-party authorizer", "authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer", "authorizer.class.name", "cannot run the class"},
+		{"a third-party authorizer", "authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer",
+			"authorizer.class.name", "cannot run the class"},
 		{"tiered storage", "remote.log.storage.system.enable=true", "remote.log.storage.system.enable", "needs barnabas.remote.storage.url"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -84,7 +89,8 @@ func TestListenersAsKafkaWritesThem(t *testing.T) {
 		t.Fatalf("%+v", b.Listeners)
 	}
 	for i, want := range []Listener{
-		{Name: "INTERNAL", Host: "10.0.0.1", Port: 9092, AdvertisedHost: "broker-1", AdvertisedPort: 9092, Advertised: true, InterBroker: true, MaxConnections: -1, MaxCreateRate: -1},
+		{Name: "INTERNAL", Host: "10.0.0.1", Port: 9092, AdvertisedHost: "broker-1", AdvertisedPort: 9092,
+			Advertised: true, InterBroker: true, MaxConnections: -1, MaxCreateRate: -1},
 		{Name: "EXTERNAL", Host: "::", Port: 9093, AdvertisedHost: "2001:db8::1", AdvertisedPort: 19093, Advertised: true, MaxConnections: 5, MaxCreateRate: -1},
 		{Name: "TLS-9094", AdvertisedPort: 0, Advertised: true, MaxConnections: -1, MaxCreateRate: -1},
 	} {

@@ -75,7 +75,8 @@ func TestBadValuesAreAllNamedWithPlaceReasonAndAllowedValues(t *testing.T) {
 	for i, want := range []string{
 		"server.properties:1: num.io.threads=0: Value must be at least 1 (allowed: [1,...])",
 		"server.properties:2: log.segment.bytes=1g: Not a number of type INT (allowed: [14,...])",
-		"command line: compression.type=rar: String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer (allowed: [uncompressed, zstd, lz4, snappy, gzip, producer])",
+		"command line: compression.type=rar: String must be one of: uncompressed, zstd, lz4, snappy, " +
+			"gzip, producer (allowed: [uncompressed, zstd, lz4, snappy, gzip, producer])",
 	} {
 		if ps[i].Error() != want {
 			t.Errorf("%d: %s", i, ps[i])
@@ -106,7 +107,8 @@ func TestAllProblemsAreNamedAtOnce(t *testing.T) {
 }
 
 func TestZooKeeperConnectCanBeUnset(t *testing.T) {
-	if z := mustLoad(t, "broker.id=3\nzookeeper.connect=localhost:2181/kafka\n").Broker().ZooKeeper; z.Connect != "localhost:2181/kafka" || z.ConnectionTimeout != 18*time.Second {
+	if z := mustLoad(t, "broker.id=3\nzookeeper.connect=localhost:2181/kafka\n").Broker().ZooKeeper; z.Connect != "localhost:2181/kafka" ||
+		z.ConnectionTimeout != 18*time.Second {
 		t.Errorf("%+v", z)
 	}
 	if c := mustLoad(t, "broker.id=3\nzookeeper.connect=localhost:2181\n", "zookeeper.connect=").Broker(); c.NodeID != 3 || c.ZooKeeper.Connect != "" {
@@ -128,7 +130,8 @@ func TestRemovedKeyIsNamedWithWhatToDo(t *testing.T) {
 
 func TestHeartbeatsMustBeMoreOftenThanSessionsEnd(t *testing.T) {
 	for _, kind := range []string{"consumer", "share", "streams"} {
-		_, err := loadText(t, strings.ReplaceAll("group.KIND.min.session.timeout.ms=9000\ngroup.KIND.session.timeout.ms=9000\ngroup.KIND.heartbeat.interval.ms=9000\n", "KIND", kind))
+		_, err := loadText(t,
+			strings.ReplaceAll("group.KIND.min.session.timeout.ms=9000\ngroup.KIND.session.timeout.ms=9000\ngroup.KIND.heartbeat.interval.ms=9000\n", "KIND", kind))
 		if err == nil || !strings.Contains(err.Error(), "heartbeat.interval.ms=9000: must be less than group."+kind+".session.timeout.ms") {
 			t.Errorf("%s: %v", kind, err)
 		}

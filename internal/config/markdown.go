@@ -14,9 +14,13 @@ func Markdown() []byte {
 		title string
 		intro string
 	}{
-		{ScopeBroker, "Broker keys", "Set in `server.properties` or by `--override`. Those whose column \"change\" is not read-only can be altered while the broker runs: `cluster-wide` for one broker or for all, `per-broker` for one broker."},
-		{ScopeTopic, "Topic keys", "Set when a topic is created, or altered at any time. A key that a topic does not set has the value of the first key under \"broker key\" that is set."},
-		{ScopeGroup, "Group keys", "Altered for one group at a time. A key that a group does not set has the value of the broker key with the same name and the prefix `group.`."},
+		{ScopeBroker, "Broker keys",
+			"Set in `server.properties` or by `--override`. Those whose column \"change\" is not read-only can be altered " +
+				"while the broker runs: `cluster-wide` for one broker or for all, `per-broker` for one broker."},
+		{ScopeTopic, "Topic keys",
+			"Set when a topic is created, or altered at any time. A key that a topic does not set has the value of the first key under \"broker key\" that is set."},
+		{ScopeGroup, "Group keys",
+			"Altered for one group at a time. A key that a group does not set has the value of the broker key with the same name and the prefix `group.`."},
 		{ScopeClientMetrics, "Client metrics keys", "Altered for one subscription at a time (KIP-714)."},
 	} {
 		fmt.Fprintf(&b, "## %s\n\n%s\n", scope.title, scope.intro)

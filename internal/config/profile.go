@@ -85,7 +85,8 @@ func (c *Config) Weaknesses() []Weakness {
 		}
 	}
 	if host, _, err := net.SplitHostPort(c.broker.AdminListener); err == nil && !isLoopback(host) && !c.broker.AdminProbesOnly {
-		add(false, "barnabas.admin.listener", "the administration port has no authentication and is open to other machines; barnabas.admin.probes.only limits it to health probes, and barnabas.metrics.listener serves metrics with authentication")
+		add(false, "barnabas.admin.listener", "the administration port has no authentication and is open to other machines; "+
+			"barnabas.admin.probes.only limits it to health probes, and barnabas.metrics.listener serves metrics with authentication")
 	}
 	return list
 }
@@ -126,7 +127,8 @@ func (c *Config) reportControllerWeaknesses(add func(local bool, key, format str
 	case Plaintext:
 		add(local, key, "without it every program that reaches the controller listener %s can read and change all metadata", l.Name)
 	case SaslPlaintext:
-		add(local, key, "without it the controller listener %s does not encrypt: all metadata can be read and changed in transit, and with PLAIN so can the nodes' passwords", l.Name)
+		add(local, key, "without it the controller listener %s does not encrypt: "+
+			"all metadata can be read and changed in transit, and with PLAIN so can the nodes' passwords", l.Name)
 	}
 }
 

@@ -95,11 +95,14 @@ func TestStrictProfileCoversControllers(t *testing.T) {
 		{"certificates", "SSL", []string{voters}, ""},
 		{"any host name", "SSL", []string{voters, "listener.name.controller.ssl.endpoint.identification.algorithm="}, "certificate on listener CONTROLLER"},
 		{"TLS without certificates", "SSL", []string{voters, "listener.name.controller.ssl.client.auth=none"}, "does not require a certificate"},
-		{"a node alone, which brokers may join", "PLAINTEXT", []string{"controller.quorum.voters=1@kafka-1:9095"}, "every program that reaches the controller listener"},
+		{"a node alone, which brokers may join",
+			"PLAINTEXT", []string{"controller.quorum.voters=1@kafka-1:9095"}, "every program that reaches the controller listener"},
 		{"a node alone without the listener", "PLAINTEXT", []string{"process.roles=", "controller.listener.names=", "listeners=SSL://:9093"}, ""},
-		{"a broker that sends its password in clear", "SASL_PLAINTEXT", []string{voters, "process.roles=broker", "node.id=3", "listeners=SSL://:9093"}, "CONTROLLER does not encrypt"},
+		{"a broker that sends its password in clear",
+			"SASL_PLAINTEXT", []string{voters, "process.roles=broker", "node.id=3", "listeners=SSL://:9093"}, "CONTROLLER does not encrypt"},
 	} {
-		overrides := append([]string{"process.roles=broker,controller", "node.id=1", "controller.listener.names=CONTROLLER", "listeners=SSL://:9093,CONTROLLER://:9095",
+		overrides := append([]string{"process.roles=broker,controller", "node.id=1",
+			"controller.listener.names=CONTROLLER", "listeners=SSL://:9093,CONTROLLER://:9095",
 			"listener.security.protocol.map=SSL:SSL,CONTROLLER:" + tt.protocol}, tt.overrides...)
 		list := weaknesses(t, overrides...)
 		if (tt.text == "" && len(list) > 0) || (tt.text != "" && (len(list) != 1 || !strings.Contains(list[0].Text, tt.text))) {

@@ -88,7 +88,8 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 		return nil, &Problem{Setting: c.static["config.providers"], Reason: "provider " + alias + " has no " + key}
 	}
 	if !c.JVMAllows(providerProperty, s.Value) {
-		return nil, &Problem{Setting: s, Reason: "is not among the provider classes allowed by the JVM property " + providerProperty, Allowed: c.JVMProperty(providerProperty)}
+		return nil, &Problem{Setting: s, Reason: "is not among the provider classes allowed by the JVM property " + providerProperty,
+			Allowed: c.JVMProperty(providerProperty)}
 	}
 	param := func(name string) string { return c.static["config.providers."+alias+".param."+name].Value }
 	paths := SplitCSV(param("allowed.paths"))

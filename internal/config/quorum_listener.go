@@ -54,7 +54,8 @@ func (l *loader) checkControllersReachable() {
 	}
 	voters := c.list("controller.quorum.voters")
 	if len(voters) == 0 {
-		l.failKey("controller.quorum.bootstrap.servers", "names controllers, but this node has no controller listener. Name all controllers in controller.quorum.voters instead, this node among them, or set process.roles")
+		l.failKey("controller.quorum.bootstrap.servers", "names controllers, but this node has no controller listener. "+
+			"Name all controllers in controller.quorum.voters instead, this node among them, or set process.roles")
 		return
 	}
 	id, others, port := c.nodeID(), false, 0
@@ -72,7 +73,8 @@ func (l *loader) checkControllersReachable() {
 		l.failKey("controller.quorum.voters", "names other nodes: node.id must say which of them this one is")
 	case c.isImplicitNonVoter():
 	case c.text("barnabas.cluster.secret") == "":
-		l.failKey("controller.quorum.voters", "names other nodes, and barnabas.cluster.secret is not set. Give all nodes the same secret (`openssl rand -hex 32` generates one), or name a controller listener in controller.listener.names")
+		l.failKey("controller.quorum.voters", "names other nodes, and barnabas.cluster.secret is not set. "+
+			"Give all nodes the same secret (`openssl rand -hex 32` generates one), or name a controller listener in controller.listener.names")
 	default:
 		if bound, err := parseEndpoints(c.listenersValue()); err == nil && len(bound) == 1 && bound[0].port == port {
 			l.failKey("controller.quorum.voters", "gives this node port %d, where clients connect. Controllers need a port of their own, such as 9093", port)

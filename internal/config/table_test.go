@@ -149,7 +149,8 @@ func TestMistakesInKeysFileAreNamed(t *testing.T) {
 	if tables, err := parseKeys(keysFile); err != nil || len(tables[ScopeBroker]) < 400 {
 		t.Fatalf("%d keys of brokers, %v", len(tables[ScopeBroker]), err)
 	}
-	const good = `{"broker":[{"name":"a.ms","type":"INT","default":"1","valid":"[1,...]","importance":"LOW","internal":false,"dynamic":"read-only","section":"Log","doc":"A."}]}`
+	const good = `{"broker":[{"name":"a.ms","type":"INT","default":"1","valid":"[1,...]","importance":"LOW",` +
+		`"internal":false,"dynamic":"read-only","section":"Log","doc":"A."}]}`
 	if _, err := parseKeys([]byte(good)); err != nil {
 		t.Fatal(err)
 	}

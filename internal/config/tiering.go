@@ -153,7 +153,8 @@ func (t topicView) copyLagProblem(prefix, unit string) string {
 }
 
 func (t topicView) readOnlyProblem(unit string) string {
-	if local := t.int64Value("local.retention." + unit); !t.boolValue("remote.log.copy.disable") || local == sameAsTotal || local == t.int64Value("retention."+unit) {
+	if local := t.int64Value("local.retention." + unit); !t.boolValue("remote.log.copy.disable") ||
+		local == sameAsTotal || local == t.int64Value("retention."+unit) {
 		return ""
 	}
 	return fmt.Sprintf("When `remote.log.copy.disable` is set to true, the `local.retention.%s` and `retention.%[1]s` must be set to the identical value "+
@@ -165,7 +166,8 @@ func (c *Config) tieringDefaultsProblem() string {
 	parsed := *c
 	parsed.parseDefaults()
 	t := topicView{c: &parsed}
-	return cmp.Or(t.localRetentionProblem("log.", "ms"), t.localRetentionProblem("log.", "bytes"), t.copyLagProblem("log.", "ms"), t.copyLagProblem("log.", "bytes"))
+	return cmp.Or(t.localRetentionProblem("log.", "ms"), t.localRetentionProblem("log.", "bytes"),
+		t.copyLagProblem("log.", "ms"), t.copyLagProblem("log.", "bytes"))
 }
 
 // validateTieringChange checks the rules that need the name of a topic or its present settings.

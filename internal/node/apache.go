@@ -43,7 +43,8 @@ const findOutTimeout = 5 * time.Second
 // The controllers may be in the middle of their replacement, which can still be undone. So detectApacheControllers does not count a
 // Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
 // the metadata directory shows, and Barnabas has replaced them since.
-func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir string, asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
+func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir string,
+	asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
 		return nil, false, nil

@@ -56,7 +56,8 @@ func TestNewBrokerWaitsForAControllerThatIsStarting(t *testing.T) {
 	if id, err := startingController(t, protocol.ErrUnsupportedVersion).awaitClusterID(t.Context(), logger); id != "the-cluster" || err != nil {
 		t.Errorf("id %q, error %v", id, err)
 	}
-	if _, err := startingController(t, protocol.ErrClusterAuthorizationFailed).awaitClusterID(t.Context(), logger); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
+	if _, err := startingController(t, protocol.ErrClusterAuthorizationFailed).awaitClusterID(t.Context(),
+		logger); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
 		t.Errorf("a rejection ends the wait with %v", err)
 	}
 }

@@ -54,9 +54,11 @@ func (c *controllers) config(t *testing.T, i int, user string) *config.Config {
 		"process.roles=controller", fmt.Sprintf("node.id=%d", i+1), "log.dirs=" + c.dirs[i],
 		"controller.listener.names=CONTROLLER", "listeners=CONTROLLER://" + c.addresses[i], "controller.quorum.voters=" + strings.Join(voters, ","),
 		"listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT", "sasl.mechanism.controller.protocol=PLAIN", "sasl.enabled.mechanisms=PLAIN",
-		fmt.Sprintf(`listener.name.controller.plain.sasl.jaas.config=%s required username="%s" password="%s" user_node="node" user_alice="alice" user_helper="helper";`,
+		fmt.Sprintf(`listener.name.controller.plain.sasl.jaas.config=%s required username="%s" `+
+			`password="%s" user_node="node" user_alice="alice" user_helper="helper";`,
 			plainModule, user, user),
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node", "barnabas.admin.listener=", "controller.quorum.election.timeout.ms=200",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node",
+		"barnabas.admin.listener=", "controller.quorum.election.timeout.ms=200",
 	}, c.more...)})
 	if err != nil {
 		t.Fatal(err)
@@ -208,7 +210,8 @@ func TestControllerLetsClusterActionIn(t *testing.T) {
 	createACL(t, s, mayActForCluster("User:helper"))
 	helper := c.eventuallyConnects(t, 0, "helper")
 	c.denies(t, 0, "alice")
-	if out, err := s.Store().DeleteACLs(t.Context(), []acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}}); err != nil || len(out[0].Deleted) != 1 {
+	if out, err := s.Store().DeleteACLs(t.Context(),
+		[]acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}}); err != nil || len(out[0].Deleted) != 1 {
 		t.Fatal(err, out)
 	}
 	wantClosed(t, helper)

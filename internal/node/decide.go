@@ -164,8 +164,10 @@ func (d *Decisions) IsSelf(v config.Voter) bool {
 }
 
 var (
-	errNoTokenListener = errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
-	errNoLogin         = errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
+	errNoTokenListener = errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: " +
+		"name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
+	errNoLogin = errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in " +
+		"barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
 )
 
 // checkHTTPLogins rejects each HTTP listener at which no client could log in.

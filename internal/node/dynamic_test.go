@@ -17,12 +17,14 @@ import (
 // them, so no other package has to be notified of a change.
 var readAtUse = []string{
 	"errors.deadletterqueue.auto.create.topics.enable", "errors.deadletterqueue.topic.name.prefix",
-	"barnabas.shutdown.wait.ms", "log.message.downconversion.enable", "min.insync.replicas", "transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",
+	"barnabas.shutdown.wait.ms", "log.message.downconversion.enable", "min.insync.replicas",
+	"transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",
 	// The connection limits take them over with every alteration; broker tests that.
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "barnabas.reassignment.bytes.per.second", "barnabas.catch.up.gently",
 	"barnabas.balance", "barnabas.balance.replace.after.ms", // by balance.Balancer, at each step
 	"unclean.leader.election.enable", "barnabas.drained.brokers", tenant.RulesKey, // by the controller, in the metadata
-	"remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms", "remote.log.manager.copy.max.bytes.per.second", "remote.log.manager.fetch.max.bytes.per.second",
+	"remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
+	"remote.log.manager.copy.max.bytes.per.second", "remote.log.manager.fetch.max.bytes.per.second",
 	"group.consumer.assignment.interval.ms", "group.share.assignment.interval.ms", "group.streams.assignment.interval.ms", // by the coordinator
 	"num.replica.fetchers",      // by the fetchers, after each response
 	"metric.reporters",          // by cruisecontrol.Reporter, at each step
@@ -44,7 +46,8 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close(ctx)
-	if out, err := s.store.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}}); err != nil || out[0].Err != nil {
+	if out, err := s.store.CreateTopics(ctx,
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}}); err != nil || out[0].Err != nil {
 		t.Fatal(err, out)
 	}
 	inForce := func() string {
@@ -55,12 +58,17 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 	read := func() string {
 		c := s.broker.Config()
 		stored := s.store.Image().Config(metadata.BrokerResource, "")
-		return fmt.Sprint(c.Broker().Tiering, c.Broker().CruiseControl, c.GroupSettings(nil)) + fmt.Sprintf("%s %+v %+v %+v %+v %d %t", stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey]+stored[tenant.RulesKey], c.Broker().Network, c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
+		return fmt.Sprint(c.Broker().Tiering, c.Broker().CruiseControl, c.GroupSettings(nil)) +
+			fmt.Sprintf("%s %+v %+v %+v %+v %d %t",
+				stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey]+stored[tenant.RulesKey], c.Broker().Network,
+				c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
 	}
 	values := map[string]string{
-		"compression.gzip.level": "5", "compression.lz4.level": "5", "compression.type": "zstd", "log.cleanup.policy": "compact", "log.message.timestamp.type": "LogAppendTime",
+		"compression.gzip.level": "5", "compression.lz4.level": "5", "compression.type": "zstd",
+		"log.cleanup.policy": "compact", "log.message.timestamp.type": "LogAppendTime",
 		"log.retention.bytes": "1000000", "log.retention.ms": "1000000", "log.flush.interval.ms": "1000", "log.roll.ms": "1000000", "log.roll.jitter.ms": "1000",
-		"max.connections.per.ip.overrides": "127.0.0.1:5", "errors.deadletterqueue.topic.name.prefix": "dead.", "barnabas.drained.brokers": "7", "barnabas.durable": "on",
+		"max.connections.per.ip.overrides": "127.0.0.1:5", "errors.deadletterqueue.topic.name.prefix": "dead.",
+		"barnabas.drained.brokers": "7", "barnabas.durable": "on",
 		"log.local.retention.bytes": "1000", "log.local.retention.ms": "1000", "log.remote.copy.lag.bytes": "1000",
 		metadata.UsedScramSeedsKey: "v1", tenant.RulesKey: "shop. max.topics=1", "metric.reporters": config.CruiseControlReporter,
 	}

@@ -68,7 +68,8 @@ func (n *Node) startEncryption(ctx context.Context) error {
 	n.logger.Info("the cluster has a key for encryption at rest", "key", store.Image().OperatorKey())
 	value, isSet := store.Image().Config(metadata.BrokerResource, "")[metadata.EncryptionKey]
 	if isDefault && isSet && !metadata.IsTrue(value) {
-		n.logger.Warn("new topics are not encrypted: the cluster's dynamic setting overrides barnabas.encryption=true", "do", "barnabas config set cluster barnabas.encryption=true")
+		n.logger.Warn("new topics are not encrypted: the cluster's dynamic setting overrides barnabas.encryption=true",
+			"do", "barnabas config set cluster barnabas.encryption=true")
 	}
 	if !isDefault || isSet {
 		return nil

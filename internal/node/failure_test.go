@@ -20,7 +20,8 @@ import (
 // A broker that cannot write its metadata reports that to the program that runs it, and can be closed.
 func TestLostMetadataDirectoryIsReported(t *testing.T) {
 	meta := t.TempDir()
-	c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + t.TempDir(), "metadata.log.dir=" + meta, "barnabas.admin.listener="}})
+	c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0",
+		"log.dirs=" + t.TempDir(), "metadata.log.dir=" + meta, "barnabas.admin.listener="}})
 	if err != nil {
 		t.Fatal(err)
 	}

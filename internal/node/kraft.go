@@ -48,8 +48,9 @@ func (n *Node) importKRaft(ctx context.Context, c *config.Config, dir string, re
 		return nil, err
 	}
 	if n.cluster == nil && slices.ContainsFunc(m.Voters, func(id int32) bool { return id != n.logs.NodeID() }) {
-		return nil, fmt.Errorf("the metadata of Apache Kafka in %s was kept by the nodes %d, but node %d is now the only controller, and its copy may lack the newest changes. "+
-			"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, n.logs.NodeID())
+		return nil, fmt.Errorf(
+			"the metadata of Apache Kafka in %s was kept by the nodes %d, but node %d is now the only controller, and its copy may lack the newest changes. "+
+				"Name all controllers in controller.quorum.voters, and start them together", dir, m.Voters, n.logs.NodeID())
 	}
 	if err := errors.Join(checkFeatureLevels(m.Records), checkNoTieredTopics(m.Records)); err != nil {
 		return nil, err
@@ -77,7 +78,8 @@ func checkFeatureLevels(records []metadata.Record) error {
 		}
 		for _, f := range broker.SupportedFeatures() {
 			if f.Name == feature.Name && (feature.Level < f.Min || feature.Level > f.Max) {
-				return fmt.Errorf("the cluster of Apache Kafka has %s at level %d, and this program supports the levels %d to %d. Nothing is converted", f.Name, feature.Level, f.Min, f.Max)
+				return fmt.Errorf("the cluster of Apache Kafka has %s at level %d, and this program supports the levels %d to %d. Nothing is converted",
+					f.Name, feature.Level, f.Min, f.Max)
 			}
 		}
 	}
@@ -156,7 +158,8 @@ func checkNoNewerApacheElection(dir string, origin raftstore.Position, read func
 	if err != nil || m == nil || m.Epoch <= origin.Epoch {
 		return nil // a log that cannot be read is no reason to give up the store
 	}
-	return fmt.Errorf("a controller of Apache Kafka has run in %s since the metadata was taken over: its log has reached epoch %d, and the store began at epoch %d. "+
+	return fmt.Errorf("a controller of Apache Kafka has run in %s since the metadata was taken over: "+
+		"its log has reached epoch %d, and the store began at epoch %d. "+
 		"To take the metadata over again, remove %s on all controllers. To keep the store as it is, move %s away",
 		dir, m.Epoch, origin.Epoch, raftstore.DirName, kraftimport.DirName)
 }

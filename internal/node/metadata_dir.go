@@ -54,7 +54,8 @@ func MetadataDir(c *config.Config) (string, error) {
 		return "", fmt.Errorf("the metadata store %s is missing, but there is one in %s. %s Start with metadata.log.dir=%s, or move the directory %s from there",
 			filepath.Join(configured, raftstore.DirName), strings.Join(found, " and "), effect, found[0], raftstore.DirName)
 	case len(noted) > 0:
-		return "", fmt.Errorf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. To begin a new cluster, remove %s from all log.dirs",
+		return "", fmt.Errorf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. "+
+			"To begin a new cluster, remove %s from all log.dirs",
 			filepath.Join(noted[0], raftstore.DirName), effect, log.MetaPropertiesName)
 	}
 	return configured, nil
@@ -65,8 +66,10 @@ func MetadataDir(c *config.Config) (string, error) {
 type ApacheDirError struct{ Dir string }
 
 func (e *ApacheDirError) Error() string {
-	return fmt.Sprintf("%s holds the data of an Apache Kafka cluster, which is converted only on request: there is no way back, because Apache Kafka cannot use the directory afterwards. "+
-		"To convert it, stop all nodes of the cluster, copy their data directories, and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
+	return fmt.Sprintf("%s holds the data of an Apache Kafka cluster, which is converted only on request: "+
+		"there is no way back, because Apache Kafka cannot use the directory afterwards. "+
+		"To convert it, stop all nodes of the cluster, copy their data directories, "+
+		"and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
 }
 
 // checkApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas

@@ -116,12 +116,15 @@ func (f followedPosition) check(p raftstore.Peer) error {
 	case !p.InCluster:
 		return errForming
 	case f.clusterID != "" && p.ClusterID != f.clusterID:
-		return fmt.Errorf("the controllers belong to cluster %s, and this broker to cluster %s. Start them with the data directories of Apache Kafka's controllers", p.ClusterID, f.clusterID)
+		return fmt.Errorf("the controllers belong to cluster %s, and this broker to cluster %s. "+
+			"Start them with the data directories of Apache Kafka's controllers", p.ClusterID, f.clusterID)
 	case p.Origin == nil:
-		return errors.New("the controllers have begun a cluster without the metadata log of Apache Kafka. Start them with the data directories of Apache Kafka's controllers")
+		return errors.New("the controllers have begun a cluster without the metadata log of Apache Kafka. " +
+			"Start them with the data directories of Apache Kafka's controllers")
 	case p.Origin.Epoch < f.Epoch || p.Origin.End < f.End:
-		return fmt.Errorf("the controllers have taken over Apache Kafka's metadata log up to offset %d of epoch %d, and this broker has seen offset %d of epoch %d committed: "+
-			"changes are missing. Start the controllers with their newest data directories", p.Origin.End, p.Origin.Epoch, f.End, f.Epoch)
+		return fmt.Errorf(
+			"the controllers have taken over Apache Kafka's metadata log up to offset %d of epoch %d, and this broker has seen offset %d of epoch %d committed: "+
+				"changes are missing. Start the controllers with their newest data directories", p.Origin.End, p.Origin.Epoch, f.End, f.Epoch)
 	}
 	return nil
 }
@@ -312,7 +315,8 @@ func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftsto
 		return nil, errors.Join(err, embedded.Close())
 	}
 	m.moved = true
-	m.logger.Info("the metadata has moved: this broker follows the controllers of Barnabas", "version", m.Image().Version(), "took", time.Since(began).Round(time.Millisecond).String())
+	m.logger.Info("the metadata has moved: this broker follows the controllers of Barnabas",
+		"version", m.Image().Version(), "took", time.Since(began).Round(time.Millisecond).String())
 	return embedded, nil
 }
 

@@ -31,13 +31,15 @@ func apacheNodes(t *testing.T) (controller, broker *config.Config) {
 			t.Fatal(err)
 		}
 		c, err := config.Load(config.Options{Overrides: append(settings, fmt.Sprint("node.id=", id), "log.dirs="+dir, "barnabas.admin.listener=",
-			"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "controller.quorum.voters=1@"+socket.Addr().String())})
+			"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+			"controller.quorum.voters=1@"+socket.Addr().String())})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
-	return node(1, "process.roles=controller", "listeners=CONTROLLER://"+socket.Addr().String()), node(2, "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
+	return node(1, "process.roles=controller", "listeners=CONTROLLER://"+socket.Addr().String()),
+		node(2, "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
 }
 
 func dataDir(c *config.Config) string { return c.Broker().LogDirs[0] }
@@ -80,7 +82,8 @@ func TestConvertedBrokerRejectsControllersWithoutTheMetadata(t *testing.T) {
 func TestStoreOfAnUnfinishedMoveIsDiscarded(t *testing.T) {
 	controller, broker := apacheNodes(t)
 	dir := dataDir(broker)
-	left, err := raftstore.Open(t.Context(), raftstore.Options{Dir: filepath.Join(dir, raftstore.DirName), NodeID: 2, DirectoryID: protocol.NewUUID(), ClusterID: apacheClusterID})
+	left, err := raftstore.Open(t.Context(),
+		raftstore.Options{Dir: filepath.Join(dir, raftstore.DirName), NodeID: 2, DirectoryID: protocol.NewUUID(), ClusterID: apacheClusterID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +137,8 @@ func TestUnsupportedFeatureLevelIsNotImported(t *testing.T) {
 
 func TestTieredTopicIsNotImported(t *testing.T) {
 	controller, _ := apacheNodes(t)
-	tiered := &metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "old"}, Name: "remote.storage.enable", Value: new("true")}
+	tiered := &metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "old"},
+		Name: "remote.storage.enable", Value: new("true")}
 	_, err := mustImport(t, controller).importKRaft(t.Context(), controller, "dir", func() (*kraftimport.Metadata, error) {
 		return &kraftimport.Metadata{Records: []metadata.Record{tiered}}, nil
 	})

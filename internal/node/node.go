@@ -189,7 +189,8 @@ func (n *Node) NodeID() int32 { return n.logs.NodeID() }
 // other broker can join, they include the replication factors that can never be reached.
 func Notes(c *config.Config) []config.Note {
 	notes := config.Collapse(c.Notes())
-	if b := c.Broker(); b.ZooKeeper.Connect != "" || b.Metadata.NoController || slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Controller }) {
+	if b := c.Broker(); b.ZooKeeper.Connect != "" || b.Metadata.NoController ||
+		slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Controller }) {
 		return notes
 	}
 	return append(notes, c.NotesAlone()...)

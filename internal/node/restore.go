@@ -56,7 +56,8 @@ func (r *Restore) CheckEmpty() error {
 		}
 		for _, e := range entries {
 			if name := e.Name(); name == log.MetaPropertiesName || (e.IsDir() && name != restoreDirName && name != "lost+found") {
-				return fmt.Errorf("%s is not empty, it has %s: a restore overwrites nothing. Stop all nodes and move their data away, or start this node if it is restored already", dir, name)
+				return fmt.Errorf("%s is not empty, it has %s: a restore overwrites nothing. "+
+					"Stop all nodes and move their data away, or start this node if it is restored already", dir, name)
 			}
 		}
 	}

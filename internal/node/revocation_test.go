@@ -79,11 +79,13 @@ var httpListenerNames = []string{"HTTPS", "CONSOLE", "METRICS"}
 const firstPassword = "the first password"
 
 func plainLoginOf(listener, user string) string {
-	return fmt.Sprintf(`listener.name.%s.plain.sasl.jaas.config=%s required username=%q password=%[4]q user_alice=%[4]q user_bob=%[4]q;`, listener, plainModule, user, firstPassword)
+	return fmt.Sprintf(`listener.name.%s.plain.sasl.jaas.config=%s required username=%q password=%[4]q user_alice=%[4]q user_bob=%[4]q;`,
+		listener, plainModule, user, firstPassword)
 }
 
 func scramLoginOf(listener, user string) string {
-	return fmt.Sprintf(`listener.name.%s.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;`, listener, user, firstPassword)
+	return fmt.Sprintf(`listener.name.%s.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule `+
+		`required username=%q password=%q;`, listener, user, firstPassword)
 }
 
 func (n *tlsNode) config(more ...string) *config.Config {
@@ -184,7 +186,8 @@ func TestRevocationOnEveryListener(t *testing.T) {
 	}
 	jar := orPanic(cookiejar.New(nil))
 	token := regexp.MustCompile(`name="token" value="([^"]+)"`).FindStringSubmatch(n.web(thief, jar, "CONSOLE", "GET", "/login", "", ""))[1]
-	n.web(thief, jar, "CONSOLE", "POST", "/login", "application/x-www-form-urlencoded", url.Values{"token": {token}, "user": {"alice"}, "password": {firstPassword}}.Encode())
+	n.web(thief, jar, "CONSOLE", "POST", "/login", "application/x-www-form-urlencoded",
+		url.Values{"token": {token}, "user": {"alice"}, "password": {firstPassword}}.Encode())
 	hasSession := func() bool { return strings.Contains(n.web(owner, jar, "CONSOLE", "GET", "/", "", ""), "/logout") }
 	if !hasConsumer() || !hasSession() {
 		t.Fatalf("before the revocation: consumer %t, session %t", hasConsumer(), hasSession())
@@ -225,8 +228,10 @@ func TestRevocationOnEveryListener(t *testing.T) {
 func TestPasswordChangeClosesConnections(t *testing.T) {
 	t.Parallel()
 	const scram = "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512"
-	n := startTLSNode(t, "listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL", plainLoginOf("controller", "alice"), scramLoginOf("controller", "alice"),
-		fmt.Sprintf("barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=%[1]s];SCRAM-SHA-512=[name=bob,password=%[1]s];SCRAM-SHA-512=[name=carol,password=%[1]s]", firstPassword))
+	n := startTLSNode(t, "listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL",
+		plainLoginOf("controller", "alice"), scramLoginOf("controller", "alice"),
+		fmt.Sprintf("barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=%[1]s];SCRAM-SHA-512=[name=bob,"+
+			"password=%[1]s];SCRAM-SHA-512=[name=carol,password=%[1]s]", firstPassword))
 	open := map[string]net.Conn{
 		"changed SCRAM": n.connect("SASL_SSL", scram),
 		"deleted SCRAM": n.connect("SASL_SSL", scram, scramLoginOf("sasl_ssl", "bob")),

@@ -47,7 +47,8 @@ func Run(ctx context.Context, o Options) error {
 	if c.Broker().ZooKeeper.Connect != "" {
 		name, started = fmt.Sprintf("[KafkaServer id=%d]", n.NodeID()), "started"
 	} else if n.Broker() != nil { // the Testcontainers libraries wait for the following log line
-		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", n.NodeID())) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
+		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.",
+			n.NodeID())) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	}
 	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String()) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	for _, line := range n.pathAndAddressLines(listeners) {
@@ -63,7 +64,8 @@ func Run(ctx context.Context, o Options) error {
 	select {
 	case <-ctx.Done():
 	case failure = <-n.Failed():
-		logger.Error("Shutdown broker because its data directories or its metadata store have failed", "err", failure) //nolint:sloglint // Begins like Apache Kafka's line.
+		logger.Error("Shutdown broker because its data directories or its metadata store have failed",
+			"err", failure) //nolint:sloglint // Begins like Apache Kafka's line.
 	}
 	notifySystemd("STOPPING=1")          // only updates the status that systemd shows
 	logger.Info(name + " shutting down") //nolint:sloglint // Apache Kafka's line, which scripts wait for.

@@ -151,10 +151,12 @@ func checkNoLocalMetadata(b *config.Broker) error {
 	for _, dir := range append(slices.Clone(b.LogDirs), b.MetadataLogDir) {
 		p, err := log.ReadMetaProperties(log.OS{}, dir)
 		if hasStore(dir) || (err == nil && p.MetadataDir != "") {
-			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
+			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, "+
+				"as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}
 		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka rejects this too
-			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): the partition metadata in ZooKeeper is out of date or belongs to another cluster. "+
+			return fmt.Errorf("zookeeper.connect is set, but %s belongs to a cluster of Apache Kafka without ZooKeeper (KRaft): "+
+				"the partition metadata in ZooKeeper is out of date or belongs to another cluster. "+
 				"Remove zookeeper.connect, and start with --import to convert the directory", dir)
 		}
 	}

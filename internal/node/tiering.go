@@ -20,7 +20,8 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 		n.logger.Warn("the cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
 	n.objects = objects
-	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Cluster: tieringCluster{n}, Logs: n.logs, Settings: n.tieringSettings,
+	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store,
+		Cluster: tieringCluster{n}, Logs: n.logs, Settings: n.tieringSettings,
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	image := n.store.Image()

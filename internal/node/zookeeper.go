@@ -41,7 +41,8 @@ func zooKeeperOptions(c *config.Config, logger *slog.Logger) (zkstore.Options, e
 		return zkstore.Options{}, err
 	}
 	if b.ZooKeeper.SetACL && login == nil && !hasCertificate {
-		return zkstore.Options{}, errors.New("zookeeper.set.acl=true: znodes can be protected only if the broker logs in to ZooKeeper, with a Client section in the JAAS file or with a TLS client certificate")
+		return zkstore.Options{}, errors.New("zookeeper.set.acl=true: znodes can be protected only if the broker logs in to ZooKeeper, " +
+			"with a Client section in the JAAS file or with a TLS client certificate")
 	}
 	return zkstore.Options{
 		Connect: b.ZooKeeper.Connect, SessionTimeout: b.ZooKeeper.SessionTimeout, ConnectTimeout: b.ZooKeeper.ConnectionTimeout,
@@ -84,7 +85,8 @@ func allocateZooKeeperBrokerID(ctx context.Context, c *config.Config, logger *sl
 }
 
 // openZooKeeper opens the store on the ensemble that zookeeper.connect names.
-func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker], decisions controller.Options, logger *slog.Logger) error {
+func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *atomic.Pointer[broker.Broker],
+	decisions controller.Options, logger *slog.Logger) error {
 	b := c.Broker()
 	options, err := zooKeeperOptions(c, logger)
 	if err != nil {
@@ -109,12 +111,14 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 			err, options.NodeID, empty.ClusterID, strings.Join(missing, " "))
 	}
 	if err != nil {
-		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, which needs no ZooKeeper, start with --override zookeeper.connect=)",
+		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, "+
+			"which needs no ZooKeeper, start with --override zookeeper.connect=)",
 			err, b.ZooKeeper.Connect)
 	}
 	if count := n.logs.Count(); count > 0 && opened.Image().TopicCount() == 0 {
-		return errors.Join(fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
-			count, b.ZooKeeper.Connect), opened.Close())
+		return errors.Join(
+			fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
+				count, b.ZooKeeper.Connect), opened.Close())
 	}
 	n.store = opened
 	return nil

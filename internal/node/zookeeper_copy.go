@@ -107,7 +107,8 @@ func parseZooKeeperSnapshot(data []byte) (*ZooKeeperSnapshot, error) {
 	if !ok {
 		return nil, errors.New("it names no cluster")
 	}
-	return &ZooKeeperSnapshot{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
+	return &ZooKeeperSnapshot{TimeMs: int64(binary.BigEndian.Uint64(body[4:])),
+		ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
 }
 
 // checkNotStale returns an error if the data directories are newer than the snapshot. That happens if the cluster kept running on

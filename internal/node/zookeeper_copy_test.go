@@ -20,7 +20,8 @@ func TestDamagedCopyOfZooKeeperIsRejected(t *testing.T) {
 	}
 	draft, id := metadata.NewDraft(metadata.EmptyImage()), protocol.NewUUID()
 	for _, r := range []metadata.Record{&metadata.ClusterIDRecord{ClusterID: "cluster"}, &metadata.TopicRecord{Name: "orders", ID: id},
-		&metadata.PartitionsRecord{TopicID: id, Partitions: []*metadata.Partition{{Replicas: []int32{1, 2}, ISR: []int32{2}, Leader: 2, LeaderEpoch: 7, PartitionEpoch: 9}}}} {
+		&metadata.PartitionsRecord{TopicID: id,
+			Partitions: []*metadata.Partition{{Replicas: []int32{1, 2}, ISR: []int32{2}, Leader: 2, LeaderEpoch: 7, PartitionEpoch: 9}}}} {
 		if err := draft.Apply(r); err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +38,8 @@ func TestDamagedCopyOfZooKeeperIsRejected(t *testing.T) {
 	if err != nil || copied.ClusterID != "cluster" || copied.ControllerEpoch != 3 || copied.TimeMs != 1000 || len(copied.Records) != 2 {
 		t.Fatalf("%+v, %v", copied, err)
 	}
-	if p := copied.Records[1].(*metadata.PartitionsRecord).Partitions[0]; p.Leader != metadata.NoLeader || p.LeaderEpoch != 8 || p.PartitionEpoch != 10 || len(p.ISR) != 1 {
+	if p := copied.Records[1].(*metadata.PartitionsRecord).Partitions[0]; p.Leader != metadata.NoLeader ||
+		p.LeaderEpoch != 8 || p.PartitionEpoch != 10 || len(p.ISR) != 1 {
 		t.Errorf("the partition begins with %+v", p)
 	}
 	data, err := os.ReadFile(path)

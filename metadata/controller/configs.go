@@ -24,7 +24,8 @@ func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.Inc
 }
 
 // alterEach executes the alterations of a request. A resource that appears twice in the request is not altered.
-func alterEach[A any](alterations []A, validateOnly bool, resourceOf func(A) metadata.ConfigResource, alter func(A) ([]metadata.Record, error)) ([]metadata.Record, []metadata.ConfigResult) {
+func alterEach[A any](alterations []A, validateOnly bool, resourceOf func(A) metadata.ConfigResource,
+	alter func(A) ([]metadata.Record, error)) ([]metadata.Record, []metadata.ConfigResult) {
 	asked := map[metadata.ConfigResource]int{}
 	for _, a := range alterations {
 		asked[resourceOf(a)]++

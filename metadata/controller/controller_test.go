@@ -145,8 +145,9 @@ func TestFailedReplicaDoesNotLead(t *testing.T) {
 	join := func(broker, member int32) error {
 		t.Helper()
 		p := image.Topic("t").Partitions[0]
-		records, results, err := c.AlterPartition(image, metadata.AlterPartition{Broker: broker, Epoch: 1, Partitions: []metadata.ISRChange{{TopicID: protocol.UUID{3},
-			LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: []metadata.ISRMember{{Broker: broker, Epoch: 1}, {Broker: member, Epoch: 1}}}}})
+		records, results, err := c.AlterPartition(image,
+			metadata.AlterPartition{Broker: broker, Epoch: 1, Partitions: []metadata.ISRChange{{TopicID: protocol.UUID{3},
+				LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: []metadata.ISRMember{{Broker: broker, Epoch: 1}, {Broker: member, Epoch: 1}}}}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,8 @@ import (
 // newUncleanCluster has a partition that allows unclean elections, and of which only its leader, broker 1, is in sync.
 func newUncleanCluster(t *testing.T) *stopCluster {
 	c, yes := newStopCluster(t, []int32{1, 2, 3}, []int32{1}, 0), "true"
-	c.apply(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"}, Name: "unclean.leader.election.enable", Value: &yes})
+	c.apply(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"},
+		Name: "unclean.leader.election.enable", Value: &yes})
 	return c
 }
 

@@ -47,7 +47,8 @@ func TestLongSettingIsRejectedAndCanBeDeleted(t *testing.T) {
 
 func TestLongNamesAreNotStored(t *testing.T) {
 	c, image, long := New(Options{}), metadata.EmptyImage(), strings.Repeat("a", protocol.MaxStringBytes+1)
-	_, acls := c.CreateACLs(image, []metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:" + long, Host: "*", Operation: 3, Permission: 3}})
+	_, acls := c.CreateACLs(image,
+		[]metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:" + long, Host: "*", Operation: 3, Permission: 3}})
 	_, users := c.AlterUserScramCredentials(image, nil, []metadata.ScramUpsertion{{User: long, Mechanism: metadata.ScramSHA256,
 		Iterations: 4096, Salt: make([]byte, 16), SaltedPassword: make([]byte, 32)}})
 	_, quotas := c.AlterClientQuotas(image, []metadata.QuotaAlteration{{Entity: []metadata.QuotaComponent{{Type: "user", Name: &long}},

@@ -160,7 +160,8 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 // checkMirrorConfig rejects the settings that a mirror topic cannot have.
 func checkMirrorConfig(m *metadata.Image, r metadata.ConfigResource, values map[string]string) error {
 	if r.Type == metadata.TopicResource && m.Topic(r.Name).IsMirror() && metadata.IsTrue(values["remote.storage.enable"]) {
-		return protocol.Errorf(protocol.ErrInvalidConfig, "The topic '%s' is a mirror, whose log may have to be truncated. It can be tiered after its promotion.", r.Name)
+		return protocol.Errorf(protocol.ErrInvalidConfig,
+			"The topic '%s' is a mirror, whose log may have to be truncated. It can be tiered after its promotion.", r.Name)
 	}
 	return nil
 }

@@ -76,7 +76,8 @@ func TestPlacementSpreadsOverRacks(t *testing.T) {
 func TestDrainedBrokersGetNoReplicas(t *testing.T) {
 	d := metadata.NewDraft(metadata.EmptyImage())
 	drained := "2, 0,x"
-	records := []metadata.Record{&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Name: metadata.DrainedBrokersKey, Value: &drained}}
+	records := []metadata.Record{&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+		Name: metadata.DrainedBrokersKey, Value: &drained}}
 	for id := range int32(4) {
 		records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: id}})
 	}
@@ -87,7 +88,8 @@ func TestDrainedBrokersGetNoReplicas(t *testing.T) {
 	}
 	image, _ := d.Finish(1)
 	p := newPlacer(image, rand.New(rand.NewPCG(1, 2)))
-	if reason := p.rejectionReason(3); !strings.Contains(reason, "only 2 broker(s) are registered that are not drained (drained: 0,2). \"barnabas cluster balance --drained --execute\" gives") {
+	if reason := p.rejectionReason(3); !strings.Contains(reason,
+		"only 2 broker(s) are registered that are not drained (drained: 0,2). \"barnabas cluster balance --drained --execute\" gives") {
 		t.Error(reason)
 	}
 	for range 20 {

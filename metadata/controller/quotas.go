@@ -38,7 +38,8 @@ func quotaKindOf(ip bool, key string) quotaKind {
 }
 
 // AlterClientQuotas sets and removes quotas; see metadata.Store.
-func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.Record, []metadata.QuotaResult) {
+func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata.QuotaAlteration,
+	validateOnly bool) ([]metadata.Record, []metadata.QuotaResult) {
 	var records []metadata.Record
 	var results []metadata.QuotaResult
 	budget := c.newBudget(m, nil)

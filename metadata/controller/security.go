@@ -22,7 +22,8 @@ const (
 
 // AlterUserScramCredentials changes credentials; see metadata.Store. A user that is named twice is rejected, whatever the
 // mechanisms. If there are several errors for a user, the first one is returned.
-func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.Record, []metadata.UserResult) {
+func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []metadata.ScramDeletion,
+	upsertions []metadata.ScramUpsertion) ([]metadata.Record, []metadata.UserResult) {
 	var users []string
 	records, errs := map[string]metadata.Record{}, map[string]error{}
 	alter := func(user string, change func() (metadata.Record, error)) {

@@ -79,7 +79,8 @@ func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
 		{"waiting would not help", []int32{1, 2}, []int32{1, 2}, 2, 0, false},
 	} {
 		image := newStopCluster(t, tt.replicas, tt.isr, tt.offline).image
-		if reason := ReasonToDelayStop(image, 1, nil, func(string) int { return tt.minISR }); (reason != "") != tt.needed || (tt.needed && !strings.Contains(reason, "orders-0")) {
+		if reason := ReasonToDelayStop(image, 1, nil, func(string) int { return tt.minISR }); (reason != "") != tt.needed ||
+			(tt.needed && !strings.Contains(reason, "orders-0")) {
 			t.Errorf("%s: %q", tt.name, reason)
 		}
 	}

@@ -14,7 +14,8 @@ func TestApache4DirectoryIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	image := imageOf(t, m)
-	if image.Topic("early") == nil || image.Topic("late") == nil || image.Topic("deleted") != nil || len(image.Brokers()) != 3 || !slices.Equal(m.Voters, []int32{1, 2, 3}) {
+	if image.Topic("early") == nil || image.Topic("late") == nil || image.Topic("deleted") != nil ||
+		len(image.Brokers()) != 3 || !slices.Equal(m.Voters, []int32{1, 2, 3}) {
 		t.Errorf("%d topics, %d brokers, voters %v", image.TopicCount(), len(image.Brokers()), m.Voters)
 	}
 	for _, b := range image.Brokers() {

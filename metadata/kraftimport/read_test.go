@@ -111,7 +111,8 @@ func TestVotersAreRead(t *testing.T) {
 	if m, err := Read(dir); err != nil || m.Voters != nil {
 		t.Errorf("without quorum-state: %v, %v", m.Voters, err)
 	}
-	dir[quorumStateName] = &fstest.MapFile{Data: []byte(`{"clusterId":"","leaderId":1,"leaderEpoch":34,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":3},{"voterId":1}],"data_version":0}`)}
+	dir[quorumStateName] = &fstest.MapFile{Data: []byte(
+		`{"clusterId":"","leaderId":1,"leaderEpoch":34,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":3},{"voterId":1}],"data_version":0}`)}
 	if m, err := Read(dir); err != nil || !slices.Equal(m.Voters, []int32{1, 3}) {
 		t.Errorf("static voters: %+v, %v", m, err)
 	}

@@ -329,7 +329,8 @@ func decodeSecurityRecord(key uint64, in *decoder) (Record, error) {
 	case keyRemoveUserScram:
 		return &metadata.RemoveScramCredentialRecord{ScramDeletion: metadata.ScramDeletion{User: in.string(), Mechanism: metadata.ScramMechanism(in.Int8())}}, nil
 	case keyAccessControlEntry:
-		return &metadata.ACLRecord{ACL: metadata.ACL{ID: in.UUID(), ResourceType: acl.ResourceType(in.Int8()), ResourceName: in.string(), PatternType: acl.PatternType(in.Int8()),
+		return &metadata.ACLRecord{ACL: metadata.ACL{ID: in.UUID(), ResourceType: acl.ResourceType(in.Int8()),
+			ResourceName: in.string(), PatternType: acl.PatternType(in.Int8()),
 			Principal: in.string(), Host: in.string(), Operation: acl.Operation(in.Int8()), Permission: acl.Permission(in.Int8())}}, nil
 	case keyRemoveAccessControlEntry:
 		return &metadata.RemoveACLRecord{ID: in.UUID()}, nil

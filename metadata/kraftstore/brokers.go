@@ -38,7 +38,8 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 		r.PreviousBrokerEpoch = s.opts.StoppedEpoch
 	}
 	for _, e := range in.Endpoints {
-		r.Listeners = append(r.Listeners, kmsg.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: uint16(e.Port), SecurityProtocol: int16(e.SecurityProtocol)})
+		r.Listeners = append(r.Listeners,
+			kmsg.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: uint16(e.Port), SecurityProtocol: int16(e.SecurityProtocol)})
 	}
 	for _, f := range s.opts.Features { // unlike in.Features, these are limited to what this store supports
 		r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
@@ -126,7 +127,8 @@ func (s *Store) reportFailedReplicas(ctx context.Context, h *metadata.BrokerHear
 	image := s.Image()
 	for _, tp := range h.FailedReplicas {
 		if p := image.Partition(tp); p != nil && p.HasReplica(h.ID) && p.Directory(h.ID) != metadata.DirectoryLost {
-			lost.Assignments = append(lost.Assignments, metadata.DirAssignment{Directory: metadata.DirectoryLost, TopicID: image.Topic(tp.Topic).ID, Partition: tp.Partition})
+			lost.Assignments = append(lost.Assignments,
+				metadata.DirAssignment{Directory: metadata.DirectoryLost, TopicID: image.Topic(tp.Topic).ID, Partition: tp.Partition})
 		}
 	}
 	if len(lost.Assignments) == 0 {

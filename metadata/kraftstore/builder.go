@@ -105,7 +105,8 @@ func (b *imageBuilder) clearEligible(r *kraftlog.ClearEligible) error {
 // finish returns the next image, and what differs from the one before.
 func (b *imageBuilder) finish(version int64) (*metadata.Image, *metadata.Delta, error) {
 	for id, partitions := range b.early {
-		return nil, nil, fmt.Errorf("%w: topic %s has a gap in its partition numbers, with %d partitions after the gap", metadata.ErrRecordDoesNotFit, id, len(partitions))
+		return nil, nil, fmt.Errorf("%w: topic %s has a gap in its partition numbers, with %d partitions after the gap",
+			metadata.ErrRecordDoesNotFit, id, len(partitions))
 	}
 	image, delta := b.draft.Finish(version)
 	return image, delta, nil
@@ -121,7 +122,8 @@ func checkFeature(supported []metadata.FeatureRange, r *metadata.FeatureRecord) 
 		return fmt.Errorf("%w: the cluster has the feature %s at level %d, which this program does not know", kraftlog.ErrNewer, r.Name, r.Level)
 	}
 	if f := supported[i]; r.Level < f.Min || r.Level > f.Max {
-		return fmt.Errorf("%w: the cluster has %s at level %d, and this program supports the levels %d to %d", protocol.ErrUnsupportedVersion, r.Name, r.Level, f.Min, f.Max)
+		return fmt.Errorf("%w: the cluster has %s at level %d, and this program supports the levels %d to %d",
+			protocol.ErrUnsupportedVersion, r.Name, r.Level, f.Min, f.Max)
 	}
 	return nil
 }

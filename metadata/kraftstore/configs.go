@@ -74,7 +74,8 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 					}
 				}
 			}
-			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: kmsg.IncrementalAlterConfigOp(op), Value: value})
+			resource.Configs = append(resource.Configs,
+				kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: kmsg.IncrementalAlterConfigOp(op), Value: value})
 		}
 		r.Resources = append(r.Resources, resource)
 		sent = append(sent, i)
@@ -120,7 +121,8 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	r.Version, r.ValidateOnly = r.MaxVersion(), in.ValidateOnly
 	var sent []int // indexes into results
 	_, checked := s.decider.AlterConfigs(s.Image(), metadata.AlterConfigs{
-		Replacements: slices.DeleteFunc(slices.Clone(in.Replacements), func(a metadata.ConfigReplacement) bool { return a.Resource.Type != metadata.BrokerResource })})
+		Replacements: slices.DeleteFunc(slices.Clone(in.Replacements),
+			func(a metadata.ConfigReplacement) bool { return a.Resource.Type != metadata.BrokerResource })})
 	named := map[metadata.ConfigResource]int{}
 	for _, a := range in.Replacements {
 		named[a.Resource]++

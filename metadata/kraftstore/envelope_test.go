@@ -33,8 +33,10 @@ func TestRejectedEnvelopeFailsTheCommand(t *testing.T) {
 		return resp, nil
 	}
 	c.mu.Unlock()
-	ctx := metadata.WithClient(t.Context(), metadata.Client{PrincipalType: "User", PrincipalName: "alice", ByToken: true, Host: netip.MustParseAddr("::ffff:10.0.0.7")})
-	if _, err := s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders"}}}); !errors.Is(err, protocol.ErrUnknownServerError) || len(codes) > 0 {
+	ctx := metadata.WithClient(t.Context(),
+		metadata.Client{PrincipalType: "User", PrincipalName: "alice", ByToken: true, Host: netip.MustParseAddr("::ffff:10.0.0.7")})
+	if _, err := s.CreateTopics(ctx,
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders"}}}); !errors.Is(err, protocol.ErrUnknownServerError) || len(codes) > 0 {
 		t.Errorf("%v, with the responses %v left", err, codes)
 	}
 

@@ -191,7 +191,8 @@ func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position,
 		return fatalError{err}
 	}
 	if end.offset <= f.replica.applied {
-		return fatalError{fmt.Errorf("%w: a snapshot ends at offset %d, and the records up to %d had been committed", kraftlog.ErrCorrupt, end.offset, f.replica.applied)}
+		return fatalError{fmt.Errorf("%w: a snapshot ends at offset %d, and the records up to %d had been committed",
+			kraftlog.ErrCorrupt, end.offset, f.replica.applied)}
 	}
 	f.replica = next
 	f.noteVoters()

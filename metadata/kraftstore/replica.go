@@ -72,7 +72,8 @@ func (r *replica) truncate(to position) error {
 		r.held = r.held[:n-1]
 	}
 	if to.offset < r.start.offset || to.epoch < r.start.epoch {
-		return fmt.Errorf("%w: the active controller lacks committed records: its log diverges from this broker's copy at offset %d of epoch %d, and offset %d of epoch %d had been committed",
+		return fmt.Errorf("%w: the active controller lacks committed records: "+
+			"its log diverges from this broker's copy at offset %d of epoch %d, and offset %d of epoch %d had been committed",
 			kraftlog.ErrCorrupt, to.offset, to.epoch, r.start.offset, r.start.epoch)
 	}
 	return nil

@@ -102,7 +102,8 @@ func TestLogAndSnapshotMakeTheSameImage(t *testing.T) {
 	r.take(t, 476, log[bytesBefore(t, log, 473):])
 	images = append(images, r.image)
 	orders := images[0].Topic("orders")
-	if images[0].TopicCount() != 2 || len(orders.Partitions) != 5 || images[0].Config(metadata.TopicResource, "orders")["retention.ms"] != "12345" || images[0].Feature("metadata.version") != 21 {
+	if images[0].TopicCount() != 2 || len(orders.Partitions) != 5 ||
+		images[0].Config(metadata.TopicResource, "orders")["retention.ms"] != "12345" || images[0].Feature("metadata.version") != 21 {
 		t.Errorf("%d topics, orders %+v", images[0].TopicCount(), orders)
 	}
 	for i, m := range images[1:] {
@@ -132,7 +133,8 @@ func bytesBefore(t *testing.T, log []byte, offset int64) (at int) {
 func TestUncommittedRecordsAreNotApplied(t *testing.T) {
 	r := newTestReplica(t)
 	a, b := protocol.UUID{1}, protocol.UUID{2}
-	if delta := r.take(t, 1, batchOf(0, 1, noOpRecord), batchOf(1, 1, topicRecord("a", a), partitionRecord(a, 0, []int32{1}, []int32{1}, 1))); delta == nil || !delta.Controller || len(delta.TopicsCreated) != 0 {
+	if delta := r.take(t, 1, batchOf(0, 1, noOpRecord), batchOf(1, 1, topicRecord("a", a),
+		partitionRecord(a, 0, []int32{1}, []int32{1}, 1))); delta == nil || !delta.Controller || len(delta.TopicsCreated) != 0 {
 		t.Errorf("delta %+v", delta)
 	}
 	if r.position() != (position{3, 1}) || r.applied != 0 {
@@ -181,7 +183,8 @@ func TestTransactionsAreAppliedAsAWhole(t *testing.T) {
 	if delta := r.take(t, 4, batchOf(2, 1, beginTxn, topicRecord("a", a))); delta != nil || r.applied != 1 {
 		t.Errorf("delta %+v, applied %d", delta, r.applied)
 	}
-	if delta := r.take(t, 6, batchOf(4, 1, partitionRecord(a, 0, []int32{1}, []int32{1}, 1), endTxn)); delta == nil || r.applied != 5 || len(r.image.Topic("a").Partitions) != 1 {
+	if delta := r.take(t, 6, batchOf(4, 1, partitionRecord(a, 0, []int32{1}, []int32{1}, 1), endTxn)); delta == nil ||
+		r.applied != 5 || len(r.image.Topic("a").Partitions) != 1 {
 		t.Errorf("delta %+v, applied %d", delta, r.applied)
 	}
 	if delta := r.take(t, 9, batchOf(6, 1, beginTxn, removeTopicRecord(a), abortTxn)); delta != nil || r.applied != 8 || r.image.Topic("a") == nil {

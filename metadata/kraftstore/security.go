@@ -11,7 +11,8 @@ import (
 )
 
 // AlterUserScramCredentials implements metadata.Store.
-func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
+func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion,
+	upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	r := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	var users []string
 	mentioned, deleted := map[string]bool{}, map[string]metadata.ScramDeletion{}
@@ -113,7 +114,8 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 				out.Err = errorOf(m.ErrorCode, m.ErrorMessage)
 				continue
 			}
-			a := metadata.ACL{ResourceType: acl.ResourceType(m.ResourceType), ResourceName: m.ResourceName, PatternType: acl.PatternType(m.ResourcePatternType), Principal: m.Principal,
+			a := metadata.ACL{ResourceType: acl.ResourceType(m.ResourceType), ResourceName: m.ResourceName,
+				PatternType: acl.PatternType(m.ResourcePatternType), Principal: m.Principal,
 				Host: m.Host, Operation: acl.Operation(m.Operation), Permission: acl.Permission(m.PermissionType)}
 			a.ID = ids[a]
 			out.Deleted = append(out.Deleted, a)

@@ -298,7 +298,8 @@ func TestCommandIsExecutedOnceWhenTheControllerDies(t *testing.T) {
 		if err != nil || len(deleted) != 1 || deleted[0].Err != nil || deleted[0].Name != "orders" || s.Image().Topic("orders") != nil {
 			t.Fatalf("round %d: %+v, %v", round, deleted, err)
 		}
-		if again, err := s.DeleteTopics(t.Context(), []metadata.TopicRef{{Name: "orders"}}); err != nil || !errors.Is(again[0].Err, protocol.ErrUnknownTopicOrPartition) {
+		if again, err := s.DeleteTopics(t.Context(), []metadata.TopicRef{{Name: "orders"}}); err != nil ||
+			!errors.Is(again[0].Err, protocol.ErrUnknownTopicOrPartition) {
 			t.Fatalf("round %d: the second deletion: %+v, %v", round, again, err)
 		}
 	}
@@ -333,7 +334,8 @@ func TestCommandCanBeReadWhenItReturns(t *testing.T) {
 	}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.CreateTopics(over, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "late"}}}); !errors.Is(err, protocol.ErrRequestTimedOut) || s.Image().Topic("late") != nil {
+	if _, err := s.CreateTopics(over,
+		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "late"}}}); !errors.Is(err, protocol.ErrRequestTimedOut) || s.Image().Topic("late") != nil {
 		t.Errorf("a command whose time is over: %v", err)
 	}
 }
@@ -353,7 +355,8 @@ func TestStoreFailsAtUnknownMetadata(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("no error")
 	}
-	if _, err := Open(t.Context(), Options{Dial: c.dial, Controllers: []string{"a:1"}, ClusterID: "test", Features: testFeatures}); !errors.Is(err, protocol.ErrUnsupportedVersion) {
+	if _, err := Open(t.Context(), Options{Dial: c.dial, Controllers: []string{"a:1"}, ClusterID: "test",
+		Features: testFeatures}); !errors.Is(err, protocol.ErrUnsupportedVersion) {
 		t.Errorf("a new store: %v", err)
 	}
 }
@@ -372,7 +375,8 @@ func TestFailedReplicaIsAssignedToALostDirectory(t *testing.T) {
 		}
 	}
 	topic := s.Image().Topic("orders")
-	if want := (metadata.DirAssignment{Directory: metadata.DirectoryLost, TopicID: topic.ID}); len(c.lost) != 1 || c.lost[0] != want || topic.Partitions[0].Directory(1) != metadata.DirectoryLost {
+	if want := (metadata.DirAssignment{Directory: metadata.DirectoryLost, TopicID: topic.ID}); len(c.lost) != 1 ||
+		c.lost[0] != want || topic.Partitions[0].Directory(1) != metadata.DirectoryLost {
 		t.Errorf("assigned %v, partition %+v", c.lost, topic.Partitions[0])
 	}
 }
@@ -390,7 +394,8 @@ func TestBrokerStaysAliveWhenAFailureCannotBeReported(t *testing.T) {
 		return nil, nil
 	}
 	c.mu.Unlock()
-	if beat, err := s.Heartbeat(t.Context(), metadata.BrokerHeartbeat{ID: 1, FailedReplicas: []protocol.TopicPartition{{Topic: "orders"}}}); err != nil || !beat.IsCaughtUp {
+	if beat, err := s.Heartbeat(t.Context(),
+		metadata.BrokerHeartbeat{ID: 1, FailedReplicas: []protocol.TopicPartition{{Topic: "orders"}}}); err != nil || !beat.IsCaughtUp {
 		t.Errorf("%+v, %v", beat, err)
 	}
 }
@@ -450,7 +455,8 @@ func createTopic(t *testing.T, s *Store, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if out, err := s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name}}}); err != nil || out[0].Err != nil || s.Image().Topic(name) == nil {
+	if out, err := s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name}}}); err != nil ||
+		out[0].Err != nil || s.Image().Topic(name) == nil {
 		t.Fatalf("create %s: %+v, %v, in the image: %v", name, out, err, s.Image().Topic(name) != nil)
 	}
 }
@@ -617,7 +623,8 @@ func TestAlterationsAreCheckedBeforeTheyAreSent(t *testing.T) {
 		for _, value := range test.values {
 			resource := metadata.ConfigResource{Type: test.resource, Name: test.name}
 			alter.Alterations = append(alter.Alterations, metadata.ConfigAlteration{Resource: resource, Changes: []metadata.ConfigChange{{Name: "x", Value: value}}})
-			replace.Replacements = append(replace.Replacements, metadata.ConfigReplacement{Resource: resource, Entries: []metadata.ConfigEntry{{Name: "x", Value: value}}})
+			replace.Replacements = append(replace.Replacements,
+				metadata.ConfigReplacement{Resource: resource, Entries: []metadata.ConfigEntry{{Name: "x", Value: value}}})
 		}
 		altered, err := s.IncrementalAlterConfigs(t.Context(), alter)
 		replaced, err2 := s.AlterConfigs(t.Context(), replace)
@@ -686,7 +693,8 @@ func TestResultsMatchTheControllerResponses(t *testing.T) {
 	c.mu.Unlock()
 	user := "alice"
 	alteration := metadata.QuotaAlteration{Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}}}
-	if altered, err := s.AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{alteration, alteration}, false); err != nil || len(altered) != 1 || altered[0].Err == nil {
+	if altered, err := s.AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{alteration, alteration},
+		false); err != nil || len(altered) != 1 || altered[0].Err == nil {
 		t.Errorf("quotas: %+v, %v", altered, err)
 	}
 	updated, err := s.UpdateFeatures(t.Context(), []metadata.FeatureUpdate{{Name: "x", Level: 9}}, false)

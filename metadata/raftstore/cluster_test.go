@@ -296,7 +296,8 @@ func TestANodeOfAClusterIsNotOpenedAlone(t *testing.T) {
 func TestEntriesOfADeposedControllerAreVoid(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	epoch := s.Image().ControllerEpoch()
-	old := entry{controllerEpoch: epoch - 1, request: requestID{node: 9, incarnation: 9, sequence: 1}, records: []metadata.Record{&metadata.FeatureRecord{Name: "x", Level: 1}}}
+	old := entry{controllerEpoch: epoch - 1, request: requestID{node: 9, incarnation: 9, sequence: 1},
+		records: []metadata.Record{&metadata.FeatureRecord{Name: "x", Level: 1}}}
 	future := s.raft.Apply(old.append(nil), 0)
 	if err := future.Error(); err != nil {
 		t.Fatal(err)

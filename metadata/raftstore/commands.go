@@ -262,7 +262,8 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 }
 
 // AlterUserScramCredentials implements metadata.Store.
-func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
+func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion,
+	upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	return alterScramCommand.run(ctx, s, alterScram{deletions, upsertions})
 }
 

@@ -34,7 +34,8 @@ func (r *request) finish(err error) {
 }
 
 // run executes one command.
-func (s *Store) run(ctx context.Context, waitsForAllBrokers bool, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error)) error {
+func (s *Store) run(ctx context.Context, waitsForAllBrokers bool,
+	decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error)) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}

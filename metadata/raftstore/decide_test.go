@@ -132,7 +132,8 @@ func TestSlowLogFencesNoBroker(t *testing.T) {
 	register(t, s)
 	epochs := map[int32]int64{}
 	for id := int32(2); id <= 3; id++ {
-		epoch, err := s.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: id, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{byte(id)}}, PreviousEpoch: -1})
+		epoch, err := s.RegisterBroker(t.Context(),
+			metadata.BrokerRegistration{ID: id, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{byte(id)}}, PreviousEpoch: -1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,10 +46,12 @@ func TestFounderHasWhatWasCommitted(t *testing.T) {
 	}{
 		{"nothing inherited", []bootstrapCandidate{{3, nil}, {1, nil}, {2, nil}}, 1},
 		{"equal copies", []bootstrapCandidate{{3, &Inherited{Epoch: 1, End: 5, Voters: all}}, {2, &Inherited{Epoch: 1, End: 5, Voters: all}}, {1, nil}}, 2},
-		{"a higher epoch wins over a longer log", []bootstrapCandidate{{1, &Inherited{Epoch: 1, End: 50, Voters: all}}, {2, &Inherited{Epoch: 2, End: 5, Voters: all}}, {3, &Inherited{Epoch: 1, End: 60, Voters: all}}}, 2},
+		{"a higher epoch wins over a longer log", []bootstrapCandidate{{1, &Inherited{Epoch: 1, End: 50, Voters: all}},
+			{2, &Inherited{Epoch: 2, End: 5, Voters: all}}, {3, &Inherited{Epoch: 1, End: 60, Voters: all}}}, 2},
 		{"a longer log of the same epoch", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {2, &Inherited{Epoch: 2, End: 5, Voters: all}}}, 2},
 		{"one of three copies", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {2, nil}, {3, nil}}, 0},
-		{"copies of brokers that had no vote do not count", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}}, {4, &Inherited{Epoch: 2, End: 4, Voters: all}}, {5, &Inherited{Epoch: 2, End: 4, Voters: all}}}, 0},
+		{"copies of brokers that had no vote do not count", []bootstrapCandidate{{1, &Inherited{Epoch: 2, End: 4, Voters: all}},
+			{4, &Inherited{Epoch: 2, End: 4, Voters: all}}, {5, &Inherited{Epoch: 2, End: 4, Voters: all}}}, 0},
 		{"a single node grows", []bootstrapCandidate{{1, nil}, {2, &Inherited{Epoch: 2, End: 4, Voters: []int32{2}}}, {3, nil}}, 2},
 		{"no voters are named", []bootstrapCandidate{{1, nil}, {2, &Inherited{Epoch: 2, End: 4, Voters: nil}}}, 2},
 	} {

@@ -120,7 +120,8 @@ type nodeConnections struct {
 }
 
 func newLinks(network Network) *nodeConnections {
-	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn), open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
+	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn),
+		open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -534,13 +535,16 @@ func (s *Store) checkHello(h hello) error {
 	us := s.selfDescription()
 	switch {
 	case h.Version != linkVersion:
-		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s uses version %d of the inter-node protocol, but node %s uses version %d.", h.From, h.Version, us.Name, linkVersion)
-	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID && (!s.log.IsEmpty() || stripRecoverySuffix(h.ClusterID) != stripRecoverySuffix(us.ClusterID)):
+		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s uses version %d of the inter-node protocol, but node %s uses version %d.",
+			h.From, h.Version, us.Name, linkVersion)
+	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID &&
+		(!s.log.IsEmpty() || stripRecoverySuffix(h.ClusterID) != stripRecoverySuffix(us.ClusterID)):
 		if stripRecoverySuffix(h.ClusterID) == stripRecoverySuffix(us.ClusterID) {
 			return protocol.Errorf(protocol.ErrInconsistentClusterID, "The metadata was recovered on another node, and node %s or node %s still has its own. "+
 				rejoinAdvice, h.From, us.Name)
 		}
-		return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s belongs to cluster %s, and node %s to cluster %s.", h.From, h.ClusterID, us.Name, us.ClusterID)
+		return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s belongs to cluster %s, and node %s to cluster %s.",
+			h.From, h.ClusterID, us.Name, us.ClusterID)
 	case h.To != "" && h.To != us.Name:
 		return protocol.Errorf(protocol.ErrBrokerNotAvailable, "The connection is meant for node %s, but this is node %s.", h.To, us.Name)
 	case h.Kind != raftLink && h.Kind != callLink && h.Kind != parkLink:

@@ -51,7 +51,8 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 		}
 		if time.Since(logged) > waitingLogInterval {
 			logged = time.Now()
-			s.opts.Logger.Info("waiting for all controllers: a new cluster starts only when all of them are reachable", "missing", strings.Join(missing, ","), "do", askDoctor)
+			s.opts.Logger.Info("waiting for all controllers: a new cluster starts only when all of them are reachable",
+				"missing", strings.Join(missing, ","), "do", askDoctor)
 		}
 		select {
 		case <-ctx.Done():
@@ -457,7 +458,8 @@ func (s *Store) removeNodeAsLeader(ctx context.Context, r removeNodeRequest) err
 		}
 	}
 	if !found {
-		return protocol.Errorf(protocol.ErrVoterNotFound, "Cannot remove voter %s from the set of voters [%s]", formatReplicaKey(r.Node, r.Directory), strings.Join(names, ", "))
+		return protocol.Errorf(protocol.ErrVoterNotFound, "Cannot remove voter %s from the set of voters [%s]",
+			formatReplicaKey(r.Node, r.Directory), strings.Join(names, ", "))
 	}
 	return nil
 }

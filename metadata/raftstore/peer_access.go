@@ -121,7 +121,8 @@ func (s *Store) Recheck() {
 		return
 	}
 	for name, err := range s.links.access.closeUnauthorized() {
-		s.opts.Logger.Warn("a node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster", "node", name, "err", err)
+		s.opts.Logger.Warn("a node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster",
+			"node", name, "err", err)
 	}
 }
 

@@ -28,7 +28,8 @@ func (s *Store) logFencingChanges(before, after *metadata.Image) {
 		case b.InControlledShutdown: // its partitions have other leaders already
 			s.opts.Logger.Info(fmt.Sprintf("Fencing broker %d because it shuts down", b.ID), "withoutLeader", lost)
 		case s.controller.IsFencedEarly(b.ID):
-			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones", b.ID), "newLeaders", moved, "withoutLeader", lost)
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones", b.ID),
+				"newLeaders", moved, "withoutLeader", lost)
 		default:
 			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because its session has timed out", b.ID),
 				"lastHeard", s.controller.LastHeard(b.ID).UTC().Format(time.RFC3339), "newLeaders", moved, "withoutLeader", lost)

@@ -47,7 +47,8 @@ func TestControllerLogsBrokersThatGoAndComeBack(t *testing.T) {
 	opts.Controller = controller.Options{SessionTimeout: 9 * time.Second, Now: func() time.Time { return time.Unix(seconds.Load(), 0) }}
 	s := open(t, opts)
 	register(t, s)
-	epoch, err := s.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{2}}, PreviousEpoch: -1, Fenced: true})
+	epoch, err := s.RegisterBroker(t.Context(),
+		metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{2}}, PreviousEpoch: -1, Fenced: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +69,8 @@ func TestControllerLogsBrokersThatGoAndComeBack(t *testing.T) {
 	heartbeat(metadata.BrokerHeartbeat{})
 	expect("Unfencing broker 2", 1, "partitionsWithoutLeader=0")
 	out, err := s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
-		{Name: "orders", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{2, 1}}, {Partition: 1, Brokers: []int32{2, 1}}}},
+		{Name: "orders", Partitions: -1, ReplicationFactor: -1,
+			Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{2, 1}}, {Partition: 1, Brokers: []int32{2, 1}}}},
 		{Name: "single", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{2}}}}}})
 	if err != nil || out[0].Err != nil || out[1].Err != nil {
 		t.Fatal(err, out)

@@ -21,7 +21,8 @@ type retryingTransport struct {
 }
 
 // AppendEntries implements raft.Transport.
-func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
 		err := t.NetworkTransport.AppendEntries(id, target, args, resp)
 		if err == nil {

@@ -47,7 +47,8 @@ func TestCommandsAreDoneThoughTheirNodeStops(t *testing.T) {
 	errs := make([]error, count)
 	for i := range count {
 		wg.Go(func() {
-			_, errs[i] = leader.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 1}}})
+			_, errs[i] = leader.CreateTopics(t.Context(),
+				metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 1}}})
 		})
 	}
 	testkit.Eventually(t, "all topics", func() bool { return leader.Image().TopicCount() == count })

@@ -328,11 +328,12 @@ func (s *Store) createTransport(logger *raftLogger) {
 		// No pipeline: its sender can block for ever once a follower has rejected an entry. The controller waits for each entry anyway.
 		MaxRPCsInFlight: 1,
 	})
-	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
-		node := s.running.Load()
-		return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&
-			slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at }))
-	}}
+	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse,
+		leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
+			node := s.running.Load()
+			return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&
+				slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at }))
+		}}
 	s.transport = filteringTransport{retryingTransport: retrying, requests: make(chan raft.RPC)}
 }
 
@@ -398,7 +399,8 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 	case !known && len(servers) == 1 && !joins:
 		return fmt.Errorf("it belongs to node %s (node id and directory id), not to %s", servers[0].ID, id)
 	case s.links == nil && len(others) > 0:
-		return fmt.Errorf("it belongs to a cluster with the nodes %s, and the configuration names none of them (controller.quorum.voters)", strings.Join(others, ", "))
+		return fmt.Errorf("it belongs to a cluster with the nodes %s, and the configuration names none of them (controller.quorum.voters)",
+			strings.Join(others, ", "))
 	}
 	return nil // if this node is not listed, it was removed or has not joined yet
 }

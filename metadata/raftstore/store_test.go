@@ -446,7 +446,8 @@ func TestStoredDirectoriesKeepTheirMeaning(t *testing.T) {
 	}
 	for range 2 {
 		s := open(t, opts)
-		if _, err := s.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 1, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{1}}, PreviousEpoch: -1}); err != nil {
+		if _, err := s.RegisterBroker(t.Context(),
+			metadata.BrokerRegistration{ID: 1, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{{1}}, PreviousEpoch: -1}); err != nil {
 			t.Fatal(err)
 		}
 		for i, p := range s.Image().Topic("t").Partitions {

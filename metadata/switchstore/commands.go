@@ -130,7 +130,8 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 }
 
 // AlterUserScramCredentials implements metadata.Store.
-func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
+func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion,
+	upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.UserResult, error) {
 		return store.AlterUserScramCredentials(ctx, deletions, upsertions)
 	})

@@ -93,7 +93,8 @@ func TestSubscribersGetOnlyTheDifference(t *testing.T) {
 		t.Fatalf("%d deltas, version %d", len(deltas), s.Image().Version())
 	}
 	d := deltas[1]
-	if d.Before != first.Image() || len(d.TopicsDeleted) != 1 || d.TopicsDeleted[0].Name != "gone" || len(d.Partitions) != 1 || d.Partitions[0].Topic.Name != "new" {
+	if d.Before != first.Image() || len(d.TopicsDeleted) != 1 || d.TopicsDeleted[0].Name != "gone" ||
+		len(d.Partitions) != 1 || d.Partitions[0].Topic.Name != "new" {
 		t.Errorf("the delta is %+v", d)
 	}
 	later := newFake(t, "c", 101, 3).Image()

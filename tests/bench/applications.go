@@ -49,7 +49,8 @@ type loadResult struct {
 }
 
 var applications = func() []application {
-	orders := application{name: "orders", label: "orders: 12 partitions, zstd, 20,000 records a second", brokers: 1, partitions: 12, codec: "zstd", rate: 20_000, producers: 4, groups: 2, linger: 5 * time.Millisecond, share: false, tls: false, client: runFranzGo}
+	orders := application{name: "orders", label: "orders: 12 partitions, zstd, 20,000 records a second", brokers: 1,
+		partitions: 12, codec: "zstd", rate: 20_000, producers: 4, groups: 2, linger: 5 * time.Millisecond, share: false, tls: false, client: runFranzGo}
 	variant := func(base application, name, label string, change func(*application)) application {
 		base.name, base.label = name, label
 		change(&base)
@@ -180,8 +181,10 @@ func (b *clusterBench) deleteTopic(ctx context.Context, name string, partitions 
 
 // crashScenarios kill one of three nodes, each of which leads a third of a topic.
 var crashScenarios = []clusterScenario{
-	{"crash", "kill -9 of a node: when all partitions take writes again", func(ctx context.Context, b *clusterBench) error { return b.crash(ctx, "crash", false) }},
-	{"crash-leader", "the same for the node that also leads the quorum", func(ctx context.Context, b *clusterBench) error { return b.crash(ctx, "crash-leader", true) }},
+	{"crash", "kill -9 of a node: when all partitions take writes again",
+		func(ctx context.Context, b *clusterBench) error { return b.crash(ctx, "crash", false) }},
+	{"crash-leader", "the same for the node that also leads the quorum",
+		func(ctx context.Context, b *clusterBench) error { return b.crash(ctx, "crash-leader", true) }},
 }
 
 func (b *clusterBench) crash(ctx context.Context, figure string, leadsQuorum bool) error {

@@ -21,8 +21,10 @@ import (
 
 // changeScenarios change a cluster that has -fill GB on each broker. They run only if -only names them, each on a new cluster.
 var changeScenarios = []clusterScenario{
-	{"grow", "a fourth broker joins and `barnabas cluster balance` runs, at -rate: its share of the bytes, producers' p99", func(ctx context.Context, b *clusterBench) error { return b.grow(ctx) }},
-	{"refill", "a broker starts with an empty disk: the time until it is in sync, that of a plain copy, producers' p99", func(ctx context.Context, b *clusterBench) error { return b.refill(ctx) }},
+	{"grow", "a fourth broker joins and `barnabas cluster balance` runs, at -rate: its share of the bytes, producers' p99",
+		func(ctx context.Context, b *clusterBench) error { return b.grow(ctx) }},
+	{"refill", "a broker starts with an empty disk: the time until it is in sync, that of a plain copy, producers' p99",
+		func(ctx context.Context, b *clusterBench) error { return b.refill(ctx) }},
 }
 
 // changePartitions is how many partitions each topic of these scenarios has.
@@ -126,7 +128,8 @@ func (b *clusterBench) grow(ctx context.Context) error {
 		return err
 	}
 	cluster := func(args ...string) error {
-		out, err := exec.CommandContext(ctx, program, slices.Concat([]string{"cluster"}, args, []string{"--wait", "3m", "--bootstrap-server", b.brokers[0].Addr})...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, program,
+			slices.Concat([]string{"cluster"}, args, []string{"--wait", "3m", "--bootstrap-server", b.brokers[0].Addr})...).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("barnabas cluster %s: %w\n%s", args[0], err, out)
 		}
@@ -172,7 +175,8 @@ func (b *clusterBench) refill(ctx context.Context) error {
 	if err := emptied.Close(); err != nil {
 		return err
 	}
-	if err := b.waitForAll(ctx, "the stopped broker to leave the ISRs", func(p *kmsg.MetadataResponseTopicPartition) bool { return !slices.Contains(p.ISR, id) }); err != nil {
+	if err := b.waitForAll(ctx, "the stopped broker to leave the ISRs",
+		func(p *kmsg.MetadataResponseTopicPartition) bool { return !slices.Contains(p.ISR, id) }); err != nil {
 		return err
 	}
 

@@ -72,10 +72,12 @@ type clusterScenario struct {
 
 // clusterScenarios are those of -cluster.
 var clusterScenarios = []clusterScenario{
-	{"produce", "acks=all to partitions that all brokers lead: CPU time of all three, latency", func(ctx context.Context, b *clusterBench) error { return b.produce(ctx) }},
+	{"produce", "acks=all to partitions that all brokers lead: CPU time of all three, latency",
+		func(ctx context.Context, b *clusterBench) error { return b.produce(ctx) }},
 	{"latency", "from the producer to a consumer at a fixed rate", func(ctx context.Context, b *clusterBench) error { return b.latency(ctx) }},
 	{"memory", "of all three brokers after these loads", func(ctx context.Context, b *clusterBench) error { return b.memory(ctx) }},
-	{"failover", "kill -9 of a broker that leads many partitions: when each takes a write with acks=all again", func(ctx context.Context, b *clusterBench) error { return b.failover(ctx) }},
+	{"failover", "kill -9 of a broker that leads many partitions: when each takes a write with acks=all again",
+		func(ctx context.Context, b *clusterBench) error { return b.failover(ctx) }},
 	{"idle", "CPU time of a cluster with many unused partitions", func(ctx context.Context, b *clusterBench) error { return b.idleCost(ctx) }},
 }
 

@@ -72,7 +72,8 @@ type options struct {
 
 func parseFlags() (options, error) {
 	o := options{settings: map[string]string{}}
-	flag.StringVar(&o.brokers, "brokers", "apache-4.4.0,barnabas,floor", "what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, floor, floor-warm; with -distance also "+string(tunedApache))
+	flag.StringVar(&o.brokers, "brokers", "apache-4.4.0,barnabas,floor",
+		"what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, floor, floor-warm; with -distance also "+string(tunedApache))
 	flag.IntVar(&o.rounds, "rounds", 1, "how often to go through all brokers")
 	flag.DurationVar(&o.warm, "warm", 25*time.Second, "load before the first measurement of Apache's brokers, whose compiler needs it; the others get a fifth")
 	flag.DurationVar(&o.measure, "measure", 5*time.Second, "how long each load is measured")
@@ -99,7 +100,8 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.cluster, "cluster", false, "measure clusters of three brokers")
 	flag.BoolVar(&o.zookeeper, "zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
 	flag.BoolVar(&o.list, "list", false, "list the scenarios and end")
-	flag.BoolVar(&o.publish, "publish", false, "measure the brokers and scenarios of "+performancePage+", and write that page, its charts and the table of README.md")
+	flag.BoolVar(&o.publish, "publish", false,
+		"measure the brokers and scenarios of "+performancePage+", and write that page, its charts and the table of README.md")
 	flag.BoolVar(&o.render, "render", false, "write the same from "+resultsFile+" and end")
 	flag.Func("set", "with -cluster, -applications, -distance and -scale: KEY=VALUE for all brokers; may be repeated", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")

@@ -98,7 +98,8 @@ func (b *mirrorBench) createMirror() error {
 	if err != nil {
 		return err
 	}
-	if out, err := exec.Command(program, "mirror", "create", "m", "orders*", "--from", b.addr, "-b", b.target.Addr, "--replace", "-x").CombinedOutput(); err != nil {
+	if out, err := exec.Command(program, "mirror", "create", "m", "orders*", "--from", b.addr,
+		"-b", b.target.Addr, "--replace", "-x").CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil
@@ -109,7 +110,8 @@ func (b *mirrorBench) makerSettings() map[string]string {
 	settings := map[string]string{"clusters": "a,b", "a.bootstrap.servers": b.addr, "b.bootstrap.servers": b.target.Addr, "a->b.enabled": "true",
 		"a->b.topics": "orders.*", "emit.heartbeats.enabled": "false", "sync.group.offsets.enabled": "true", "sync.topic.acls.enabled": "false",
 		"b.producer.compression.type": b.codec, "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy"}
-	for _, prefix := range []string{"", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.", "offset.storage.", "status.storage.", "config.storage."} {
+	for _, prefix := range []string{"", "checkpoints.topic.", "heartbeats.topic.",
+		"offset-syncs.topic.", "offset.storage.", "status.storage.", "config.storage."} {
 		settings[prefix+"replication.factor"] = "1"
 	}
 	return settings

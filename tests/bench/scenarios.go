@@ -69,20 +69,30 @@ var scenarios = []scenario{
 		run: func(ctx context.Context, b *bench) error {
 			return b.perByte(ctx, produce1MFigure, replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024})
 		}},
-	{name: "produce-one", about: "one record of 100 B per request: 16 × 5, 1 × 5, 256 × 1", floor: true, run: func(ctx context.Context, b *bench) error { return b.produceOne(ctx) }},
-	{name: "durable", about: "every response waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request", run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
+	{name: "produce-one", about: "one record of 100 B per request: 16 × 5, 1 × 5, 256 × 1", floor: true,
+		run: func(ctx context.Context, b *bench) error { return b.produceOne(ctx) }},
+	{name: "durable", about: "every response waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request",
+		run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
 	{name: "storm", about: "256 connections at once, one request each", run: func(ctx context.Context, b *bench) error { return b.storm(ctx) }},
-	{name: "fetch", about: "fetch from the page cache, 1 MB and 16 KB per request, 4 connections", run: func(ctx context.Context, b *bench) error { return b.fetch(ctx) }},
+	{name: "fetch", about: "fetch from the page cache, 1 MB and 16 KB per request, 4 connections",
+		run: func(ctx context.Context, b *bench) error { return b.fetch(ctx) }},
 	{name: "e2e", about: "end to end latency at 1,000 records a second", run: func(ctx context.Context, b *bench) error { return b.endToEnd(ctx) }},
-	{name: "fan-out", about: "50 consumers at the end of one partition, 200 records a second", run: func(ctx context.Context, b *bench) error { return b.fanOut(ctx) }},
-	{name: "equal-rate", about: "latency of 16 KB requests at the rate of -equal-rate, whatever the broker could take", run: func(ctx context.Context, b *bench) error { return b.equalRate(ctx) }},
+	{name: "fan-out", about: "50 consumers at the end of one partition, 200 records a second",
+		run: func(ctx context.Context, b *bench) error { return b.fanOut(ctx) }},
+	{name: "equal-rate", about: "latency of 16 KB requests at the rate of -equal-rate, whatever the broker could take",
+		run: func(ctx context.Context, b *bench) error { return b.equalRate(ctx) }},
 	{name: "compaction", about: "580 MB with four records of each key", run: func(ctx context.Context, b *bench) error { return b.compaction(ctx) }},
-	{name: "transactions", about: "one producer, 10 records on 3 partitions in each", run: func(ctx context.Context, b *bench) error { return b.transactions(ctx) }},
-	{name: "groups", about: "500 members and 1,000 partitions, classic and consumer protocol", once: true, run: func(ctx context.Context, b *bench) error { return b.groups(ctx) }},
+	{name: "transactions", about: "one producer, 10 records on 3 partitions in each",
+		run: func(ctx context.Context, b *bench) error { return b.transactions(ctx) }},
+	{name: "groups", about: "500 members and 1,000 partitions, classic and consumer protocol",
+		once: true, run: func(ctx context.Context, b *bench) error { return b.groups(ctx) }},
 	{name: "loaded", about: "memory after all of the loads", run: func(ctx context.Context, b *bench) error { return b.loaded(ctx) }},
-	{name: "partitions", about: "many partitions: create, restart, kill -9 restart", once: true, run: func(ctx context.Context, b *bench) error { return b.manyPartitions(ctx) }},
-	{name: "size", about: "small requests beside 10 topics, and beside 50,000 partitions, 5,000 groups and 10,000 connections", once: true, run: func(ctx context.Context, b *bench) error { return b.size(ctx) }},
-	{name: "kill", about: "kill -9 under load with data on disk, and start again", once: true, run: func(ctx context.Context, b *bench) error { return b.kill(ctx) }},
+	{name: "partitions", about: "many partitions: create, restart, kill -9 restart", once: true,
+		run: func(ctx context.Context, b *bench) error { return b.manyPartitions(ctx) }},
+	{name: "size", about: "small requests beside 10 topics, and beside 50,000 partitions, 5,000 groups and 10,000 connections",
+		once: true, run: func(ctx context.Context, b *bench) error { return b.size(ctx) }},
+	{name: "kill", about: "kill -9 under load with data on disk, and start again", once: true,
+		run: func(ctx context.Context, b *bench) error { return b.kill(ctx) }},
 }
 
 const waitTimeout = 5 * time.Minute
@@ -554,7 +564,8 @@ func (b *bench) equalRate(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	load := replay.Load{Addr: b.addr, Topic: "equal-rate", Acks: 1, Partitions: 4, Connections: 4, Records: 16, RecordSize: 1024, Rate: b.rate, Duration: b.measure / 2}
+	load := replay.Load{Addr: b.addr, Topic: "equal-rate", Acks: 1, Partitions: 4, Connections: 4,
+		Records: 16, RecordSize: 1024, Rate: b.rate, Duration: b.measure / 2}
 	if _, err := replay.Paced(ctx, load); err != nil { // warm
 		return err
 	}
@@ -585,7 +596,8 @@ func (b *bench) compaction(ctx context.Context) error {
 	}
 	defer c.Close()
 	const topic, requests, generations, perRequest = "compacted", 580, 4, 1000
-	settings := map[string]string{"segment.bytes": strconv.Itoa(32 << 20), "min.cleanable.dirty.ratio": "0.01", "max.message.bytes": strconv.Itoa(2 << 20), "file.delete.delay.ms": "0"}
+	settings := map[string]string{"segment.bytes": strconv.Itoa(32 << 20), "min.cleanable.dirty.ratio": "0.01",
+		"max.message.bytes": strconv.Itoa(2 << 20), "file.delete.delay.ms": "0"}
 	if err := c.CreateTopic(topic, 1, settings, waitTimeout); err != nil {
 		return err
 	}
@@ -594,7 +606,8 @@ func (b *bench) compaction(ctx context.Context) error {
 	}
 	for n := range requests {
 		first := n % (requests / generations) * perRequest
-		if err := c.ProduceOnce(topic, 0, replay.KeyedBatch(perRequest, 1000, func(i int) []byte { return strconv.AppendInt(nil, int64(first+i), 10) }), waitTimeout); err != nil {
+		if err := c.ProduceOnce(topic, 0,
+			replay.KeyedBatch(perRequest, 1000, func(i int) []byte { return strconv.AppendInt(nil, int64(first+i), 10) }), waitTimeout); err != nil {
 			return err
 		}
 	}

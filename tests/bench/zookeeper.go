@@ -14,8 +14,10 @@ import (
 
 // zooKeeperScenarios are those of -cluster -zookeeper, in the order that they need.
 var zooKeeperScenarios = []clusterScenario{
-	{"create", "many partitions by one request: until each has taken a write with acks=all", func(ctx context.Context, b *clusterBench) error { return b.createMany(ctx) }},
-	{"controller", "kill -9 of the controller: from the end of its session until each of them takes one again", func(ctx context.Context, b *clusterBench) error { return b.replaceController(ctx) }},
+	{"create", "many partitions by one request: until each has taken a write with acks=all",
+		func(ctx context.Context, b *clusterBench) error { return b.createMany(ctx) }},
+	{"controller", "kill -9 of the controller: from the end of its session until each of them takes one again",
+		func(ctx context.Context, b *clusterBench) error { return b.replaceController(ctx) }},
 }
 
 const manyTopic = "many"

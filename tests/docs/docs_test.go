@@ -79,7 +79,8 @@ func runOnMachines(t *testing.T, w walk.Walk) {
 	}
 	network := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(254), rand.IntN(256))
 	machines := filepath.Join(dir, "machines")
-	replace := strings.NewReplacer("kafka-", network, "/etc/barnabas", "etc", "/data/", machines+"/"+network+"1/data/", "barnabas cluster plan", "follow barnabas cluster plan").Replace
+	replace := strings.NewReplacer("kafka-", network, "/etc/barnabas", "etc", "/data/", machines+"/"+network+"1/data/",
+		"barnabas cluster plan", "follow barnabas cluster plan").Replace
 	w.Script = "PATH=" + bin + ":$PATH\n. " + bin + "/plan.sh\n" + replace(w.Script)
 	for i := range w.Want {
 		w.Want[i] = strings.ReplaceAll(w.Want[i], "kafka-", network)

@@ -95,18 +95,24 @@ func parseFlags(args []string) (*settings, *flag.FlagSet, error) {
 	flags.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
 	flags.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
 	flags.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
-	flags.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "the loads that run during the faults and are checked; also input and, after it, what reads it: "+
-		"copy (a classic group copies it in transactions), copies (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
+	flags.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions",
+		"the loads that run during the faults and are checked; also input and, after it, what reads it: "+
+			"copy (a classic group copies it in transactions), copies (a group of each protocol does), "+
+			"counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
 	flags.IntVar(&s.rate, "rate", 100, "records per second and partition")
 	flags.IntVar(&s.producers, "producers", 3, "of transactions")
 	flags.StringVar(&s.protocol, "protocol", "classic", "group protocol of Kafka Streams: classic or streams")
 	flags.BoolVar(&s.leaderAcks, "acks1", false, "write all records with acks=1, which is safe only where no leader loses its log or is replaced by force")
-	flags.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
+	flags.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, "+
+		"and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
 	flags.BoolVar(&s.once, "once", false, "with -replace, only there and back on the brokers' own disks")
 	flags.DurationVar(&s.maxWait, "max-wait", 0, "fail in the end if a producer has waited longer at a step, and explain such waits; 0 is no limit")
-	flags.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
-	flags.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
-	flags.BoolVar(&s.nextLevel, "next-level", false, "upgrade to this tree with a planted record of the next level, and back, and then raise the level; from this tree, or from -upgrade-from")
+	flags.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, "+
+		"and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
+	flags.StringVar(&s.upgradeFrom,
+		"upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
+	flags.BoolVar(&s.nextLevel, "next-level", false,
+		"upgrade to this tree with a planted record of the next level, and back, and then raise the level; from this tree, or from -upgrade-from")
 	flags.DurationVar(&cluster.WaitTimeout, "wait-timeout", cluster.WaitTimeout, "how long a wait for the cluster may take")
 	flags.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
 	flags.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
@@ -391,7 +397,8 @@ func (s *settings) enter() int {
 	if err != nil {
 		exit(err)
 	}
-	cmd := exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", self}, os.Args[1:]...)...)
+	cmd := exec.Command("unshare",
+		append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", self}, os.Args[1:]...)...)
 	cmd.Env = append(os.Environ(), insideVariable+"=1", programVariable+"="+program)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

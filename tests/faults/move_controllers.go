@@ -57,7 +57,8 @@ func undoMove(r *run, _ *cluster.Node) (func() error, error) {
 
 // moveControllers replaces all controllers.
 func moveControllers(r *run, _ *cluster.Node) (func() error, error) {
-	if err := errors.Join(r.apacheTool("MetadataQuorumCommand", "LeaderId", "describe", "--status"), r.apacheTool("FeatureCommand", "metadata.version", "describe")); err != nil {
+	if err := errors.Join(r.apacheTool("MetadataQuorumCommand", "LeaderId", "describe", "--status"),
+		r.apacheTool("FeatureCommand", "metadata.version", "describe")); err != nil {
 		return nil, err
 	}
 	all := r.c.ControllerNodes()
@@ -71,7 +72,8 @@ func moveControllers(r *run, _ *cluster.Node) (func() error, error) {
 			return err
 		}
 		err := r.waitForLogs("the metadata has moved")
-		fmt.Printf("   Apache Kafka stopped in %v, and all brokers had moved %v later\n", stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond))
+		fmt.Printf("   Apache Kafka stopped in %v, and all brokers had moved %v later\n",
+			stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond))
 		return err
 	})
 }
@@ -174,7 +176,8 @@ func (r *run) pollStatus(ctx context.Context) error {
 		longest = max(longest, time.Since(began))
 		time.Sleep(300 * time.Millisecond)
 	}
-	fmt.Printf("   barnabas cluster status worked %d times, %d of them without a controller, and took %v at most\n", runs, leaderless, longest.Round(time.Millisecond))
+	fmt.Printf("   barnabas cluster status worked %d times, %d of them without a controller, and took %v at most\n",
+		runs, leaderless, longest.Round(time.Millisecond))
 	return nil
 }
 

@@ -241,7 +241,8 @@ func (r *run) report() {
 		fmt.Println(l)
 	}
 	if r.HasDistance() {
-		fmt.Printf("%d MB between the nodes at %v with %g %% lost; %d fencings of brokers with a fault\n", r.c.Carried()/1e6, r.RoundTrip, 100*r.Loss, r.health.explained)
+		fmt.Printf("%d MB between the nodes at %v with %g %% lost; %d fencings of brokers with a fault\n",
+			r.c.Carried()/1e6, r.RoundTrip, 100*r.Loss, r.health.explained)
 	}
 	if r.c.Store != nil {
 		fmt.Println(r.c.Store)

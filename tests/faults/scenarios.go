@@ -105,7 +105,8 @@ var scenarios = []scenario{
 		{"-machines " + underApache + " -rate 10 -producers 2 -wait-timeout 10m " +
 			"-only kill,killTwo,freeze,stop,killController,freezeController,isolateController,partControllers,isolate,partPair,fullDisk", "-d 1h"},
 	}},
-	{"kraft-replace", "three brokers under controllers of Apache Kafka 4.4.0 and 3.9.2 are replaced by ours, and back; no producer may wait more than a second", []scenarioRun{
+	{"kraft-replace", "three brokers under controllers of Apache Kafka 4.4.0 and 3.9.2 are replaced by ours, " +
+		"and back; no producer may wait more than a second", []scenarioRun{
 		{replaceKRaft + " " + loadOnKafka4, ""},
 		{replaceKRaft + " -apache apache-3.9.2 " + loadOnKafka3, ""},
 	}},

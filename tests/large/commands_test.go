@@ -20,9 +20,10 @@ func excusedCommands() map[string]string {
 			"profile create", "profile list", "profile show", "profile current", "profile use", "profile clear", "profile delete",
 			"cert ca", "cert server", "cert client", "cert show", "kafka-storage",
 			"kubernetes create-secrets", "kubernetes prepare-pod"},
-		"it runs in a pod, and only calls commands of this table": {"kubernetes before-change", "kubernetes after-change", "kubernetes restore", "kubernetes recover"},
-		"it starts brokers of its own":                            {"start", "dev-cluster", "test-broker", "kafka-server-start"},
-		"it reads ZooKeeper":                                      {"migrate copy", "migrate cancel", "migrate verify", "migrate offsets"},
+		"it runs in a pod, and only calls commands of this table": {"kubernetes before-change",
+			"kubernetes after-change", "kubernetes restore", "kubernetes recover"},
+		"it starts brokers of its own": {"start", "dev-cluster", "test-broker", "kafka-server-start"},
+		"it reads ZooKeeper":           {"migrate copy", "migrate cancel", "migrate verify", "migrate offsets"},
 	} {
 		for _, name := range names {
 			excused[name] = reason

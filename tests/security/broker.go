@@ -79,7 +79,8 @@ func openWorld(cache *peers.Cache, dir string, kind peers.Kind, principals []*pr
 	if w.kdc, err = startKDC(filepath.Join(dir, "kdc")); err != nil {
 		return nil, err
 	}
-	for _, p := range [][3]string{{service, realm, ""}, {"krb-user", realm, "krb-secret"}, {"krb-user", otherRealm, "krb-secret"}, {"krb-admin", realm, "krb-secret"}, {service, otherRealm, ""}, {"http/localhost", realm, ""}} {
+	for _, p := range [][3]string{{service, realm, ""}, {"krb-user", realm, "krb-secret"}, {"krb-user", otherRealm, "krb-secret"},
+		{"krb-admin", realm, "krb-secret"}, {service, otherRealm, ""}, {"http/localhost", realm, ""}} {
 		if err := w.kdc.add(p[0], p[1], p[2]); err != nil {
 			return nil, err
 		}
@@ -209,13 +210,15 @@ func (w *world) startBroker() error {
 		if protocol == "SASL_SSL" {
 			c[prefix+"ssl.client.auth"] = "requested" // a client that shows a certificate must have a valid one
 		}
-		c[prefix+"plain.sasl.jaas.config"] = plainModule + fmt.Sprintf(` required username="admin" password=%q user_admin=%[1]q user_plain-user="plain secret";`, adminPassword)
+		c[prefix+"plain.sasl.jaas.config"] = plainModule +
+			fmt.Sprintf(` required username="admin" password=%q user_admin=%[1]q user_plain-user="plain secret";`, adminPassword)
 		for _, m := range []string{"scram-sha-256", "scram-sha-512"} {
 			c[prefix+m+".sasl.jaas.config"] = scramModule + " required;"
 		}
 		c[prefix+"gssapi.sasl.jaas.config"] = krbModule + fmt.Sprintf(` required useKeyTab=true storeKey=true keyTab=%q principal="%s@%s";`,
 			w.kdc.keytab(service, realm), service, realm)
-		c[prefix+"oauthbearer.sasl.jaas.config"] = bearerModule + fmt.Sprintf(` required unsecuredLoginStringClaim_sub="broker" ssl.truststore.type="PEM" ssl.truststore.location=%q;`, w.keys.path("ca.pem"))
+		c[prefix+"oauthbearer.sasl.jaas.config"] = bearerModule +
+			fmt.Sprintf(` required unsecuredLoginStringClaim_sub="broker" ssl.truststore.type="PEM" ssl.truststore.location=%q;`, w.keys.path("ca.pem"))
 		c[prefix+"oauthbearer.sasl.server.callback.handler.class"] = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
 	}
 	options := peers.BrokerOptions{Dir: filepath.Join(w.dir, "broker"), Port: ports[0], Config: c}

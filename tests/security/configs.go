@@ -97,7 +97,8 @@ func (w *world) startReady() (*ready, error) {
 			return nil, err
 		}
 	}
-	config := map[string]string{"listeners": "SSL://127.0.0.1:" + fmt.Sprint(ports[0]), "advertised.listeners": "SSL://" + r.addr, "security.inter.broker.protocol": "SSL",
+	config := map[string]string{"listeners": "SSL://127.0.0.1:" + fmt.Sprint(ports[0]),
+		"advertised.listeners": "SSL://" + r.addr, "security.inter.broker.protocol": "SSL",
 		"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*).*$/$1/", "auto.create.topics.enable": "false", "barnabas.admin.listener": "",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:admin;User:localhost"}
 	lines, err := os.ReadFile(filepath.Join(r.dir, "broker.properties"))
@@ -109,13 +110,15 @@ func (w *world) startReady() (*ready, error) {
 			config[key] = value
 		}
 	}
-	if r.broker, err = w.cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: filepath.Join(w.dir, "ready-broker"), Port: ports[0], Config: config}); err != nil {
+	if r.broker, err = w.cache.StartBroker(peers.Barnabas,
+		peers.BrokerOptions{Dir: filepath.Join(w.dir, "ready-broker"), Port: ports[0], Config: config}); err != nil {
 		return nil, err
 	}
 	admin := filepath.Join(r.dir, "admin.properties")
 	for _, args := range [][]string{
 		{"acl", "create", "--allow-principal", "User:reader", "--producer", "--topic", "ready-", "--resource-pattern-type", "prefixed", "-C", admin},
-		{"acl", "create", "--allow-principal", "User:reader", "--consumer", "--topic", "ready-", "--group", "ready-", "--resource-pattern-type", "prefixed", "-C", admin},
+		{"acl", "create", "--allow-principal", "User:reader", "--consumer", "--topic", "ready-",
+			"--group", "ready-", "--resource-pattern-type", "prefixed", "-C", admin},
 	} {
 		if err := r.run(args...); err != nil {
 			r.broker.Close()

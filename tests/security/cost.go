@@ -53,7 +53,8 @@ func (c *cost) start(kind peers.Kind, name string, config map[string]string) (*c
 		"listeners":                      fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", ports[0], ports[1]),
 		"advertised.listeners":           fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", ports[0], ports[1]),
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
-		"ssl.keystore.type":              "PKCS12", "ssl.keystore.location": c.keys.path("broker.p12"), "ssl.keystore.password": storePassword, "ssl.key.password": storePassword,
+		"ssl.keystore.type":              "PKCS12", "ssl.keystore.location": c.keys.path("broker.p12"),
+		"ssl.keystore.password": storePassword, "ssl.key.password": storePassword,
 		"ssl.truststore.type": "PKCS12", "ssl.truststore.location": c.keys.path("trust.p12"), "ssl.truststore.password": storePassword}
 	if kind.IsApache() {
 		all["listeners"] += fmt.Sprintf(",CONTROLLER://127.0.0.1:%d", ports[2])
@@ -320,7 +321,8 @@ func manyACLs(ctx context.Context, addr string, count int) error {
 		return err
 	}
 	// The load's own ACL comes first: once there are others, a user without one is denied.
-	if err := create(kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Topics("load").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)); err != nil {
+	if err := create(kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Topics(
+		"load").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)); err != nil {
 		return err
 	}
 	if err := create(kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Clusters().Operations(kadm.OpAll)); err != nil {
@@ -339,7 +341,8 @@ func manyACLs(ctx context.Context, addr string, count int) error {
 			}
 		}
 	}
-	all, err := adm.DescribeACLs(ctx, kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations(kadm.OpAny).ResourcePatternType(kadm.ACLPatternAny))
+	all, err := adm.DescribeACLs(ctx,
+		kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations(kadm.OpAny).ResourcePatternType(kadm.ACLPatternAny))
 	if err != nil {
 		return err
 	}
@@ -393,7 +396,8 @@ func (c *cost) encryption(ctx context.Context, apache bool) error {
 					return err
 				}
 				stats, cpu, user, err := b.used(func() (replay.Stats, error) {
-					return replay.Produce(ctx, replay.Load{Addr: addr, TLS: config, Topic: topic, Partitions: 4, Connections: 4, InFlight: 2, Records: records, RecordSize: size, Acks: 1,
+					return replay.Produce(ctx, replay.Load{Addr: addr, TLS: config, Topic: topic, Partitions: 4,
+						Connections: 4, InFlight: 2, Records: records, RecordSize: size, Acks: 1,
 						Duration: duration, MaxBytes: 1 << 30})
 				})
 				if err != nil {

@@ -64,7 +64,8 @@ func foreignWorks() []foreignWork {
 	configs := kmsg.NewPtrDescribeConfigsRequest()
 	configs.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}
 	alter := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "admin", Mechanism: 1, Iterations: 4096, Salt: []byte("salt and pepper"), SaltedPassword: make([]byte, 32)}}
+	alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "admin", Mechanism: 1,
+		Iterations: 4096, Salt: []byte("salt and pepper"), SaltedPassword: make([]byte, 32)}}
 	transaction := kmsg.NewPtrInitProducerIDRequest()
 	id := "other-user-transaction"
 	transaction.TransactionalID, transaction.TransactionTimeoutMillis = &id, 1000

@@ -63,7 +63,8 @@ func startKDC(dir string) (*kdc, error) {
 	realms := []string{realm, otherRealm}
 	for i, r := range realms {
 		conf += fmt.Sprintf(" %s = {\n  kdc = 127.0.0.1:%d\n }\n", r, ports[i])
-		kdcConf += fmt.Sprintf(" %s = {\n  kdc_tcp_listen = 127.0.0.1:%d\n  database_name = %s\n  key_stash_file = %s\n  supported_enctypes = aes256-cts:normal aes128-cts:normal\n }\n",
+		kdcConf += fmt.Sprintf(" %s = {\n  kdc_tcp_listen = 127.0.0.1:%d\n  database_name = %s\n"+
+			"  key_stash_file = %s\n  supported_enctypes = aes256-cts:normal aes128-cts:normal\n }\n",
 			r, ports[i], k.path(r), k.path(r+".stash"))
 	}
 	if err := os.WriteFile(k.path("kdc.conf"), []byte(kdcConf), 0o600); err != nil {

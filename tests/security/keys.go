@@ -54,7 +54,8 @@ func (k *keys) issue(authority, name, commonName, keyType string, days int) erro
 // encrypt makes NAME.locked.pem, whose key has a password, of NAME.key and NAME.crt. The
 // cipher is an old one that every Java reads.
 func (k *keys) encrypt(name string) error {
-	if err := k.run("openssl", "pkcs8", "-topk8", "-v1", "PBE-SHA1-3DES", "-in", name+".key", "-passout", "pass:"+storePassword, "-out", name+".locked.key"); err != nil {
+	if err := k.run("openssl", "pkcs8", "-topk8", "-v1", "PBE-SHA1-3DES", "-in", name+".key",
+		"-passout", "pass:"+storePassword, "-out", name+".locked.key"); err != nil {
 		return err
 	}
 	return k.join(name+".locked.pem", name+".locked.key", name+".crt")

@@ -40,12 +40,13 @@ func main() {
 
 func run() int {
 	var (
-		kind     = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1")
-		clients  = flag.String("clients", "", "clients to run, by the beginning of their names, parted by commas; all by default")
-		only     = flag.String("rows", "", "rows to run, by the beginning of their names, parted by semicolons; all by default")
-		short    = flag.Bool("short", false, "only the sample that CI runs")
-		keep     = flag.Bool("keep", false, "keep the directory with the logs")
-		parts    = flag.String("parts", "", "which of clients, wire, configs, tools, tests; clients and wire with -short, -rows, -clients or Apache's broker, else all")
+		kind    = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1")
+		clients = flag.String("clients", "", "clients to run, by the beginning of their names, parted by commas; all by default")
+		only    = flag.String("rows", "", "rows to run, by the beginning of their names, parted by semicolons; all by default")
+		short   = flag.Bool("short", false, "only the sample that CI runs")
+		keep    = flag.Bool("keep", false, "keep the directory with the logs")
+		parts   = flag.String("parts", "",
+			"which of clients, wire, configs, tools, tests; clients and wire with -short, -rows, -clients or Apache's broker, else all")
 		rotateIt = flag.Bool("rotate", false, "instead: change certificates, passwords and ACLs under load")
 		costs    = flag.Bool("cost", false, "instead: what ACLs and TLS cost the broker in CPU time")
 		apache   = flag.Bool("apache", true, "with -cost: TLS on Apache Kafka 3.9.2 too")

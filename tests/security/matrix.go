@@ -364,7 +364,8 @@ func (m *matrix) print(out io.Writer) {
 			}
 			fmt.Fprintln(out)
 		}
-		fmt.Fprintf(out, "\nEach ok is a client that wrote and read in a group, was denied another's topic and group, and was rejected with the wrong credentials of its row.\n")
+		fmt.Fprintf(out, "\nEach ok is a client that wrote and read in a group, was denied another's topic and group, "+
+			"and was rejected with the wrong credentials of its row.\n")
 	}
 	for _, r := range m.reasons {
 		fmt.Fprintln(out, "  –", r)

@@ -246,7 +246,8 @@ func (all *rejectionList) addBearerCases() {
 		mine, admin := strings.Split(i.token("oauth-user", nil), "."), strings.Split(i.token("admin", nil), ".")
 		return mine[0] + "." + admin[1] + "." + mine[2]
 	})
-	all.add("OAUTHBEARER", "acts for another", "58 Authentication failed: Client requested an authorization id (admin) that is different from the token's principal name (oauth-user)",
+	all.add("OAUTHBEARER", "acts for another",
+		"58 Authentication failed: Client requested an authorization id (admin) that is different from the token's principal name (oauth-user)",
 		func(w *world, c *wire) error { return c.bearer("admin", w.issuer.token("oauth-user", nil)) })
 
 	all.add("OAUTHBEARER", "token replayed after its end", bad, func(w *world, c *wire) error {
@@ -304,18 +305,19 @@ func (all *rejectionList) addCertificateCases() {
 	certificate("certificate without its key", "TLS", "mtls-pem", false)
 	certificate("without TLS", "closed", "", true)
 	// A client that logs in may show a certificate on the TLS listener, and it must be a valid one.
-	*all = append(*all, rejectionCase{row: "", column: "wrong certificate", name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
-		pair, err := tls.LoadX509KeyPair(w.keys.path("stranger.crt"), w.keys.path("stranger.key"))
-		if err != nil {
-			return err
-		}
-		c, err := w.dial(r.listener, &pair)
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		return c.handshake(r.mechanism)
-	}})
+	*all = append(*all, rejectionCase{row: "", column: "wrong certificate",
+		name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
+			pair, err := tls.LoadX509KeyPair(w.keys.path("stranger.crt"), w.keys.path("stranger.key"))
+			if err != nil {
+				return err
+			}
+			c, err := w.dial(r.listener, &pair)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			return c.handshake(r.mechanism)
+		}})
 }
 
 // of says whether a case belongs to a row.

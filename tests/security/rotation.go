@@ -104,7 +104,8 @@ func rotate(w *world, principals []*principal, acls int, out io.Writer) error {
 	}
 	stopped()
 	r.wg.Wait()
-	fmt.Fprintf(out, "Certificates of three kinds of stores, a bad file and another authority; a SCRAM password 20 times; ACLs of all principals %d times, under load.\n", 4*acls)
+	fmt.Fprintf(out, "Certificates of three kinds of stores, a bad file and another authority; "+
+		"a SCRAM password 20 times; ACLs of all principals %d times, under load.\n", 4*acls)
 	fmt.Fprintf(out, "%d connections of %d kinds and 2 real clients; %d requests served, %d denied; real clients wrote %d records and read %d\n\n",
 		2*kinds, kinds, r.served.Load(), r.denied.Load(), r.acknowledged.Load(), r.consumed.Load())
 	for _, line := range []struct {

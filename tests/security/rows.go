@@ -157,7 +157,8 @@ func rows() ([]*row, []*principal) {
 				return s, nil
 			}
 		}
-		r := &row{name: "mTLS, " + storeType + " stores", who: who, listener: storeType, good: shows(who.name), bad: shows("stranger"), badIs: "certificate of another CA"}
+		r := &row{name: "mTLS, " + storeType + " stores", who: who, listener: storeType,
+			good: shows(who.name), bad: shows("stranger"), badIs: "certificate of another CA"}
 		if storeType == "PEM" {
 			r.cannot = map[string]string{"java-0": "the client does not read PEM (since 2.7)"}
 		}

@@ -134,8 +134,9 @@ func (w *world) apacheForTests() (*peers.Broker, string, error) {
 		"listener.security.protocol.map": "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"controller.quorum.voters":       fmt.Sprintf("1@127.0.0.1:%d", ports[1]),
 		"security.inter.broker.protocol": "SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol": "PLAIN",
-		"sasl.enabled.mechanisms":                   "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
-		prefix + "plain.sasl.jaas.config":           plainModule + ` required username="alice" password="secret" user_alice="secret" user_bob="other" user_nobody="nobody";`,
+		"sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+		prefix + "plain.sasl.jaas.config": plainModule +
+			` required username="alice" password="secret" user_alice="secret" user_bob="other" user_nobody="nobody";`,
 		prefix + "scram-sha-256.sasl.jaas.config":   scramModule + " required;",
 		prefix + "scram-sha-512.sasl.jaas.config":   scramModule + " required;",
 		"authorizer.class.name":                     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

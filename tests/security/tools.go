@@ -36,7 +36,8 @@ type toolStep struct {
 }
 
 var ourSteps = []toolStep{
-	{"acl", []string{"create", "--allow-principal", "User:tool-user", "--operation", "Read", "--topic", "tool-topic"}, `tool-topic +Literal +User:tool-user +Allow +Read`},
+	{"acl", []string{"create", "--allow-principal", "User:tool-user", "--operation", "Read", "--topic", "tool-topic"},
+		`tool-topic +Literal +User:tool-user +Allow +Read`},
 	{"acl", []string{"list", "--topic", "tool-topic"}, `User:tool-user +Allow +Read`},
 	{"acl", []string{"explain", "User:tool-user", "Read", "topic:tool-topic"}, `allowed`},
 	{"acl", []string{"delete", "--topic", "tool-topic", "--force"}, `User:tool-user`},
@@ -51,11 +52,15 @@ var ourSteps = []toolStep{
 }
 
 var apacheSteps = []toolStep{
-	{"kafka-acls", []string{"--add", "--allow-principal", "User:tool-user", "--operation", "Read", "--topic", "tool-topic"}, `principal=User:tool-user, host=\*, operation=READ, permissionType=ALLOW`},
+	{"kafka-acls", []string{"--add", "--allow-principal", "User:tool-user", "--operation", "Read", "--topic", "tool-topic"},
+		`principal=User:tool-user, host=\*, operation=READ, permissionType=ALLOW`},
 	{"kafka-acls", []string{"--remove", "--force", "--topic", "tool-topic"}, ``},
-	{"kafka-configs", []string{"--alter", "--entity-type", "users", "--entity-name", "tool-user", "--add-config", "SCRAM-SHA-256=[iterations=4096,password=secret]"}, `Completed updating config for user tool-user`},
-	{"kafka-configs", []string{"--alter", "--entity-type", "users", "--entity-name", "tool-user", "--delete-config", "SCRAM-SHA-256"}, `Completed updating config for user tool-user`},
-	{"kafka-delegation-tokens", []string{"--create", "--max-life-time-period", "-1", "--renewer-principal", "User:tool-user"}, `(?m)^(?P<id>\S{22})\s+(?P<hmac>\S{88})\s+User:`},
+	{"kafka-configs", []string{"--alter", "--entity-type", "users", "--entity-name", "tool-user",
+		"--add-config", "SCRAM-SHA-256=[iterations=4096,password=secret]"}, `Completed updating config for user tool-user`},
+	{"kafka-configs", []string{"--alter", "--entity-type", "users", "--entity-name", "tool-user", "--delete-config", "SCRAM-SHA-256"},
+		`Completed updating config for user tool-user`},
+	{"kafka-delegation-tokens", []string{"--create", "--max-life-time-period", "-1", "--renewer-principal", "User:tool-user"},
+		`(?m)^(?P<id>\S{22})\s+(?P<hmac>\S{88})\s+User:`},
 	{"kafka-delegation-tokens", []string{"--renew", "--renew-time-period", "-1", "--hmac", "HMAC"}, `Completed renew`},
 	{"kafka-delegation-tokens", []string{"--expire", "--expiry-time-period", "-1", "--hmac", "HMAC"}, `Completed expire`},
 }
@@ -72,7 +77,8 @@ func (w *world) logins() []login {
 	ticket := peers.Security{Mechanism: "GSSAPI", Krb5Conf: w.kdc.conf(), Principal: "krb-admin", Realm: realm}
 	keytab, cache := ticket, ticket
 	keytab.Keytab, cache.Tickets = w.kdc.keytab("krb-admin", realm), w.kdc.tickets("krb-admin", realm)
-	bearer := peers.Security{Mechanism: "OAUTHBEARER", CA: w.keys.path("ca.pem"), User: "oauth-admin", Password: w.issuer.secret, TokenURL: w.issuer.url + "/token"}
+	bearer := peers.Security{Mechanism: "OAUTHBEARER", CA: w.keys.path("ca.pem"),
+		User: "oauth-admin", Password: w.issuer.secret, TokenURL: w.issuer.url + "/token"}
 	file := bearer
 	file.TokenURL = "file://" + filepath.Join(w.dir, "token.jwt")
 	var all []login

@@ -97,7 +97,8 @@ func outcome(err error) string {
 	case errors.As(err, &alert), strings.Contains(err.Error(), "remote error: tls"):
 		_, text, _ := strings.Cut(err.Error(), "tls: ")
 		return "TLS alert: " + text
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(err.Error(), "connection reset"), strings.Contains(err.Error(), "broken pipe"):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		strings.Contains(err.Error(), "connection reset"), strings.Contains(err.Error(), "broken pipe"):
 		return "closed"
 	}
 	return err.Error()

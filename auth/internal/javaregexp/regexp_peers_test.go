@@ -12,7 +12,8 @@ import (
 
 func TestReplacementIsJavas(t *testing.T) {
 	tools.Need(t, "java")
-	args := []string{"-Xshare:auto", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dsun.jnu.encoding=UTF-8", "testdata/Replace.java"}
+	args := []string{"-Xshare:auto", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8",
+		"-Dstdout.encoding=UTF-8", "-Dsun.jnu.encoding=UTF-8", "testdata/Replace.java"}
 	for _, tt := range cases {
 		args = append(args, tt.pattern, tt.replacement, tt.text)
 	}

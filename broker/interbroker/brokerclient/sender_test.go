@@ -46,7 +46,8 @@ func TestConnectionOfNoUseIsClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: metadatatest.FixedStore{Served: new(metadata.Image)}}, nil), SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
+	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: metadatatest.FixedStore{Served: new(metadata.Image)}}, nil),
+		SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
 	q := &sendQueue[int]{conn: &Connection{Conn: conn}}
 	if _, err := s.roundTrip(2, q, []int{1}); err == nil {
 		t.Fatal("the request got a response")

@@ -53,7 +53,8 @@ func TestPartitionAsApacheKafka(t *testing.T) {
 	batch := Range{First: 0, Last: 9}
 	for i, step := range []struct{ have, want string }{
 		{acquire(p, "a", 0, 500, batch), "0-9 x1"},
-		{ack(t, p, "a", Acknowledgement{First: 0, Last: 3, Types: []int8{Accept}}, Acknowledgement{First: 4, Last: 5, Types: []int8{Free}}, Acknowledgement{First: 6, Last: 6, Types: []int8{Reject}}),
+		{ack(t, p, "a", Acknowledgement{First: 0, Last: 3, Types: []int8{Accept}},
+			Acknowledgement{First: 4, Last: 5, Types: []int8{Free}}, Acknowledgement{First: 6, Last: 6, Types: []int8{Reject}}),
 			"start 0 finished 5: 0-3 s2 x1 4-5 s0 x1 6-6 s4 x1"},
 		{acquire(p, "b", 0, 500, batch), "4-5 x2"},
 		{ack(t, p, "b", Acknowledgement{First: 4, Last: 5, Types: []int8{Accept, Free}}), "start 4 finished 2: 4-4 s2 x2 5-5 s0 x2"},

@@ -54,7 +54,8 @@ func New(opts Options) *Coordinator {
 		opts.HasTopic = func(protocol.UUID) bool { return true }
 	}
 	c := &Coordinator{opts: opts}
-	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *pendingWrite]{Topic: Topic, Keys: "shareStates", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
+	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *pendingWrite]{Topic: Topic,
+		Keys: "shareStates", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Budget: opts.Budget})
 	c.Every(opts.PruneInterval, pruneEvent{})
 	return c

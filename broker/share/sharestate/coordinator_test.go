@@ -138,7 +138,8 @@ func TestStaleWritersAreRejected(t *testing.T) {
 	for _, tt := range []struct {
 		stateEpoch, leaderEpoch int32
 		want                    error
-	}{{2, 5, nil}, {2, 4, protocol.ErrFencedLeaderEpoch}, {1, 5, protocol.ErrFencedStateEpoch}, {2, -1, protocol.ErrInvalidRequest}, {-1, 5, protocol.ErrInvalidRequest}} {
+	}{{2, 5, nil}, {2, 4, protocol.ErrFencedLeaderEpoch}, {1, 5, protocol.ErrFencedStateEpoch},
+		{2, -1, protocol.ErrInvalidRequest}, {-1, 5, protocol.ErrInvalidRequest}} {
 		if err := write(tt.stateEpoch, tt.leaderEpoch); !errors.Is(err, tt.want) {
 			t.Errorf("a write in state epoch %d and leader epoch %d: %v, want %v", tt.stateEpoch, tt.leaderEpoch, err, tt.want)
 		}

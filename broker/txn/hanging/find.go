@@ -113,7 +113,8 @@ func probeIDsByCoordinator(leaders []int32) map[int32][]string {
 // ListTransactions silently leaves out the ids that the client may not describe, and those of partitions that the broker
 // does not coordinate at that moment. DescribeTransactions has an error for both, so the probes are described before and
 // after the listing.
-func (c Cluster) collectCoordinatorTransactions(ctx context.Context, broker int32, probes []string, producers []int64, known map[int64]describedTransaction) error {
+func (c Cluster) collectCoordinatorTransactions(ctx context.Context, broker int32,
+	probes []string, producers []int64, known map[int64]describedTransaction) error {
 	if broker < 0 {
 		return fmt.Errorf("a partition of __transaction_state has no leader: %w", protocol.ErrCoordinatorNotAvailable)
 	}

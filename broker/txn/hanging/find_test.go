@@ -31,7 +31,8 @@ func clusterWith(state string, rejection protocol.ErrorCode, partitions ...int32
 			for _, id := range describe.TransactionalIDs {
 				d := describedTransaction{TransactionalID: id, ErrorCode: int16(protocol.ErrTransactionalIDNotFound)}
 				if id == "billing" {
-					d = describedTransaction{TransactionalID: id, State: state, Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: partitions}}}
+					d = describedTransaction{TransactionalID: id, State: state,
+						Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: partitions}}}
 				} else if rejection != protocol.None && coordinator.PartitionOf(id, 4) == 3 {
 					d.ErrorCode = int16(rejection)
 				}

@@ -122,8 +122,10 @@ func TestSecureBrokerServes(t *testing.T) {
 		must(kadm.NewClient(client).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{}))
 
 		alter := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-		alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob", Mechanism: 1, Iterations: 4096, Salt: auth.NewScramSalt(), SaltedPassword: []byte("short")}}
-		if r := must(alter.RequestWith(t.Context(), client)).Results[0]; r.ErrorCode != kerr.UnacceptableCredential.Code || !strings.Contains(*r.ErrorMessage, "FIPS") {
+		alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob", Mechanism: 1,
+			Iterations: 4096, Salt: auth.NewScramSalt(), SaltedPassword: []byte("short")}}
+		if r := must(alter.RequestWith(t.Context(), client)).Results[0]; r.ErrorCode != kerr.UnacceptableCredential.Code ||
+			!strings.Contains(*r.ErrorMessage, "FIPS") {
 			t.Errorf("a short salted password: %+v", r)
 		}
 

@@ -42,7 +42,8 @@ func TestMatchesAsRegexp(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	parts := []string{"a", "b", "ab", ".", ".*", "a*", "b+", "(a|b)", "(?:ab)?", "[ab]", "[^a]", "a{2,3}", "\\b", "\\B", "^", "$", "|", "(?i)A", "\\d", "ä", "(a|)", "(?s).", "(?m)^", "(?m)$", "\\z"}
+	parts := []string{"a", "b", "ab", ".", ".*", "a*", "b+", "(a|b)", "(?:ab)?", "[ab]", "[^a]", "a{2,3}", "\\b",
+		"\\B", "^", "$", "|", "(?i)A", "\\d", "ä", "(a|)", "(?s).", "(?m)^", "(?m)$", "\\z"}
 	letters := []string{"a", "b", "A", "ä", "1", "-", "\n", "\xff"}
 	for range 5000 {
 		var expression, s string

@@ -30,7 +30,8 @@ func must(t *testing.T, err error) {
 }
 
 func connect(t *testing.T, b *brokertest.Broker, opts ...kgo.Opt) *Cluster {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))...)
 	must(t, err)
 	t.Cleanup(client.Close)

@@ -120,7 +120,8 @@ func (c *Cluster) describeTopics(ctx context.Context, all kadm.TopicDetails, nam
 	}
 	for _, d := range described {
 		detail := all[d.Name]
-		if err := errors.Join(wrapError(detail.Err, "cannot read topic %s", d.Name), wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s", d.Name)); err != nil {
+		if err := errors.Join(wrapError(detail.Err, "cannot read topic %s", d.Name),
+			wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s", d.Name)); err != nil {
 			return nil, nil, err
 		}
 		t := Topic{Name: d.Name, Partitions: int32(len(detail.Partitions))}

@@ -154,8 +154,9 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 		report, isInterleaved, err := t.execute(ctx, p.target)
 		done.Topics = append(done.Topics, report)
 		if len(report.heldGroups) > 0 {
-			done.Warnings = append(done.Warnings, fmt.Sprintf("%s had records that these groups have not read: %s; they resume there, and will also read copied records that they had read in the source",
-				t.Name, strings.Join(report.heldGroups, ", ")))
+			done.Warnings = append(done.Warnings,
+				fmt.Sprintf("%s had records that these groups have not read: %s; they resume there, and will also read copied records that they had read in the source",
+					t.Name, strings.Join(report.heldGroups, ", ")))
 		}
 		if len(report.groupsWithoutMetadata) > 0 {
 			done.Warnings = append(done.Warnings, fmt.Sprintf("the records of %s have other offsets now, so the commits of these groups lose their metadata: %s; "+
@@ -167,8 +168,9 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 				"groups resume no later than the first such record, and may read records twice", t.Name))
 		case isInterleaved:
 			mixed = errors.Join(mixed, &Error{What: t.Name + " may have records twice, or old ones after new ones",
-				Why:    "other producers, or another run of this command, have written to it at the same time",
-				Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, save its records if they are new, delete the topic, and begin again."})
+				Why: "other producers, or another run of this command, have written to it at the same time",
+				Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, " +
+					"save its records if they are new, delete the topic, and begin again."})
 		}
 		if err != nil {
 			return done, errors.Join(mixed, err)

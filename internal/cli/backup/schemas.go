@@ -268,7 +268,8 @@ func renameSubjects(schemas []Schema, from, to string) (renamed []Schema) {
 	return renamed
 }
 
-const schemaConflictAdvice = "Use a cluster whose registry is empty or has the same ids. --no-schemas writes the records anyway; they can then be read with a wrong schema."
+const schemaConflictAdvice = "Use a cluster whose registry is empty or has the same ids. " +
+	"--no-schemas writes the records anyway; they can then be read with a wrong schema."
 
 // missingSchemas returns the schemas of a topic that the cluster's registry lacks. It returns an error if one of them cannot
 // keep its id there, or if the registry knows an id in the records for which the topic brings no schema.

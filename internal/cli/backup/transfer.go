@@ -166,7 +166,8 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	report.Records = w.acknowledged
 	report.Masks = t.masker.counts()
 	if err == nil && w.isInterleaved && t.Name == metadata.SchemasTopic {
-		err = &Error{What: "schemas were registered while " + t.Name + " was written, so an id may have two schemas", Advice: "Begin again with an empty registry and no producers."}
+		err = &Error{What: "schemas were registered while " + t.Name + " was written, so an id may have two schemas",
+			Advice: "Begin again with an empty registry and no producers."}
 	}
 	if err == nil {
 		err = t.resetLimits(ctx, target)

@@ -83,7 +83,8 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	}
 	w.unacknowledged.Add(1)
 	// A record has no context of its own that could end before that of a later record.
-	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
+	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key,
+		Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
 	w.bufferedBytes += size
 	w.bufferedRecords++
 	// The first record goes alone. Until the library knows the topic, it holds records aside, and buffers them during the flush.

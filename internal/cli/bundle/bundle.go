@@ -85,8 +85,10 @@ func archiveFiles(c *config.Config, file, program, bootstrap string, logs []stri
 	case file != "":
 		connection = []string{"--as-node", file}
 	}
-	for _, command := range []string{"cluster status", "cluster info", "cluster brokers", "cluster log-dirs --partitions", "topic list", "topic describe", "group list"} {
-		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt", programOutputReader(program, append(strings.Fields(command), connection...)...)})
+	for _, command := range []string{"cluster status", "cluster info", "cluster brokers",
+		"cluster log-dirs --partitions", "topic list", "topic describe", "group list"} {
+		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt",
+			programOutputReader(program, append(strings.Fields(command), connection...)...)})
 	}
 	if c != nil {
 		list = append(list, nodeArchiveFiles(c)...)

@@ -54,7 +54,8 @@ func (x *examination) checkControllers(ctx context.Context) {
 		at := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
 		if x.start.IsSelf(v) {
 			if v.Port != own.Port && own.Port != 0 {
-				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.", "other nodes connect to this controller at %s, but listener %s binds port %d", at, own.Name, own.Port)
+				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.",
+					"other nodes connect to this controller at %s, but listener %s binds port %d", at, own.Name, own.Port)
 			}
 			continue
 		}
@@ -72,10 +73,12 @@ func (x *examination) checkControllerSocket(ctx context.Context, dialer *interbr
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if x.running = x.s.Connect(ctx, dialer, localAddress(l)) == nil; x.running {
-		x.add("controllers", Warning, "Nothing to do if it is this node.", "controller listener %s: a node of this cluster runs on %s already", l.Name, bindAddress(l))
+		x.add("controllers", Warning, "Nothing to do if it is this node.",
+			"controller listener %s: a node of this cluster runs on %s already", l.Name, bindAddress(l))
 		return
 	}
-	x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", l.Name, bindAddress(l), err)
+	x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.",
+		"controller listener %s cannot bind %s: %v", l.Name, bindAddress(l), err)
 }
 
 // checkNoControllerAdvertised reports a problem for each listener that advertises the address of a controller, which does not serve clients.
@@ -85,7 +88,8 @@ func (x *examination) checkNoControllerAdvertised(at string) {
 			continue
 		}
 		if host, port := x.advertisedAddress(l); strings.EqualFold(net.JoinHostPort(host, port), at) {
-			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.", "listener %s advertises %s, which is a controller's address: controllers do not serve clients", l.Name, at)
+			x.add("listener", Problem, "Set advertised.listeners to the port that listener "+l.Name+" binds.",
+				"listener %s advertises %s, which is a controller's address: controllers do not serve clients", l.Name, at)
 		}
 	}
 }
@@ -98,7 +102,8 @@ func (x *examination) checkControllerReachable(ctx context.Context, dialer *inte
 	}
 	if net.ParseIP(host) == nil {
 		if _, err := x.s.Resolve(ctx, host); err != nil {
-			x.add("controllers", Problem, "controller.quorum.voters must name hosts that all nodes can resolve.", "controller %s: the name cannot be resolved here: %v", at, err)
+			x.add("controllers", Problem, "controller.quorum.voters must name hosts that all nodes can resolve.",
+				"controller %s: the name cannot be resolved here: %v", at, err)
 			return
 		}
 	}
@@ -112,7 +117,8 @@ func (x *examination) checkControllerReachable(ctx context.Context, dialer *inte
 	case errors.Is(err, platform.ErrConnectionRefused), errors.As(err, &name) && name.Op == "dial", errors.Is(err, context.DeadlineExceeded):
 		x.add("controllers", Warning, "A new cluster needs all controllers to start, and a majority afterwards.", "controller %s cannot be reached: %v", at, err)
 	default:
-		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.", "controller %s rejects this node: %v", at, err)
+		x.add("controllers", Problem, "All nodes need the same barnabas.cluster.secret, or credentials that the controller listener accepts.",
+			"controller %s rejects this node: %v", at, err)
 	}
 }
 

@@ -223,7 +223,8 @@ func (x *examination) checkSuperUsers() {
 		}
 	}
 	if len(users) == 0 && !a.AllowEveryoneIfNoACLFound {
-		x.add("acl", Problem, "super.users=User:NAME, with an administrator's login name.", "ACLs are on and there is no super user: no client can create the first ACL")
+		x.add("acl", Problem, "super.users=User:NAME, with an administrator's login name.",
+			"ACLs are on and there is no super user: no client can create the first ACL")
 		return
 	}
 	x.add("acl", OK, "", "%d super users", len(users))
@@ -243,7 +244,8 @@ func (x *examination) checkStorage() {
 		case err != nil:
 			parent := x.nearestExistingDir(dir)
 			if !x.s.Writable(parent) {
-				x.add("storage", Problem, "Make the directory, owned by the broker's user.", "log directory %s does not exist and cannot be created: %s is not writable", dir, parent)
+				x.add("storage", Problem, "Make the directory, owned by the broker's user.",
+					"log directory %s does not exist and cannot be created: %s is not writable", dir, parent)
 				continue
 			}
 			x.add("storage", OK, "", "log directory %s will be created", dir)
@@ -300,7 +302,8 @@ func (x *examination) checkLimits() {
 	switch {
 	case err != nil:
 	case n < wantedFiles:
-		x.add("limits", Warning, "LimitNOFILE=1048576 in the systemd unit, or ulimit -n.", "at most %d files and connections may be open; each partition needs several, and each client connection one", n)
+		x.add("limits", Warning, "LimitNOFILE=1048576 in the systemd unit, or ulimit -n.",
+			"at most %d files and connections may be open; each partition needs several, and each client connection one", n)
 	default:
 		x.add("limits", OK, "", "%d files and connections may be open", n)
 	}

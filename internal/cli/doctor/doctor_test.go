@@ -110,7 +110,8 @@ func TestAHealthyBrokerHasNeitherProblemsNorWarnings(t *testing.T) {
 			t.Errorf("a secret is shown: %s", out)
 		}
 	}
-	for _, want := range []string{"bootstrap.servers=broker.example.com:9094", "security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "0 problems, 0 warnings"} {
+	for _, want := range []string{"bootstrap.servers=broker.example.com:9094",
+		"security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "0 problems, 0 warnings"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%s is not in\n%s", want, text.String())
 		}
@@ -138,24 +139,28 @@ var ailments = []ailment{
 	{name: "invalid key", status: Problem, text: "num.partitions", more: []string{"num.partitions=none"}},
 	{name: "invalid keys of two kinds", status: Problem, text: "queued.max.request.bytes", more: []string{"num.partitions=none", "queued.max.request.bytes=1"}},
 	{name: "unknown key beside an invalid one", status: Warning, text: "super.user", more: []string{"super.user=User:admin", "num.partitions=none"}},
-	{name: "administration port taken", status: Problem, text: "barnabas.admin.listener", more: []string{"barnabas.admin.listener=127.0.0.1:9645"}, system: func(s *System) {
-		s.Listen = func(_ context.Context, address string) error {
-			if address == "127.0.0.1:9645" {
-				return errors.New("in use")
+	{name: "administration port taken", status: Problem, text: "barnabas.admin.listener",
+		more: []string{"barnabas.admin.listener=127.0.0.1:9645"}, system: func(s *System) {
+			s.Listen = func(_ context.Context, address string) error {
+				if address == "127.0.0.1:9645" {
+					return errors.New("in use")
+				}
+				return nil
 			}
-			return nil
-		}
-	}},
-	{name: "port of the console taken", status: Problem, text: "barnabas.console.listener: :9645", more: []string{"barnabas.console.listener=HTTPS://:9645"}, system: func(s *System) {
-		s.Listen = func(_ context.Context, address string) error {
-			if address == ":9645" {
-				return errors.New("in use")
+		}},
+	{name: "port of the console taken", status: Problem, text: "barnabas.console.listener: :9645",
+		more: []string{"barnabas.console.listener=HTTPS://:9645"}, system: func(s *System) {
+			s.Listen = func(_ context.Context, address string) error {
+				if address == ":9645" {
+					return errors.New("in use")
+				}
+				return nil
 			}
-			return nil
-		}
-	}},
-	{name: "console without users", status: Problem, text: "no client could log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
-	{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
+		}},
+	{name: "console without users", status: Problem, text: "no client could log in",
+		more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
+	{name: "name of the console's settings taken", status: Problem, text: "give it another name",
+		more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
 	{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *testNode) {
 		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
@@ -195,8 +200,10 @@ var ailments = []ailment{
 			return []netip.Addr{netip.MustParseAddr("127.0.1.1")}, nil
 		}
 	}},
-	{name: "loopback advertised", status: Warning, text: "loopback address", more: []string{"advertised.listeners=SSL://127.0.0.1:9093,SASL_SSL://127.0.0.1:9094"}},
-	{name: "another host", status: Problem, text: "the certificate is not valid for that host", more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
+	{name: "loopback advertised", status: Warning, text: "loopback address",
+		more: []string{"advertised.listeners=SSL://127.0.0.1:9093,SASL_SSL://127.0.0.1:9094"}},
+	{name: "another host", status: Problem, text: "the certificate is not valid for that host",
+		more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
 	{name: "expired", status: Problem, text: "expired on", system: func(s *System) {
 		s.Now = func() time.Time { return time.Now().AddDate(2, 0, 0) }
 	}},
@@ -230,7 +237,8 @@ var ailments = []ailment{
 		}
 	}},
 	{name: "no JAAS", status: Problem, text: "SCRAM-SHA-256", more: []string{"sasl.enabled.mechanisms=SCRAM-SHA-256"}},
-	{name: "no users", status: Warning, text: "PLAIN has no users", more: []string{"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required;"}},
+	{name: "no users", status: Warning, text: "PLAIN has no users",
+		more: []string{"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required;"}},
 	{name: "no key table", status: Problem, text: "GSSAPI", more: []string{"sasl.enabled.mechanisms=GSSAPI",
 		`listener.name.sasl_ssl.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab="/nowhere.keytab" principal="kafka/x@Y";`}},
 	{name: "no issuer", status: Problem, text: "OAUTHBEARER", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
@@ -243,15 +251,19 @@ var ailments = []ailment{
 		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.allow.unverified.audience=true",
 		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
 	{name: "an address that is none", status: Problem, text: "barnabas.address.principals", more: []string{"barnabas.address.principals=10.1.2.3/8=User:a"}},
-	{name: "invalid anonymous principal", status: Problem, text: "barnabas.anonymous.principal", more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
-	{name: "a certificate that may be left out", status: Problem, text: "barnabas.tls.optional.enable", more: []string{"listener.name.ssl.barnabas.tls.optional.enable=true", "ssl.client.auth=required"}},
+	{name: "invalid anonymous principal", status: Problem, text: "barnabas.anonymous.principal",
+		more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
+	{name: "a certificate that may be left out", status: Problem, text: "barnabas.tls.optional.enable",
+		more: []string{"listener.name.ssl.barnabas.tls.optional.enable=true", "ssl.client.auth=required"}},
 	{name: "no revocation list", status: Problem, text: "barnabas.tls.crl.files /nowhere", more: []string{"barnabas.tls.crl.files=/nowhere"}},
-	{name: "post-quantum with optional TLS", status: Problem, text: "barnabas.tls.post.quantum.required", more: []string{"listener.name.sasl_ssl.barnabas.tls.optional.enable=true", "barnabas.tls.post.quantum.required=true"}},
+	{name: "post-quantum with optional TLS", status: Problem, text: "barnabas.tls.post.quantum.required",
+		more: []string{"listener.name.sasl_ssl.barnabas.tls.optional.enable=true", "barnabas.tls.post.quantum.required=true"}},
 	{name: "SCRAM users", status: Problem, text: "barnabas.scram.users: ", more: []string{"barnabas.scram.users=carl=secret"}},
 	{name: "no file of SCRAM users", status: Problem, text: "barnabas.scram.users.file", more: []string{"barnabas.scram.users.file=/nowhere"}},
-	{name: "nowhere to record to", status: Problem, text: "barnabas.audit.log.file", more: []string{"barnabas.audit.log.file=/nowhere/audit.log"}, system: func(s *System) {
-		s.Writable = func(dir string) bool { return dir != "/nowhere" }
-	}},
+	{name: "nowhere to record to", status: Problem, text: "barnabas.audit.log.file",
+		more: []string{"barnabas.audit.log.file=/nowhere/audit.log"}, system: func(s *System) {
+			s.Writable = func(dir string) bool { return dir != "/nowhere" }
+		}},
 	{name: "no super user", status: Problem, text: "no client can create the first ACL", more: []string{"super.users="}},
 	{name: "commas", status: Warning, text: "is read as one principal", more: []string{"super.users=User:a,User:b"}},
 	{name: "bad super user", status: Problem, text: "super.users", more: []string{"super.users=admin"}},
@@ -260,7 +272,8 @@ var ailments = []ailment{
 		s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
 	}},
 	{name: "few files", status: Warning, text: "at most 1024", system: func(s *System) { s.MaxFiles = func() (uint64, error) { return 1024, nil } }},
-	{name: "another node's directory", status: Problem, text: "broker 7 according to its meta.properties, not to 1. Check node.id and log.dirs. If this node was first started alone", more: []string{"node.id=1"}, do: func(t *testing.T, p *testNode) {
+	{name: "another node's directory", status: Problem, text: "broker 7 according to its meta.properties, not to 1. " +
+		"Check node.id and log.dirs. If this node was first started alone", more: []string{"node.id=1"}, do: func(t *testing.T, p *testNode) {
 		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -295,9 +308,10 @@ func TestOfflineContactsNoServer(t *testing.T) {
 		return nil, nil
 	}
 	p := newTestNode(t)
-	r := Examine(t.Context(), Options{System: s, Offline: true, Load: config.Options{SecureListeners: true, Overrides: append(p.overrides, "sasl.enabled.mechanisms=OAUTHBEARER,PLAIN",
-		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.expected.audience=b",
-		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`)}})
+	r := Examine(t.Context(), Options{System: s, Offline: true,
+		Load: config.Options{SecureListeners: true, Overrides: append(p.overrides, "sasl.enabled.mechanisms=OAUTHBEARER,PLAIN",
+			"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.expected.audience=b",
+			`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`)}})
 	if !r.find(Skipped, "OAUTHBEARER") || !r.find(OK, "PLAIN") {
 		t.Errorf("%+v", r.Checks)
 	}
@@ -324,7 +338,8 @@ func TestAFileWithSecretsThatOthersMayReadIsNamed(t *testing.T) {
 
 func TestControllersAreLookedFor(t *testing.T) {
 	const voters = "controller.quorum.voters=1@broker.example.com:9095,2@kafka-2:9095"
-	quorum := []string{"node.id=1", "process.roles=broker,controller", "controller.listener.names=CONTROLLER", "listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:SSL",
+	quorum := []string{"node.id=1", "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
+		"listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:SSL",
 		"listeners=SSL://:9093,SASL_SSL://:9094,CONTROLLER://:9095", "barnabas.cluster.secret=what the nodes of one cluster know", voters}
 	fails := func(err error) func(*System) {
 		return func(s *System) { s.Connect = func(context.Context, *interbroker.Dialer, string) error { return err } }
@@ -348,7 +363,8 @@ func TestControllersAreLookedFor(t *testing.T) {
 		{"not started yet", "", fails(syscall.ECONNREFUSED), Warning, "controller kafka-2:9095 cannot be reached"},
 		{"another secret", "", fails(errors.New("another secret")), Problem, "controller kafka-2:9095 rejects this node: another secret"},
 		{"a short secret", "barnabas.cluster.secret=short", nil, Problem, "32 characters"},
-		{"clients are sent to the controller", "advertised.listeners=SSL://broker.example.com:9095,SASL_SSL://:9094", nil, Problem, "which is a controller's address"},
+		{"clients are sent to the controller",
+			"advertised.listeners=SSL://broker.example.com:9095,SASL_SSL://:9094", nil, Problem, "which is a controller's address"},
 		{"another port in the voters", strings.Replace(voters, "9095", "9096", 1), nil, Warning, "other nodes connect to this controller at broker.example.com:9096"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

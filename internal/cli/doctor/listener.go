@@ -42,7 +42,8 @@ func (x *examination) checkListener(ctx context.Context, l config.Listener) {
 		case m.Err != nil:
 			x.add("sasl", Problem, "", "listener %s: %s: %v", l.Name, m.Name, m.Err)
 		case m.Name == "PLAIN" && x.hasNoPlainUsers(l):
-			x.add("sasl", Warning, `user_NAME="password" in the options of its PlainLoginModule.`, "listener %s: PLAIN has no users: no client can log in with it", l.Name)
+			x.add("sasl", Warning, `user_NAME="password" in the options of its PlainLoginModule.`,
+				"listener %s: PLAIN has no users: no client can log in with it", l.Name)
 		default:
 			x.add("sasl", OK, "", "listener %s: %s", l.Name, m.Name)
 		}
@@ -86,7 +87,8 @@ func (x *examination) checkPortBindable(ctx context.Context, l config.Listener) 
 		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a broker runs on %s already; it %s", l.Name, bindAddress(l), r.String())
 		return true
 	case probeErr == nil && r.ClientCertIsRequired: // the probe has no certificate, so it cannot learn more
-		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a server that requires client certificates runs on %s already", l.Name, bindAddress(l))
+		x.add("listener", Warning, "Nothing to do if it is this broker.",
+			"listener %s: a server that requires client certificates runs on %s already", l.Name, bindAddress(l))
 		return true
 	case probeErr == nil:
 		x.add("listener", Problem, "Stop it, or choose another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, bindAddress(l))
@@ -110,7 +112,8 @@ func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Liste
 	advertised := net.JoinHostPort(host, port)
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.IsLoopback() && !isLoopback(l.Host) {
-			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.", "listener %s advertises %s, a loopback address: clients on other machines cannot connect", l.Name, advertised)
+			x.add("listener", Warning, "Set advertised.listeners to the address that clients use.",
+				"listener %s advertises %s, a loopback address: clients on other machines cannot connect", l.Name, advertised)
 		}
 		return
 	}
@@ -127,12 +130,14 @@ func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Liste
 		x.add("listener", status, do, "listener %s advertises %s, but the name cannot be resolved here: %v", l.Name, advertised, err)
 		return
 	case len(addresses) > 0 && addresses[0].Unmap().IsLoopback() && host != "localhost" && !isLoopback(l.Host):
-		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.", "listener %s advertises %s, which resolves to %v here", l.Name, advertised, addresses[0].Unmap())
+		x.add("listener", Warning, "Other machines may resolve it to another address; /etc/hosts is the usual reason.",
+			"listener %s advertises %s, which resolves to %v here", l.Name, advertised, addresses[0].Unmap())
 		return
 	}
 	if running {
 		if _, err := x.s.Probe(ctx, advertised); err != nil {
-			x.add("listener", Problem, "Check for a firewall, or a wrong port in advertised.listeners.", "listener %s advertises %s, but nothing responds there: %v", l.Name, advertised, err)
+			x.add("listener", Problem, "Check for a firewall, or a wrong port in advertised.listeners.",
+				"listener %s advertises %s, but nothing responds there: %v", l.Name, advertised, err)
 			return
 		}
 	}
@@ -171,7 +176,8 @@ func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 	}
 	leaf := config.Certificates[0].Leaf
 	if x.s.Now().Before(leaf.NotBefore) {
-		x.add("certificate", Problem, "Check this machine's clock.", "listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
+		x.add("certificate", Problem, "Check this machine's clock.",
+			"listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
 	}
 	x.checkChain(l, config.Certificates[0].Certificate)
 	host, _ := x.advertisedAddress(l)
@@ -231,7 +237,8 @@ func (x *examination) checkChain(l config.Listener, raw [][]byte) {
 			x.add("certificate", Warning, "If an intermediate authority signed it, add that authority's certificate to the key store.",
 				"listener %s: the key store holds only the broker's own certificate, without that of %s", l.Name, c.Issuer)
 		case i+1 < len(chain) && c.CheckSignatureFrom(chain[i+1]) != nil:
-			x.add("certificate", Problem, "The chain begins with the broker's certificate, each one signed by the next.", "listener %s: %s is not signed by %s, which comes next in the key store",
+			x.add("certificate", Problem, "The chain begins with the broker's certificate, each one signed by the next.",
+				"listener %s: %s is not signed by %s, which comes next in the key store",
 				l.Name, certificateSubject(c), certificateSubject(chain[i+1]))
 			return
 		}
@@ -272,9 +279,11 @@ func (x *examination) reportClientSettings(l config.Listener) {
 		fmt.Fprintf(&p, "sasl.mechanism=%s\n", m)
 		switch m {
 		case "GSSAPI":
-			p.WriteString("sasl.kerberos.service.name=kafka\nsasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"<file>\" principal=\"<name@REALM>\";\n")
+			p.WriteString("sasl.kerberos.service.name=kafka\n" +
+				"sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"<file>\" principal=\"<name@REALM>\";\n")
 		case "OAUTHBEARER":
-			p.WriteString("sasl.oauthbearer.token.endpoint.url=<the issuer's>\nsasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=\"<id>\" clientSecret=\"<secret>\";\n")
+			p.WriteString("sasl.oauthbearer.token.endpoint.url=<the issuer's>\n" +
+				"sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=\"<id>\" clientSecret=\"<secret>\";\n")
 		case "PLAIN":
 			p.WriteString("sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"<name>\" password=\"<password>\";\n")
 		default:

@@ -41,7 +41,8 @@ func (x *examination) checkSettingsDrift(ctx context.Context) {
 		}
 	}
 	if err != nil {
-		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.", "no broker responds, so the settings are not compared with those of others: %v", err)
+		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.",
+			"no broker responds, so the settings are not compared with those of others: %v", err)
 		return
 	}
 	all := x.fetchPeerSettings(ctx, dialer, brokers)
@@ -89,7 +90,8 @@ func (x *examination) seedBrokers() (seeds []string) {
 }
 
 // fetchBrokersAndDefaults asks one broker for the running brokers, and for the values that are set for the cluster.
-func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *interbroker.Dialer, address string) ([]kmsg.MetadataResponseBroker, map[string]string, error) {
+func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *interbroker.Dialer,
+	address string) ([]kmsg.MetadataResponseBroker, map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := x.s.ConnectBroker(ctx, dialer, address)

@@ -75,7 +75,8 @@ func TestDirectoryOfKRaftIsRejectedWithZooKeeper(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte("version=1\ncluster.id=x\nnode.id=7\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := p.examine(t, healthy(), "zookeeper.connect=127.0.0.1:1", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"); !r.find(Problem, "zookeeper.connect is set, but") {
+	if r := p.examine(t, healthy(),
+		"zookeeper.connect=127.0.0.1:1", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer"); !r.find(Problem, "zookeeper.connect is set, but") {
 		t.Errorf("%+v", r.Checks)
 	}
 }

@@ -39,10 +39,12 @@ func runKafkaConfigs(e *env, args []string) error {
 	f.Bool(&alter, "alter", 0, "change settings")
 	f.Bool(&describe, "describe", 0, "show settings")
 	f.Bool(&all, "all", 0, "include settings that have their default value")
-	f.Strings(&types, "entity-type", 0, "TYPE", "topics, brokers, broker-loggers, client-metrics, groups, users, clients or ips; users and clients can be combined")
+	f.Strings(&types, "entity-type", 0,
+		"TYPE", "topics, brokers, broker-loggers, client-metrics, groups, users, clients or ips; users and clients can be combined")
 	f.Strings(&entityNames, "entity-name", 0, "NAME", "name of the entity, such as a topic name or a broker id")
 	f.NotEmpty()
-	f.Add("entity-default", 0, "", "select the default entity of the type instead of a named one", func(string) error { entityNames = append(entityNames, ""); return nil })
+	f.Add("entity-default", 0, "", "select the default entity of the type instead of a named one",
+		func(string) error { entityNames = append(entityNames, ""); return nil })
 	f.String(&add, "add-config", 0, "K=V,K=[V,V]", "settings to change")
 	f.String(&addFile, "add-config-file", 0, "FILE", "a properties file of settings to change")
 	f.Strings(&del, "delete-config", 0, "K,K", "settings to reset to their defaults")
@@ -50,11 +52,13 @@ func runKafkaConfigs(e *env, args []string) error {
 	f.reject("zookeeper", "use --bootstrap-server")
 	f.reject("zk-tls-config-file", "use --bootstrap-server")
 	short := func(flag, kind string) {
-		f.Add(flag, 0, "NAME", "short for --entity-type "+kind+" --entity-name NAME", func(s string) error { types, entityNames = append(types, kind), append(entityNames, s); return nil })
+		f.Add(flag, 0, "NAME", "short for --entity-type "+kind+" --entity-name NAME",
+			func(s string) error { types, entityNames = append(types, kind), append(entityNames, s); return nil })
 		f.NotEmpty()
 	}
 	defaults := func(flag, kind string) {
-		f.Add(flag, 0, "", "short for --entity-type "+kind+" --entity-default", func(string) error { types, entityNames = append(types, kind), append(entityNames, ""); return nil })
+		f.Add(flag, 0, "", "short for --entity-type "+kind+" --entity-default",
+			func(string) error { types, entityNames = append(types, kind), append(entityNames, ""); return nil })
 	}
 	short("topic", "topics")
 	short("broker", "brokers")
@@ -96,7 +100,8 @@ func runKafkaConfigs(e *env, args []string) error {
 	i := slices.IndexFunc(entities, func(k kafkaEntity) bool { return k.plural == entityType })
 	_, isQuota := quotaEntities[entityType]
 	if i < 0 && !isQuota {
-		return &cmdline.UsageError{Message: fmt.Sprintf("--entity-type is topics, brokers, broker-loggers, client-metrics, groups, users, clients or ips here, not %q", entityType)}
+		return &cmdline.UsageError{Message: fmt.Sprintf("--entity-type is topics, brokers, broker-loggers, "+
+			"client-metrics, groups, users, clients or ips here, not %q", entityType)}
 	}
 	if isDefault && !isQuota && entityType != "brokers" {
 		return &cmdline.UsageError{Message: "--entity-default is for brokers, users, clients and ips"}

@@ -193,7 +193,8 @@ func (p *consumerPerf) run(cl *kgo.Client, began time.Time) error {
 	}
 	now.at = time.Now()
 	if now.read < p.messages {
-		fmt.Fprintf(p.e.Stdout, "WARNING: Exiting before consuming the expected number of messages: timeout (%d ms) exceeded. You can use the --timeout option to increase the timeout.\n",
+		fmt.Fprintf(p.e.Stdout, "WARNING: Exiting before consuming the expected number of messages: "+
+			"timeout (%d ms) exceeded. You can use the --timeout option to increase the timeout.\n",
 			p.timeout.Milliseconds())
 	}
 	if !p.detailed {

@@ -221,7 +221,8 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroup
 
 func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 	if o.CountMethods() != 1 {
-		return &cmdline.UsageError{Message: "Option '--reset-offsets' requires one of the following scenarios: --to-offset, --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current"}
+		return &cmdline.UsageError{Message: "Option '--reset-offsets' requires one of the following scenarios: " +
+			"--to-offset, --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current"}
 	}
 	if o.File == "" && cmdline.CountTrue(len(o.topics) > 0, o.allTopics) != 1 {
 		return &cmdline.UsageError{Message: "One of the reset scopes should be defined: --all-topics, --topic."}

@@ -66,7 +66,8 @@ func runKafkaLogDirs(e *env, args []string) error {
 			}
 		}
 		if len(unknown) > 0 {
-			return &toolError{text: fmt.Sprintf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s", joinWithCommas(unknown), joinWithCommas(listed.NodeIDs()))}
+			return &toolError{text: fmt.Sprintf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s",
+				joinWithCommas(unknown), joinWithCommas(listed.NodeIDs()))}
 		}
 		if brokers == nil {
 			brokers = listed.NodeIDs()
@@ -100,7 +101,8 @@ func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 		}
 		for _, p := range dir.Topics.Sorted() {
 			if len(topics) == 0 || slices.Contains(topics, p.Topic) {
-				d.Partitions = append(d.Partitions, kafkaLogDirPartition{Partition: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Size: p.Size, OffsetLag: p.OffsetLag, IsFuture: p.IsFuture})
+				d.Partitions = append(d.Partitions,
+					kafkaLogDirPartition{Partition: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Size: p.Size, OffsetLag: p.OffsetLag, IsFuture: p.IsFuture})
 			}
 		}
 		all = append(all, d)

@@ -14,7 +14,8 @@ func TestMissingToolsNameACommand(t *testing.T) {
 	for tool, instead := range kafkatools.InsteadOfTools {
 		var stdout, stderr strings.Builder
 		streams := session.Streams{Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }}
-		if code := cli.Run([]string{tool + ".sh", "--bootstrap-server", "localhost:9092"}, streams); code != session.ExitError || !strings.HasSuffix(stderr.String(), "Use: "+instead+"\n") {
+		if code := cli.Run([]string{tool + ".sh", "--bootstrap-server", "localhost:9092"}, streams); code != session.ExitError ||
+			!strings.HasSuffix(stderr.String(), "Use: "+instead+"\n") {
 			t.Errorf("%s: exit code %d: %s", tool, code, stderr.String())
 		}
 		if command, ours := strings.CutPrefix(instead, "barnabas "); ours {

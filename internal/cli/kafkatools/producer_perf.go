@@ -352,6 +352,7 @@ func (s *perfStats) printTotal() {
 		return s.kept[int(part*float64(len(s.kept)))]
 	}
 	records, megabytes, average := s.all.rates(s.began)
-	fmt.Fprintf(s.out, "%d records sent, %f records/sec (%.2f MB/sec), %.2f ms avg latency, %.2f ms max latency, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n",
+	fmt.Fprintf(s.out,
+		"%d records sent, %f records/sec (%.2f MB/sec), %.2f ms avg latency, %.2f ms max latency, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n",
 		s.all.count, records, megabytes, average, float64(s.all.most), at(0.5), at(0.95), at(0.99), at(0.999))
 }

@@ -160,7 +160,8 @@ func readKafkaPlan(file string) ([]ops.Move, error) {
 		case len(m.To) == 0:
 			return nil, reassignError("Error: Partition replica list cannot be empty")
 		case len(m.LogDirs) > 0 && len(m.LogDirs) != len(m.To):
-			return nil, reassignError("Error: Size of replicas list %v is different from size of log dirs list %v for partition %s-%d", m.To, m.LogDirs, m.Topic, m.Partition)
+			return nil, reassignError("Error: Size of replicas list %v is different from size of log dirs list %v for partition %s-%d",
+				m.To, m.LogDirs, m.Topic, m.Partition)
 		case i > 0 && plan.Partitions[i-1].Topic == m.Topic && plan.Partitions[i-1].Partition == m.Partition:
 			return nil, reassignError("Error: Partition reassignment contains duplicate topic partitions: %s-%d", m.Topic, m.Partition)
 		}
@@ -247,7 +248,8 @@ func (a *admin) generateReassignmentPlan(ctx context.Context, s *ops.State, o *r
 	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.env.Stdout, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n", planJSON(current), planJSON(proposed))
+	fmt.Fprintf(a.env.Stdout, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n",
+		planJSON(current), planJSON(proposed))
 	return nil
 }
 
@@ -325,8 +327,9 @@ func (a *admin) executeReassignment(ctx context.Context, s *ops.State, plan []op
 		moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: plan[i].To, From: current[i].To})
 	}
 	if !o.additional && slices.ContainsFunc(s.Partitions, func(p ops.Partition) bool { return p.Moving }) {
-		return reassignError("Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment " +
-			"in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
+		return reassignError(
+			"Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment " +
+				"in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
 	}
 	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
 		return err
@@ -516,7 +519,8 @@ func (a *admin) verifyReassignment(ctx context.Context, s *ops.State, plan []ops
 		case slices.Equal(p.Replicas, m.To):
 			fmt.Fprintf(out, "Reassignment of partition %s-%d is completed.\n", m.Topic, m.Partition)
 		default:
-			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is %s rather than %s.\n", m.Topic, m.Partition, joinWithCommas(p.Replicas), joinWithCommas(m.To))
+			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is %s rather than %s.\n",
+				m.Topic, m.Partition, joinWithCommas(p.Replicas), joinWithCommas(m.To))
 		}
 	}
 	fmt.Fprintln(out)

@@ -100,7 +100,8 @@ func Run(name string, args []string, s session.Streams) int {
 		return session.ExitError
 	}
 	if tool == nil {
-		fmt.Fprintf(e.Stderr, "%s is not among the Kafka commands that this program has: %s. Apache Kafka's own commands work with Barnabas too\n", name, strings.Join(Names(), ", "))
+		fmt.Fprintf(e.Stderr, "%s is not among the Kafka commands that this program has: %s. Apache Kafka's own commands work with Barnabas too\n",
+			name, strings.Join(Names(), ", "))
 		return session.ExitError
 	}
 	e.Timeout = 30 * time.Second

@@ -41,7 +41,8 @@ type Options struct {
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
 	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, stdout: stdout}
-	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
+	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy,
+		"cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
 	if run == nil {
 		return fmt.Errorf("there is no step %q", step)
 	}
@@ -108,7 +109,8 @@ func (c *command) copy(ctx context.Context) error {
 	}
 	again, err := c.readStoppedCluster(ctx)
 	if err == nil {
-		if before, after := metadataLines(m.Image), metadataLines(again.Image); len(difference(before, after))+len(difference(after, before)) > 0 || again.ControllerEpoch != m.ControllerEpoch {
+		if before, after := metadataLines(m.Image),
+			metadataLines(again.Image); len(difference(before, after))+len(difference(after, before)) > 0 || again.ControllerEpoch != m.ControllerEpoch {
 			err = errors.New("the metadata in ZooKeeper has changed during the copy: stop the program that changes it, and try again")
 		}
 	}
@@ -133,7 +135,8 @@ func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, er
 		for _, b := range m.Brokers {
 			ids = append(ids, fmt.Sprint(b.ID))
 		}
-		return nil, fmt.Errorf("stop all brokers first; still registered in ZooKeeper: %s. A broker that was killed stays registered until its session has expired", strings.Join(ids, ", "))
+		return nil, fmt.Errorf("stop all brokers first; still registered in ZooKeeper: %s. "+
+			"A broker that was killed stays registered until its session has expired", strings.Join(ids, ", "))
 	}
 	if len(m.Unfinished) > 0 {
 		return nil, fmt.Errorf("start the brokers again and wait until this is done:\n  %s", strings.Join(m.Unfinished, "\n  "))

@@ -42,7 +42,8 @@ func (c *command) commitZooKeeperOffsets(ctx context.Context) error {
 		for tp, offset := range missing {
 			request := kmsg.NewPtrOffsetCommitRequest()
 			request.Group = group
-			request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: tp.Partition, Offset: offset, Metadata: new(string)}}}}
+			request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: tp.Topic,
+				Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: tp.Partition, Offset: offset, Metadata: new(string)}}}}
 			response, err := request.RequestWith(ctx, client)
 			if err != nil {
 				return fmt.Errorf("group %s: %w", group, err)
@@ -57,12 +58,14 @@ func (c *command) commitZooKeeperOffsets(ctx context.Context) error {
 			}
 		}
 	}
-	fmt.Fprintf(c.stdout, "%d offsets of %d groups in ZooKeeper: %d committed, %d already present, %d for deleted topics.\n", committed+present+unknown, len(all), committed, present, unknown)
+	fmt.Fprintf(c.stdout, "%d offsets of %d groups in ZooKeeper: %d committed, %d already present, %d for deleted topics.\n",
+		committed+present+unknown, len(all), committed, present, unknown)
 	return nil
 }
 
 // missingOffsets returns the offsets of partitions for which the group has none in the cluster.
-func missingOffsets(ctx context.Context, client *kgo.Client, group string, offsets map[protocol.TopicPartition]int64) (map[protocol.TopicPartition]int64, error) {
+func missingOffsets(ctx context.Context, client *kgo.Client, group string,
+	offsets map[protocol.TopicPartition]int64) (map[protocol.TopicPartition]int64, error) {
 	request := kmsg.NewPtrOffsetFetchRequest()
 	request.Group = group
 	for tp := range offsets {

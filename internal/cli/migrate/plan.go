@@ -66,7 +66,8 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 	}
 	if len(m.Brokers) == 0 && m.Controller < 0 {
 		if len(m.Unfinished) > 0 {
-			fmt.Fprintf(&out, "All brokers have stopped, but something is unfinished. Next: start them again, until this is done:\n  %s\n", strings.Join(m.Unfinished, "\n  "))
+			fmt.Fprintf(&out, "All brokers have stopped, but something is unfinished. Next: start them again, until this is done:\n  %s\n",
+				strings.Join(m.Unfinished, "\n  "))
 			return out.String(), false
 		}
 		out.WriteString("All brokers have stopped. Next: barnabas migrate copy, or start them again.\n")
@@ -116,7 +117,8 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 		if next == m.Controller && len(apache) > 1 {
 			next = apache[1] // replace the controller last, so that the role moves only once
 		}
-		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, start Barnabas with the same server.properties and data directories, and run this command again.\n", next)
+		fmt.Fprintf(&out, "Next: replace broker %d. Stop Apache Kafka there, "+
+			"start Barnabas with the same server.properties and data directories, and run this command again.\n", next)
 		if n := counts[next].alone; n > 0 {
 			fmt.Fprintf(&out, "While it is stopped, %d partitions that have no other replica are unavailable.\n", n)
 		}

@@ -201,7 +201,8 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 
 func querySecurityLines(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	acls, err := client.DescribeACLs(ctx, kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternAny))
+	acls, err := client.DescribeACLs(ctx,
+		kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternAny))
 	if err != nil {
 		return nil, err
 	}

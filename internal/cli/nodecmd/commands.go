@@ -155,7 +155,8 @@ left out; names of topics, groups and users, and addresses are included.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&o.Logs, "log", nil, "a log `FILE` of the broker; may be repeated (default: the journal of barnabas.service)")
-	cmd.Flags().StringVar(&o.Bootstrap, "bootstrap-server", "", "connect to this `LIST` of brokers, with $BARNABAS_COMMAND_CONFIG (default: log in as this broker)")
+	cmd.Flags().StringVar(&o.Bootstrap,
+		"bootstrap-server", "", "connect to this `LIST` of brokers, with $BARNABAS_COMMAND_CONFIG (default: log in as this broker)")
 	cmd.Flags().StringVarP(&o.Output, "file", "f", "", "write to this `FILE`, which must not exist (default: barnabas-debug-TIME.tar.gz)")
 	return cmd
 }

@@ -37,7 +37,8 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 	} {
 		root := t.TempDir()
 		in := func(path string) string { return filepath.Join(root, path) }
-		volumes := []volume{{in("own"), nil}, {in("confluent/data"), []string{in("confluent/data")}}, {in("bitnami/data"), []string{in("bitnami"), in("bitnami/data")}}}
+		volumes := []volume{{in("own"), nil}, {in("confluent/data"), []string{in("confluent/data")}},
+			{in("bitnami/data"), []string{in("bitnami"), in("bitnami/data")}}}
 		for _, dir := range tt.data {
 			if err := os.MkdirAll(in(dir), 0o755); err != nil {
 				t.Fatal(err)
@@ -54,7 +55,8 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 		if got != in(tt.want) {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}
-		if unused := unusedDataDirs(volumes, []string{got}); (tt.unused == "" && unused != nil) || (tt.unused != "" && !slices.Equal(unused, []string{in(tt.unused)})) {
+		if unused := unusedDataDirs(volumes, []string{got}); (tt.unused == "" && unused != nil) ||
+			(tt.unused != "" && !slices.Equal(unused, []string{in(tt.unused)})) {
 			t.Errorf("%s: unused are %v", tt.name, unused)
 		}
 	}
@@ -65,7 +67,8 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 func TestContainersDoNotFormatForZooKeeper(t *testing.T) {
 	for connect, want := range map[string]bool{"": true, "zk:2181": false} {
 		dir := t.TempDir()
-		c, err := config.Load(config.Options{MapEnvironment: true, Environ: []string{"CLUSTER_ID=shop-dev-cluster", "KAFKA_LOG_DIRS=" + dir, "KAFKA_ZOOKEEPER_CONNECT=" + connect}})
+		c, err := config.Load(config.Options{MapEnvironment: true,
+			Environ: []string{"CLUSTER_ID=shop-dev-cluster", "KAFKA_LOG_DIRS=" + dir, "KAFKA_ZOOKEEPER_CONNECT=" + connect}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -70,7 +70,8 @@ func TestHangingTransactionIsReportedAndEnded(t *testing.T) {
 			n.command(0, "produce kept second")
 			n.command(0, "produce dropped second")
 
-			n.says(`WARN A transaction hangs: producer 9002 has it open in dropped-0 from offset 0.* has 2 hanging transactions .* do=.*barnabas cluster hanging-transactions dropped:0`,
+			n.says(`WARN A transaction hangs: producer 9002 has it open in dropped-0 from offset 0.* has `+
+				`2 hanging transactions .* do=.*barnabas cluster hanging-transactions dropped:0`,
 				func() { n.ahead += time.Minute })
 			n.command(0, "cluster status", "A transaction hangs")
 			if out := n.command(0, "cluster hanging-transactions", "9001", "9002", "Nothing was changed"); strings.Contains(out, "busy") {

@@ -59,7 +59,8 @@ func (d *fillableDisk) Usage(name string) (total, usable int64, err error) {
 }
 
 func newWatched(t *testing.T, options ...string) *watched {
-	n := &watched{t: t, options: append([]string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + t.TempDir(), "group.initial.rebalance.delay.ms=0"}, options...)}
+	n := &watched{t: t,
+		options: append([]string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + t.TempDir(), "group.initial.rebalance.delay.ms=0"}, options...)}
 	t.Cleanup(n.stop)
 	return n
 }
@@ -69,7 +70,8 @@ func newWatchedCluster(t *testing.T) (nodes []*watched) {
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)) // no other test has its ports
 	for id := 1; id <= 3; id++ {
 		nodes = append(nodes, newWatched(t, fmt.Sprint("node.id=", id), "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
-			fmt.Sprintf("listeners=PLAINTEXT://%s:0,CONTROLLER://%[1]s:1909%d", host, id), fmt.Sprintf("controller.quorum.voters=1@%s:19091,2@%[1]s:19092,3@%[1]s:19093", host),
+			fmt.Sprintf("listeners=PLAINTEXT://%s:0,CONTROLLER://%[1]s:1909%d", host, id),
+			fmt.Sprintf("controller.quorum.voters=1@%s:19091,2@%[1]s:19092,3@%[1]s:19093", host),
 			"barnabas.cluster.secret=the secret of the cluster of a test", "controlled.shutdown.enable=false"))
 	}
 	return nodes
@@ -87,7 +89,8 @@ func (n *watched) open(ctx context.Context) error {
 		return err
 	}
 	registry := loggers.New(rootLogLevel("INFO"))
-	n.server, err = node.Open(ctx, node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
+	n.server, err = node.Open(ctx,
+		node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Watch()
 		n.check()
@@ -249,7 +252,8 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 	t.Parallel()
 	n := newWatched(t, "offsets.topic.num.partitions=1")
 	startWatched(t, n)
-	consumer := n.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.DefaultProduceTopic("orders"), kgo.AllowAutoTopicCreation(),
+	consumer := n.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
+		kgo.DefaultProduceTopic("orders"), kgo.AllowAutoTopicCreation(),
 		kgo.MetadataMinAge(10*time.Millisecond))
 	for range 5 {
 		if err := consumer.ProduceSync(t.Context(), kgo.StringRecord("order")).FirstErr(); err != nil {
@@ -276,7 +280,8 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 		t.Fatalf("a consumer that goes on is called stuck:\n%s", n.tail())
 	}
 	n.ahead += 6 * time.Minute
-	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left\. Consumers are stuck in 1 partition .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
+	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left\. ` +
+		`Consumers are stuck in 1 partition .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
 	n.command(0, "cluster status --wait 1m", `Broker 1: A consumer is stuck: group "billing"`)
 	if degraded := n.server.Problems(); !slices.Contains(degraded, "A consumer is stuck") {
 		t.Errorf("/readyz has %q, and must name no group or topic", degraded)
@@ -290,7 +295,8 @@ func TestLogNamesAFloodOfConnections(t *testing.T) {
 	t.Parallel()
 	for limit, line := range map[string]string{
 		"max.connections.per.ip=5": `WARN A flood of connections: \d+ were refused .* from 127.0.0.1 .* do=.*barnabas config describe broker 1`,
-		"max.connections=5":        `WARN A flood of connections: .* new ones wait. 127.0.0.1 has the most, 5 of 5 .* do=.*barnabas config set cluster max.connections.per.ip`,
+		"max.connections=5": `WARN A flood of connections: .* new ones wait. 127.0.0.1 has the most, ` +
+			`5 of 5 .* do=.*barnabas config set cluster max.connections.per.ip`,
 	} {
 		n := newWatched(t, limit)
 		startWatched(t, n)

@@ -37,7 +37,8 @@ func runner(s cli.Streams) kubernetes.Runner {
 	}
 }
 
-func changeCommand(s cli.Streams, name, summary string, step func(kubernetes.Change, context.Context, *kubernetes.API, kubernetes.Runner, io.Writer) error) *cobra.Command {
+func changeCommand(s cli.Streams, name, summary string,
+	step func(kubernetes.Change, context.Context, *kubernetes.API, kubernetes.Runner, io.Writer) error) *cobra.Command {
 	change := kubernetes.Change{Variables: kubernetes.Variables{}}
 	cmd := &cobra.Command{
 		Use: name + " STATEFULSET", Short: summary, Args: cli.ArgCount(1, 1),

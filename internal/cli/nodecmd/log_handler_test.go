@@ -16,7 +16,8 @@ import (
 // Here text from clients is never interpreted, and a record is one line of printable characters.
 func TestLogRecordIsOneLine(t *testing.T) {
 	for _, format := range []string{"kafka", "json"} {
-		for _, text := range []string{"${name} %s {}", `a "quoted" \ word`, "two\nlines", "two\r\nlines", "\x1b[31mred", "nul\x00", "\u0085", "\u2028", "\u202e", "\xff", "cut \xef", "\ufffd"} {
+		for _, text := range []string{"${name} %s {}", `a "quoted" \ word`,
+			"two\nlines", "two\r\nlines", "\x1b[31mred", "nul\x00", "\u0085", "\u2028", "\u202e", "\xff", "cut \xef", "\ufffd"} {
 			var out bytes.Buffer
 			logger := loggers.New(loggers.LevelTrace).Logger(loggers.Root, newLogHandler(&out, format))
 			for name, record := range map[string]func(){

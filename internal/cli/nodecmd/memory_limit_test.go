@@ -25,7 +25,8 @@ func TestMemoryLimitOfControlGroups(t *testing.T) {
 		{"version 2, unit in a limited slice", "0::/system.slice/barnabas.service\n", version2, map[string]string{
 			"sys/fs/cgroup/system.slice/barnabas.service/memory.max": "max\n", "sys/fs/cgroup/system.slice/memory.max": "1000\n"}, 1000},
 		{"version 1, container", "4:memory:/docker/1234\n1:cpu:/docker/1234\n",
-			"42 32 0:33 /docker/1234 /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n", map[string]string{"sys/fs/cgroup/memory/memory.limit_in_bytes": "2000\n"}, 2000},
+			"42 32 0:33 /docker/1234 /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n",
+			map[string]string{"sys/fs/cgroup/memory/memory.limit_in_bytes": "2000\n"}, 2000},
 		{"version 1, the path is of the host", "4:memory:/kubepods/pod7/1234\n",
 			"42 32 0:33 /../.. /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory\n", map[string]string{"sys/fs/cgroup/memory/memory.limit_in_bytes": "3000\n"}, 3000},
 		{"both versions", "9:cpuset,memory:/a\n0::/b\n", version1 + "43 32 0:39 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n", map[string]string{

@@ -159,7 +159,8 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 	} else {
 		fmt.Fprintf(w, ", and so do the credentials of users (%d).\n", len(slices.Collect(image.ScramCredentials())))
 	}
-	fmt.Fprintf(w, "Committed offsets are lowered to what is there, and open transactions are aborted.\nThe brokers need the ids %v.\n", slices.Sorted(maps.Keys(brokers)))
+	fmt.Fprintf(w, "Committed offsets are lowered to what is there, and open transactions are aborted.\nThe brokers need the ids %v.\n",
+		slices.Sorted(maps.Keys(brokers)))
 }
 
 // describeBound says what a topic gets back, from the times up to which the remote logs of its partitions are complete.

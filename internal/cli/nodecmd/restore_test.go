@@ -160,7 +160,8 @@ func (s *site) postSchema(path string) {
 func (s *site) fill() {
 	ctx, c := s.t.Context(), s.client()
 	admin := kadm.NewClient(c)
-	for topic, configs := range map[string]map[string]*string{"orders": {"remote.storage.enable": new("true")}, "prices": {"cleanup.policy": new("compact")}, "plain": nil} {
+	for topic, configs := range map[string]map[string]*string{"orders": {"remote.storage.enable": new("true")},
+		"prices": {"cleanup.policy": new("compact")}, "plain": nil} {
 		_, err := admin.CreateTopic(ctx, 3, 3, configs, topic)
 		s.must(err)
 	}
@@ -174,7 +175,8 @@ func (s *site) fill() {
 	offsets.AddOffset("orders", 0, 5, 0)
 	offsets.AddOffset("orders", 1, 1<<40, 0)
 	offsets.AddOffset("plain", 0, 1, 0)
-	testkit.Eventually(s.t, "the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil }, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
+	testkit.Eventually(s.t, "the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil },
+		testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 
 	// An open transaction holds back the backup of committed offsets.
 	testkit.Eventually(s.t, "the backup of the commit", func() bool {
@@ -251,7 +253,8 @@ func TestClusterComesBackFromItsStore(t *testing.T) {
 			}
 			old.fill()
 			acknowledged := old.stopUnderLoad()
-			if out, code := restored.restore("--execute", "--override", "barnabas.remote.storage.checkpoint.interval.ms=600000"); code == 0 || !strings.Contains(out, "may still run") {
+			if out, code := restored.restore("--execute", "--override", "barnabas.remote.storage.checkpoint.interval.ms=600000"); code == 0 ||
+				!strings.Contains(out, "may still run") {
 				t.Fatalf("beside a living cluster: %s", out)
 			}
 			if out, code := old.restore("--execute", "--take-over"); code == 0 || !strings.Contains(out, "is not empty") {
@@ -298,7 +301,8 @@ func (s *site) checkRecords(plan string, acknowledged [3][]time.Time) {
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
 	defer cancel()
-	s.must(s.client().ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: 1, Value: []byte("new")}, &kgo.Record{Topic: "plain", Value: []byte("new")}).FirstErr())
+	s.must(s.client().ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: 1, Value: []byte("new")},
+		&kgo.Record{Topic: "plain", Value: []byte("new")}).FirstErr())
 	member := s.client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders", "plain"), kgo.DisableAutoCommit())
 	for wanted := map[string]string{"orders0": "5", "orders1": "new", "plain0": "new"}; len(wanted) > 0; s.must(ctx.Err()) {
 		member.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
@@ -316,7 +320,8 @@ func (s *site) checkOldClusterDeletesNothing(old *site) {
 	_, err := kadm.NewClient(old.client()).DeleteTopic(s.t.Context(), "orders")
 	s.must(err)
 	before, round := old.image().BucketOwnership(), s.image().BucketOwnership().Round
-	testkit.Eventually(s.t, "three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 }, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
+	testkit.Eventually(s.t, "three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 },
+		testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().BucketOwnership().Revision != before.Revision {
 		s.t.Errorf("the old cluster has worked in the store: %s", out)
 	}

@@ -88,7 +88,8 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	first.command(0, "config set cluster barnabas.balance=auto")
 	b := first.server.Broker()
 	testkit.Eventually(t, "balancing to be on", func() bool { return b.Config().Broker().Replication.Balance == "auto" }, testkit.Within(2*time.Minute))
-	balancer := &balance.Balancer{Config: b.Config, Address: first.address(), InCharge: func() bool { return true }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	balancer := &balance.Balancer{Config: b.Config, Address: first.address(),
+		InCharge: func() bool { return true }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if balancer.Step(t.Context(), time.Now()) {
 		t.Error("the balancer moves replicas")
 	}
@@ -104,7 +105,8 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	// A value for the cluster ends the difference, and takes effect.
 	first.command(0, "config set cluster log.retention.ms=2d")
 	testkit.Eventually(t, "a retention of two days", func() bool { return l.Config().RetentionAge == 48*time.Hour }, testkit.Within(2*time.Minute))
-	testkit.Eventually(t, "a healthy cluster", func() bool { return strings.Contains(first.command(0, "cluster status"), "healthy") }, testkit.Within(2*time.Minute))
+	testkit.Eventually(t, "a healthy cluster",
+		func() bool { return strings.Contains(first.command(0, "cluster status"), "healthy") }, testkit.Within(2*time.Minute))
 	odd.says(`INFO The settings of broker 3 agree`)
 
 	// A client gets the list of incidents, but not the settings that DescribeConfigs hides.

@@ -49,7 +49,8 @@ type configFlags struct {
 func (f *configFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a configuration key, as `KEY=VALUE`; may be repeated; takes precedence over the file and --env")
 	flags.StringArrayVar(&f.apply, "apply", nil, applyUsage)
-	flags.BoolVar(&f.env, "env", false, "take configuration keys from KAFKA_* variables, as Kafka's container images do:\nKAFKA_LOG_RETENTION_HOURS=24 sets log.retention.hours")
+	flags.BoolVar(&f.env, "env", false,
+		"take configuration keys from KAFKA_* variables, as Kafka's container images do:\nKAFKA_LOG_RETENTION_HOURS=24 sets log.retention.hours")
 }
 
 // addImportTo adds --import, for the commands that take directories with data.
@@ -96,7 +97,8 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	logger := registry.Logger(loggers.Root, newLogHandler(stdout, c.Broker().LogFormat))
 	if options.MapEnvironment {
 		for _, dir := range unusedDataDirs(volumes, c.Broker().LogDirs) {
-			logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
+			logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories",
+				"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)

@@ -64,7 +64,8 @@ func (r *Report) addOtherACLs(c *cluster) {
 // allPermissions returns the permissions on the cluster and on the topics. Topics with equal permissions share an entry.
 func allPermissions(settings *facts.Authorizer, acls *acl.Snapshot, topics []Topic) []Permission {
 	everything := func(principal, through string) Permission {
-		return Permission{Principal: principal, Host: acl.Wildcard, Operations: []string{acl.All.Name()}, Through: []string{through}, Cluster: true, Topics: []string{acl.Wildcard}}
+		return Permission{Principal: principal, Host: acl.Wildcard, Operations: []string{acl.All.Name()},
+			Through: []string{through}, Cluster: true, Topics: []string{acl.Wildcard}}
 	}
 	switch {
 	case settings == nil:
@@ -130,7 +131,8 @@ func (d decider) permissionsOn(resource acl.Resource) (permissions []Permission)
 				continue
 			}
 			// A right without operations is listed if it can be an exception to another one.
-			if permission := d.permission(principal, host, address, resource); len(permission.Operations) > 0 || host != acl.Wildcard || othersMay || d.isMember(principal) {
+			if permission := d.permission(principal, host, address, resource); len(permission.Operations) > 0 ||
+				host != acl.Wildcard || othersMay || d.isMember(principal) {
 				permissions = append(permissions, permission)
 			}
 		}

@@ -193,7 +193,8 @@ func (r *Report) checkPasswords(c *cluster) {
 				age = "is of unknown age"
 			}
 			r.add(Finding{Kind: "password", Text: "The password of user " + p.User + " " + age + ".",
-				Advice: "Every client and every broker that logs in as this user needs the new password, and so does your own login if it is this one.", Command: command("user password --generate", p.User)})
+				Advice:  "Every client and every broker that logs in as this user needs the new password, and so does your own login if it is this one.",
+				Command: command("user password --generate", p.User)})
 		}
 	}
 	if untimed > 0 {

@@ -24,7 +24,8 @@ func (t *Table) add(cells ...string) { t.Rows = append(t.Rows, cells) }
 
 // Headline says what the report is about, and counts its findings.
 func (r *Report) Headline() string {
-	return fmt.Sprintf("Cluster %s at %s: %s, %s not seen.", r.Cluster, formatTime(r.Time), ops.FormatCount(len(r.Findings), "finding"), ops.FormatCount(len(r.NotSeen), "part"))
+	return fmt.Sprintf("Cluster %s at %s: %s, %s not seen.",
+		r.Cluster, formatTime(r.Time), ops.FormatCount(len(r.Findings), "finding"), ops.FormatCount(len(r.NotSeen), "part"))
 }
 
 // Tables returns the parts of the page that follow the findings. It leaves out those without rows.

@@ -25,7 +25,8 @@ func readPermissions(permissions []Permission, principal, topic string, address 
 	for _, name := range []string{principal, acl.WildcardPrincipal} {
 		var best *Permission
 		for _, r := range permissions {
-			applies := r.Principal == name && (slices.Contains(r.Topics, topic) || slices.Contains(r.Topics, "*")) && (r.Host == "*" || networkOf(r.Host).Contains(address))
+			applies := r.Principal == name && (slices.Contains(r.Topics, topic) || slices.Contains(r.Topics, "*")) &&
+				(r.Host == "*" || networkOf(r.Host).Contains(address))
 			if applies && (best == nil || networkOf(r.Host).Bits() > networkOf(best.Host).Bits()) {
 				best = &r
 			}
@@ -55,7 +56,8 @@ func TestPermissionsAgreeWithTheAuthorizer(t *testing.T) {
 			}
 			list = append(list, b)
 		}
-		a := acl.NewStandardAuthorizer(acl.Options{SuperUsers: []auth.Principal{auth.User(pick(random, "root", "*"))}, Groups: groups, ProtectedTopics: []string{"t2"},
+		a := acl.NewStandardAuthorizer(acl.Options{SuperUsers: []auth.Principal{auth.User(pick(random, "root", "*"))},
+			Groups: groups, ProtectedTopics: []string{"t2"},
 			AllowEveryoneIfNoACLFound: pick(random, true, false), BrokersProveSecret: pick(random, true, false), DryRun: random.IntN(20) == 0})
 		a.Swap(acl.NewSnapshot(slices.Values(list)))
 		permissions := allPermissions(facts.NewAuthorizer(a.Options()), a.Snapshot(), topics)
@@ -74,7 +76,8 @@ func TestPermissionsAgreeWithTheAuthorizer(t *testing.T) {
 
 func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 	now := time.Now()
-	unused := acl.Binding{ResourceType: acl.TopicResource, ResourceName: "t", PatternType: acl.Literal, Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}
+	unused := acl.Binding{ResourceType: acl.TopicResource, ResourceName: "t", PatternType: acl.Literal,
+		Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}
 	broad, padded := unused, unused
 	broad.Principal = "User:*"
 	padded.Principal, padded.ResourceName = "User:*", " t"
@@ -93,7 +96,8 @@ func TestCommandsAreGivenOnlyWhereTheyAreSafe(t *testing.T) {
 		{"the command would delete another ACL", func(c *cluster) { c.acls = c.acls.Apply([]acl.Binding{padded}, []acl.Binding{unused}) }, ""},
 		{"passwords", func(c *cluster) {
 			c.acls = nil
-			c.brokers[0].Passwords = []facts.Password{{User: "new", Set: now}, {User: "old", Set: now.AddDate(-2, 0, 0)}, {User: "unknown"}, {User: "p", Mechanism: "PLAIN"}}
+			c.brokers[0].Passwords = []facts.Password{{User: "new", Set: now},
+				{User: "old", Set: now.AddDate(-2, 0, 0)}, {User: "unknown"}, {User: "p", Mechanism: "PLAIN"}}
 		}, "barnabas user password --generate old" + "barnabas user password --generate unknown"},
 		{"topics", func(c *cluster) {
 			c.acls = nil
@@ -128,7 +132,8 @@ func TestReportOfAClusterWithAStoppedBroker(t *testing.T) {
 	})
 	defer a.Close()
 	began := time.Now().Truncate(time.Second)
-	if err := a.SetScram(t.Context(), "alice", []ops.ScramUpsertion{{Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a password of alice"}}, nil); err != nil {
+	if err := a.SetScram(t.Context(),
+		"alice", []ops.ScramUpsertion{{Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a password of alice"}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	r, err := Collect(t.Context(), a, Limits{})

@@ -61,7 +61,8 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 		defer cancel()
 		control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
 	}()
-	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: inspect.Broker(b).Addresses(), Control: "http://" + listener.Addr().String()}
+	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{},
+		Listeners: inspect.Broker(b).Addresses(), Control: "http://" + listener.Addr().String()}
 	for _, each := range b.Brokers() {
 		line.Brokers[inspect.Broker(each).NodeID] = each.Address()
 	}

@@ -133,7 +133,8 @@ func TestExportOfVersionsFromAWeakerLevelCanBeApplied(t *testing.T) {
 	if second := barnabas(t, b, 0, "export"); second != first {
 		t.Errorf("first export:\n%s\nsecond:\n%s", first, second)
 	}
-	wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"bytes"', unchecked: true}]}]`)), "needs the compatibility")
+	wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"bytes"', unchecked: true}]}]`)),
+		"needs the compatibility")
 }
 
 func TestRejectedFileChangesNothing(t *testing.T) {
@@ -172,7 +173,8 @@ func TestUserWithoutPermissionsGetsAPlanAndChangesNothing(t *testing.T) {
 func TestRecordsAreDeletedOnlyWithConfirmation(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	records := []brokertest.Record{{Value: []byte("x")}}
-	b.CreateTopics(brokertest.Topic{Name: "a.full", Records: records}, brokertest.Topic{Name: "a.empty"}, brokertest.Topic{Name: "a.kept"}, brokertest.Topic{Name: "b.other"})
+	b.CreateTopics(brokertest.Topic{Name: "a.full", Records: records}, brokertest.Topic{Name: "a.empty"},
+		brokertest.Topic{Name: "a.kept"}, brokertest.Topic{Name: "b.other"})
 	args := []string{"apply", "--execute", "--prune", "--prefix", "a.", "-f", writeFile(t, "topics: [{name: a.kept, config: {retention.ms: 1h}}]")}
 	wantText(t, barnabas(t, b, 1, append(args, "--confirm", "a.kept")...), "add --confirm a.full\n")
 	wantText(t, barnabas(t, b, 1, args...), "0 to create, 1 to update, 2 to delete")

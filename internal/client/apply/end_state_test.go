@@ -31,11 +31,13 @@ func TestValidEndStateIsReached(t *testing.T) {
 // Each request of these plans passes a dry run.
 func TestInvalidEndStateIsRejectedByThePlan(t *testing.T) {
 	b := brokertest.Start(t, secured...)
-	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, `{topics: [{name: shop.a, partitions: 1}], schemas: [{subject: old, compatibility: NONE, versions: [{text: '"int"'}]}],
+	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t,
+		`{topics: [{name: shop.a, partitions: 1}], schemas: [{subject: old, compatibility: NONE, versions: [{text: '"int"'}]}],
 		cluster: {log.segment.bytes: 2MB, barnabas.tenant.rules: [shop. max.partitions=10 locked=segment.bytes]}}`))
 	const money = `{subject: money, versions: [{text: '{"type":"fixed","name":"M","size":8}'}]}`
 	uses := func(name string, version int) string {
-		return fmt.Sprintf(`schemas: [%s, {subject: s, versions: [{text: '["null","%s"]', references: [{name: M, subject: money, version: %d}]}]}]`, money, name, version)
+		return fmt.Sprintf(`schemas: [%s, {subject: s, versions: [{text: '["null","%s"]', references: [{name: M, subject: money, version: %d}]}]}]`,
+			money, name, version)
 	}
 	for text, want := range map[string]string{
 		"topics: [{name: shop.a, partitions: 6}, {name: shop.b, partitions: 6}]":                                            "would have 12 partitions",
@@ -51,7 +53,8 @@ func TestInvalidEndStateIsRejectedByThePlan(t *testing.T) {
 	} {
 		wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, text)), want)
 	}
-	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, "{cluster: {log.segment.bytes: 4MB}, topics: [{name: shop.a, partitions: 5}, {name: shop.b, partitions: 5}]}"))
+	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t,
+		"{cluster: {log.segment.bytes: 4MB}, topics: [{name: shop.a, partitions: 5}, {name: shop.b, partitions: 5}]}"))
 }
 
 func TestSchemasAreRegisteredInTheOrderOfTheirReferences(t *testing.T) {

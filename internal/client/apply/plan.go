@@ -164,7 +164,8 @@ func (p *planner) planSchemas() {
 			c.Action = Create
 			p.add(c)
 		case missing[s.Subject] != nil && !s.isRepeated:
-			p.problems.Add(missing[s.Subject].At, "subject %s lacks this version and has a later one, so this one would become the latest; remove it or move it to the end", s.Subject)
+			p.problems.Add(missing[s.Subject].At,
+				"subject %s lacks this version and has a later one, so this one would become the latest; remove it or move it to the end", s.Subject)
 		case missing[s.Subject] != nil || p.state.Superseded[s]:
 			c.Details = append(c.Details, "an earlier version has this schema; it becomes the latest again")
 			p.add(c)

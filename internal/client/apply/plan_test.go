@@ -18,7 +18,8 @@ func twoTeams() *State {
 		return &TopicState{Partitions: 2, Replicas: []ReplicaCount{{Now: 3, Target: 3}, {Now: 3, Target: 3}}, Config: config, Retention: retention, IsEmpty: isEmpty}
 	}
 	binding := func(principal, topic string, p acl.Permission) acl.Binding {
-		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: topic, PatternType: acl.Literal, Principal: principal, Host: "*", Operation: acl.Read, Permission: p}
+		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: topic, PatternType: acl.Literal,
+			Principal: principal, Host: "*", Operation: acl.Read, Permission: p}
 	}
 	return &State{
 		Topics:      map[string]*TopicState{"a.t": topic(map[string]string{"retention.ms": "1000"}, false), "a.empty": topic(nil, true), "b.t": topic(nil, false)},
@@ -31,7 +32,8 @@ func twoTeams() *State {
 
 func TestPlans(t *testing.T) {
 	pruneA := Options{Prune: Prefixes{"a."}}
-	const restOfA = "delete a.u (SCRAM-SHA-512); delete Allow User:b.u Read on literal topic a.t; delete Deny User:x Read on literal topic a.t!; delete request_percentage of user a.u"
+	const restOfA = "delete a.u (SCRAM-SHA-512); delete Allow User:b.u Read on literal topic a.t; " +
+		"delete Deny User:x Read on literal topic a.t!; delete request_percentage of user a.u"
 	for _, tt := range []struct {
 		name, text string
 		options    Options
@@ -51,7 +53,8 @@ func TestPlans(t *testing.T) {
 		{"a longer default", "cluster: {log.retention.ms: 1001}", Options{}, "create log.retention.ms"},
 		{"fewer partitions", "topics: [{name: a.t, partitions: 1}]", Options{}, "stdin:1: topic a.t has 2 partitions"},
 		{"other replicas", "topics: [{name: a.t, replicas: 1}]", Options{}, "update a.t"},
-		{"a new password", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-512]}]", Options{SetPasswords: []string{"a.u"}}, "update a.u (SCRAM-SHA-512)"},
+		{"a new password", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-512]}]",
+			Options{SetPasswords: []string{"a.u"}}, "update a.u (SCRAM-SHA-512)"},
 		{"an old password that would stay valid", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-256]}]", Options{SetPasswords: []string{"a.u"}},
 			"user a.u (SCRAM-SHA-512) would keep its old password"},
 		{"the password of an undeclared user", "", Options{SetPasswords: []string{"b.u"}}, "no such user"},
@@ -223,7 +226,8 @@ acls:
 }
 
 func TestExportWritesUnitsAndRulesAsPeopleDo(t *testing.T) {
-	files, _, err := Export(&State{Settings: map[string]*string{"log.retention.ms": new("2592000000"), "barnabas.tenant.rules": new("a. max.topics=1,b. max.topics=2")}})
+	files, _, err := Export(&State{Settings: map[string]*string{"log.retention.ms": new("2592000000"),
+		"barnabas.tenant.rules": new("a. max.topics=1,b. max.topics=2")}})
 	const want = "cluster:\n  barnabas.tenant.rules:\n    - a. max.topics=1\n    - b. max.topics=2\n  log.retention.ms: 30d\n"
 	if err != nil || string(files[0].Text) != want {
 		t.Errorf("%s, %v", files, err)

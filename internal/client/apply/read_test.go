@@ -138,8 +138,9 @@ func TestSmallFileCannotStandForALargeOne(t *testing.T) {
 	long := strings.Repeat("x", 100_000)
 	for want, text := range map[string]string{
 		"aliases make this file too large": "topics: [{name: a, config: {a: &a " + long + ", b: " + list("*a", 1000) + "}}]",
-		"more than 1000000 ACLs":           "acls: [{principal: 'User:a', operations: " + list("Read", 101) + ", topics: " + list("a", 100) + ", hosts: " + list("10.0.0.1", 100) + "}]",
-		"name must have at most":           "users: [{name: " + long + ", password: {env: A}}]",
+		"more than 1000000 ACLs": "acls: [{principal: 'User:a', operations: " + list("Read", 101) +
+			", topics: " + list("a", 100) + ", hosts: " + list("10.0.0.1", 100) + "}]",
+		"name must have at most": "users: [{name: " + long + ", password: {env: A}}]",
 	} {
 		if _, err := readText(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %.200v, want %s", err, want)

@@ -176,7 +176,8 @@ func (r *run) checkTenantLimits(p *Plan) {
 				r.problems.Add(c.at, "with topic %s the prefix %s would have %d topics, and has the rule %s=%d", c.Name, t.Prefix, use.Topics, tenant.MaxTopics, most)
 			}
 			if most, ok := t.Limits[tenant.MaxPartitions]; ok && use.Partitions > most {
-				r.problems.Add(c.at, "with topic %s the prefix %s would have %d partitions, and has the rule %s=%d", c.Name, t.Prefix, use.Partitions, tenant.MaxPartitions, most)
+				r.problems.Add(c.at, "with topic %s the prefix %s would have %d partitions, and has the rule %s=%d",
+					c.Name, t.Prefix, use.Partitions, tenant.MaxPartitions, most)
 			}
 		}
 	}

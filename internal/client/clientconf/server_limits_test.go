@@ -110,7 +110,8 @@ func TestErrorsHideSecretsOfProperties(t *testing.T) {
 	sasl := "security.protocol=SASL_SSL\nsasl.mechanism="
 	for _, properties := range []string{
 		sasl + "PLAIN\n" + plainLogin, sasl + "SCRAM-SHA-256\n" + scramLogin, sasl + "OAUTHBEARER\n" + bearerLogin + `clientId="hush-hush" clientSecret="hush-hush";`,
-		sasl + "PLAIN\n" + scramLogin, sasl + "hush\n" + plainLogin, sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, ";", ""), sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, `"hush-hush"`, `"hush-hush`),
+		sasl + "PLAIN\n" + scramLogin, sasl + "hush\n" + plainLogin, sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, ";", ""),
+		sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, `"hush-hush"`, `"hush-hush`),
 		sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, "password", "pasword"), sasl + "PLAIN\n" + strings.ReplaceAll(plainLogin, "required", "hush-hush required"),
 		"security.protocol=SSL\nssl.keystore.location=" + store + "\nssl.keystore.password=hush-hush\nssl.key.password=hush-hush",
 		"security.protocol=SSL\nssl.truststore.location=" + store + "\nssl.truststore.type=PKCS12\nssl.truststore.password=hush-hush",
@@ -127,7 +128,8 @@ func TestErrorsHideSecretsOfProperties(t *testing.T) {
 		for _, load := range []func(){
 			func() { c, err = parse(t, properties) },
 			func() {
-				c, err = Load(path, []config.Property{{Name: "sasl.jaas.config", Value: strings.TrimPrefix(plainLogin, "sasl.jaas.config=")}}, Options{Getenv: func(string) string { return "" }})
+				c, err = Load(path, []config.Property{{Name: "sasl.jaas.config", Value: strings.TrimPrefix(plainLogin, "sasl.jaas.config=")}},
+					Options{Getenv: func(string) string { return "" }})
 			},
 		} {
 			load()

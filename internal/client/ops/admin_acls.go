@@ -114,7 +114,8 @@ func (a *Admin) SelectACLs(ctx context.Context, filters []acl.Filter) ([]acl.Bin
 
 // FormatACL formats an ACL as one human-readable line.
 func FormatACL(b *acl.Binding) string {
-	text := fmt.Sprintf("%s %s %s on %s %s", b.Permission.Name(), b.Principal, b.Operation.Name(), strings.ToLower(b.PatternType.Name()), FormatACLResource(b.ResourceType, b.ResourceName))
+	text := fmt.Sprintf("%s %s %s on %s %s", b.Permission.Name(), b.Principal, b.Operation.Name(),
+		strings.ToLower(b.PatternType.Name()), FormatACLResource(b.ResourceType, b.ResourceName))
 	if b.Host != acl.Wildcard {
 		text += " from " + b.Host
 	}

@@ -78,7 +78,8 @@ type ConfigChange struct {
 }
 
 // AlterConfigs applies the changes to each resource and returns the names of the resources that accepted them.
-func (a *Admin) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, changes []ConfigChange, validateOnly bool) (altered []string, err error) {
+func (a *Admin) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string,
+	changes []ConfigChange, validateOnly bool) (altered []string, err error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = validateOnly
 	for _, name := range names {

@@ -24,7 +24,8 @@ func (a *Admin) AlterQuotas(ctx context.Context, entry kmsg.AlterClientQuotasReq
 
 // Quotas returns the quotas of the entities that match all components. If strict is set, it leaves out entities that have
 // further components.
-func (a *Admin) Quotas(ctx context.Context, components []kmsg.DescribeClientQuotasRequestComponent, strict bool) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
+func (a *Admin) Quotas(ctx context.Context, components []kmsg.DescribeClientQuotasRequestComponent,
+	strict bool) ([]kmsg.DescribeClientQuotasResponseEntry, error) {
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
 	req.Components, req.Strict = components, strict
 	resp, err := Request[*kmsg.DescribeClientQuotasResponse](ctx, a, req)

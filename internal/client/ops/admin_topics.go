@@ -15,7 +15,8 @@ import (
 )
 
 // CreateTopics creates topics that share the same settings, and returns the result for each.
-func (a *Admin) CreateTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32, configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
+func (a *Admin) CreateTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32,
+	configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
 	for i, replicas := range assignment {
@@ -37,7 +38,8 @@ func (a *Admin) CreateTopics(ctx context.Context, names []string, partitions, re
 }
 
 // AddPartitions sends a CreatePartitions request and returns the result for each topic.
-func (a *Admin) AddPartitions(ctx context.Context, names []string, partitions int32, assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
+func (a *Admin) AddPartitions(ctx context.Context, names []string, partitions int32,
+	assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
 	t := kmsg.CreatePartitionsRequestTopic{Count: partitions}
@@ -130,7 +132,8 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 		t := TopicDescription{Name: d.Topic, ID: FormatTopicID(d.ID), Internal: d.IsInternal,
 			ReplicationFactor: d.Partitions.NumReplicas(), SizeBytes: -1, Configs: map[string]string{}}
 		for _, p := range d.Partitions.Sorted() {
-			out := PartitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, Offline: p.OfflineReplicas, SizeBytes: -1, Error: ""}
+			out := PartitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
+				Replicas: p.Replicas, ISR: p.ISR, Offline: p.OfflineReplicas, SizeBytes: -1, Error: ""}
 			if p.Err != nil {
 				out.Error = p.Err.Error()
 			}

@@ -69,7 +69,8 @@ func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
 	}
 	addTally := func(key string, t PartitionTally, problem, do string) {
 		if t.Count > 0 {
-			add(key, fmt.Sprintf("%s %s: the first is %s-%d", incident.Count(t.Count, "partition has", "partitions have"), problem, t.first.Topic, t.first.Partition), do)
+			add(key, fmt.Sprintf("%s %s: the first is %s-%d",
+				incident.Count(t.Count, "partition has", "partitions have"), problem, t.first.Topic, t.first.Partition), do)
 		}
 	}
 	if seen.NoQuorum {

@@ -17,7 +17,8 @@ func TestSymptomsAddOnlyWhatTheBrokersHaveNotReported(t *testing.T) {
 	for _, p := range Problems([]incident.Incident{{Key: "broker 2", Cause: "Broker 2 is down"}}, s.Symptoms()) {
 		headlines = append(headlines, p.Headline())
 	}
-	want := []string{"What the brokers say of brokers and partitions may be old", "Broker 2 is down", "Broker 3 is down or does not respond", "1 partition has no leader"}
+	want := []string{"What the brokers say of brokers and partitions may be old", "Broker 2 is down",
+		"Broker 3 is down or does not respond", "1 partition has no leader"}
 	if !slices.Equal(headlines, want) {
 		t.Errorf("got %q, want %q", headlines, want)
 	}

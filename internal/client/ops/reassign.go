@@ -86,7 +86,8 @@ func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map
 	targets := map[protocol.TopicPartition]ongoingReassignment{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingReassignment{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
+			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingReassignment{Without(p.Replicas, p.AddingReplicas),
+				Without(p.Replicas, p.RemovingReplicas)}
 		}
 	}
 	return targets, nil

@@ -92,7 +92,8 @@ func checkRestartVoter(s *State, v *RestartVerdict) {
 	switch majority := voters/2 + 1; {
 	case !votes || left >= majority:
 	case left < voters-1:
-		v.Reasons = append(v.Reasons, fmt.Sprintf("%d of the %d voters of the metadata quorum are needed, and the restart would leave %d in sync", majority, voters, left))
+		v.Reasons = append(v.Reasons,
+			fmt.Sprintf("%d of the %d voters of the metadata quorum are needed, and the restart would leave %d in sync", majority, voters, left))
 	default:
 		size := fmt.Sprintf("%d voters", voters)
 		if voters == 1 {

@@ -203,7 +203,8 @@ func (t *translation) mapApplyDir() {
 func (t *translation) checkRestrictions() {
 	hasZooKeeper := t.setting("zookeeper.connect") != ""
 	if protocol := t.use("KAFKA_ZOOKEEPER_PROTOCOL"); hasZooKeeper && protocol != "" && protocol != "PLAINTEXT" {
-		t.reject("KAFKA_ZOOKEEPER_PROTOCOL", "Barnabas does not map this value, so it would connect to ZooKeeper without TLS and login. Set zookeeper.ssl.* or a JAAS file instead")
+		t.reject("KAFKA_ZOOKEEPER_PROTOCOL",
+			"Barnabas does not map this value, so it would connect to ZooKeeper without TLS and login. Set zookeeper.ssl.* or a JAAS file instead")
 	}
 	allow := strings.ToLower(t.use("ALLOW_PLAINTEXT_LISTENER"))
 	if !slices.Contains([]string{"", "yes", "true", "1"}, allow) && !slices.ContainsFunc(t.in.Listeners, func(l Listener) bool { return l.TLS || l.SASL }) {

@@ -52,7 +52,8 @@ func TestBalanceSpreadsBusyPartitions(t *testing.T) {
 		}
 		for _, b := range brokers {
 			if written[b.ID] != 2*tt.load || p.LeaderLoad()[b.ID] > 2*tt.load || p.replicas[b.ID] != 8 || p.preferred[b.ID] < 3 {
-				t.Errorf("%s: broker %d writes %d, leads %d, has %d replicas and is preferred %d times", tt.name, b.ID, written[b.ID], p.LeaderLoad()[b.ID], p.replicas[b.ID], p.preferred[b.ID])
+				t.Errorf("%s: broker %d writes %d, leads %d, has %d replicas and is preferred %d times",
+					tt.name, b.ID, written[b.ID], p.LeaderLoad()[b.ID], p.replicas[b.ID], p.preferred[b.ID])
 			}
 		}
 		if moves := planOf(brokers, p.partitions).Moves(); len(moves) > 0 {
@@ -65,7 +66,8 @@ func TestBalanceSpreadsBusyPartitions(t *testing.T) {
 func TestBalanceSpreadsBusyLeaders(t *testing.T) {
 	var partitions []ops.Partition
 	for i := range int32(9) {
-		partitions = append(partitions, ops.Partition{Topic: "orders", Partition: i, Replicas: []int32{i % 3, (i + 1) % 3, (i + 2) % 3}, Size: 1 << 30, Load: int64(oneIf(i%3 == 0)) << 30})
+		partitions = append(partitions,
+			ops.Partition{Topic: "orders", Partition: i, Replicas: []int32{i % 3, (i + 1) % 3, (i + 2) % 3}, Size: 1 << 30, Load: int64(oneIf(i%3 == 0)) << 30})
 	}
 	p := planOf([]ops.Broker{{ID: 0, Live: true}, {ID: 1, Live: true}, {ID: 2, Live: true}}, partitions)
 	if !maps.Equal(p.LeaderLoad(), map[int32]int64{0: 1 << 30, 1: 1 << 30, 2: 1 << 30}) || !maps.Equal(p.preferred, map[int32]int{0: 3, 1: 3, 2: 3}) {
@@ -97,7 +99,8 @@ func TestLoadUndoesNoOtherAim(t *testing.T) {
 		busy := planOf(brokers, partitions)
 		before, after := newReplicaBalancer(idle), newReplicaBalancer(busy)
 		for _, b := range brokers {
-			if busy.replicas[b.ID] != idle.replicas[b.ID] || abs(after.bytes[b.ID]-before.mean) > max(before.slack, abs(before.bytes[b.ID]-before.mean))+int64(len(brokers)) {
+			if busy.replicas[b.ID] != idle.replicas[b.ID] ||
+				abs(after.bytes[b.ID]-before.mean) > max(before.slack, abs(before.bytes[b.ID]-before.mean))+int64(len(brokers)) {
 				t.Fatalf("seed %d, round %d: replicas %v and bytes %v have become %v and %v", seed, round, idle.replicas, before.bytes, busy.replicas, after.bytes)
 			}
 			for _, counts := range after.counts {

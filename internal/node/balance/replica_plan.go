@@ -121,7 +121,8 @@ func (p *Plan) bestBrokerFor(t *ops.Partition, from int32) (id int32, ok bool) {
 		return -1, false
 	}
 	return slices.MinFunc(candidates, func(a, b ops.Broker) int {
-		return cmp.Or(cmp.Compare(oneIf(p.fits(t, b.ID)), oneIf(p.fits(t, a.ID))), cmp.Compare(p.countReplicasInRack(t, from, a.ID), p.countReplicasInRack(t, from, b.ID)),
+		return cmp.Or(cmp.Compare(oneIf(p.fits(t, b.ID)), oneIf(p.fits(t, a.ID))),
+			cmp.Compare(p.countReplicasInRack(t, from, a.ID), p.countReplicasInRack(t, from, b.ID)),
 			cmp.Compare(p.replicas[a.ID], p.replicas[b.ID]), cmp.Compare(a.ID, b.ID))
 	}).ID, true
 }

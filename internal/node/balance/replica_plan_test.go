@@ -89,7 +89,8 @@ func TestReplicaPlanOfRandomClusters(t *testing.T) {
 }
 
 func TestReplicaPlanKeepsRacksApart(t *testing.T) {
-	brokers := []ops.Broker{{ID: 1, Rack: "a", Live: true}, {ID: 2, Rack: "b", Live: true}, {ID: 3, Rack: "a", Live: true}, {ID: 4, Rack: "b", Live: true}, {ID: 5, Rack: "b"}}
+	brokers := []ops.Broker{{ID: 1, Rack: "a", Live: true}, {ID: 2, Rack: "b", Live: true},
+		{ID: 3, Rack: "a", Live: true}, {ID: 4, Rack: "b", Live: true}, {ID: 5, Rack: "b"}}
 	partitions := []ops.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1, 2}}}
 	p := NewPlan(brokers, partitions, 2)
 	p.Drain(2)

@@ -18,8 +18,10 @@ func TestRecordsHaveTheBytesOfCruiseControl(t *testing.T) {
 		key, wire string // hex; blanks part the fields
 	}{
 		{value{kind: brokerCPU, number: 0.25}, "7", "00 00 05 000001a3185c5000 00000007 3fd0000000000000"},
-		{value{scope: topicScope, kind: topicBytesIn, TopicPartition: orders, number: 1024}, "eu_orders", "01 00 02 000001a3185c5000 00000007 00000009 65755f6f7264657273 4090000000000000"},
-		{value{scope: partitionScope, kind: partitionSize, TopicPartition: orders, number: 2}, "7", "02 00 04 000001a3185c5000 00000007 00000009 65755f6f7264657273 00000003 4000000000000000"},
+		{value{scope: topicScope, kind: topicBytesIn, TopicPartition: orders, number: 1024}, "eu_orders",
+			"01 00 02 000001a3185c5000 00000007 00000009 65755f6f7264657273 4090000000000000"},
+		{value{scope: partitionScope, kind: partitionSize, TopicPartition: orders, number: 2}, "7",
+			"02 00 04 000001a3185c5000 00000007 00000009 65755f6f7264657273 00000003 4000000000000000"},
 	} {
 		key, b := tt.value.encode(7, time.UnixMilli(1_800_000_000_000))
 		if string(key) != tt.key || hex.EncodeToString(b) != strings.ReplaceAll(tt.wire, " ", "") {

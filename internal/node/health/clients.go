@@ -22,12 +22,14 @@ func (w *Watch) checkConnectionFlood() []finding {
 	f := finding{key: "flood", linger: time.Minute, over: "New connections are served again"}
 	switch {
 	case p.Waiting:
-		f.cause = fmt.Sprintf("A flood of connections: the broker is at a connection limit, so new ones wait. %v has the most, %d of %d", p.Busiest, p.BusiestOpen, p.Open)
+		f.cause = fmt.Sprintf("A flood of connections: the broker is at a connection limit, so new ones wait. %v has the most, %d of %d",
+			p.Busiest, p.BusiestOpen, p.Open)
 		f.do = fmt.Sprintf("stop the client at %v; `barnabas config set cluster max.connections.per.ip=N` limits each address", p.Busiest)
 		f.gracePeriod, f.linger = interval, 0
 	case rejected >= floodRejections:
 		f.cause = fmt.Sprintf("A flood of connections: %d were refused since the last check, the last from %v", rejected, p.LastRefused)
-		f.do = fmt.Sprintf("stop the client at %v, which may open a connection for each record; `barnabas config describe broker %d` shows the limits", p.LastRefused, w.NodeID)
+		f.do = fmt.Sprintf("stop the client at %v, which may open a connection for each record; `barnabas config describe broker %d` shows the limits",
+			p.LastRefused, w.NodeID)
 	default:
 		return nil
 	}

@@ -46,7 +46,8 @@ func (w *Watch) logControllerMove() {
 		return
 	}
 	if w.controller >= 0 {
-		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not respond in time", w.controller, id, w.controller),
+		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not respond in time",
+			w.controller, id, w.controller),
 			"do", "nothing, unless it moves often; `barnabas cluster status` shows all nodes")
 	}
 	w.controller = id
@@ -93,9 +94,10 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 	}
 	if behind > 0 {
 		found = append(found, finding{key: incident.KindBehind, names: []acl.Resource{acl.Topic(firstBehind.Topic)}, gracePeriod: restartGracePeriod,
-			over:  "All replicas are in sync again",
-			cause: fmt.Sprintf("%s a replica that is not in sync: the first is %s-%d", incident.Count(behind, "partition has", "partitions have"), firstBehind.Topic, firstBehind.Partition),
-			do:    "check that all brokers run and that their disks have room; `barnabas topic describe --under-replicated` lists the partitions"})
+			over: "All replicas are in sync again",
+			cause: fmt.Sprintf("%s a replica that is not in sync: the first is %s-%d",
+				incident.Count(behind, "partition has", "partitions have"), firstBehind.Topic, firstBehind.Partition),
+			do: "check that all brokers run and that their disks have room; `barnabas topic describe --under-replicated` lists the partitions"})
 	}
 	if leaderless > 0 {
 		found = append(found, finding{key: incident.KindLeaderless, names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
@@ -139,7 +141,8 @@ func (w *Watch) checkQuorum() []finding {
 		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+
 			"A permission that was revoked may still hold there. "+
 			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
-		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
+		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. " +
+			"If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 
 // checkZnodes finds znodes with permissions that cannot be used. Their paths have names that clients chose, so only the store's own

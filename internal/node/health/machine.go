@@ -22,7 +22,8 @@ func (w *Watch) checkDirs() (found []finding) {
 		case d.Full != nil:
 			f := finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
 				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are rejected", d.Path),
-				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas topic delete-records TOPIC --before-time -24h` frees space after the next retention check"}
+				do: "`barnabas cluster log-dirs --partitions` shows the sizes; " +
+					"`barnabas topic delete-records TOPIC --before-time -24h` frees space after the next retention check"}
 			if full, ok := errors.AsType[*log.DiskFullError](d.Full); ok && full.NeededInodes > 0 {
 				f.cause += fmt.Sprintf(": only %d inodes are free", full.FreeInodes)
 				f.do = freeInodesAdvice
@@ -108,7 +109,9 @@ func (w *Watch) checkCertificates(now time.Time) []finding {
 	which, end := fmt.Sprintf("The certificate %s of listener %s", first.Subject, first.Listener), first.NotAfter.UTC().Format(time.RFC3339)
 	const do = "replace the file of ssl.keystore.location, which needs no restart; if `barnabas cert server HOST` created the old certificate, run it again"
 	if now.Before(first.NotAfter) {
-		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end, do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
+		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end,
+			do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
 	}
-	return []finding{{key: incident.KindExpired + " certificate", cause: which + " has expired at " + end + ", and clients reject it", do: do, over: "The expired certificate is replaced"}}
+	return []finding{{key: incident.KindExpired + " certificate", cause: which + " has expired at " + end + ", and clients reject it",
+		do: do, over: "The expired certificate is replaced"}}
 }

@@ -23,7 +23,8 @@ func stuckAt(t *testing.T, p Position) finding {
 func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
 	d, id := metadata.NewDraft(metadata.EmptyImage()), protocol.UUID{1}
 	for _, r := range []metadata.Record{&metadata.TopicRecord{Name: "--help", ID: id},
-		&metadata.PartitionsRecord{TopicID: id, Partitions: []*metadata.Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: metadata.NoLeader, Directories: []protocol.UUID{{2}}}}}} {
+		&metadata.PartitionsRecord{TopicID: id,
+			Partitions: []*metadata.Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: metadata.NoLeader, Directories: []protocol.UUID{{2}}}}}} {
 		if err := d.Apply(r); err != nil {
 			t.Fatal(err)
 		}

@@ -138,7 +138,8 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
-	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
+	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(),
+		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
 	for i := range found {
 		found[i].observed = true
 	}

@@ -174,7 +174,8 @@ func TestDivergenceStopsTheTopicUntilItsRecordsAreSaved(t *testing.T) {
 			source.client = source.connect()
 			source.write("later")
 			source.commit("g", 1)
-			testkit.Eventually(t, "the new copy", func() bool { return strings.Contains(contentOf(target.Broker), "later") && target.committed("g") == 1 }, withinTimeout())
+			testkit.Eventually(t, "the new copy",
+				func() bool { return strings.Contains(contentOf(target.Broker), "later") && target.committed("g") == 1 }, withinTimeout())
 		})
 	}
 }
@@ -239,7 +240,8 @@ func TestTieredSourceIsCopiedWhole(t *testing.T) {
 	t.Parallel()
 	source, target := startSite(t, "barnabas.remote.storage.url=file://"+t.TempDir(), "barnabas.remote.storage.copy.interval.ms=1",
 		"barnabas.remote.storage.verify.delay.ms=1", "remote.log.manager.task.interval.ms=20"), startSite(t)
-	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Configs: map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1", "segment.ms": "1"}})
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1,
+		Configs: map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1", "segment.ms": "1"}})
 	source.write("in the store")
 	testkit.Eventually(t, "the deletion of the local segment", func() bool {
 		source.write("later")

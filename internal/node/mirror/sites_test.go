@@ -92,7 +92,8 @@ func (s *site) connect(options ...kgo.Opt) *kgo.Client {
 
 func (s *site) try(line string) (output string, ok bool) {
 	var out bytes.Buffer
-	code := cli.Run(append(strings.Fields(line), "-b", s.Bootstrap(), "--timeout", "1m"), cli.Streams{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
+	code := cli.Run(append(strings.Fields(line), "-b", s.Bootstrap(), "--timeout", "1m"),
+		cli.Streams{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
 	return out.String(), code == 0
 }
 

@@ -99,7 +99,8 @@ func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	target.awaitIncident("cannot reach the source")
 	contains(t, target.run("mirror failover m"), "from offset 1")
 
-	first := metadata.MirrorChange{Op: metadata.FailOverTopics, Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version}}}
+	first := metadata.MirrorChange{Op: metadata.FailOverTopics,
+		Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version}}}
 	must((&mirrorctl.Client{Kafka: target.client, Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: first}))
 	_, code := target.send(protocol.Producer{ID: 99}, 1, 1)
 	equal(t, "a write before the end", code, protocol.ErrNotEnoughReplicas)

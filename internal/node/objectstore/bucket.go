@@ -89,7 +89,8 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{name: name, prefix: prefix, client: s3.New(options), transport: transport, stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), headers: headers}, nil
+	return &bucket{name: name, prefix: prefix, client: s3.New(options), transport: transport,
+		stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), headers: headers}, nil
 }
 
 // Put implements Store. It sends Content-MD5, because several servers store an object whose CRC is wrong.

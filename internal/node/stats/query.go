@@ -103,7 +103,8 @@ func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may 
 	var matches func(seriesKey) bool
 	switch {
 	case q.Totals:
-		wanted, matches = []statsapi.Metric{statsapi.BytesIn, statsapi.BytesOut, statsapi.RecordsIn, statsapi.Lag, statsapi.UnderReplicated}, func(seriesKey) bool { return true }
+		wanted, matches = []statsapi.Metric{statsapi.BytesIn, statsapi.BytesOut, statsapi.RecordsIn,
+			statsapi.Lag, statsapi.UnderReplicated}, func(seriesKey) bool { return true }
 		if may(acl.Describe, acl.Cluster()) {
 			wanted = append(wanted, statsapi.DiskUsed)
 		}

@@ -48,7 +48,8 @@ func TestHistoryIsARing(t *testing.T) {
 	for n := range int64(statsapi.Samples) {
 		h.add([]reading{lag("other", "t", 0, n+1)})
 	}
-	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves[statsapi.Lag]; len(c) != statsapi.Samples || c[0] != statsapi.Samples || c[statsapi.Samples-1] != 1 {
+	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves[statsapi.Lag]; len(c) != statsapi.Samples ||
+		c[0] != statsapi.Samples || c[statsapi.Samples-1] != 1 {
 		t.Errorf("%v", c)
 	}
 	if len(h.series) != 1 || h.lags.Len() != 1 {
@@ -59,12 +60,14 @@ func TestHistoryIsARing(t *testing.T) {
 func TestResponsesLeaveOutWhatIsHidden(t *testing.T) {
 	h := newHistory()
 	h.add([]reading{lag("open", "open", 0, 1), lag("open", "hidden", 0, 10), lag("hidden", "open", 0, 100), lag(strings.Repeat("x", 600), "open", 0, 1000),
-		{seriesKey{figure: statsapi.RecordsIn, topic: "open"}, 2}, {seriesKey{figure: statsapi.RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: statsapi.DiskUsed}, 50}})
+		{seriesKey{figure: statsapi.RecordsIn, topic: "open"}, 2},
+		{seriesKey{figure: statsapi.RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: statsapi.DiskUsed}, 50}})
 	open := func(_ acl.Operation, r acl.Resource) bool { return r.Name == "open" }
 	if c := ask(h, statsapi.Question{Totals: true}, open).Curves; c[statsapi.Lag][0] != 1 || c[statsapi.RecordsIn][0] != 2 || c[statsapi.DiskUsed] != nil {
 		t.Errorf("the totals are %v", c)
 	}
-	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves; c[statsapi.Lag][0] != 1111 || c[statsapi.RecordsIn][0] != 22 || c[statsapi.DiskUsed][0] != 50 {
+	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves; c[statsapi.Lag][0] != 1111 ||
+		c[statsapi.RecordsIn][0] != 22 || c[statsapi.DiskUsed][0] != 50 {
 		t.Errorf("the totals with all permissions are %v", c)
 	}
 	if a := ask(h, statsapi.Question{Group: "open"}, open); a.Curves[statsapi.Lag][0] != 1 || len(a.Partitions) != 1 || !a.Incomplete {

@@ -136,7 +136,8 @@ func (p *tieredPartition) ChangeBucketOwnership(ctx context.Context, next metada
 }
 
 func (p *tieredPartition) setTiered(value string) {
-	p.record(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"}, Name: metadata.RemoteStorageKey, Value: &value})
+	p.record(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"},
+		Name: metadata.RemoteStorageKey, Value: &value})
 }
 
 func (p *tieredPartition) elect() {

@@ -113,7 +113,8 @@ func TestDecideDeletion(t *testing.T) {
 		"just after the lost offsets":  {2, 4, 30, 40, false, false, isGarbage},
 	} {
 		rules.takesUnknown = tt.takesUnknown
-		o := listedObject{objectName: objectName{id: metadata.ObjectID{Generation: tt.generation, Round: tt.round}, base: tt.base, end: tt.end}, isNeeded: tt.isNeeded}
+		o := listedObject{objectName: objectName{id: metadata.ObjectID{Generation: tt.generation, Round: tt.round}, base: tt.base, end: tt.end},
+			isNeeded: tt.isNeeded}
 		if got := decideDeletion(o, rules); got != tt.want {
 			t.Errorf("an object %s: %d, want %d", name, got, tt.want)
 		}

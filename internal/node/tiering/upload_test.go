@@ -182,13 +182,14 @@ func TestEveryDownloadFromASlowStoreIsUsed(t *testing.T) {
 		var next [consumers]int64
 		begun := make(chan struct{}, 2*consumers*frames)
 		get := func(reader string, object, pos int64) bool {
-			e, err := c.get(download{id: frameID{object: objectRef{name: objectName{base: object}}, pos: pos}, size: 1500, principal: reader, wake: func() {}, run: func([]byte) (frame, error) {
-				time.Sleep(10 * time.Second)
-				if reader == "honest" {
-					begun <- struct{}{}
-				}
-				return frame{}, nil
-			}})
+			e, err := c.get(download{id: frameID{object: objectRef{name: objectName{base: object}}, pos: pos},
+				size: 1500, principal: reader, wake: func() {}, run: func([]byte) (frame, error) {
+					time.Sleep(10 * time.Second)
+					if reader == "honest" {
+						begun <- struct{}{}
+					}
+					return frame{}, nil
+				}})
 			if err == nil {
 				c.release(e, true)
 			}

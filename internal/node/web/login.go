@@ -112,7 +112,8 @@ func (s *Server) passwordlessCaller(r *http.Request, c *connection) (*request.Ca
 	return caller, s.auditLogin(c, "anonymous", security.Login{Principal: who})
 }
 
-var errOtherHost = &httpError{status: http.StatusMisdirectedRequest, message: "the Host header names another server: use an address of this one, or log in", retry: false}
+var errOtherHost = &httpError{status: http.StatusMisdirectedRequest,
+	message: "the Host header names another server: use an address of this one, or log in", retry: false}
 
 func (s *Server) authChallenge(w http.ResponseWriter, message string) {
 	if s.opts.Passwords != nil {

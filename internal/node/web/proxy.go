@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-var errBadForwardedFor = &httpError{status: http.StatusBadRequest, message: "the header X-Forwarded-For of the proxy is not a list of IP addresses", retry: false}
+var errBadForwardedFor = &httpError{status: http.StatusBadRequest,
+	message: "the header X-Forwarded-For of the proxy is not a list of IP addresses", retry: false}
 
 // setClientAddress sets the address of the client that sends a request on the connection.
 func (s *Server) setClientAddress(r *http.Request, c *connection) *httpError {

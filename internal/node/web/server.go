@@ -154,7 +154,8 @@ func (s *Server) Serve() {
 // request in progress.
 func (s *Server) closeWhenInvalid(socket net.Conn, state tls.ConnectionState) {
 	s.opts.Security.CertificateValidity(state).Watch(socket.(*countedConn).open, func(reason error) {
-		s.opts.Context.Logger.Info("closing a connection: its credential is no longer valid", "listener", s.Name(), "peer", socket.RemoteAddr().String(), "reason", reason)
+		s.opts.Context.Logger.Info("closing a connection: its credential is no longer valid",
+			"listener", s.Name(), "peer", socket.RemoteAddr().String(), "reason", reason)
 		socket.Close()
 	})
 }
@@ -250,7 +251,8 @@ type (
 )
 
 func (s *Server) withConnection(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr()), closing: s.closing, security: s.opts.Security})
+	return context.WithValue(ctx, connectionKey{},
+		&connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr()), closing: s.closing, security: s.opts.Security})
 }
 
 // CallerOf returns the caller of a request that a Server has passed on.

@@ -83,7 +83,8 @@ var siteHeaders = map[string]string{
 	"Referrer-Policy":              "same-origin", // with "no-referrer", browsers would send forms with "Origin: null"
 	"Cross-Origin-Opener-Policy":   "same-origin",
 	"Cross-Origin-Resource-Policy": "same-origin",
-	"Content-Security-Policy":      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+	"Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+		"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
 }
 
 // serveSite is serve for a Site.
@@ -196,7 +197,8 @@ func (s *Server) checkOriginAndHost(r *http.Request) *httpError {
 		return &httpError{status: http.StatusMethodNotAllowed, message: "only GET and POST are served", retry: false}
 	}
 	if r.TLS == nil && !s.isKnownHostHeader(r) {
-		return &httpError{status: http.StatusMisdirectedRequest, message: "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", retry: false}
+		return &httpError{status: http.StatusMisdirectedRequest,
+			message: "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", retry: false}
 	}
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 	if isFromOtherSite(r) && !isLink {

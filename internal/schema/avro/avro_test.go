@@ -61,8 +61,10 @@ func TestTextIsOneForAllSpellings(t *testing.T) {
 		{`{"logicalType":"date","type":"int"}`, `{"type":"int","logicalType":"date"}`},
 		{`{"fields":[{"type":"int","name":"a","default":1}],"name":"x.y.N","doc":"d","type":"record"}`,
 			`{"type":"record","name":"N","namespace":"x.y","doc":"d","fields":[{"name":"a","type":"int","default":1}]}`},
-		{`{"type":"record","name":"N","namespace":"x","fields":[{"name":"next","type":["null","x.N"]},{"name":"e","type":{"type":"enum","namespace":"x","name":"E","symbols":["A","B"],"default":"A"}},{"name":"f","type":"E","order":"ascending"}]}`,
-			`{"type":"record","name":"N","namespace":"x","fields":[{"name":"next","type":["null","N"]},{"name":"e","type":{"type":"enum","name":"E","symbols":["A","B"],"default":"A"}},{"name":"f","type":"E"}]}`},
+		{`{"type":"record","name":"N","namespace":"x","fields":[{"name":"next","type":["null","x.N"]},{"name":"e",` +
+			`"type":{"type":"enum","namespace":"x","name":"E","symbols":["A","B"],"default":"A"}},{"name":"f","type":"E","order":"ascending"}]}`,
+			`{"type":"record","name":"N","namespace":"x","fields":[{"name":"next","type":["null","N"]},{"name":"e",` +
+				`"type":{"type":"enum","name":"E","symbols":["A","B"],"default":"A"}},{"name":"f","type":"E"}]}`},
 		{`{"type":"fixed","size":3,"name":"F","aliases":["G"],"z":1,"a":{"b":[true,null,1.50,"<"]}}`,
 			`{"type":"fixed","name":"F","size":3,"z":1,"a":{"b":[true,null,1.50,"<"]},"aliases":["G"]}`},
 	} {
@@ -76,7 +78,8 @@ func TestTextIsOneForAllSpellings(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		`{"type":"int","z":1,"a":{"c":2,"b":3}}`: `{"type":"int","a":{"b":3,"c":2},"z":1}`,
-		`{"type":"record","name":"R","doc":"","aliases":["T","S","T"],"fields":[{"name":"f","type":"double","default":1,"aliases":["h","g"]}]}`: `{"type":"record","name":"R","fields":[{"name":"f","type":"double","default":1.0,"aliases":["g","h"]}],"aliases":["S","T"]}`,
+		`{"type":"record","name":"R","doc":"","aliases":["T","S","T"],"fields":[{"name":"f","type":"double","default":1,` +
+			`"aliases":["h","g"]}]}`: `{"type":"record","name":"R","fields":[{"name":"f","type":"double","default":1.0,"aliases":["g","h"]}],"aliases":["S","T"]}`,
 	} {
 		if got := mustParse(t, text).Text(true); got != want {
 			t.Errorf("normalized: %s, want %s", got, want)
@@ -149,9 +152,12 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 	deep := strings.Repeat(`{"type":"array","items":`, document.MaxDepth+1) + `"int"` + strings.Repeat("}", document.MaxDepth+1)
 	for name, text := range map[string]string{
-		"aliases":  `{"type":"record","name":"R","namespace":"` + strings.Repeat("a", maxNameBytes) + `","aliases":["int"` + strings.Repeat(`,"int"`, document.DefaultMaxBytes/maxNameBytes) + `],"fields":[]}`,
-		"defaults": `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":{"type":"record","name":"S","fields":[` + fields.String()[1:] + `]}},"default":[{}` + strings.Repeat(`,{}`, 6000) + `]}]}`,
-		"depth":    deep, "size": `"` + strings.Repeat("a", document.DefaultMaxBytes) + `"`, "values": `{"type":"fixed","name":"F","size":1,"aliases":[` + strings.Repeat(`"",`, 345_000) + `""]}`,
+		"aliases": `{"type":"record","name":"R","namespace":"` + strings.Repeat("a", maxNameBytes) + `","aliases":["int"` +
+			strings.Repeat(`,"int"`, document.DefaultMaxBytes/maxNameBytes) + `],"fields":[]}`,
+		"defaults": `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":{"type":"record","name":"S","fields":[` +
+			fields.String()[1:] + `]}},"default":[{}` + strings.Repeat(`,{}`, 6000) + `]}]}`,
+		"depth": deep, "size": `"` + strings.Repeat("a", document.DefaultMaxBytes) + `"`,
+		"values": `{"type":"fixed","name":"F","size":1,"aliases":[` + strings.Repeat(`"",`, 345_000) + `""]}`,
 	} {
 		if _, err := Parse(text); err == nil {
 			t.Errorf("%s: there is no bound", name)
@@ -189,7 +195,8 @@ func TestLongNamesAreNotCopied(t *testing.T) {
 			fmt.Fprintf(&fields, `,{"name":"f%d","type":{"type":"record","name":"T%d","fields":[{"name":"x","type":"int"}]}}`, i, i)
 			fmt.Fprintf(&aliases, `,"a%d"`, i)
 		}
-		text := `{"type":"record","name":"R","namespace":"` + long + `","aliases":[` + aliases.String()[1:] + `],"fields":[{"name":"` + long + `","type":{"type":"record","name":"S","fields":[` + fields.String()[1:] + `]}}]}`
+		text := `{"type":"record","name":"R","namespace":"` + long + `","aliases":[` + aliases.String()[1:] +
+			`],"fields":[{"name":"` + long + `","type":{"type":"record","name":"S","fields":[` + fields.String()[1:] + `]}}]}`
 		return text, strings.ReplaceAll(text, `"int"`, `"string"`)
 	}
 	measure := func(length int) uint64 {
@@ -217,7 +224,8 @@ func TestEqualFieldsAreComparedOnce(t *testing.T) {
 		fmt.Fprintf(&symbols, `,"s%d"`, i)
 		fmt.Fprintf(&fields, `,{"name":"g%d","type":"E"}`, i)
 	}
-	text := `{"type":"record","name":"R","fields":[{"name":"f","type":{"type":"enum","name":"E","symbols":[` + symbols.String()[1:] + `]}}` + fields.String() + `]}`
+	text := `{"type":"record","name":"R","fields":[{"name":"f","type":{"type":"enum","name":"E","symbols":[` +
+		symbols.String()[1:] + `]}}` + fields.String() + `]}`
 	var r compatibilityCheck
 	if !r.canRead(mustParse(t, text).root, mustParse(t, text).root, nil) || r.Steps() > 10_000 {
 		t.Errorf("%d steps for 1000 fields and 1000 symbols", r.Steps())
@@ -227,7 +235,8 @@ func TestEqualFieldsAreComparedOnce(t *testing.T) {
 // B can be read only if A can. While A is compared, B seems to be compatible.
 func TestAssumptionEndsWithItsMismatch(t *testing.T) {
 	text := func(last string) string {
-		return `["null",{"type":"record","name":"A","fields":[{"name":"b","type":["null",{"type":"record","name":"B","fields":[{"name":"a","type":"A"}]}]},{"name":"x","type":"` + last + `"}]},"B"]`
+		return `["null",{"type":"record","name":"A","fields":[{"name":"b","type":["null",{"type":"record",` +
+			`"name":"B","fields":[{"name":"a","type":"A"}]}]},{"name":"x","type":"` + last + `"}]},"B"]`
 	}
 	if _, err := Parse(text("int")); err != nil {
 		t.Fatal(err)

@@ -22,7 +22,8 @@ func FuzzParse(f *testing.F) {
 		f.Add(tt.Old)
 		f.Add(tt.New)
 	}
-	f.Add(`{"type":"record","name":"a.N","aliases":["M",".x"],"fields":[{"name":"f","type":["null","N"],"default":null,"order":"ignore"},{"name":"e","type":{"type":"enum","name":"b.E","symbols":["A"],"default":"A"}}]}`)
+	f.Add(`{"type":"record","name":"a.N","aliases":["M",".x"],"fields":[{"name":"f","type":["null","N"],"default":null,` +
+		`"order":"ignore"},{"name":"e","type":{"type":"enum","name":"b.E","symbols":["A"],"default":"A"}}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		defer fuzzcost.Bound(t, len(text), 4096)()
 		s, err := Parse(text)

@@ -39,7 +39,8 @@ func (r *compatibilityCheck) canRead(reader, writer *node, at *document.Place) b
 		})
 		return found || r.Fail(at, "MISSING_UNION_BRANCH: the reader's union has no branch for %s", writer.fullName().displayName())
 	case reader.kind != writer.kind:
-		return canPromote(writer.kind, reader.kind) || r.Fail(at, "TYPE_MISMATCH: the reader expects %s, the writer has %s", reader.fullName(), writer.fullName().displayName())
+		return canPromote(writer.kind, reader.kind) ||
+			r.Fail(at, "TYPE_MISMATCH: the reader expects %s, the writer has %s", reader.fullName(), writer.fullName().displayName())
 	}
 	switch reader.kind {
 	case kindArray, kindMap:

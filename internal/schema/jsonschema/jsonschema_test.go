@@ -63,8 +63,10 @@ func TestCompatibilityOfOtherKeywords(t *testing.T) {
 		name, before, after string
 		backward, forward   bool
 	}{
-		{"a recursive schema gets a property in a closed object", `{"properties":{"next":{"$ref":"#"}},"additionalProperties":false}`, `{"properties":{"next":{"$ref":"#"},"a":{}},"additionalProperties":false}`, true, false},
-		{"a recursive schema changes inside", `{"$ref":"#/definitions/n","definitions":{"n":{"properties":{"next":{"$ref":"#/definitions/n"},"a":{"type":"string"}}}}}`,
+		{"a recursive schema gets a property in a closed object", `{"properties":{"next":{"$ref":"#"}},"additionalProperties":false}`,
+			`{"properties":{"next":{"$ref":"#"},"a":{}},"additionalProperties":false}`, true, false},
+		{"a recursive schema changes inside",
+			`{"$ref":"#/definitions/n","definitions":{"n":{"properties":{"next":{"$ref":"#/definitions/n"},"a":{"type":"string"}}}}}`,
 			`{"$ref":"#/definitions/n","definitions":{"n":{"properties":{"next":{"$ref":"#/definitions/n"},"a":{"type":"integer"}}}}}`, false, false},
 		{"a schema that is only itself", `{"$ref":"#"}`, `{"allOf":[{"$ref":"#"}]}`, true, true},
 		{"exclusive maximum", `{"maximum":4}`, `{"exclusiveMaximum":5}`, true, false},
@@ -83,27 +85,38 @@ func TestCompatibilityOfOtherKeywords(t *testing.T) {
 		{"not", `{"not":{"type":"string"}}`, `{"not":{"type":"string","maxLength":3}}`, true, false},
 		{"a condition that stays", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"then":{"maxLength":3},"if":{"type":"string"},"title":"x"}`, true, true},
 		{"a condition that changes", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"if":{"type":"string"},"then":{"maxLength":4}}`, true, false},
-		{"a condition changes behind a reference", `{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":4}}}`, `{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":3}}}`, false, true},
+		{"a condition changes behind a reference", `{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":4}}}`,
+			`{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":3}}}`, false, true},
 		{"a tiny multiple", `{"multipleOf":1e-10}`, `{"multipleOf":1}`, false, true},
 		{"a list of types becomes anyOf", `{"type":["string","null"]}`, `{"anyOf":[{"type":"null"},{"type":"string"}]}`, true, true},
-		{"two branches of oneOf become one that overlaps with a third", `{"oneOf":[{"const":1},{"const":2},{"const":3}]}`, `{"oneOf":[{"type":"integer"},{"const":3}]}`, false, false},
+		{"two branches of oneOf become one that overlaps with a third",
+			`{"oneOf":[{"const":1},{"const":2},{"const":3}]}`, `{"oneOf":[{"type":"integer"},{"const":3}]}`, false, false},
 		{"a new branch of oneOf contains the old schema", `{"type":"string"}`, `{"oneOf":[{"type":"string"},{}]}`, false, false},
 		{"a new branch of oneOf may overlap", `{"required":["a"]}`, `{"oneOf":[{"required":["a"]},{"required":["b"]}]}`, true, false},
-		{"a pattern takes a property over", `{"properties":{"n_1":{"type":"integer"}},"additionalProperties":false}`, `{"patternProperties":{"^n_":{"type":"number"}},"additionalProperties":false}`, true, false},
-		{"a new pattern limits a property", `{"properties":{"n":{}},"additionalProperties":false}`, `{"properties":{"n":{}},"patternProperties":{"^n":{"type":"number"}},"additionalProperties":false}`, false, false},
-		{"a new property was under a pattern", `{"patternProperties":{"^n":{}},"additionalProperties":false}`, `{"properties":{"n":{"type":"null"}},"patternProperties":{"^n":{}},"additionalProperties":false}`, false, true},
-		{"a new pattern apart from the old", `{"patternProperties":{"^a":{}},"additionalProperties":false}`, `{"patternProperties":{"^a":{},"^b":{"type":"null"}},"additionalProperties":false}`, true, false},
-		{"a new pattern that overlaps", `{"patternProperties":{"^a":{}},"additionalProperties":false}`, `{"patternProperties":{"^a":{},"^b?":{"type":"null"}},"additionalProperties":false}`, false, false},
-		{"a pattern that is not RE2", `{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"integer"}}}`, `{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"number"}}}`, true, false},
+		{"a pattern takes a property over", `{"properties":{"n_1":{"type":"integer"}},"additionalProperties":false}`,
+			`{"patternProperties":{"^n_":{"type":"number"}},"additionalProperties":false}`, true, false},
+		{"a new pattern limits a property", `{"properties":{"n":{}},"additionalProperties":false}`,
+			`{"properties":{"n":{}},"patternProperties":{"^n":{"type":"number"}},"additionalProperties":false}`, false, false},
+		{"a new property was under a pattern", `{"patternProperties":{"^n":{}},"additionalProperties":false}`,
+			`{"properties":{"n":{"type":"null"}},"patternProperties":{"^n":{}},"additionalProperties":false}`, false, true},
+		{"a new pattern apart from the old", `{"patternProperties":{"^a":{}},"additionalProperties":false}`,
+			`{"patternProperties":{"^a":{},"^b":{"type":"null"}},"additionalProperties":false}`, true, false},
+		{"a new pattern that overlaps", `{"patternProperties":{"^a":{}},"additionalProperties":false}`,
+			`{"patternProperties":{"^a":{},"^b?":{"type":"null"}},"additionalProperties":false}`, false, false},
+		{"a pattern that is not RE2", `{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"integer"}}}`,
+			`{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"number"}}}`, true, false},
 		{"a dependency is removed", `{"dependencies":{"a":{"required":["b"]},"c":["d"]}}`, `{"dependencies":{"a":["b"]}}`, true, false},
 		{"a lower minContains", `{"contains":{"type":"string"},"minContains":3}`, `{"contains":{"type":"string"},"minContains":2}`, true, false},
 		{"minContains 0 is removed", `{"contains":{"type":"string"},"minContains":0}`, `{"contains":{"type":"string"}}`, false, true},
 		{"more items count for maxContains", `{"contains":{"type":"integer"},"maxContains":1}`, `{"contains":{"type":"number"},"maxContains":1}`, false, false},
 		{"unevaluatedProperties closes an object", `{` + draft2020 + `"allOf":[{"properties":{"a":{"type":"null"}}}],"unevaluatedProperties":false}`,
 			`{` + draft2020 + `"allOf":[{"properties":{"a":{"type":"null"},"b":{"type":"null"}}}],"unevaluatedProperties":false}`, true, false},
-		{"it closes branches", `{` + draft2020 + `"anyOf":[{"properties":{"a":{}}}],"unevaluatedProperties":false}`, `{` + draft2020 + `"anyOf":[{"properties":{"a":{},"b":{}}}],"unevaluatedProperties":false}`, true, false},
-		{"unevaluatedItems closes a tuple", `{` + draft2020 + `"prefixItems":[{}],"unevaluatedItems":false}`, `{` + draft2020 + `"prefixItems":[{},{"type":"null"}],"unevaluatedItems":false}`, true, false},
-		{"keywords beside a reference count since draft 2019-09", `{` + draft2020 + `"$ref":"#/$defs/a","maxLength":3,"$defs":{"a":{"type":"string"}}}`, `{"type":"string","maxLength":3}`, true, true},
+		{"it closes branches", `{` + draft2020 + `"anyOf":[{"properties":{"a":{}}}],"unevaluatedProperties":false}`,
+			`{` + draft2020 + `"anyOf":[{"properties":{"a":{},"b":{}}}],"unevaluatedProperties":false}`, true, false},
+		{"unevaluatedItems closes a tuple", `{` + draft2020 + `"prefixItems":[{}],"unevaluatedItems":false}`,
+			`{` + draft2020 + `"prefixItems":[{},{"type":"null"}],"unevaluatedItems":false}`, true, false},
+		{"keywords beside a reference count since draft 2019-09",
+			`{` + draft2020 + `"$ref":"#/$defs/a","maxLength":3,"$defs":{"a":{"type":"string"}}}`, `{"type":"string","maxLength":3}`, true, true},
 		{"before, they do not", `{"$ref":"#/$defs/a","maxLength":3,"$defs":{"a":{"type":"string"}}}`, `{"type":"string","maxLength":3}`, false, true},
 	} {
 		check(t, tt.name, tt.before, tt.after, tt.backward, tt.forward)
@@ -116,7 +129,8 @@ func draftOf(keywords string) string {
 
 func TestReferencesAreResolved(t *testing.T) {
 	text := document.Import{Name: "text.json", Text: `{"definitions":{"short":{"type":"string","maxLength":3}}}`}
-	named := document.Import{Name: "https://example.com/types/named.json", Text: `{"type":"object","properties":{"name":{"$ref":"#name"}},"definitions":{"n":{"$id":"#name","type":"string","maxLength":3}}}`}
+	named := document.Import{Name: "https://example.com/types/named.json",
+		Text: `{"type":"object","properties":{"name":{"$ref":"#name"}},"definitions":{"n":{"$id":"#name","type":"string","maxLength":3}}}`}
 	relative := document.Import{Name: "https://example.com/types/more.json", Text: `{"properties":{"in":{"$ref":"named.json"}}}`}
 	want := mustParse(t, `{"type":"string","maxLength":3}`)
 	for _, schema := range []string{
@@ -153,7 +167,8 @@ func TestReferencesAreResolved(t *testing.T) {
 func TestInvalidSchemasAreRejected(t *testing.T) {
 	for _, text := range []string{
 		``, `1`, `"string"`, `{"type":"text"}`, `{"type":1}`, `{"properties":[]}`, `{"properties":{"a":1}}`, `{"required":"a"}`, `{"anyOf":[]}`,
-		`{"maxLength":"3"}`, `{"$ref":"#/definitions/a"}`, `{"$ref":"file:///etc/hostname"}`, `{"$ref":"https://example.com/schema.json"}`, `{"definitions":{"a":{"type":"text"}}}`,
+		`{"maxLength":"3"}`, `{"$ref":"#/definitions/a"}`, `{"$ref":"file:///etc/hostname"}`,
+		`{"$ref":"https://example.com/schema.json"}`, `{"definitions":{"a":{"type":"text"}}}`,
 		`{"$id":"` + strings.Repeat("a", maxURIBytes+1) + `"}`,
 	} {
 		if _, err := Parse(text); err == nil {
@@ -165,7 +180,8 @@ func TestInvalidSchemasAreRejected(t *testing.T) {
 // Other registries have accepted these, some by loading an address.
 func TestStoredSchemasAreReadLeniently(t *testing.T) {
 	for _, keywords := range []string{
-		`"anyOf":[]`, `"type":"any"`, `"type":[{"type":"object"}]`, `"maximum":"Infinity"`, `"definitions":{"a":{"type":"text"},"b":1}`, `"examples":[{"$id":"%zz"}]`, `"required":"a"`,
+		`"anyOf":[]`, `"type":"any"`, `"type":[{"type":"object"}]`, `"maximum":"Infinity"`,
+		`"definitions":{"a":{"type":"text"},"b":1}`, `"examples":[{"$id":"%zz"}]`, `"required":"a"`,
 		`"properties":{"a":{"$ref":"https://example.com/a.json"}}`,
 	} {
 		text := `{"minProperties":1,` + keywords + `}`

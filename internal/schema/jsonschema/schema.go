@@ -157,7 +157,8 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 	if err != nil {
 		return nil, err
 	}
-	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{}, anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", isLenient: options.Lenient}
+	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{},
+		anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", isLenient: options.Lenient}
 	if dialect := v.Get("$schema"); dialect != nil && dialect.Kind == document.Text {
 		p.siblings = !strings.Contains(dialect.Text, "/draft-0")
 		if strings.Contains(dialect.Text, "/draft-04") {

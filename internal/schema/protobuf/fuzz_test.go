@@ -23,8 +23,10 @@ func FuzzParse(f *testing.F) {
 		f.Add(tt.Old)
 		f.Add(tt.New)
 	}
-	f.Add(`syntax = "proto2"; package a.b; message M { optional group G = 1 { required M m = 2; } extensions 100 to 200; } extend M { optional int32 x = 100 [deprecated = true]; }`)
-	f.Add(`syntax = "proto3"; import "google/protobuf/any.proto"; message M { map<int32, google.protobuf.Any> a = 1; optional bytes b = 2; oneof o { E c = 3; } enum E { Z = 0; reserved 3; } }`)
+	f.Add(`syntax = "proto2"; package a.b; message M { optional group G = 1 { required M m = 2; ` +
+		`} extensions 100 to 200; } extend M { optional int32 x = 100 [deprecated = true]; }`)
+	f.Add(`syntax = "proto3"; import "google/protobuf/any.proto"; message M { map<int32, google.protobuf.Any> a = 1; ` +
+		`optional bytes b = 2; oneof o { E c = 3; } enum E { Z = 0; reserved 3; } }`)
 	for _, text := range compilable {
 		f.Add(text)
 		f.Add(compile(f, text))

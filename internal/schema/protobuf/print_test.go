@@ -190,7 +190,8 @@ func TestDescriptorWithUnknownOptionsIsKept(t *testing.T) {
 }
 
 func TestTextWithoutExtensions(t *testing.T) {
-	s := mustParse(t, `message M { optional int32 a = 1 [(acme.unit) = "kg", (confluent.field_meta).doc = "d"]; extensions 5; } extend M { optional int32 x = 5; }`)
+	s := mustParse(t, `message M { optional int32 a = 1 [(acme.unit) = "kg", `+
+		`(confluent.field_meta).doc = "d"]; extensions 5; } extend M { optional int32 x = 5; }`)
 	const want = "syntax = \"proto2\";\n\nmessage M {\n  optional int32 a = 1 [(confluent.field_meta).doc = \"d\"];\n}\n"
 	if got := s.TextWithoutExtensions(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -98,13 +98,16 @@ func TestComparisonFollowsImports(t *testing.T) {
 		problem        string
 	}{
 		{"the same import", with(uses, cents), with(uses, cents), ""},
-		{"a field of another type", with(uses, cents), with(uses, text), "FIELD_SCALAR_KIND_CHANGED: the reader expects string, the writer has int64 (at /money.proto/Money/cents)"},
+		{"a field of another type", with(uses, cents), with(uses, text),
+			"FIELD_SCALAR_KIND_CHANGED: the reader expects string, the writer has int64 (at /money.proto/Money/cents)"},
 		{"a message that no field uses", with(uses, cents+`message Other { int32 a = 1; }`), with(uses, cents), ""},
-		{"an import of the import", with(uses, inner, head+`message Unit { int32 a = 1; }`), with(uses, inner, head+`message Unit { float a = 1; }`), "/unit.proto/Unit/a"},
+		{"an import of the import", with(uses, inner, head+`message Unit { int32 a = 1; }`),
+			with(uses, inner, head+`message Unit { float a = 1; }`), "/unit.proto/Unit/a"},
 		{"a message that moves into the file", with(uses, cents), with(text + `message Order { Money total = 1; }`), "FIELD_SCALAR_KIND_CHANGED"},
 		{"a message that becomes an enum", with(uses, cents), with(uses, head+`enum Money { NONE = 0; }`), "FIELD_KIND_CHANGED"},
 		{"another package", with(uses, cents), with(head+`message Order { bank.Money total = 1; }`, `package bank; message Money { optional int64 cents = 1; }`), ""},
-		{"another package and type", with(uses, cents), with(head+`message Order { bank.Money total = 1; }`, `package bank; message Money { optional bytes cents = 1; }`), "FIELD_SCALAR_KIND_CHANGED"},
+		{"another package and type", with(uses, cents),
+			with(head+`message Order { bank.Money total = 1; }`, `package bank; message Money { optional bytes cents = 1; }`), "FIELD_SCALAR_KIND_CHANGED"},
 		{"two built-in types", with(head + `message M { google.type.Decimal d = 1; }`), with(head + `message M { confluent.type.Decimal d = 1; }`), ""},
 		{"a built-in type", with(uses, cents), with(head + `message Order { google.type.Money total = 1; }`), "FIELD_SCALAR_KIND_CHANGED"},
 	} {
@@ -117,7 +120,8 @@ func TestComparisonFollowsImports(t *testing.T) {
 func TestChangesOfOneofsAndLabels(t *testing.T) {
 	for _, tt := range []struct{ writer, reader, problem string }{
 		{`oneof pay { string card = 1; } oneof ship { string street = 2; }`, `oneof pay { string card = 1; string street = 2; }`, "FIELD_MOVED_TO_EXISTING_ONEOF"},
-		{`oneof a { string x = 1; string y = 2; } oneof b { string z = 3; }`, `oneof a { string x = 1; } oneof b { string y = 2; string z = 3; }`, "FIELD_MOVED_TO_EXISTING_ONEOF"},
+		{`oneof a { string x = 1; string y = 2; } oneof b { string z = 3; }`,
+			`oneof a { string x = 1; } oneof b { string y = 2; string z = 3; }`, "FIELD_MOVED_TO_EXISTING_ONEOF"},
 		{`oneof a { string x = 1; string y = 2; }`, `oneof a { string x = 1; } oneof b { string y = 2; }`, ""},
 		{`oneof a { string x = 1; }`, `oneof a { string y = 2; }`, "ONEOF_FIELD_REMOVED"},
 		{`optional string x = 1;`, `oneof a { int32 x = 1; }`, "FIELD_SCALAR_KIND_CHANGED"},
@@ -127,7 +131,8 @@ func TestChangesOfOneofsAndLabels(t *testing.T) {
 		{`map<int32, M> x = 1;`, `map<string, M> x = 1;`, "FIELD_SCALAR_KIND_CHANGED"},
 		{`map<int32, M> x = 1;`, `repeated XEntry x = 1; message XEntry { option map_entry = true; optional int64 key = 1; optional M value = 2; }`, ""},
 		{`map<int32, M> x = 1;`, `repeated xEntry x = 1; message xEntry { option map_entry = true; optional int32 key = 1; optional M value = 2; }`, ""},
-		{`optional E x = 1; message E { option map_entry = true; optional int32 key = 1; }`, `optional E x = 1; message E { optional string key = 1; }`, "FIELD_SCALAR_KIND_CHANGED"},
+		{`optional E x = 1; message E { option map_entry = true; optional int32 key = 1; }`,
+			`optional E x = 1; message E { optional string key = 1; }`, "FIELD_SCALAR_KIND_CHANGED"},
 		{`optional group G = 1 {}`, `optional G g = 1; message G {}`, "FIELD_KIND_CHANGED"},
 	} {
 		got := problemsOf(t, mustParse(t, "message M {"+tt.reader+"}"), mustParse(t, "message M {"+tt.writer+"}"))
@@ -167,8 +172,10 @@ func TestSchemasOfConfluentsTools(t *testing.T) {
 		{"a first value that is not 0", `message M { E e = 1; } enum E { LOW = -1; NONE = 0; }`, `{"e":"NONE"}`},
 		{"no value 0", `message M { E e = 1; } enum E { ONE = 1; UNO = 1; }`, `{"e":"ONE"}`},
 		{"equal JSON names", `message M { int32 a_b = 1; int32 aB = 2; }`, `{"a_b":1,"aB":2}`},
-		{"an entry in lower case", `message M { repeated idsEntry ids = 1; message idsEntry { option map_entry = true; string key = 1; int32 value = 2; } }`, `{"ids":{"a":1}}`},
-		{"the entry of a map", `message M { repeated .shop.M.ByIdEntry by_id = 1; message ByIdEntry { option map_entry = true; int32 key = 1; M value = 2; } }`, `{"byId":{"1":{"byId":{}}}}`},
+		{"an entry in lower case",
+			`message M { repeated idsEntry ids = 1; message idsEntry { option map_entry = true; string key = 1; int32 value = 2; } }`, `{"ids":{"a":1}}`},
+		{"the entry of a map", `message M { repeated .shop.M.ByIdEntry by_id = 1; message ByIdEntry { option map_entry = true; int32 key = 1; M value = 2; } }`,
+			`{"byId":{"1":{"byId":{}}}}`},
 	} {
 		s := mustParse(t, head+tt.text, price)
 		for _, text := range []string{s.Text(false), s.Text(true), serialized(t, s), s.TextWithoutExtensions()} {

@@ -39,7 +39,8 @@ func TestDataAndJSON(t *testing.T) {
 		back                  string // if it is not text
 	}{
 		// The first three are the examples of Avro's specification.
-		{kind: sr.TypeAvro, schema: `{"type":"record","name":"t","fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}`, text: `{"a":27,"b":"foo"}`, wire: "3606666f6f"},
+		{kind: sr.TypeAvro, schema: `{"type":"record","name":"t","fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}`,
+			text: `{"a":27,"b":"foo"}`, wire: "3606666f6f"},
 		{kind: sr.TypeAvro, schema: `{"type":"array","items":"long"}`, text: `[3,27]`, wire: "04063600"},
 		{kind: sr.TypeAvro, schema: `["null","string"]`, text: `{"string":"a"}`, wire: "020261"},
 		{kind: sr.TypeAvro, schema: `["null","double","string"]`, text: `"NaN"`, wire: "04064e614e", back: `{"string":"NaN"}`},
@@ -122,7 +123,8 @@ func TestWorkForOneRecordIsBounded(t *testing.T) {
 		record = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s},{"name":"b","type":%s}]}`, i, first, next)
 		choice += fmt.Sprintf(`,"%d":{"anyOf":[{"$ref":"#/$defs/%d"},{"$ref":"#/$defs/%[2]d"}]}`, i, i+1)
 	}
-	for _, c := range []*Codec{codecOf(t, sr.TypeAvro, record), codecOf(t, sr.TypeJSON, `{"$ref":"#/$defs/0","$defs":{`+choice+`}}`), codecOf(t, sr.TypeJSON, `{"$ref":"#"}`)} {
+	for _, c := range []*Codec{codecOf(t, sr.TypeAvro, record),
+		codecOf(t, sr.TypeJSON, `{"$ref":"#/$defs/0","$defs":{`+choice+`}}`), codecOf(t, sr.TypeJSON, `{"$ref":"#"}`)} {
 		if _, err := c.Encode([]byte(`{}`), ""); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s: %v", c.Type, err)
 		}

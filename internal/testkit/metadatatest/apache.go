@@ -26,24 +26,31 @@ type exception struct {
 // One difference is in all tests: a new registration is fenced until its first heartbeat, so env.broker sends one.
 var apacheExceptions = map[string]exception{
 	"CreateTopics leaves out drained brokers": {why: "the controllers do not know barnabas.drained.brokers"},
-	"delegation tokens":                       {why: "the controllers choose ids and times, so the broker forwards the client's request; tests/compat/kraft checks that"},
+	"delegation tokens": {why: "the controllers choose ids and times, " +
+		"so the broker forwards the client's request; tests/compat/kraft checks that"},
 
 	// Checks that are left out.
-	"brokers register, unfence, fence and go: a restart": {why: "the controllers reject an id until its session has expired; tests/compat/kraft restarts a real broker"},
-	"reassignment: a new target without a cancellation":  {why: "the controllers keep the replicas of the earlier target"},
-	"ACLs: invalid entries beside valid ones":            {why: "the controllers fail the whole request; the broker's handlers check the entries first"},
-	"CreateTopics: too many":                             {why: "the limit is that of our controller"},
-	"CreatePartitions: too many":                         {why: "the limit is that of our controller"},
+	"brokers register, unfence, fence and go: a restart": {why: "the controllers reject an id until its session has expired; " +
+		"tests/compat/kraft restarts a real broker"},
+	"reassignment: a new target without a cancellation": {why: "the controllers keep the replicas of the earlier target"},
+	"ACLs: invalid entries beside valid ones":           {why: "the controllers fail the whole request; the broker's handlers check the entries first"},
+	"CreateTopics: too many":                            {why: "the limit is that of our controller"},
+	"CreatePartitions: too many":                        {why: "the limit is that of our controller"},
 
 	// Commands that are rejected in another way.
 	"brokers register, unfence, fence and go: another cluster":               {"the store rejects it without a message", protocol.ErrInconsistentClusterID, ""},
 	"brokers register, unfence, fence and go: a directory of another broker": {"the response has no message", protocol.ErrInvalidRegistration, ""},
-	"ElectLeaders: unknown type":                                             {"the response has no message for the whole request", protocol.ErrInvalidRequest, ""},
-	"IncrementalAlterConfigs: operation":                                     {"another code, which the broker's handler gives with every store", protocol.ErrUnknownServerError, ""},
-	"IncrementalAlterConfigs: code of the schema":                            {"the controllers check topic settings by their own table", protocol.ErrInvalidConfig, "Unknown topic config name"},
-	"IncrementalAlterConfigs: ConfigResource(type=UNKNOWN, name='x')":        {"another code; the broker's handler rejects it first", protocol.ErrUnsupportedVersion, "Unknown resource type 77"},
-	"AlterClientQuotas: key twice":                                           {"another message", protocol.ErrInvalidRequest, "Ignoring duplicate entity"},
-	"features: too far":                                                      {"the message has the id of the controller, which is not the broker's", protocol.ErrInvalidUpdateVersion, "only supports versions 0-2"},
+	"ElectLeaders: unknown type": {"the response has no message for the whole request",
+		protocol.ErrInvalidRequest, ""},
+	"IncrementalAlterConfigs: operation": {"another code, which the broker's handler gives with every store",
+		protocol.ErrUnknownServerError, ""},
+	"IncrementalAlterConfigs: code of the schema": {"the controllers check topic settings by their own table",
+		protocol.ErrInvalidConfig, "Unknown topic config name"},
+	"IncrementalAlterConfigs: ConfigResource(type=UNKNOWN, name='x')": {"another code; the broker's handler rejects it first",
+		protocol.ErrUnsupportedVersion, "Unknown resource type 77"},
+	"AlterClientQuotas: key twice": {"another message", protocol.ErrInvalidRequest, "Ignoring duplicate entity"},
+	"features: too far": {"the message has the id of the controller, which is not the broker's",
+		protocol.ErrInvalidUpdateVersion, "only supports versions 0-2"},
 }
 
 // exception returns the exception for a check, or for the whole test if what is empty. It logs that the exception was used.

@@ -330,17 +330,21 @@ func createTopics(t *testing.T, e *env) {
 		text  string
 	}{
 		{metadata.NewTopic{Name: "exists", Partitions: 1, ReplicationFactor: 1}, protocol.ErrTopicAlreadyExists, "Topic 'exists' already exists."},
-		{metadata.NewTopic{Name: "dot_ted", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "Topic 'dot_ted' collides with existing topic: dot.ted"},
+		{metadata.NewTopic{Name: "dot_ted", Partitions: 1, ReplicationFactor: 1},
+			protocol.ErrInvalidTopicException, "Topic 'dot_ted' collides with existing topic: dot.ted"},
 		{metadata.NewTopic{Name: "dot.ted", Partitions: 1, ReplicationFactor: 1}, protocol.ErrTopicAlreadyExists, ""},
-		{metadata.NewTopic{Name: "", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "Topic name is invalid: the empty string is not allowed"},
+		{metadata.NewTopic{Name: "", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException,
+			"Topic name is invalid: the empty string is not allowed"},
 		{metadata.NewTopic{Name: ".", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "'.' is not allowed"},
 		{metadata.NewTopic{Name: "..", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "'..' is not allowed"},
 		{metadata.NewTopic{Name: "sp ace", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "contains one or more characters other than"},
 		{metadata.NewTopic{Name: long, Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidTopicException, "is longer than the max allowed length 249"},
 		{metadata.NewTopic{Name: "__cluster_metadata", Partitions: 1, ReplicationFactor: 1}, protocol.ErrInvalidRequest, "is prohibited"},
-		{metadata.NewTopic{Name: "t", Partitions: 0, ReplicationFactor: 1}, protocol.ErrInvalidPartitions, "Number of partitions was set to an invalid non-positive value."},
+		{metadata.NewTopic{Name: "t", Partitions: 0, ReplicationFactor: 1}, protocol.ErrInvalidPartitions,
+			"Number of partitions was set to an invalid non-positive value."},
 		{metadata.NewTopic{Name: "t", Partitions: -2, ReplicationFactor: 1}, protocol.ErrInvalidPartitions, ""},
-		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 0}, protocol.ErrInvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
+		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 0}, protocol.ErrInvalidReplicationFactor,
+			"Replication factor must be larger than 0, or -1 to use the default value."},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: -2}, protocol.ErrInvalidReplicationFactor, ""},
 		{metadata.NewTopic{Name: "t", Partitions: 1, ReplicationFactor: 1, Configs: []metadata.ConfigEntry{{Name: "unknown.key", Value: ptr("1")}}},
 			protocol.ErrInvalidConfig, "Unknown topic config name: unknown.key"},
@@ -361,7 +365,8 @@ func createTopics(t *testing.T, e *env) {
 	}
 	out, err := e.CreateTopics(e.ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "twice", Partitions: 1, ReplicationFactor: 1},
-		{Name: "default", Partitions: -1, ReplicationFactor: -1, Configs: []metadata.ConfigEntry{{Name: "cleanup.policy", Value: ptr("compact")}, {Name: "retention.ms", Value: ptr("7")}}},
+		{Name: "default", Partitions: -1, ReplicationFactor: -1,
+			Configs: []metadata.ConfigEntry{{Name: "cleanup.policy", Value: ptr("compact")}, {Name: "retention.ms", Value: ptr("7")}}},
 		{Name: "twice", Partitions: 1, ReplicationFactor: 1},
 	}})
 	if err != nil || len(out) != 2 || out[0].Name != "default" || out[1].Name != "twice" {
@@ -400,14 +405,17 @@ func createTopicsByHand(t *testing.T, e *env) {
 		code        protocol.ErrorCode
 		text        string
 	}{
-		{"with a partition count", 1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}}, protocol.ErrInvalidRequest, "numPartitions was not set to -1"},
-		{"with a replication factor", -1, 1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}}, protocol.ErrInvalidRequest, "replication factor was not set to -1"},
+		{"with a partition count", 1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}},
+			protocol.ErrInvalidRequest, "numPartitions was not set to -1"},
+		{"with a replication factor", -1, 1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}},
+			protocol.ErrInvalidRequest, "replication factor was not set to -1"},
 		{"with a gap", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 2, Brokers: []int32{1}}},
 			protocol.ErrInvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence"},
 		{"with a partition twice", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 0, Brokers: []int32{1}}},
 			protocol.ErrInvalidReplicaAssignment, "Found multiple manual partition assignments for partition 0"},
 		{"with uneven replicas", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 1, Brokers: []int32{1, 2}}},
-			protocol.ErrInvalidReplicaAssignment, "includes a partition with 2 replica(s), but this is not consistent with previous partitions, which have 1 replica(s)."},
+			protocol.ErrInvalidReplicaAssignment,
+			"includes a partition with 2 replica(s), but this is not consistent with previous partitions, which have 1 replica(s)."},
 		{"with a broker twice", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1, 1}}},
 			protocol.ErrInvalidReplicaAssignment, "includes the broker 1 more than once."},
 		{"with an unknown broker", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{9}}},

@@ -41,7 +41,8 @@ func brokers(t *testing.T, e *env) {
 	endpoints := e.Image().Broker(1).Endpoints
 	_, err := e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, Endpoints: endpoints, ClusterID: "other", Incarnation: protocol.NewUUID()})
 	e.is("another cluster", err, protocol.ErrInconsistentClusterID, "but got cluster ID other")
-	_, err = e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 3, Endpoints: endpoints, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{directory(1)}})
+	_, err = e.RegisterBroker(e.ctx,
+		metadata.BrokerRegistration{ID: 3, Endpoints: endpoints, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{directory(1)}})
 	e.is("a directory of another broker", err, protocol.ErrInvalidRegistration, "Broker 1 is already registered with directory")
 	e.is("an unknown broker", e.UnregisterBroker(e.ctx, 8), protocol.ErrBrokerIDNotRegistered, "Broker ID 8 is not currently registered")
 	e.is("unregister", e.UnregisterBroker(e.ctx, 2), protocol.None, "")
@@ -62,7 +63,8 @@ func restart(t *testing.T, e *env) {
 	_, err := e.Heartbeat(e.ctx, metadata.BrokerHeartbeat{ID: 1, Epoch: old})
 	e.is("an earlier life", err, protocol.ErrStaleBrokerEpoch, "")
 	before := e.partition("t", 0).LeaderEpoch
-	if _, err := e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 1, Incarnation: protocol.NewUUID(), LogDirs: []protocol.UUID{directory(1)}, PreviousEpoch: e.epochs[1]}); err != nil {
+	if _, err := e.RegisterBroker(e.ctx, metadata.BrokerRegistration{ID: 1, Incarnation: protocol.NewUUID(),
+		LogDirs: []protocol.UUID{directory(1)}, PreviousEpoch: e.epochs[1]}); err != nil {
 		t.Fatal(err)
 	}
 	if p := e.partition("t", 0); p.Leader != 1 || p.LeaderEpoch != before {
@@ -90,7 +92,8 @@ func alterPartition(t *testing.T, e *env) {
 		return out
 	}
 	shrunk := alter(metadata.ISRChange{ISR: isr(1)})
-	if shrunk.Err != nil || shrunk.State == nil || !slices.Equal(shrunk.State.ISR, []int32{1}) || shrunk.State.PartitionEpoch != 1 || shrunk.State.LeaderEpoch != 0 {
+	if shrunk.Err != nil || shrunk.State == nil || !slices.Equal(shrunk.State.ISR, []int32{1}) ||
+		shrunk.State.PartitionEpoch != 1 || shrunk.State.LeaderEpoch != 0 {
 		t.Fatalf("shrink: %+v", shrunk)
 	}
 	e.is("old partition epoch", alter(metadata.ISRChange{ISR: isr(1, 2)}).Err, protocol.ErrInvalidUpdateVersion, "")
@@ -101,7 +104,8 @@ func alterPartition(t *testing.T, e *env) {
 	e.is("twice the same", alter(metadata.ISRChange{ISR: isr(1, 1), PartitionEpoch: 1}).Err, protocol.ErrInvalidRequest, "")
 	e.is("recovering again", alter(metadata.ISRChange{ISR: isr(1), PartitionEpoch: 1, Recovery: metadata.LeaderRecovering}).Err, protocol.ErrInvalidRequest, "")
 	e.is("unknown partition", alter(metadata.ISRChange{Partition: 7, ISR: isr(1)}).Err, protocol.ErrUnknownTopicOrPartition, "")
-	e.is("another life of the member", alter(metadata.ISRChange{ISR: []metadata.ISRMember{{Broker: 1, Epoch: -1}, {Broker: 2, Epoch: 99999}}, PartitionEpoch: 1}).Err,
+	e.is("another life of the member",
+		alter(metadata.ISRChange{ISR: []metadata.ISRMember{{Broker: 1, Epoch: -1}, {Broker: 2, Epoch: 99999}}, PartitionEpoch: 1}).Err,
 		protocol.ErrIneligibleReplica, "")
 	e.fence(2)
 	e.is("a fenced member", alter(metadata.ISRChange{ISR: isr(1, 2), PartitionEpoch: 1}).Err, protocol.ErrIneligibleReplica, "")
@@ -138,7 +142,8 @@ func electLeaders(t *testing.T, e *env) {
 	e.is("not needed", elect(metadata.ElectPreferred, zero), protocol.ErrElectionNotNeeded, "")
 	e.is("not needed either", elect(metadata.ElectUnclean, zero), protocol.ErrElectionNotNeeded, "")
 	e.is("unknown topic", elect(metadata.ElectPreferred, protocol.TopicPartition{Topic: "u"}), protocol.ErrUnknownTopicOrPartition, "No such topic as u")
-	e.is("unknown partition", elect(metadata.ElectPreferred, protocol.TopicPartition{Topic: "t", Partition: 5}), protocol.ErrUnknownTopicOrPartition, "No such partition as t-5")
+	e.is("unknown partition", elect(metadata.ElectPreferred, protocol.TopicPartition{Topic: "t", Partition: 5}),
+		protocol.ErrUnknownTopicOrPartition, "No such partition as t-5")
 	e.fence(1)
 	e.is("preferred is offline", elect(metadata.ElectPreferred, zero), protocol.ErrPreferredLeaderNotAvailable, "")
 	e.unfence(1)
@@ -202,7 +207,8 @@ func reassignment(t *testing.T, e *env) {
 	e.is("unknown broker", reassign([]int32{9}), protocol.ErrInvalidReplicaAssignment, "no such broker")
 	e.is("twice", reassign([]int32{1, 1}), protocol.ErrInvalidReplicaAssignment, "more than once")
 	e.is("start", reassign([]int32{3, 4}), protocol.None, "")
-	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{3, 4, 1, 2}) || !slices.Equal(p.Adding, []int32{3, 4}) || !slices.Equal(p.Removing, []int32{1, 2}) || p.Leader != 1 {
+	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{3, 4, 1, 2}) ||
+		!slices.Equal(p.Adding, []int32{3, 4}) || !slices.Equal(p.Removing, []int32{1, 2}) || p.Leader != 1 {
 		t.Errorf("started: %+v", p)
 	}
 	states, err := e.ListPartitionReassignments(e.ctx, nil)
@@ -222,12 +228,14 @@ func reassignment(t *testing.T, e *env) {
 		e.is("cancel first", reassign(nil), protocol.None, "")
 	}
 	e.is("replace", reassign([]int32{2, 4}), protocol.None, "")
-	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{2, 4, 1}) || !slices.Equal(p.Adding, []int32{4}) || !slices.Equal(p.Removing, []int32{1}) || slices.Contains(p.ISR, 3) {
+	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{2, 4, 1}) || !slices.Equal(p.Adding, []int32{4}) ||
+		!slices.Equal(p.Removing, []int32{1}) || slices.Contains(p.ISR, 3) {
 		t.Errorf("replaced: %+v", p)
 	}
 	before := e.partition("t", 0)
 	e.is("all are in sync", join(1, 2, 4), protocol.ErrNewLeaderElected, "")
-	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{2, 4}) || p.IsReassigning() || p.Leader != 2 || !slices.Equal(p.ISR, []int32{2, 4}) || p.LeaderEpoch <= before.LeaderEpoch {
+	if p := e.partition("t", 0); !slices.Equal(p.Replicas, []int32{2, 4}) || p.IsReassigning() ||
+		p.Leader != 2 || !slices.Equal(p.ISR, []int32{2, 4}) || p.LeaderEpoch <= before.LeaderEpoch {
 		t.Errorf("completed: %+v", p)
 	}
 	out, err := e.AlterPartitionReassignments(e.ctx, metadata.AlterReassignments{KeepReplicationFactor: true,
@@ -237,7 +245,8 @@ func reassignment(t *testing.T, e *env) {
 	}
 	e.is("another replication factor", out[0].Err, protocol.ErrInvalidReplicationFactor, "The replication factor is changed from 2 to 3")
 	dirs, err := e.AssignReplicasToDirs(e.ctx, metadata.AssignReplicasToDirs{Broker: 2, Epoch: e.epochs[2], Assignments: []metadata.DirAssignment{
-		{Directory: directory(2), TopicID: topic.ID}, {Directory: directory(2), TopicID: protocol.NewUUID()}, {Directory: directory(2), TopicID: topic.ID, Partition: 9}}})
+		{Directory: directory(2), TopicID: topic.ID}, {Directory: directory(2), TopicID: protocol.NewUUID()},
+		{Directory: directory(2), TopicID: topic.ID, Partition: 9}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -116,7 +116,8 @@ func alterConfigs(t *testing.T, e *env) {
 		}
 		return out[0].Err
 	}
-	e.is("first", replace(topic, metadata.ConfigEntry{Name: "flush.ms", Value: ptr("1")}, metadata.ConfigEntry{Name: "retention.ms", Value: ptr("2")}), protocol.None, "")
+	e.is("first", replace(topic, metadata.ConfigEntry{Name: "flush.ms", Value: ptr("1")},
+		metadata.ConfigEntry{Name: "retention.ms", Value: ptr("2")}), protocol.None, "")
 	e.is("second", replace(topic, metadata.ConfigEntry{Name: "retention.ms", Value: ptr("3")}), protocol.None, "")
 	if c := e.Image().Config(metadata.TopicResource, "t"); len(c) != 1 || c["retention.ms"] != "3" {
 		t.Errorf("%v", c)

@@ -172,7 +172,8 @@ func features(t *testing.T, e *env) {
 		"Invalid update version 3 for feature transaction.version. Local controller 1 only supports versions 0-2")
 	e.is("down by going up", update(metadata.FeatureUpdate{Name: name, Level: 1, Upgrade: metadata.FeatureUpgradeOnly}), protocol.ErrInvalidUpdateVersion,
 		"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
-	e.is("unknown", update(metadata.FeatureUpdate{Name: "x", Level: 1, Upgrade: metadata.FeatureUpgradeOnly}), protocol.ErrInvalidUpdateVersion, "does not support this feature")
+	e.is("unknown", update(metadata.FeatureUpdate{Name: "x", Level: 1, Upgrade: metadata.FeatureUpgradeOnly}),
+		protocol.ErrInvalidUpdateVersion, "does not support this feature")
 	e.is("down", update(metadata.FeatureUpdate{Name: name, Level: 0, Upgrade: metadata.FeatureSafeDowngrade}), protocol.None, "")
 	if e.Image().Feature(name) != 0 {
 		t.Errorf("level %d", e.Image().Feature(name))

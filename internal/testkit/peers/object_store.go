@@ -186,7 +186,8 @@ func (s *ObjectStore) writeFiles() error {
 	certificate, roots := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), x509.NewCertPool()
 	roots.AppendCertsFromPEM(certificate)
 	s.certificate = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
-	s.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second}
+	s.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots},
+		DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second}
 	return errors.Join(mkdirs(filepath.Dir(s.CAFile), filepath.Join(s.dir, "data")),
 		os.WriteFile(s.CAFile, certificate, 0o644),
 		os.WriteFile(s.keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), 0o600),

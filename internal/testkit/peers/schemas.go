@@ -43,11 +43,13 @@ func (k Karapace) StartRegistry(b *Broker, port int) (*Process, error) {
 
 // StartProxy does the same for its REST proxy, which uses the registry at another port.
 func (k Karapace) StartProxy(b *Broker, port, registryPort int) (*Process, error) {
-	return k.start(b, port, "karapace.kafka_rest_apis", "KARAPACE_KARAPACE_REST=true", "KARAPACE_REGISTRY_HOST=127.0.0.1", "KARAPACE_REGISTRY_PORT="+strconv.Itoa(registryPort))
+	return k.start(b, port, "karapace.kafka_rest_apis", "KARAPACE_KARAPACE_REST=true",
+		"KARAPACE_REGISTRY_HOST=127.0.0.1", "KARAPACE_REGISTRY_PORT="+strconv.Itoa(registryPort))
 }
 
 func (k Karapace) start(b *Broker, port int, module string, env ...string) (*Process, error) {
-	env = append(env, "KARAPACE_BOOTSTRAP_URI="+b.Addr, "KARAPACE_PORT="+strconv.Itoa(port), "KARAPACE_ADVERTISED_HOSTNAME=127.0.0.1", "KARAPACE_LOG_LEVEL=WARNING")
+	env = append(env, "KARAPACE_BOOTSTRAP_URI="+b.Addr, "KARAPACE_PORT="+strconv.Itoa(port),
+		"KARAPACE_ADVERTISED_HOSTNAME=127.0.0.1", "KARAPACE_LOG_LEVEL=WARNING")
 	p, err := startProcess(filepath.Join(b.Options.Dir, module+".log"), b.Options.Dir, env, k.Python, "-m", module)
 	if err != nil {
 		return nil, err

@@ -118,7 +118,8 @@ func Install(log io.Writer, names ...string) error {
 	packages := packagesOf(missing)
 	byHand := "apt-get install " + strings.Join(packages, " ")
 	if _, err := exec.LookPath("apt-get"); err != nil {
-		return fmt.Errorf("%s not installed, and this machine has no apt-get; on Debian and Ubuntu the packages are: %s", describe(missing), strings.Join(packages, " "))
+		return fmt.Errorf("%s not installed, and this machine has no apt-get; on Debian and Ubuntu the packages are: %s",
+			describe(missing), strings.Join(packages, " "))
 	}
 	var asRoot []string
 	if os.Geteuid() != 0 {

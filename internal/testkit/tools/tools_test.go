@@ -79,7 +79,8 @@ func TestNoTestLooksForProgramsItself(t *testing.T) {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || filepath.Dir(path) == "../../../internal/testkit/tools" {
 			return err
 		}
-		isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "../../../tests/") || strings.Contains(path, "/testkit/") || strings.HasSuffix(filepath.Dir(path), "test")
+		isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "../../../tests/") ||
+			strings.Contains(path, "/testkit/") || strings.HasSuffix(filepath.Dir(path), "test")
 		source, err := os.ReadFile(path)
 		if isTest && bytes.Contains(source, []byte("exec.LookPath")) {
 			t.Errorf("%s calls exec.LookPath; use internal/testkit/tools", path)

@@ -552,7 +552,8 @@ func generateKeyConstants(apis []api) string {
 
 // capitalizeInitialisms spells a name as Go does.
 func capitalizeInitialisms(name string) string {
-	for _, p := range [][2]string{{"Sasl", "SASL"}, {"Acls", "ACLs"}, {"Isr", "ISR"}, {"Scram", "SCRAM"}, {"Ids", "IDs"}, {"ProducerId", "ProducerID"}, {"ApiVersions", "APIVersions"}} {
+	for _, p := range [][2]string{{"Sasl", "SASL"}, {"Acls", "ACLs"}, {"Isr", "ISR"}, {"Scram", "SCRAM"},
+		{"Ids", "IDs"}, {"ProducerId", "ProducerID"}, {"ApiVersions", "APIVersions"}} {
 		name = strings.ReplaceAll(name, p[0], p[1])
 	}
 	return name

@@ -12,7 +12,8 @@ import (
 // and the subscriptions and assignments that members of classic groups exchange. Each value is the family and type number
 // under which the message appears in the generated table.
 var clientRecords = map[string]string{
-	"LeaderChangeMessage": "Control, 2", "SnapshotHeaderRecord": "Control, 3", "SnapshotFooterRecord": "Control, 4", "KRaftVersionRecord": "Control, 5", "VotersRecord": "Control, 6",
+	"LeaderChangeMessage": "Control, 2", "SnapshotHeaderRecord": "Control, 3", "SnapshotFooterRecord": "Control, 4",
+	"KRaftVersionRecord": "Control, 5", "VotersRecord": "Control, 6",
 	"ConsumerProtocolSubscription": "member, 0", "ConsumerProtocolAssignment": "member, 1",
 }
 
@@ -33,7 +34,8 @@ func writeRecordDefinitions(file string, jars []string) error {
 			return err
 		}
 		slices.SortFunc(definitions, func(a, b definition) int { return strings.Compare(a.Name, b.Name) })
-		family := map[string]string{"group": "Groups", "transaction": "Transactions", "share": "Shares", "metadata": "Metadata"}[strings.Split(filepath.Base(name), "-")[1]]
+		family := map[string]string{"group": "Groups", "transaction": "Transactions", "share": "Shares",
+			"metadata": "Metadata"}[strings.Split(filepath.Base(name), "-")[1]]
 		for _, d := range definitions {
 			kind := clientRecords[d.Name]
 			if family != "" && d.APIKey != nil {

@@ -88,7 +88,8 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%-28s %6.1f MB live, at most %.0f MB resident, %d open files\n", "all together", float64(before)/1e6, float64(process.PeakRSS)/1e6, process.OpenFiles)
+	fmt.Printf("%-28s %6.1f MB live, at most %.0f MB resident, %d open files\n", "all together",
+		float64(before)/1e6, float64(process.PeakRSS)/1e6, process.OpenFiles)
 	return printDiskUse(c)
 }
 

@@ -75,7 +75,8 @@ func fixedResponse(key kmsg.Key, port int32) kmsg.Response {
 	case kmsg.Metadata:
 		r := kmsg.NewPtrMetadataResponse()
 		r.Brokers = []kmsg.MetadataResponseBroker{{Host: "127.0.0.1", Port: port}}
-		r.Topics = []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: id, Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{0}, ISR: []int32{0}}}}}
+		r.Topics = []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: id,
+			Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{0}, ISR: []int32{0}}}}}
 		return r
 	case kmsg.Produce:
 		r := kmsg.NewPtrProduceResponse()

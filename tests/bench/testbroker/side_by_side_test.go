@@ -102,7 +102,8 @@ func heapBytes() float64 {
 
 // connect returns a client with franz-go's defaults, but without the push of metrics, for which Close would wait.
 func connect(b *testing.B, to broker, options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(to.address), kgo.DisableClientMetrics(), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"))...)
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(to.address), kgo.DisableClientMetrics(),
+		kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"))...)
 	if err != nil {
 		b.Fatal(err)
 	}

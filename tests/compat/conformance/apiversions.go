@@ -136,7 +136,8 @@ var versionScripts = []script{
 			for _, x := range features {
 				s := x.(*wire.Struct)
 				name, _ := s.Get("Name").(string)
-				levels.Set(name, wire.Raw(fmt.Sprintf("%v to %v", cmp.Or(s.Get("MinVersion"), s.Get("MinVersionLevel")), cmp.Or(s.Get("MaxVersion"), s.Get("MaxVersionLevel")))))
+				levels.Set(name,
+					wire.Raw(fmt.Sprintf("%v to %v", cmp.Or(s.Get("MinVersion"), s.Get("MinVersionLevel")), cmp.Or(s.Get("MaxVersion"), s.Get("MaxVersionLevel")))))
 			}
 			t.note(f, levels)
 		}

@@ -54,7 +54,8 @@ func startCluster(cache *peers.Cache, opts options, kind peers.Kind, dir string)
 			"share.coordinator.state.topic.replication.factor": "3"})
 		maps.Copy(config, peers.CombinedNode(i+1, ports))
 		wg.Go(func() { // each waits for the others
-			started[i], errs[i] = cache.StartBroker(kind, peers.BrokerOptions{Port: ports[i], Dir: filepath.Join(dir, fmt.Sprint("broker-", i+1)), Config: config, JVM: jvmOptions})
+			started[i], errs[i] = cache.StartBroker(kind,
+				peers.BrokerOptions{Port: ports[i], Dir: filepath.Join(dir, fmt.Sprint("broker-", i+1)), Config: config, JVM: jvmOptions})
 		})
 	}
 	wg.Wait()

@@ -164,7 +164,8 @@ func identity(s *wire.Struct) string {
 		return ""
 	}
 	var parts []string
-	for _, name := range []string{"Name", "Topic", "TopicName", "TopicId", "PartitionIndex", "PartitionId", "Index", "GroupId", "User", "ResourceType", "ResourceName", "Entity"} {
+	for _, name := range []string{"Name", "Topic", "TopicName", "TopicId", "PartitionIndex",
+		"PartitionId", "Index", "GroupId", "User", "ResourceType", "ResourceName", "Entity"} {
 		if s.Has(name) {
 			parts = append(parts, wire.Text(s.Get(name)))
 		}

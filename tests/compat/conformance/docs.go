@@ -27,7 +27,8 @@ func writeDocs(opts options, playings []playing, seen map[peers.Kind]*transcript
 	fmt.Fprintf(&b, "%d scripts by hand, each in all versions of the API that it is about, and generated requests (seed %d).\n\n", len(byHand), opts.seed)
 	b.WriteString("| broker | scripts and versions played | exchanges | of them generated | time |\n|---|---|---|---|---|\n")
 	for _, kind := range slices.Sorted(maps.Keys(seen)) {
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %v |\n", kind, len(seen[kind].events), seen[kind].exchanges(), seen[kind].generated(), seen[kind].whole.Round(time.Second))
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %v |\n",
+			kind, len(seen[kind].events), seen[kind].exchanges(), seen[kind].generated(), seen[kind].whole.Round(time.Second))
 	}
 	fmt.Fprintf(&b, "\nDifferences without an explanation: %d.\n", unexplained)
 	if len(calm) > 0 {

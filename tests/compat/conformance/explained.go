@@ -30,7 +30,9 @@ func explain(d difference) string {
 		if e.inCluster && !wideTopics {
 			continue
 		}
-		if (e.peer == "" || e.peer == d.Peer || (e.peer == peers.Apache43 && d.Peer.IsApache4())) && (e.script == "" || matches("(?:"+e.script+")( v[0-9]+)?", d.Script)) && (e.event == 0 || e.event == d.Event) && matches(e.path, d.Path) && matches(e.asked, d.Asked) &&
+		if (e.peer == "" || e.peer == d.Peer || (e.peer == peers.Apache43 && d.Peer.IsApache4())) &&
+			(e.script == "" || matches("(?:"+e.script+")( v[0-9]+)?", d.Script)) &&
+			(e.event == 0 || e.event == d.Event) && matches(e.path, d.Path) && matches(e.asked, d.Asked) &&
 			matches(e.theirs, d.Theirs) && matches(e.ours, d.Ours) {
 			return e.why
 		}
@@ -55,7 +57,8 @@ var compiled sync.Map
 // hashMap is the class of all differences that come from the order of Java's hash maps. Lists are sorted on both sides before
 // they are compared (see hashOrdered), so what remains is the grouping of some responses, which of several errors a request gets,
 // and a draw between protocols.
-const hashMap = "Apache takes it out of a hash map, so no client can rely on it: the grouping of a response, which of several errors a request gets, which of two protocols with as many votes wins"
+const hashMap = "Apache takes it out of a hash map, so no client can rely on it: the grouping of a response, " +
+	"which of several errors a request gets, which of two protocols with as many votes wins"
 
 // firstBatch explains the rejection of a batch, and that its retry is no duplicate.
 const firstBatch = "a first batch with a sequence above 0 in an empty log: Apache appends it, we append its retry (KAFKA-15591)"
@@ -121,8 +124,10 @@ var explanations = []explanation{
 		why: "spaces around the value of a new topic's key: Apache shows them, we show the value that is in force"},
 	{script: "electleaders: elections", event: 11,
 		why: "ElectLeaders with a timeout of 0: KRaft rejects it, ZooKeeper mode served it, and clients still send it; we serve it"},
-	{script: "(alone: commit|commit: |generated: OffsetCommit|sweep: OffsetCommit|race: heartbeats and commits|offsets: committed again).*v0", why: "OffsetCommit v0 is kept like later versions with us; KRaft brokers reject it, ZooKeeper ones kept it in ZooKeeper"},
-	{script: "(offsetfetch: nothing there|sweep: OffsetFetch|generated: OffsetFetch.*) v0", why: "OffsetFetch v0 is served by us, with error 3 where nothing is, as brokers over ZooKeeper do; KRaft brokers reject it"},
+	{script: "(alone: commit|commit: |generated: OffsetCommit|sweep: OffsetCommit|race: heartbeats and commits|offsets: committed again).*v0",
+		why: "OffsetCommit v0 is kept like later versions with us; KRaft brokers reject it, ZooKeeper ones kept it in ZooKeeper"},
+	{script: "(offsetfetch: nothing there|sweep: OffsetFetch|generated: OffsetFetch.*) v0",
+		why: "OffsetFetch v0 is served by us, with error 3 where nothing is, as brokers over ZooKeeper do; KRaft brokers reject it"},
 	{script: "describegroups: kinds of states|generated: DescribeGroups.*|sweep: DescribeGroups", path: ".*AuthorizedOperations", theirs: "328", ours: "3400",
 		why: "operations on a group: 4.x counts those on its configuration in, as we do; 3.9 does not know them"},
 	{script: "join: what is rejected", event: 9, theirs: `"Empty"`, ours: `"Dead"`,
@@ -146,9 +151,11 @@ var explanations = []explanation{
 		why: hashMap},
 	{script: "quotas: entities that cannot be", event: 6, theirs: "0|null", ours: `42|.*valid IP.*`,
 		why: "quotas of an IP address: Apache takes short forms and names that resolve, we take addresses only"},
-	{script: "(unregisterbroker|sweep: UnregisterBroker|generated: UnregisterBroker).*", path: "ErrorMessage", peer: peers.Apache39, theirs: `""`, ours: `"Broker ID.*`,
+	{script: "(unregisterbroker|sweep: UnregisterBroker|generated: UnregisterBroker).*",
+		path: "ErrorMessage", peer: peers.Apache39, theirs: `""`, ours: `"Broker ID.*`,
 		why: "UnregisterBroker of one that is not there: 4.x says so in words, as we do, 3.9 by its code alone"},
-	{script: "apiversions: the rest of the response", peer: peers.Apache39, path: "(group|share|streams|transaction|kraft|metadata|eligible.leader.replicas).version", why: "features that are new in 4.x, and ours"},
+	{script: "apiversions: the rest of the response", peer: peers.Apache39,
+		path: "(group|share|streams|transaction|kraft|metadata|eligible.leader.replicas).version", why: "features that are new in 4.x, and ours"},
 	{script: "apiversions: the rest of the response", path: "barnabas.metadata.version", why: "features that are new in 4.x, and ours"},
 	{script: "sweep: .*", path: ".*ErrorMessage", theirs: `null|""`, ours: `"[^"]*(uthoriz|allowed|needed)[^"]*"`,
 		why: "the message of a denial: Apache has none, ours says what is missing"},
@@ -201,21 +208,25 @@ var explanations = []explanation{
 		why: "min.insync.replicas: 4.x sets it for the cluster when it formats the disk; 3.9 and we do not"},
 	{path: `.*Configs\[[0-9]+\]\.Synonyms\[1\]`, peer: peers.Apache43, theirs: `\{Name: "min.insync.replicas", Value: "1", Source: 5.*`, ours: "not there",
 		why: "min.insync.replicas: 4.x sets it for the cluster when it formats the disk; 3.9 and we do not"},
-	{path: `.*Configs\[[0-9]+\]`, peer: peers.Apache43, theirs: "not there", ours: `\{Name: "message\.(downconversion\.enable|format\.version|timestamp\.difference\.max\.ms)".*`,
-		why: "message.downconversion.enable, message.format.version, message.timestamp.difference.max.ms: topics of 4.x do not have them, those of 3.9 and ours do"},
+	{path: `.*Configs\[[0-9]+\]`, peer: peers.Apache43, theirs: "not there",
+		ours: `\{Name: "message\.(downconversion\.enable|format\.version|timestamp\.difference\.max\.ms)".*`,
+		why:  "message.downconversion.enable, message.format.version, message.timestamp.difference.max.ms: topics of 4.x do not have them, those of 3.9 and ours do"},
 	{script: "describeconfigs: broker keys", peer: peers.Apache39, path: `.*Configs\[0\]\.ReadOnly`, theirs: "false", ours: "true",
 		why: "advertised.listeners cannot be altered while a broker of 4.x runs, nor with ours; with 3.9 it can"},
 	{script: "describeconfigs: broker keys", peer: peers.Apache43, path: `.*ConfigType`, theirs: "7", ours: "2",
 		why: "the type of advertised.listeners is a list in 4.x and a string in 3.9, as with us"},
-	{path: `.*Configs\[[0-9]+\]`, peer: peers.Apache39, theirs: "not there", ours: `\{Name: "(errors\.deadletterqueue\.|max\.decompressed\.|remote\.copy\.lag\.).*`,
-		why: "keys that are new in 4.4, and ours"},
+	{path: `.*Configs\[[0-9]+\]`, peer: peers.Apache39, theirs: "not there",
+		ours: `\{Name: "(errors\.deadletterqueue\.|max\.decompressed\.|remote\.copy\.lag\.).*`,
+		why:  "keys that are new in 4.4, and ours"},
 	{script: "change: max.decompressed.message.bytes.*", peer: peers.Apache39, why: "keys that are new in 4.4, and ours"},
-	{script: "createpartitions: more than ten thousand", peer: peers.Apache39, why: "CreatePartitions of more than 10,000 partitions: 4.4 and we reject it, 3.9 tries"},
+	{script: "createpartitions: more than ten thousand", peer: peers.Apache39,
+		why: "CreatePartitions of more than 10,000 partitions: 4.4 and we reject it, 3.9 tries"},
 	{script: "(quotas: .*|generated: AlterClientQuotas.*)", peer: peers.Apache39, path: `Entries\[[0-9]+\].Error(Code|Message)`, ours: `42|".*finite.*"`,
 		why: "quotas that are no finite number: 4.4 and we reject them, 3.9 takes those of percentages and rates"},
 	{script: ".*", peer: peers.Apache39, asked: ".*ResourceType: 16, .*", path: `.*Configs\[[0-9]+\].*`,
 		why: "DescribeConfigs of client metrics: 4.x shows defaults, types and synonyms, as we do, 3.9 only what was set"},
-	{script: "(offsetfetch: nothing there|generated: OffsetFetch.*)", peer: peers.Apache39, path: `(Groups\[[0-9]+\]\.)?Topics\[[0-9]+\]`, theirs: "not there", ours: `.*Partitions: \[\]\}`,
+	{script: "(offsetfetch: nothing there|generated: OffsetFetch.*)", peer: peers.Apache39,
+		path: `(Groups\[[0-9]+\]\.)?Topics\[[0-9]+\]`, theirs: "not there", ours: `.*Partitions: \[\]\}`,
 		why: "OffsetFetch of a topic without partitions: 3.9 leaves it out, 4.x returns it, as we do"},
 	{script: "generated: OffsetFetch.*", peer: peers.Apache39, asked: twice, path: `(Groups\[[0-9]+\]\.)?Topics.*`,
 		why: "OffsetFetch that names a partition twice: 3.9 returns it once, 4.x each time, as we do"},
@@ -224,20 +235,24 @@ var explanations = []explanation{
 	{script: "generated: OffsetDelete.*", peer: peers.Apache43, path: `ErrorCode|Topics\[[0-9]+\]`, theirs: `0|\{Name: .*`, ours: "69|not there",
 		why: "OffsetDelete after the last offset of a group without members was deleted: 4.x keeps the empty group for a while, with 3.9 and us it is gone"},
 	{script: "generated: PushTelemetry.*", path: "ErrorCode", theirs: "42|89|117", ours: "42|89|117",
-		why: "PushTelemetry over a new connection: what a broker knew of the client it forgets when it notices that the old connection has ended, Apache and we each in our own time"},
+		why: "PushTelemetry over a new connection: what a broker knew of the client it forgets when it " +
+			"notices that the old connection has ended, Apache and we each in our own time"},
 	{script: "generated: .*", asked: "impossible length.*", theirs: `not there|.*(�|\\ufffd).*`, ours: `not there|.*"[^"]*\\x[89a-f].*`,
 		why: "names that are not UTF-8: Apache returns a replacement character for what it cannot read, we the bytes as they came"},
 	{script: "generated: Produce.*", asked: "impossible length.*", path: "Responses.*",
 		why: "a partition named twice: Apache keeps the last of its batches, drops the others and says nothing; we append each and return a result for each"},
-	{script: "generated: (Incremental)?AlterConfigs.*", peer: peers.Apache39, asked: ".*ResourceType: 16, .*", path: `Responses\[[0-9]+\].Error(Code|Message)`, theirs: "-1|null", ours: `40|"Invalid value.*`,
+	{script: "generated: (Incremental)?AlterConfigs.*", peer: peers.Apache39, asked: ".*ResourceType: 16, .*",
+		path: `Responses\[[0-9]+\].Error(Code|Message)`, theirs: "-1|null", ours: `40|"Invalid value.*`,
 		why: "client metrics with a value that is no number: 3.9 fails with UNKNOWN_SERVER_ERROR, 4.x returns INVALID_CONFIG, as we do"},
 	{script: "generated: (Incremental)?AlterConfigs.*", asked: ".*ResourceType: 16, .*", path: `Responses\[[0-9]+\].ErrorCode`, theirs: "40|42", ours: "40|42",
 		why: hashMap},
-	{script: "generated: CreateTopics.*", peer: peers.Apache43, asked: `.*Name: "(segment.bytes|message.format.version|message.downconversion.enable|message.timestamp.difference.max.ms)".*`,
-		path: `Topics\[[0-9]+\].*`, theirs: `40|-1|null|".*|no-id|not there|\[\]`,
+	{script: "generated: CreateTopics.*", peer: peers.Apache43,
+		asked: `.*Name: "(segment.bytes|message.format.version|message.downconversion.enable|message.timestamp.difference.max.ms)".*`,
+		path:  `Topics\[[0-9]+\].*`, theirs: `40|-1|null|".*|no-id|not there|\[\]`,
 		why: "segment.bytes below a megabyte, and keys that topics of 4.x do not have: 4.x rejects them, 3.9 and we take them"},
-	{script: "generated: (Incremental)?AlterConfigs.*", peer: peers.Apache43, asked: `.*Name: "(segment.bytes|message.format.version|message.downconversion.enable|message.timestamp.difference.max.ms)".*`,
-		path: `Responses\[[0-9]+\].Error(Code|Message)`, theirs: `40|".*`,
+	{script: "generated: (Incremental)?AlterConfigs.*", peer: peers.Apache43,
+		asked: `.*Name: "(segment.bytes|message.format.version|message.downconversion.enable|message.timestamp.difference.max.ms)".*`,
+		path:  `Responses\[[0-9]+\].Error(Code|Message)`, theirs: `40|".*`,
 		why: "segment.bytes below a megabyte, and keys that topics of 4.x do not have: 4.x rejects them, 3.9 and we take them"},
 	{script: "generated: JoinGroup.*", asked: "oversize( twice)?, .*", ours: "42",
 		why: "JoinGroup with names of 32 kilobytes: we reject what could not be stored, Apache looks for the member first"},
@@ -256,7 +271,8 @@ var explanations = []explanation{
 		why: "a search by time just after DeleteRecords beyond all copies: Apache finds nothing, we the first record that is left"},
 
 	{inCluster: true, path: ".*ControllerId", why: "the controller that clients are shown: Apache's brokers name any broker, ours the one that is the controller"},
-	{inCluster: true, script: "(describequorum: .*|sweep: DescribeQuorum|generated: DescribeQuorum.*)", path: ".*LeaderId", why: "which node leads the quorum is chance"},
+	{inCluster: true, script: "(describequorum: .*|sweep: DescribeQuorum|generated: DescribeQuorum.*)",
+		path: ".*LeaderId", why: "which node leads the quorum is chance"},
 	{script: "incrementalalterconfigs: broker keys", path: `Responses\[0\]\.Error(Code|Message)`, theirs: "0|null", ours: `42|"listeners cannot be altered .*"`,
 		why: "listeners are fixed at start. Those of a broker of Apache Kafka that is no controller can be altered"},
 	{inCluster: true, script: "unregistercontroller: .*", path: "Error(Code|Message)", why: "which node leads the quorum is chance"},
@@ -266,7 +282,8 @@ var explanations = []explanation{
 		why: "groups that have just changed: Apache describes and deletes them as the replicas know them, we as they are"},
 	{inCluster: true, script: "generated: DeleteGroups.*", path: `Results\[[0-9]+\]\.ErrorCode`, theirs: "69", ours: "0",
 		why: "groups that have just changed: Apache describes and deletes them as the replicas know them, we as they are"},
-	{inCluster: true, script: "generated: AlterPartitionReassignments.*", path: `Responses.*\.Error(Code|Message)`, theirs: `0|85|null|".*"`, ours: `0|85|null|".*"`,
+	{inCluster: true, script: "generated: AlterPartitionReassignments.*",
+		path: `Responses.*\.Error(Code|Message)`, theirs: `0|85|null|".*"`, ours: `0|85|null|".*"`,
 		why: "whether a reassignment is still under way when it is cancelled is chance"},
 }
 

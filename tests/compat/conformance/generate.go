@@ -20,7 +20,8 @@ type generated struct {
 
 // generatedKeys are the APIs that may be asked anything without leaving something behind
 // that other scripts see.
-var generatedKeys = []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47,
+var generatedKeys = []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
+	23, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47,
 	48, 49, 50, 51, 55, 57, 60, 61, 64, 69, 71, 72, 74, 75, 81, 94}
 
 // scriptedKeys are APIs that are not generated: their requests leave state behind. They have scripts:

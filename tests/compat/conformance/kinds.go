@@ -211,7 +211,8 @@ func (m *maker) duplicate(tree *wire.Struct) bool {
 // null puts null where it is allowed, or is not.
 func (m *maker) null(tree *wire.Struct) bool {
 	s, ok := m.spot(tree, func(f *schema.Field) bool {
-		return (f.Array || f.Kind == schema.String || f.Kind == schema.Bytes || f.Kind == schema.Records) && !(f.Nullable.Contain(m.version) && m.nullMeansAll(f)) && f.Name != "TransactionalId"
+		return (f.Array || f.Kind == schema.String || f.Kind == schema.Bytes || f.Kind == schema.Records) &&
+			!(f.Nullable.Contain(m.version) && m.nullMeansAll(f)) && f.Name != "TransactionalId"
 	})
 	if !ok {
 		return false
@@ -227,7 +228,8 @@ func (m *maker) null(tree *wire.Struct) bool {
 // empty empties a list or a text.
 func (m *maker) empty(tree *wire.Struct) bool {
 	s, ok := m.spot(tree, func(f *schema.Field) bool {
-		return (f.Array || f.Kind == schema.String || f.Kind == schema.Bytes || f.Kind == schema.Records) && !m.emptyMeansAll(f) && f.Name != "TransactionalId" && !(m.api.Key == 11 && f.Name == "Metadata") && f.Name != "SaltedPassword"
+		return (f.Array || f.Kind == schema.String || f.Kind == schema.Bytes || f.Kind == schema.Records) &&
+			!m.emptyMeansAll(f) && f.Name != "TransactionalId" && !(m.api.Key == 11 && f.Name == "Metadata") && f.Name != "SaltedPassword"
 	})
 	if !ok {
 		return false
@@ -244,7 +246,8 @@ var tame = map[string]bool{"MaxWaitMs": true, "MinBytes": true, "ReplicaId": tru
 // boundary gives a number the least or greatest value that its type has, or one beside 0.
 func (m *maker) boundary(tree *wire.Struct) bool {
 	s, ok := m.spot(tree, func(f *schema.Field) bool {
-		return !f.Array && f.Kind < schema.String && f.Kind != schema.Bool && f.Kind != schema.Float64 && f.Kind != schema.UUID && !tame[f.Name] && !skippedFields[f.Name]
+		return !f.Array && f.Kind < schema.String && f.Kind != schema.Bool && f.Kind != schema.Float64 &&
+			f.Kind != schema.UUID && !tame[f.Name] && !skippedFields[f.Name]
 	})
 	if !ok {
 		return false
@@ -285,7 +288,8 @@ func (m *maker) oversize(tree *wire.Struct) bool {
 // strangeName gives a topic or a group a name that it may not have.
 func (m *maker) strangeName(tree *wire.Struct) bool {
 	s, ok := m.spot(tree, func(f *schema.Field) bool {
-		return !f.Array && f.Kind == schema.String && (strings.Contains(f.Name, "Topic") || strings.Contains(f.Name, "Name") || strings.Contains(f.Name, "Group") || f.Name == "Principal")
+		return !f.Array && f.Kind == schema.String &&
+			(strings.Contains(f.Name, "Topic") || strings.Contains(f.Name, "Name") || strings.Contains(f.Name, "Group") || f.Name == "Principal")
 	})
 	if !ok {
 		return false

@@ -41,7 +41,8 @@ func startUnderController(cache *peers.Cache, opts options, kind peers.Kind, dir
 	} {
 		config := opts.settings()
 		maps.Copy(config, node.config)
-		b, err := cache.StartBroker(node.kind, peers.BrokerOptions{Dir: filepath.Join(dir, node.name), Port: node.port, Config: config, Unset: node.unset, JVM: jvmOptions})
+		b, err := cache.StartBroker(node.kind,
+			peers.BrokerOptions{Dir: filepath.Join(dir, node.name), Port: node.port, Config: config, Unset: node.unset, JVM: jvmOptions})
 		if err != nil {
 			return nil, stop, fmt.Errorf("%s, %s: %w", kind, node.name, err)
 		}

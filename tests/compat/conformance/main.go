@@ -144,7 +144,8 @@ func run(opts options) error {
 			defer mu.Unlock()
 			got.whole = time.Since(start)
 			seen[target.kind] = got
-			fmt.Printf("%s: %d scripts, %d exchanges, %d of them generated, %v\n", target.kind, len(got.events), got.exchanges(), got.generated(), time.Since(start).Round(time.Millisecond))
+			fmt.Printf("%s: %d scripts, %d exchanges, %d of them generated, %v\n",
+				target.kind, len(got.events), got.exchanges(), got.generated(), time.Since(start).Round(time.Millisecond))
 			got.printSlowest(opts.slowest)
 		})
 	}

@@ -37,11 +37,15 @@ var adminScripts = []script{
 		t.do(req)
 	}},
 	{"createtopics: configs", 19, 0, 0, func(t *T) {
-		for i, c := range [][]string{{"retention.ms", "1000"}, {"retention.ms", "x"}, {"retention.ms", ""}, {"no.such.key", "1"}, {"", "1"}, {"cleanup.policy", "compact,delete"},
-			{"cleanup.policy", "nothing"}, {"compression.type", "zstd"}, {"compression.type", "ZSTD"}, {"segment.bytes", "1"}, {"segment.bytes", "1048576"}, {"retention.ms", "1", "retention.ms", "2"},
+		for i, c := range [][]string{{"retention.ms", "1000"}, {"retention.ms", "x"}, {"retention.ms", ""},
+			{"no.such.key", "1"}, {"", "1"}, {"cleanup.policy", "compact,delete"},
+			{"cleanup.policy", "nothing"}, {"compression.type", "zstd"}, {"compression.type", "ZSTD"},
+			{"segment.bytes", "1"}, {"segment.bytes", "1048576"}, {"retention.ms", "1", "retention.ms", "2"},
 			{"min.insync.replicas", "0"}, {"max.message.bytes", "-1"}, {"preallocate", "maybe"}, {"retention.ms", " 5 "}, {"retention.bytes", "9223372036854775808"},
-			{"follower.replication.throttled.replicas", "0:1,1:2"}, {"follower.replication.throttled.replicas", "x"}, {"min.cleanable.dirty.ratio", "0.3"}, {"min.cleanable.dirty.ratio", "2"},
-			{"message.timestamp.type", "CreateTime"}, {"max.compaction.lag.ms", "1", "min.compaction.lag.ms", "2"}, {"remote.storage.enable", "true"}, {"local.retention.ms", "5"}} {
+			{"follower.replication.throttled.replicas", "0:1,1:2"}, {"follower.replication.throttled.replicas", "x"},
+			{"min.cleanable.dirty.ratio", "0.3"}, {"min.cleanable.dirty.ratio", "2"},
+			{"message.timestamp.type", "CreateTime"}, {"max.compaction.lag.ms", "1", "min.compaction.lag.ms", "2"},
+			{"remote.storage.enable", "true"}, {"local.retention.ms", "5"}} {
 			t.do(createTopic(t.name(sprintf("t%d", i)), 1, 1, c...))
 		}
 		req := createTopic(t.name("null"), 1, 1, "retention.ms", "1")
@@ -206,7 +210,8 @@ var adminScripts = []script{
 		for _, r := range []struct {
 			typ  int8
 			name string
-		}{{2, t.name("none")}, {2, ""}, {2, "a b"}, {4, "1"}, {4, "2"}, {4, ""}, {4, "x"}, {4, "-1"}, {8, "1"}, {8, "2"}, {8, ""}, {0, "x"}, {3, "x"}, {16, "x"}, {32, "x"}, {99, "x"}, {-1, "x"}} {
+		}{{2, t.name("none")}, {2, ""}, {2, "a b"}, {4, "1"}, {4, "2"}, {4, ""}, {4, "x"}, {4, "-1"}, {8, "1"},
+			{8, "2"}, {8, ""}, {0, "x"}, {3, "x"}, {16, "x"}, {32, "x"}, {99, "x"}, {-1, "x"}} {
 			t.do(describeConfigs(kmsg.ConfigResourceType(r.typ), r.name, "retention.ms"))
 		}
 		req := describeConfigs(2, topic, "retention.ms")
@@ -216,8 +221,10 @@ var adminScripts = []script{
 		t.do(req)
 	}},
 	{"describeconfigs: broker keys", 32, 1, 0, func(t *T) {
-		req := describeConfigs(4, "1", "num.partitions", "log.retention.ms", "log.retention.hours", "message.max.bytes", "compression.type", "log.cleaner.threads", "ssl.keystore.password",
-			"offsets.topic.replication.factor", "group.initial.rebalance.delay.ms", "min.insync.replicas", "auto.create.topics.enable", "log.segment.bytes", "advertised.listeners", "no.such.key")
+		req := describeConfigs(4, "1", "num.partitions", "log.retention.ms", "log.retention.hours",
+			"message.max.bytes", "compression.type", "log.cleaner.threads", "ssl.keystore.password",
+			"offsets.topic.replication.factor", "group.initial.rebalance.delay.ms", "min.insync.replicas",
+			"auto.create.topics.enable", "log.segment.bytes", "advertised.listeners", "no.such.key")
 		t.do(req)
 		req.IncludeSynonyms = true
 		t.do(req)
@@ -271,7 +278,8 @@ var adminScripts = []script{
 		t.do(at(4, describeConfigs(2, topic, "retention.ms")))
 	}},
 	{"incrementalalterconfigs: broker keys", 44, 0, 0, func(t *T) {
-		for _, kv := range [][2]string{{"num.partitions", "4"}, {"broker.id", "7"}, {"log.retention.ms", "x"}, {"no.such.key", "1"}, {"listeners", "PLAINTEXT://:1"}, {"log.dirs", "/x"}} {
+		for _, kv := range [][2]string{{"num.partitions", "4"}, {"broker.id", "7"}, {"log.retention.ms", "x"},
+			{"no.such.key", "1"}, {"listeners", "PLAINTEXT://:1"}, {"log.dirs", "/x"}} {
 			req := alterConfig(4, "1", 0, kv[0], ptr(kv[1]))
 			req.ValidateOnly = true
 			t.do(req)

@@ -132,10 +132,14 @@ var changeScripts = []script{
 			op    int8
 			key   string
 			value *string
-		}{{0, "cleanup.policy", ptr("compact,delete")}, {3, "cleanup.policy", ptr("compact")}, {2, "cleanup.policy", ptr("compact,compact")}, {3, "cleanup.policy", ptr("compact,delete")},
-			{0, "retention.ms", ptr("1")}, {1, "retention.ms", nil}, {0, "compression.type", ptr("zstd")}, {0, "compression.zstd.level", ptr("99")}, {0, "compression.zstd.level", ptr("9")},
-			{0, "leader.replication.throttled.replicas", ptr("*")}, {2, "leader.replication.throttled.replicas", ptr("0:1")}, {0, "segment.ms", ptr("0")}, {0, "segment.jitter.ms", ptr("-1")},
-			{0, "delete.retention.ms", ptr("1e3")}, {0, "retention.ms", ptr("0x10")}, {0, "retention.ms", ptr("+5")}, {0, "unclean.leader.election.enable", ptr("TRUE")}, {0, "message.timestamp.type", ptr("createtime")}}
+		}{{0, "cleanup.policy", ptr("compact,delete")}, {3, "cleanup.policy", ptr("compact")},
+			{2, "cleanup.policy", ptr("compact,compact")}, {3, "cleanup.policy", ptr("compact,delete")},
+			{0, "retention.ms", ptr("1")}, {1, "retention.ms", nil}, {0, "compression.type", ptr("zstd")},
+			{0, "compression.zstd.level", ptr("99")}, {0, "compression.zstd.level", ptr("9")},
+			{0, "leader.replication.throttled.replicas", ptr("*")}, {2, "leader.replication.throttled.replicas", ptr("0:1")},
+			{0, "segment.ms", ptr("0")}, {0, "segment.jitter.ms", ptr("-1")},
+			{0, "delete.retention.ms", ptr("1e3")}, {0, "retention.ms", ptr("0x10")}, {0, "retention.ms", ptr("+5")},
+			{0, "unclean.leader.election.enable", ptr("TRUE")}, {0, "message.timestamp.type", ptr("createtime")}}
 		for _, s := range steps {
 			t.do(alterConfig(2, topic, s.op, s.key, s.value))
 			t.settle()

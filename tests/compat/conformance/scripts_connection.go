@@ -42,7 +42,8 @@ func body(version int16, req kmsg.Request) []byte {
 
 var connectionScripts = []script{
 	{"connection: first bytes of HTTP", -1, 0, 0, func(t *T) {
-		for i, s := range []string{"GET / HTTP/1.1\r\nHost: a\r\n\r\n", "POST /x HTTP/1.0\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "CONNECT a:1 HTTP/1.1\r\n\r\n"} {
+		for i, s := range []string{"GET / HTTP/1.1\r\nHost: a\r\n\r\n", "POST /x HTTP/1.0\r\n\r\n",
+			"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "CONNECT a:1 HTTP/1.1\r\n\r\n"} {
 			c := t.on(sprintf("c%d", i))
 			c.raw.write([]byte(s))
 			c.fate(2 * time.Second)
@@ -175,7 +176,8 @@ var connectionScripts = []script{
 		}
 	}},
 	{"connection: nothing behind the header", -1, 0, 0, func(t *T) {
-		for _, key := range []int16{0, 1, 2, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19, 20, 21, 22, 23, 29, 30, 31, 32, 33, 34, 35, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60, 61, 64, 75} {
+		for _, key := range []int16{0, 1, 2, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19, 20, 21, 22, 23, 29, 30, 31,
+			32, 33, 34, 35, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60, 61, 64, 75} {
 			version := auxiliary[key]
 			rest := []byte{0, 1, 'x'}
 			if lookup(key).RequestHeaderVersion(version) >= 2 {
@@ -193,7 +195,8 @@ var connectionScripts = []script{
 			req.ClientSoftwareName, req.ClientSoftwareVersion = "a", "1"
 			return req
 		}())
-		for i, rest := range [][]byte{{0, 1, 'x'}, {0xff, 0xff}, {0, 1, 'x', 0}, append([]byte{0, 1, 'x', 0}, software...), append([]byte{0xff, 0xff, 0}, software...),
+		for i, rest := range [][]byte{{0, 1, 'x'}, {0xff, 0xff}, {0, 1, 'x', 0},
+			append([]byte{0, 1, 'x', 0}, software...), append([]byte{0xff, 0xff, 0}, software...),
 			append([]byte{0, 1, 'x', 0}, append(software, 1, 2, 3)...), {0, 1, 'x', 0, 0, 0, 0}, {0, 1, 'x', 0, 1, 1, 0}} {
 			c := t.on(sprintf("c%d", i))
 			c.raw.write(rawFrame(18, t.version, 1, rest))
@@ -222,7 +225,8 @@ var connectionScripts = []script{
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.CoordinatorKey, find.CoordinatorKeys = "g", []string{"g"}
 		for i, req := range []kmsg.Request{produce(topic, 0, records("a")), fetch(topic, id, 0, 0), listOffsets(topic, 0, -1), find, heartbeat("g", "m", 1),
-			describeGroups(t.name("none")), createTopic(t.name("u"), 1, 1), deleteTopic(t.name("none")), deleteRecords(topic, 0, 0), describeConfigs(2, topic, "retention.ms"),
+			describeGroups(t.name("none")), createTopic(t.name("u"), 1, 1), deleteTopic(t.name("none")),
+			deleteRecords(topic, 0, 0), describeConfigs(2, topic, "retention.ms"),
 			createPartitions(topic, 1), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest()} {
 			version := auxiliary[req.Key()]
 			p := t.on(sprintf("c%d", i)).sendBody(req.Key(), version, append(body(version, req), 0xde, 0xad))

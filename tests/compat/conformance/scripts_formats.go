@@ -286,7 +286,8 @@ var formatScripts = []script{
 	}},
 	{"formats: timestamps of records in a batch", 0, 3, 0, func(t *T) {
 		topic, id := t.topic("t", 1)
-		for _, ts := range [][]int64{{someTime, someTime - 1000}, {-1, -1}, {0, someTime}, {someTime, -1}, {-1, someTime}, {someTime + 5, someTime + 9, someTime + 7}} {
+		for _, ts := range [][]int64{{someTime, someTime - 1000}, {-1, -1}, {0, someTime},
+			{someTime, -1}, {-1, someTime}, {someTime + 5, someTime + 9, someTime + 7}} {
 			var list []protocol.Record
 			for i, at := range ts {
 				list = append(list, protocol.Record{Offset: int64(i), Timestamp: at, Value: []byte("x")})

@@ -279,7 +279,8 @@ var groupScripts = []script{
 	{"sync: protocol names", 14, 5, 0, func(t *T) {
 		g := t.name("g")
 		m, gen := t.stable(t.on("a"), g)
-		for _, pair := range [][2]*string{{nil, nil}, {nil, ptr("range")}, {ptr("consumer"), nil}, {ptr("x"), ptr("range")}, {ptr("consumer"), ptr("x")}, {ptr(""), ptr("")}} {
+		for _, pair := range [][2]*string{{nil, nil}, {nil, ptr("range")}, {ptr("consumer"), nil},
+			{ptr("x"), ptr("range")}, {ptr("consumer"), ptr("x")}, {ptr(""), ptr("")}} {
 			req := syncGroup(g, m, gen)
 			req.ProtocolType, req.Protocol = pair[0], pair[1]
 			t.do(req)

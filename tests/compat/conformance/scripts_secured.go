@@ -251,10 +251,14 @@ var aclScripts = []script{
 		t.settle()
 		for _, f := range []*kmsg.DescribeACLsRequest{
 			aclFilter(1, nil, 1, &who, nil, 1, 1), aclFilter(2, nil, 1, &who, nil, 1, 1), aclFilter(2, &name, 1, nil, nil, 1, 1), aclFilter(2, &name, 2, nil, nil, 1, 1),
-			aclFilter(2, &name, 3, nil, nil, 1, 1), aclFilter(2, &name, 4, nil, nil, 1, 1), aclFilter(2, ptr(t.name("")), 4, nil, nil, 1, 1), aclFilter(1, nil, 1, &who, ptr("*"), 1, 1),
-			aclFilter(1, nil, 1, &who, ptr("10.0.0.1"), 1, 1), aclFilter(1, nil, 1, &who, nil, 3, 1), aclFilter(1, nil, 1, &who, nil, 2, 1), aclFilter(1, nil, 1, &who, nil, 1, 2),
-			aclFilter(1, nil, 1, &who, nil, 1, 3), aclFilter(1, nil, 1, ptr("User:"), nil, 1, 1), aclFilter(1, nil, 1, ptr("nonsense"), nil, 1, 1), aclFilter(7, nil, 1, &who, nil, 1, 1),
-			aclFilter(99, nil, 1, &who, nil, 1, 1), aclFilter(1, nil, 99, &who, nil, 1, 1), aclFilter(1, nil, 1, &who, nil, 99, 1), aclFilter(1, nil, 1, &who, nil, 1, 99), aclFilter(1, ptr(""), 1, &who, nil, 1, 1),
+			aclFilter(2, &name, 3, nil, nil, 1, 1), aclFilter(2, &name, 4, nil, nil, 1, 1),
+			aclFilter(2, ptr(t.name("")), 4, nil, nil, 1, 1), aclFilter(1, nil, 1, &who, ptr("*"), 1, 1),
+			aclFilter(1, nil, 1, &who, ptr("10.0.0.1"), 1, 1), aclFilter(1, nil, 1, &who, nil, 3, 1),
+			aclFilter(1, nil, 1, &who, nil, 2, 1), aclFilter(1, nil, 1, &who, nil, 1, 2),
+			aclFilter(1, nil, 1, &who, nil, 1, 3), aclFilter(1, nil, 1, ptr("User:"), nil, 1, 1),
+			aclFilter(1, nil, 1, ptr("nonsense"), nil, 1, 1), aclFilter(7, nil, 1, &who, nil, 1, 1),
+			aclFilter(99, nil, 1, &who, nil, 1, 1), aclFilter(1, nil, 99, &who, nil, 1, 1), aclFilter(1, nil, 1, &who, nil, 99, 1),
+			aclFilter(1, nil, 1, &who, nil, 1, 99), aclFilter(1, ptr(""), 1, &who, nil, 1, 1),
 		} {
 			t.do(f)
 		}
@@ -263,10 +267,14 @@ var aclScripts = []script{
 		name, who := t.name("t"), "User:"+t.name("who")
 		for _, c := range []kmsg.CreateACLsRequestCreation{
 			aclCreation(2, "", 3, who, "*", 3, 3), aclCreation(2, name, 3, "", "*", 3, 3), aclCreation(2, name, 3, "nonsense", "*", 3, 3),
-			aclCreation(2, name, 3, "User:", "*", 3, 3), aclCreation(2, name, 3, "Group:"+name, "*", 3, 3), aclCreation(2, name, 3, who, "", 3, 3), aclCreation(2, name, 3, who, "not an address", 3, 3),
-			aclCreation(4, name, 3, who, "*", 9, 3), aclCreation(4, "kafka-cluster", 4, who, "*", 9, 3), aclCreation(4, "kafka-cluster", 3, who, "*", 3, 3), aclCreation(2, name, 3, who, "*", 9, 3),
-			aclCreation(2, name, 3, who, "*", 12, 3), aclCreation(3, name, 3, who, "*", 5, 3), aclCreation(2, "*", 4, who, "*", 3, 3), aclCreation(6, name, 3, who, "*", 8, 3), aclCreation(7, name, 3, who, "*", 13, 3),
-			aclCreation(2, strings.Repeat("x", 300), 3, who, "*", 3, 3), aclCreation(2, "a b", 3, who, "*", 3, 3), aclCreation(8, name, 3, who, "*", 3, 3), aclCreation(77, name, 3, who, "*", 3, 3), aclCreation(2, name, 77, who, "*", 3, 3),
+			aclCreation(2, name, 3, "User:", "*", 3, 3), aclCreation(2, name, 3, "Group:"+name, "*", 3, 3),
+			aclCreation(2, name, 3, who, "", 3, 3), aclCreation(2, name, 3, who, "not an address", 3, 3),
+			aclCreation(4, name, 3, who, "*", 9, 3), aclCreation(4, "kafka-cluster", 4, who, "*", 9, 3),
+			aclCreation(4, "kafka-cluster", 3, who, "*", 3, 3), aclCreation(2, name, 3, who, "*", 9, 3),
+			aclCreation(2, name, 3, who, "*", 12, 3), aclCreation(3, name, 3, who, "*", 5, 3), aclCreation(2, "*", 4, who, "*", 3, 3),
+			aclCreation(6, name, 3, who, "*", 8, 3), aclCreation(7, name, 3, who, "*", 13, 3),
+			aclCreation(2, strings.Repeat("x", 300), 3, who, "*", 3, 3), aclCreation(2, "a b", 3, who, "*", 3, 3),
+			aclCreation(8, name, 3, who, "*", 3, 3), aclCreation(77, name, 3, who, "*", 3, 3), aclCreation(2, name, 77, who, "*", 3, 3),
 			aclCreation(2, name, 3, who, "*", 77, 3), aclCreation(2, name, 3, who, "*", 16, 3), aclCreation(2, name, 3, who, "*", 3, 77),
 		} {
 			t.createACLs(c)
@@ -284,7 +292,8 @@ var aclScripts = []script{
 		fill := func() {
 			t.quiet(func() {
 				req := kmsg.NewPtrCreateACLsRequest()
-				req.Creations = append(req.Creations, aclCreation(2, name, 3, who, "*", 3, 3), aclCreation(2, name, 3, who, "*", 4, 3), aclCreation(2, t.name(""), 4, who, "*", 8, 2), aclCreation(3, name, 3, who, "*", 3, 3))
+				req.Creations = append(req.Creations, aclCreation(2, name, 3, who, "*", 3, 3), aclCreation(2, name, 3, who, "*", 4, 3),
+					aclCreation(2, t.name(""), 4, who, "*", 8, 2), aclCreation(3, name, 3, who, "*", 3, 3))
 				t.on("setup").do(at(3, req))
 			})
 			t.settle()
@@ -293,7 +302,8 @@ var aclScripts = []script{
 			req := kmsg.NewPtrDeleteACLsRequest()
 			for _, f := range filters {
 				d := kmsg.NewDeleteACLsRequestFilter()
-				d.ResourceType, d.ResourceName, d.ResourcePatternType, d.Principal, d.Host, d.Operation, d.PermissionType = f.ResourceType, f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType
+				d.ResourceType, d.ResourceName, d.ResourcePatternType, d.Principal, d.Host, d.Operation, d.PermissionType = f.ResourceType,
+					f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType
 				req.Filters = append(req.Filters, d)
 			}
 			t.do(req)
@@ -319,10 +329,14 @@ var aclScripts = []script{
 		who := "User:" + user
 		c := t.as("user", user)
 		for _, step := range [][]kmsg.CreateACLsRequestCreation{
-			{}, {aclCreation(2, t.name("topic"), 4, who, "*", 8, 3)}, {aclCreation(2, t.name("topic"), 3, who, "*", 8, 3)}, {aclCreation(2, topic, 3, who, "10.9.9.9", 8, 3)},
-			{aclCreation(2, topic, 3, who, "127.0.0.1", 8, 3)}, {aclCreation(2, topic, 3, who, "*", 3, 3)}, {aclCreation(2, topic, 3, who, "*", 5, 3)}, {aclCreation(2, topic, 3, who, "*", 10, 3)}, {aclCreation(2, topic, 3, who, "*", 2, 3)},
-			{aclCreation(2, topic, 3, who, "*", 2, 3), aclCreation(2, t.name(""), 4, who, "*", 8, 2)}, {aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, topic, 3, who, "*", 3, 2)},
-			{aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, topic, 3, who, "10.9.9.9", 2, 2)}, {aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, "*", 3, who, "*", 2, 2)},
+			{}, {aclCreation(2, t.name("topic"), 4, who, "*", 8, 3)}, {aclCreation(2, t.name("topic"), 3, who, "*", 8, 3)},
+			{aclCreation(2, topic, 3, who, "10.9.9.9", 8, 3)},
+			{aclCreation(2, topic, 3, who, "127.0.0.1", 8, 3)}, {aclCreation(2, topic, 3, who, "*", 3, 3)},
+			{aclCreation(2, topic, 3, who, "*", 5, 3)}, {aclCreation(2, topic, 3, who, "*", 10, 3)}, {aclCreation(2, topic, 3, who, "*", 2, 3)},
+			{aclCreation(2, topic, 3, who, "*", 2, 3), aclCreation(2, t.name(""), 4, who, "*", 8, 2)},
+			{aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, topic, 3, who, "*", 3, 2)},
+			{aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, topic, 3, who, "10.9.9.9", 2, 2)},
+			{aclCreation(2, topic, 3, who, "*", 8, 3), aclCreation(2, "*", 3, who, "*", 2, 2)},
 			{aclCreation(3, topic, 3, who, "*", 8, 3)}, {aclCreation(4, "kafka-cluster", 3, who, "*", 8, 3)},
 		} {
 			t.revoke(user)
@@ -346,7 +360,8 @@ var aclScripts = []script{
 		user := t.user()
 		who := "User:" + user
 		c := t.as("user", user)
-		for _, host := range []string{"127.0.0.0/8", "127.1.2.3/8", "10.0.0.0/8", "127.0.0.1/32", "0.0.0.0/0", "host/8", "127.0.0/8", "127.0.0.0/33", "::ffff:127.0.0.0/104"} {
+		for _, host := range []string{"127.0.0.0/8", "127.1.2.3/8", "10.0.0.0/8", "127.0.0.1/32",
+			"0.0.0.0/0", "host/8", "127.0.0/8", "127.0.0.0/33", "::ffff:127.0.0.0/104"} {
 			t.revoke(user)
 			t.createACLs(aclCreation(2, topic, 3, who, host, 8, 3))
 			t.settle()
@@ -422,14 +437,16 @@ var aclScripts = []script{
 			p := c.send(at(req.GetVersion(), req))
 			p.stateWithin(3 * time.Second)
 		}
-		for i, first := range [][]byte{plainToken("root"), plainToken("unknown"), {0, 0, 0, 0}, {0, 8, 0, 1}, []byte("GET / HTTP/1.1\r\n\r\n"), {0x16, 3, 1, 0, 5, 1}} {
+		for i, first := range [][]byte{plainToken("root"), plainToken("unknown"), {0, 0, 0, 0},
+			{0, 8, 0, 1}, []byte("GET / HTTP/1.1\r\n\r\n"), {0x16, 3, 1, 0, 5, 1}} {
 			c := t.unauthenticated(sprintf("r%d", i))
 			c.raw.write(first)
 			c.fate(3 * time.Second)
 		}
 	}},
 	{"secured: logging in", 36, 0, 0, func(t *T) {
-		for i, token := range []string{"\x00root\x00secret", "\x00root\x00wrong", "\x00unknown\x00secret", "root\x00root\x00secret", "nobody\x00root\x00secret", "", "\x00", "\x00\x00", "\x00root\x00", "root\x00secret", "a\x00b\x00c\x00d"} {
+		for i, token := range []string{"\x00root\x00secret", "\x00root\x00wrong", "\x00unknown\x00secret",
+			"root\x00root\x00secret", "nobody\x00root\x00secret", "", "\x00", "\x00\x00", "\x00root\x00", "root\x00secret", "a\x00b\x00c\x00d"} {
 			c := t.unauthenticated(sprintf("c%d", i))
 			handshake := kmsg.NewPtrSASLHandshakeRequest()
 			handshake.Mechanism = "PLAIN"

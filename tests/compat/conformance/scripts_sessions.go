@@ -82,7 +82,8 @@ var sessionScripts = []script{
 			t.fill(topic, p, records("a"))
 		}
 		s := t.openSession(t.on("a"), fetchAll(topic, id, 2))
-		for _, f := range []kmsg.FetchRequestForgottenTopic{forget(topic, id, 7), forget(t.name("none"), [16]byte{1}, 0), forget(topic, id), forget("", [16]byte{7}, 0), forget(topic, id, 0, 0)} {
+		for _, f := range []kmsg.FetchRequestForgottenTopic{forget(topic, id, 7), forget(t.name("none"), [16]byte{1}, 0),
+			forget(topic, id), forget("", [16]byte{7}, 0), forget(topic, id, 0, 0)} {
 			req := s.request()
 			req.ForgottenTopics = append(req.ForgottenTopics, f)
 			t.do(req)

@@ -66,7 +66,8 @@ func shareAcknowledge(m *shareMember, epoch int32, topic [16]byte, first, last i
 	req := kmsg.NewPtrShareAcknowledgeRequest()
 	req.GroupID, req.MemberID, req.ShareSessionEpoch = &m.group, &m.id, epoch
 	req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
-		AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: first, LastOffset: last, AcknowledgeTypes: []int8{kind}}},
+		AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: first,
+			LastOffset: last, AcknowledgeTypes: []int8{kind}}},
 	}}}}
 	return req
 }
@@ -237,7 +238,8 @@ func writeShareState(group string, topic [16]byte, stateEpoch, leaderEpoch int32
 func summarizeShareState(group string, topic [16]byte, partition int32) *kmsg.ReadShareGroupStateSummaryRequest {
 	req := kmsg.NewPtrReadShareGroupStateSummaryRequest()
 	req.GroupID = group
-	req.Topics = []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: topic, Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: partition}}}}
+	req.Topics = []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: topic,
+		Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: partition}}}}
 	return req
 }
 

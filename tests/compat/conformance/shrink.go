@@ -293,7 +293,8 @@ func plainValue(f *schema.Field, v any) any {
 		return false
 	case int64:
 		switch f.Name {
-		case "TimeoutMs", "timeoutMs", "ReplicaId", "RetentionTimeMs", "TransactionTimeoutMs", "SessionTimeoutMs", "RebalanceTimeoutMs", "CurrentLeaderEpoch", "LeaderEpoch", "LastFetchedEpoch", "Acks",
+		case "TimeoutMs", "timeoutMs", "ReplicaId", "RetentionTimeMs", "TransactionTimeoutMs", "SessionTimeoutMs",
+			"RebalanceTimeoutMs", "CurrentLeaderEpoch", "LeaderEpoch", "LastFetchedEpoch", "Acks",
 			"MaxBytes", "PartitionMaxBytes", "ResourceType":
 			return v
 		}

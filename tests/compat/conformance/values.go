@@ -372,7 +372,8 @@ func numbers(n int) []int {
 }
 
 // strangeNames are none that a topic may have, or that only brokers use.
-var strangeNames = []string{"", ".", "..", "a b", "a/b", "ä", "a\x00b", "~", "__consumer_offsets", "__transaction_state", "__cluster_metadata", strings.Repeat("n", 249), strings.Repeat("n", 250)}
+var strangeNames = []string{"", ".", "..", "a b", "a/b", "ä", "a\x00b", "~", "__consumer_offsets",
+	"__transaction_state", "__cluster_metadata", strings.Repeat("n", 249), strings.Repeat("n", 250)}
 
 func (m *maker) str(f *schema.Field, in string) any {
 	key := m.api.Key
@@ -436,10 +437,12 @@ func (m *maker) str(f *schema.Field, in string) any {
 		}
 		return pick(m, strangeNames...)
 	case in == "Configs" && f.Name == "Name":
-		return pick(m, "retention.ms", "cleanup.policy", "no.such.key", "", "segment.bytes", "min.insync.replicas", "compression.type", "max.message.bytes", "leader.replication.throttled.replicas",
+		return pick(m, "retention.ms", "cleanup.policy", "no.such.key", "", "segment.bytes", "min.insync.replicas",
+			"compression.type", "max.message.bytes", "leader.replication.throttled.replicas",
 			"message.timestamp.type", "consumer.session.timeout.ms", "interval.ms", "message.format.version")
 	case in == "Configs" && f.Name == "Value":
-		return pick(m, "100000", "delete", "compact", "delete,compact", "x", "", "-1", "0", "1", "producer", "gzip", "LogAppendTime", "2147483648", "0:1", "*", " 5 ", "3.0")
+		return pick(m, "100000", "delete", "compact", "delete,compact", "x", "", "-1", "0", "1",
+			"producer", "gzip", "LogAppendTime", "2147483648", "0:1", "*", " 5 ", "3.0")
 	case strings.Contains(f.Name, "Topic") || f.Name == "Name" || f.Name == "ResourceName":
 		return m.topicName(f)
 	}

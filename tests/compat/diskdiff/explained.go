@@ -16,7 +16,8 @@ const (
 	recompressed = "old compressed messages are turned into a batch and compressed again, by another implementation of the codec: " +
 		"the sizes differ, and with them where index entries fall. The records do not"
 	commitTimes    = "an offset commit has the time of its arrival. Apache also writes base sequence 0 where no producer is, we -1; it is never read"
-	commitTopicIDs = "an offset commit has the id of its topic, as with Apache Kafka 4.3: its records are longer than those of 3.9, and index entries fall elsewhere"
+	commitTopicIDs = "an offset commit has the id of its topic, as with Apache Kafka 4.3: " +
+		"its records are longer than those of 3.9, and index entries fall elsewhere"
 	compactedFirst = "what comes first, compaction or retention, is a matter of time. A segment that compaction has emptied is as old as its file, and stays"
 )
 
@@ -26,7 +27,8 @@ var explained = []struct{ kind, name, difference, why string }{
 	{".index", "magic0-gzip", "", recompressed}, {".index", "magic1-gzip", "", recompressed},
 	{".index", "magic0-lz4", "", recompressed}, {".index", "magic1-lz4", "", recompressed},
 	{".timeindex", "magic1-gzip", "", recompressed}, {".timeindex", "magic1-lz4", "", recompressed},
-	{"log start and end", "compact-delete", "0 960; Apache 408 960", compactedFirst}, {"log start and end", "compact-delete", "408 960; Apache 0 960", compactedFirst},
+	{"log start and end", "compact-delete", "0 960; Apache 408 960", compactedFirst},
+	{"log start and end", "compact-delete", "408 960; Apache 0 960", compactedFirst},
 	{".log", "__consumer_offsets-0", "", commitTimes}, {".timeindex", "__consumer_offsets-0", "", commitTimes},
 	{".index", "__consumer_offsets-0", "", commitTopicIDs},
 }

@@ -62,7 +62,8 @@ func newScript(now int64) *script {
 	sequence := map[int64]int32{}
 	for i := range 150 {
 		id, n := int64(4000+i%3), 1+i%4
-		s.add(t, 9, batch(protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: id, Epoch: int16(i % 3), BaseSequence: sequence[id]}}, i, n, now+int64(i), 60))
+		s.add(t, 9, batch(protocol.BatchOptions{LeaderEpoch: -1,
+			Producer: &protocol.Producer{ID: id, Epoch: int16(i % 3), BaseSequence: sequence[id]}}, i, n, now+int64(i), 60))
 		sequence[id] += int32(n)
 	}
 	t = topic("small-indexes", "segment.index.bytes", "48")
@@ -106,7 +107,8 @@ func newScript(now int64) *script {
 	}
 	t = topic("compact-idempotent", "cleanup.policy", "compact", "delete.retention.ms", "86400000")
 	for i := range 200 {
-		s.add(t, 9, batch(protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: int64(5000 + i%2), BaseSequence: int32(i / 2 * 2)}}, i, 2, now+int64(i), 13))
+		s.add(t, 9, batch(protocol.BatchOptions{LeaderEpoch: -1,
+			Producer: &protocol.Producer{ID: int64(5000 + i%2), BaseSequence: int32(i / 2 * 2)}}, i, 2, now+int64(i), 13))
 	}
 	for _, t := range []string{topic("by-size", "retention.bytes", "30000"), topic("by-time", "retention.ms", fmt.Sprint(hour))} {
 		for i := range 150 {

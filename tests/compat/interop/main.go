@@ -30,12 +30,13 @@ func run() int {
 	var (
 		kind   = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, apache-3.9.2-zk")
 		target = flag.String("target", "", "address of a running broker to test instead; -broker says what it is")
-		names  = flag.String("peers", "", "peers to run, by the beginning of their names, parted by commas; all by default. Besides the clients: 2015, tools-3.9.2, tools-4.4.0")
-		short  = flag.Bool("short", false, "only the peers of the CI sample")
-		count  = flag.Int("records", 120, "records per peer and codec")
-		keep   = flag.Bool("keep", false, "keep the broker's directory and the logs of passing runs")
-		out    = flag.String("json", "", "also write the results to this file")
-		list   = flag.Bool("list", false, "list the peers and end")
+		names  = flag.String("peers", "",
+			"peers to run, by the beginning of their names, parted by commas; all by default. Besides the clients: 2015, tools-3.9.2, tools-4.4.0")
+		short = flag.Bool("short", false, "only the peers of the CI sample")
+		count = flag.Int("records", 120, "records per peer and codec")
+		keep  = flag.Bool("keep", false, "keep the broker's directory and the logs of passing runs")
+		out   = flag.String("json", "", "also write the results to this file")
+		list  = flag.Bool("list", false, "list the peers and end")
 	)
 	flag.Parse()
 	if *list {

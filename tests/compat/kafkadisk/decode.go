@@ -83,7 +83,8 @@ func (r *runner) decodeLogs(option string, files []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command("java", slices.Concat(peers.ToolJVM, []string{"-cp", classPath, "org.apache.kafka.tools.DumpLogSegments", option, "--files", strings.Join(files, ",")})...)
+	cmd := exec.Command("java", slices.Concat(peers.ToolJVM,
+		[]string{"-cp", classPath, "org.apache.kafka.tools.DumpLogSegments", option, "--files", strings.Join(files, ",")})...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -188,7 +189,8 @@ func loadCoordinators(ctx context.Context, addr string) error {
 }
 
 func readAndCommit(ctx context.Context, addr, group string, opts ...kgo.Opt) error {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), kgo.ConsumerGroup(group), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), kgo.ConsumerGroup(group),
+		kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,8 @@ func (q *quorum) start(cache *peers.Cache, kind peers.Kind) error {
 			"controller.quorum.election.timeout.ms": "5000", "controller.quorum.fetch.timeout.ms": "10000", "controller.quorum.request.timeout.ms": "10000",
 		})
 		wg.Go(func() {
-			q.nodes[i], errs[i] = cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(q.dir, fmt.Sprint("node-", i+1)), Port: q.ports[i], Config: config, JVM: peers.ToolJVM, Import: true})
+			q.nodes[i], errs[i] = cache.StartBroker(kind,
+				peers.BrokerOptions{Dir: filepath.Join(q.dir, fmt.Sprint("node-", i+1)), Port: q.ports[i], Config: config, JVM: peers.ToolJVM, Import: true})
 		})
 	}
 	wg.Wait()
@@ -128,7 +129,8 @@ func (q *quorum) load(ctx context.Context) (*clusterState, error) {
 	}
 	defer done()
 	createTopic := func(name string) error {
-		_, err := admin.CreateTopic(ctx, 2, quorumSize, map[string]*string{"min.insync.replicas": kadm.StringPtr("2"), "retention.ms": kadm.StringPtr("86400000")}, name)
+		_, err := admin.CreateTopic(ctx, 2, quorumSize,
+			map[string]*string{"min.insync.replicas": kadm.StringPtr("2"), "retention.ms": kadm.StringPtr("86400000")}, name)
 		return err
 	}
 	if err := errors.Join(createTopic("early"), createTopic("deleted")); err != nil {
@@ -146,7 +148,8 @@ func (q *quorum) load(ctx context.Context) (*clusterState, error) {
 	if err := createTopic("late"); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(produce(ctx, addr, "late", "zstd", 2, 0, 3000), produce(ctx, addr, "early", "none", 2, 3000, 2000), secure(ctx, admin, "late")); err != nil {
+	if err := errors.Join(produce(ctx, addr, "late", "zstd", 2, 0, 3000),
+		produce(ctx, addr, "early", "none", 2, 3000, 2000), secure(ctx, admin, "late")); err != nil {
 		return nil, err
 	}
 	var offsets kadm.Offsets
@@ -168,7 +171,8 @@ func secure(ctx context.Context, admin *kadm.Client, name string) error {
 	for _, result := range acls {
 		err = errors.Join(err, result.Err)
 	}
-	users, scramErr := admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: name, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "secret of " + name}})
+	users, scramErr := admin.AlterUserSCRAMs(ctx, nil,
+		[]kadm.UpsertSCRAM{{User: name, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "secret of " + name}})
 	err = errors.Join(err, scramErr)
 	for _, result := range users {
 		err = errors.Join(err, result.Err)

@@ -41,7 +41,8 @@ func (r *runner) openTransactions(ctx context.Context, kind peers.Kind) error {
 		id, value string
 		end       bool
 		commit    bool
-	}{{"before", "committed before", true, true}, {"before", "aborted before", true, false}, {"finished", "finished", false, false}, {"aborted", "aborted", false, false},
+	}{{"before", "committed before", true, true}, {"before", "aborted before", true, false},
+		{"finished", "finished", false, false}, {"aborted", "aborted", false, false},
 		{"replaced", "replaced", false, false}, {"before", "committed behind", true, true}} {
 		client := producers[step.id]
 		if err := client.BeginTransaction(); err != nil {
@@ -85,7 +86,8 @@ func (r *runner) openTransactions(ctx context.Context, kind peers.Kind) error {
 	if err := producers["aborted"].EndTransaction(ctx, kgo.TryAbort); err != nil {
 		return fmt.Errorf("abort the transaction: %w", err)
 	}
-	successor, err := kgo.NewClient(kgo.SeedBrokers(ours.Addr), kgo.TransactionalID("replaced"), kgo.DefaultProduceTopic(openTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	successor, err := kgo.NewClient(kgo.SeedBrokers(ours.Addr), kgo.TransactionalID("replaced"),
+		kgo.DefaultProduceTopic(openTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
@@ -126,7 +128,8 @@ func commitInTransaction(ctx context.Context, client *kgo.Client, id string, add
 	if err != nil {
 		return err
 	}
-	commit.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: openTopic, TopicID: topics[openTopic].ID, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{partition}}}
+	commit.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: openTopic, TopicID: topics[openTopic].ID,
+		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{partition}}}
 	committed, err := commit.RequestWith(ctx, client)
 	if err != nil {
 		return err

@@ -92,15 +92,17 @@ func (c *cluster) checkForwarding(address string) {
 	orders, mine, user, value := "orders", "mine", "bob", "1"
 	create := &kmsg.CreateTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: mine, NumPartitions: 2, ReplicationFactor: 1}}}
 	grant := &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: mine,
-		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: "User:alice", Host: "127.0.0.1", Operation: kmsg.ACLOperationCreate, PermissionType: kmsg.ACLPermissionTypeAllow}}}
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: "User:alice", Host: "127.0.0.1",
+		Operation: kmsg.ACLOperationCreate, PermissionType: kmsg.ACLPermissionTypeAllow}}}
 	for _, r := range []kmsg.Request{
 		create,
 		&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &mine}}, AllowAutoTopicCreation: true},
 		&kmsg.DeleteTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &orders}}},
 		&kmsg.CreatePartitionsRequest{TimeoutMillis: timeout, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: orders, Count: 3}}},
 		&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: orders}}},
-		&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: orders,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "flush.messages", Value: &value}}}}},
+		&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
+			ResourceName: orders,
+			Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "flush.messages", Value: &value}}}}},
 	} {
 		c.expect(ask(r), protocol.ErrTopicAuthorizationFailed)
 	}
@@ -114,7 +116,8 @@ func (c *cluster) checkForwarding(address string) {
 		&kmsg.ElectLeadersRequest{TimeoutMillis: timeout, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: orders, Partitions: []int32{0}}}},
 		&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: timeout, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: orders,
 			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}}}}},
-		&kmsg.UpdateFeaturesRequest{TimeoutMillis: timeout, ValidateOnly: true, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}}},
+		&kmsg.UpdateFeaturesRequest{TimeoutMillis: timeout, ValidateOnly: true,
+			FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}}},
 		&kmsg.UnregisterBrokerRequest{BrokerID: 9},
 		&kmsg.RemoveRaftVoterRequest{VoterID: 9, VoterDirectoryID: protocol.NewUUID()},
 	}
@@ -124,7 +127,8 @@ func (c *cluster) checkForwarding(address string) {
 	for _, r := range onCluster {
 		c.expect(ask(r), protocol.ErrClusterAuthorizationFailed)
 	}
-	c.expect(ask(&kmsg.CreateDelegationTokenRequest{OwnerPrincipalType: kmsg.StringPtr("User"), OwnerPrincipalName: &user}), protocol.ErrDelegationTokenAuthorizationFailed)
+	c.expect(ask(&kmsg.CreateDelegationTokenRequest{OwnerPrincipalType: kmsg.StringPtr("User"), OwnerPrincipalName: &user}),
+		protocol.ErrDelegationTokenAuthorizationFailed)
 
 	// An ACL for her name and her address lets the command pass. The controller's authorizer learns it a moment later.
 	c.expect(c.requester(c.Brokers[2].Addr)(grant), protocol.None)
@@ -136,7 +140,8 @@ func (c *cluster) checkForwarding(address string) {
 	if made.ErrorCode != 0 || made.NumPartitions != 2 {
 		c.Errorf("%+v", made)
 	}
-	c.expect(c.requester(c.Brokers[2].Addr)(&kmsg.DeleteTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &mine}}}), protocol.None)
+	c.expect(c.requester(c.Brokers[2].Addr)(&kmsg.DeleteTopicsRequest{TimeoutMillis: timeout,
+		Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &mine}}}), protocol.None)
 	c.checkTokens(address, ask)
 }
 

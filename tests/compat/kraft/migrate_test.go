@@ -28,7 +28,8 @@ func (c *cluster) checkMigrateCommands() {
 		{"check 2 --allow-unavailable", false, 0, []string{"Go: take broker 2 back"}},
 		{"check 2", false, 4, []string{"No go: ", "min.insync.replicas"}},
 		{"check controllers", false, 4, []string{"broker 1 runs Apache Kafka"}},
-		{"plan", true, 4, []string{"1  Apache Kafka " + release, "2  Barnabas", "CONTROLLER:SASL_SSL", "Obstacles:\n  broker 1: is a controller too", "--import\n\nWhat will be different:"}},
+		{"plan", true, 4, []string{"1  Apache Kafka " + release, "2  Barnabas",
+			"CONTROLLER:SASL_SSL", "Obstacles:\n  broker 1: is a controller too", "--import\n\nWhat will be different:"}},
 	} {
 		for _, id := range []int32{1, 2} {
 			args := append(strings.Fields("migrate "+tt.args), "--timeout", "1m", "--bootstrap-server", c.Brokers[id].Addr)

@@ -104,10 +104,11 @@ func protect(t *testing.T) map[string]string {
 		"listener.security.protocol.map":                   "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL",
 		"sasl.mechanism.controller.protocol":               "PLAIN",
 		"listener.name.controller.sasl.enabled.mechanisms": "PLAIN",
-		"listener.name.controller.plain.sasl.jaas.config":  `org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node-secret" user_node="node-secret";`,
-		"authorizer.class.name":                            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users":                                      "User:node;User:ANONYMOUS",
-		"delegation.token.secret.key":                      "secret of the tests",
+		"listener.name.controller.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule ` +
+			`required username="node" password="node-secret" user_node="node-secret";`,
+		"authorizer.class.name":       "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users":                 "User:node;User:ANONYMOUS",
+		"delegation.token.secret.key": "secret of the tests",
 	}
 	dir := t.TempDir()
 	for key, content := range map[string][]byte{"keystore": pair.Joined(), "truststore": ca.Certificate()} {
@@ -198,7 +199,8 @@ func (c *cluster) commitAndTransact(what string) {
 		c.committed[fmt.Sprint("group-", i)] = int64(len(c.Sent) + i)
 	}
 	for i := range groupCount {
-		producer, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr, c.Brokers[2].Addr), kgo.TransactionalID(fmt.Sprint("tx-", i)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		producer, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr, c.Brokers[2].Addr),
+			kgo.TransactionalID(fmt.Sprint("tx-", i)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		if err != nil {
 			c.Fatal(err)
 		}
@@ -290,7 +292,8 @@ func (c *cluster) administrate() {
 			c.Errorf("round %d: %+v", round, topic)
 		}
 		configs := kmsg.NewPtrDescribeConfigsRequest()
-		configs.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{"retention.ms"}}}
+		configs.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
+			ResourceName: name, ConfigNames: []string{"retention.ms"}}}
 		if found := ask(configs).(*kmsg.DescribeConfigsResponse).Resources[0].Configs; len(found) != 1 || found[0].Value == nil || *found[0].Value != value {
 			c.Errorf("round %d: retention.ms is not %s: %+v", round, value, found)
 		}

@@ -67,7 +67,8 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	c.WaitForISR("orders", 2, 1, 2)
 	c.Produce("orders", 2, "under Apache Kafka")
 	c.commitAndTransact("under Apache Kafka")
-	open, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr), kgo.TransactionalID("across the move"), kgo.TransactionTimeout(10*time.Minute), kgo.DefaultProduceTopic("orders"))
+	open, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr), kgo.TransactionalID("across the move"),
+		kgo.TransactionTimeout(10*time.Minute), kgo.DefaultProduceTopic("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,7 +49,8 @@ func (l *lines) count(line string) int {
 func startApplications(t *testing.T, cache *peers.Cache, address string, protocols []string, out *lines) application {
 	classPath := must(cache.JavaStreams(peers.Apache44.Version(), "tests/compat/mirror/clients/Moving.java"))
 	all := []io.Writer{startFranzGo(t, address, protocols, out)}
-	for _, command := range [][]string{slices.Concat([]string{"java"}, peers.ToolJVM, []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", classPath, "Moving"}), {"python3", "clients/moving.py"}} {
+	for _, command := range [][]string{slices.Concat([]string{"java"}, peers.ToolJVM,
+		[]string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", classPath, "Moving"}), {"python3", "clients/moving.py"}} {
 		cmd := exec.CommandContext(t.Context(), command[0], append(command[1:], address, strings.Join(protocols, ","))...)
 		cmd.Env, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+must(cache.Librdkafka())), t.Output()
 		all = append(all, must(cmd.StdinPipe()))
@@ -72,7 +73,8 @@ func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 }
 
 func consume(t *testing.T, address, name string, out *lines, options ...kgo.Opt) {
-	client := connect(t, address, append(options, kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(500*time.Millisecond))...)
+	client := connect(t, address,
+		append(options, kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(500*time.Millisecond))...)
 	go func() {
 		for t.Context().Err() == nil {
 			client.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { out.add(name + " " + string(r.Value)) })

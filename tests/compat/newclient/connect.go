@@ -49,7 +49,8 @@ func (s *suite) connect() error {
 	ratio := float64(used[peers.Barnabas]) / float64(used[peers.Apache44])
 	overBare := float64(used[peers.Barnabas]) / float64(bare)
 	s.check(ratio <= maxConnectionCost || overBare <= maxBareCost,
-		"%d connections: %v of CPU time with Barnabas, %v with Apache Kafka %s: %.2f, wanted %.2f; %v with a server that only accepts and responds: %.2f, at most %.2f",
+		"%d connections: %v of CPU time with Barnabas, %v with Apache Kafka %s: %.2f, wanted %.2f; "+
+			"%v with a server that only accepts and responds: %.2f, at most %.2f",
 		s.count, used[peers.Barnabas], used[peers.Apache44], version, ratio, maxConnectionCost, bare, overBare, maxBareCost)
 	return nil
 }

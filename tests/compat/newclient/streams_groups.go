@@ -105,7 +105,8 @@ func (s *suite) streamsGroupsTool(address, call string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	args := slices.Concat(peers.ToolJVM, []string{"-cp", classPath, "org.apache.kafka.tools.streams.StreamsGroupCommand", "--bootstrap-server", address}, strings.Fields(call))
+	args := slices.Concat(peers.ToolJVM,
+		[]string{"-cp", classPath, "org.apache.kafka.tools.streams.StreamsGroupCommand", "--bootstrap-server", address}, strings.Fields(call))
 	cmd := exec.CommandContext(ctx, "java", args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, _ := cmd.CombinedOutput() // the exit code is compared

@@ -314,7 +314,8 @@ func TestGeneratedJSONPairs(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d pairs, %d accepted; of these, data becomes invalid in %d with oneOf or a required default, and in %d others", len(pairs), accepted, documented, broken)
+	t.Logf("%d pairs, %d accepted; of these, data becomes invalid in %d with oneOf or a required default, and in %d others",
+		len(pairs), accepted, documented, broken)
 	if *jsonPairsFile != "" {
 		check(t, os.WriteFile(*jsonPairsFile, []byte(table.String()), 0o644))
 	}

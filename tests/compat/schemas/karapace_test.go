@@ -35,7 +35,8 @@ const highestID = 8
 func fill(t *testing.T, c *sr.Client) {
 	ctx := t.Context()
 	register := func(subject string, s sr.Schema) {
-		testkit.Eventually(t, "the registration of a schema", func() error { _, err := c.RegisterSchema(ctx, subject, s, -1, -1); return err }, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond)) // Karapace elects itself first
+		testkit.Eventually(t, "the registration of a schema", func() error { _, err := c.RegisterSchema(ctx, subject, s, -1, -1); return err },
+			testkit.Within(startTimeout), testkit.Every(100*time.Millisecond)) // Karapace elects itself first
 	}
 	register("a-value", sr.Schema{Schema: avroOrder})
 	register("a-value", sr.Schema{Schema: strings.Replace(avroOrder, `"int"`, `"long"`, 1)})
@@ -73,7 +74,8 @@ func served(t *testing.T, c *sr.Client) (lines []string) {
 				check(t, err)
 				byID, err := c.SchemaByID(t.Context(), s.ID)
 				check(t, err)
-				lines = append(lines, fmt.Sprint("with deleted: ", params != nil, ", ", subject, " ", version, ": id ", s.ID, " ", s.Type, " ", byID.References, " ", plain(byID.Schema)))
+				lines = append(lines, fmt.Sprint("with deleted: ", params != nil, ", ", subject, " ",
+					version, ": id ", s.ID, " ", s.Type, " ", byID.References, " ", plain(byID.Schema)))
 			}
 		}
 	}

@@ -324,7 +324,8 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			t.Errorf("compatible here: %v; Confluent's check and Avro's reader: %s\n%s", p.compatible, results[i], strings.ReplaceAll(p.line, "\t", "\n"))
 		}
 	}
-	t.Logf("%d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others; %d that the reader could not judge",
+	t.Logf("%d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: "+
+		"%d with a changed namespace, %d with a renamed field in a default, %d others; %d that the reader could not judge",
 		len(pairs), compatible, differ, moved, renamed, unread, overflowed)
 }
 
@@ -341,7 +342,8 @@ func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 		{`{"type":"enum","name":"x.E","symbols":["A"]}`, `["null",{"type":"enum","name":"y.E","symbols":["A"]}]`, "00", "expecting union"},
 		{`["null",{"type":"enum","name":"x.E","symbols":["A"]}]`, `["null",{"type":"enum","name":"y.E","symbols":["A","B"]}]`, "0200", "expecting union"},
 		{record("x.R", old), record("y.R", renamed), "02", "missing required field b"},
-		{record("O", `{"name":"r","type":`+record("R", old)+`,"default":{"a":1}}`), record("O", `{"name":"r","type":`+record("R", renamed)+`,"default":{"b":1}}`), "02", "Invalid default for field r"},
+		{record("O", `{"name":"r","type":`+record("R", old)+`,"default":{"a":1}}`),
+			record("O", `{"name":"r","type":`+record("R", renamed)+`,"default":{"b":1}}`), "02", "Invalid default for field r"},
 		// An alias with the old name of the type is the way out of the first three.
 		{`{"type":"enum","name":"x.E","symbols":["A"]}`, `["null",{"type":"enum","name":"y.E","aliases":["x.E"],"symbols":["A"]}]`, "00", ""},
 		{record("x.R", old), `{"aliases":["x.R"],` + record("y.R", renamed)[1:], "02", ""},

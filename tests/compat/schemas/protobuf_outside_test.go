@@ -131,7 +131,8 @@ func checkLikeCompiled(t *testing.T, text string, imports []document.Import, fd 
 	serialized, err := s.Serialized()
 	check(t, err)
 	normal := s.Text(true)
-	for name, other := range map[string]string{"the compiler's descriptor": base64.StdEncoding.EncodeToString(data), "our descriptor": serialized, "the normal form": normal} {
+	for name, other := range map[string]string{"the compiler's descriptor": base64.StdEncoding.EncodeToString(data),
+		"our descriptor": serialized, "the normal form": normal} {
 		if got := parse(other, imports...).Text(true); got != normal {
 			gotLines, lines := strings.Split(got, "\n"), strings.Split(normal, "\n")
 			for len(gotLines) > 1 && len(lines) > 1 && gotLines[0] == lines[0] {

@@ -99,7 +99,8 @@ func addNodeLogin(config map[string]string) {
 	})
 	for _, listener := range []string{"listener.name.controller.", "listener.name.internal."} {
 		config[listener+"sasl.enabled.mechanisms"] = "PLAIN"
-		config[listener+"plain.sasl.jaas.config"] = `org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node-secret" user_node="node-secret";`
+		config[listener+"plain.sasl.jaas.config"] = `org.apache.kafka.common.security.plain.PlainLoginModule ` +
+			`required username="node" password="node-secret" user_node="node-secret";`
 	}
 }
 

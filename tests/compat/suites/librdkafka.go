@@ -125,7 +125,8 @@ func (j *job) testRunner(lane int, addr, kafkaPath, number string) (map[string]r
 		return nil, err
 	}
 	src := filepath.Dir(j.program.dir)
-	env := append(os.Environ(), "RDKAFKA_TEST_CONF="+conf, "BROKERS="+addr, "TESTS="+number, "TEST_KAFKA_VERSION="+j.brokerVersion(number), "TEST_CONSUMER_GROUP_PROTOCOL="+j.protocol,
+	env := append(os.Environ(), "RDKAFKA_TEST_CONF="+conf, "BROKERS="+addr, "TESTS="+number,
+		"TEST_KAFKA_VERSION="+j.brokerVersion(number), "TEST_CONSUMER_GROUP_PROTOCOL="+j.protocol,
 		"KAFKA_PATH="+kafkaPath, "LD_LIBRARY_PATH="+filepath.Join(src, "src")+":"+filepath.Join(src, "src-cpp"))
 	log := filepath.Join(j.dir, number+".log")
 	if err := runTestRunner(j.program.dir, log, env); err != nil {

@@ -43,7 +43,8 @@ func main() {
 
 func run() int {
 	var (
-		kind   = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, apache-3.9.2-zk; or one for each broker of a cluster under a controller of Apache Kafka, with commas between")
+		kind = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, "+
+			"apache-3.9.2-zk; or one for each broker of a cluster under a controller of Apache Kafka, with commas between")
 		names  = flag.String("suites", "", "suites to run, parted by commas; all by default: kgo, kafka-go, kafka-python, librdkafka, apache-kafka")
 		match  = flag.String("run", "", "only tests whose name matches this regular expression")
 		listed = flag.Bool("listed", false, "also run the tests that are listed as not able to pass")
@@ -106,7 +107,8 @@ func run() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	r := &runner{cache: cache, kind: kinds[0], kinds: kinds, controller: controller, dir: dir, wanted: wanted, withListed: *listed, short: *short, nodes: *nodes, protocol: *proto}
+	r := &runner{cache: cache, kind: kinds[0], kinds: kinds, controller: controller, dir: dir,
+		wanted: wanted, withListed: *listed, short: *short, nodes: *nodes, protocol: *proto}
 	fmt.Fprintf(os.Stderr, "%s, logs in %s\n", *kind, dir)
 	var outcomes []*outcome
 	for _, s := range selected {

@@ -128,7 +128,8 @@ func TestComparisonNamesTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	var sources []byte
-	for _, pattern := range []string{"../../../brokertest/*_test.go", "../../../internal/node/web/registry/*_test.go", "../../../cmd/barnabas/*_test.go", "*_test.go", "python/*.py", "java/src/test/java/*.java"} {
+	for _, pattern := range []string{"../../../brokertest/*_test.go", "../../../internal/node/web/registry/*_test.go",
+		"../../../cmd/barnabas/*_test.go", "*_test.go", "python/*.py", "java/src/test/java/*.java"} {
 		paths, _ := filepath.Glob(pattern)
 		for _, path := range paths {
 			source, err := os.ReadFile(path)

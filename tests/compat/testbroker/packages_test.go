@@ -106,7 +106,8 @@ func withJar(t *testing.T) []string {
 	tools.Need(t, "javac", "mvn")
 	maven.Lock()
 	t.Cleanup(maven.Unlock)
-	env := []string{"MAVEN_OPTS=-Dmaven.repo.local=" + mavenRepository() + " " + os.Getenv("MAVEN_OPTS"), "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC " + os.Getenv("JAVA_TOOL_OPTIONS")}
+	env := []string{"MAVEN_OPTS=-Dmaven.repo.local=" + mavenRepository() + " " + os.Getenv("MAVEN_OPTS"),
+		"JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC " + os.Getenv("JAVA_TOOL_OPTIONS")}
 	jar.install(t, "Java", filepath.Join(scratch, "java"), env)
 	return env
 }

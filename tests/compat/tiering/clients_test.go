@@ -46,7 +46,8 @@ func TestClientsReadAcrossBorder(t *testing.T) {
 		times = append(times, p.records[i].Timestamp.UnixMilli()-int64(i%2))
 	}
 	// Each reader returns the lines of the records from each time to the end.
-	for name, read := range map[string]func(*testing.T, string, []int64) string{"Java": p.readWithJava, "librdkafka": p.readWithKcat, "franz-go": p.readWithFranzGo} {
+	for name, read := range map[string]func(*testing.T, string, []int64) string{"Java": p.readWithJava,
+		"librdkafka": p.readWithKcat, "franz-go": p.readWithFranzGo} {
 		for _, isolation := range []string{committed, "read_uncommitted"} {
 			t.Run(name+"/"+isolation, func(t *testing.T) {
 				got, want := strings.Split(read(t, isolation, times), "\n"), strings.Split(p.expected(isolation, times), "\n")
@@ -181,7 +182,8 @@ func (p *partition) readWithKcat(t *testing.T, isolation string, times []int64) 
 		if from == beginning {
 			start = "beginning"
 		}
-		out += p.run(t, kcat, "-C", "-e", "-b", p.addr, "-t", topic, "-o", start, "-f", "%o %T %s\n", "-X", "isolation.level="+isolation, "-X", "fetch.wait.max.ms=50")
+		out += p.run(t, kcat, "-C", "-e", "-b", p.addr, "-t", topic, "-o", start, "-f", "%o %T %s\n",
+			"-X", "isolation.level="+isolation, "-X", "fetch.wait.max.ms=50")
 	}
 	return out
 }

@@ -63,7 +63,8 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 		options[i] = peers.BrokerOptions{Dir: filepath.Join(dir, "broker-"+id), Port: ports[i], JVM: slices.Concat(peers.ToolJVM, properties),
 			Env: []string{"KAFKA_OPTS=" + strings.Join(properties, " ")}, Unset: []string{"advertised.listeners", "node.id"},
 			Config: map[string]string{
-				"broker.id": id, "zookeeper.connect": zookeeper.Addr, "zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000", "default.replication.factor": "2", "offsets.topic.replication.factor": "2",
+				"broker.id": id, "zookeeper.connect": zookeeper.Addr, "zookeeper.session.timeout.ms": "6000",
+				"zookeeper.connection.timeout.ms": "60000", "default.replication.factor": "2", "offsets.topic.replication.factor": "2",
 				"listeners":                      fmt.Sprintf("SSL://127.0.0.1:%d,SASL_SSL://%s", ports[i], seeds[i]),
 				"security.inter.broker.protocol": "SSL", "ssl.client.auth": "required", "sasl.enabled.mechanisms": "PLAIN",
 				"ssl.keystore.location": store, "ssl.keystore.password": password, "ssl.key.password": password,
@@ -93,7 +94,8 @@ func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 	roots.AppendCertsFromPEM(ca.Certificate())
 	login := []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(plain.Auth{User: "alice", Pass: "alice-secret"}.AsMechanism())}
 	client, err := kgo.NewClient(append(login, kgo.SeedBrokers(seeds...),
-		kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.RecordDeliveryTimeout(time.Minute), kgo.MetadataMinAge(100*time.Millisecond))...)
+		kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.RecordDeliveryTimeout(time.Minute), kgo.MetadataMinAge(100*time.Millisecond))...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,8 @@ func TestKerberosToZooKeeper(t *testing.T) {
 	shell := exec.Command("java", slices.Concat(peers.ToolJVM, ours, []string{"-cp", classPath, "org.apache.zookeeper.ZooKeeperMain", "-server", connect})...)
 	shell.Stdin = strings.NewReader("getAcl /kafka/brokers/topics\ngetAcl /kafka/config/users\nls /kafka/brokers/ids\nquit\n")
 	out, err := shell.CombinedOutput()
-	if text := string(out); err != nil || strings.Count(text, "'sasl,'kafka\n") != 2 || strings.Count(text, "'world,'anyone\n: r\n") != 1 || !strings.Contains(text, "[1, 2]") {
+	if text := string(out); err != nil || strings.Count(text, "'sasl,'kafka\n") != 2 ||
+		strings.Count(text, "'world,'anyone\n: r\n") != 1 || !strings.Contains(text, "[1, 2]") {
 		t.Errorf("the znodes are not protected, or a broker is missing, %v:\n%s", err, out)
 	}
 	if err := apache.Close(); err != nil {

@@ -52,7 +52,8 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	m.start(2, peers.Apache39OverZK, true)
 	addresses := []string{c.Brokers[1].Addr, c.Brokers[2].Addr}
 	mixed.WaitForBrokers(t, 2, addresses)
-	c.Client, err = kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond),
+	c.Client, err = kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.RecordDeliveryTimeout(2*time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +123,8 @@ func (m *migration) launch(id int32, kind peers.Kind, overZooKeeper bool) error 
 	config := map[string]string{"offsets.topic.replication.factor": "2", "auto.leader.rebalance.enable": "false", "super.users": "User:ANONYMOUS",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 	if overZooKeeper {
-		maps.Copy(config, map[string]string{"zookeeper.connect": m.zooKeeperAddr + "/kafka", "zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000",
+		maps.Copy(config, map[string]string{"zookeeper.connect": m.zooKeeperAddr + "/kafka",
+			"zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000",
 			"broker.id": fmt.Sprint(id), "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "password.encoder.secret": "secret"})
 	} else {
 		maps.Copy(config, peers.CombinedNode(int(id), m.ports))
@@ -186,14 +188,17 @@ func (m *migration) createMetadata() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Admin.CreateACLs(ctx, kadm.NewACLs().Topics("orders").Allow("User:anna").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternPrefixed)); err != nil {
+	if _, err := c.Admin.CreateACLs(ctx,
+		kadm.NewACLs().Topics("orders").Allow("User:anna").AllowHosts("*").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternPrefixed)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "anna", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}}); err != nil {
+	if _, err := c.Admin.AlterUserSCRAMs(ctx, nil,
+		[]kadm.UpsertSCRAM{{User: "anna", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: kadm.StringPtr("anna")}, {Type: "client-id"}},
-		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}}); err != nil {
+	if _, err := c.Admin.AlterClientQuotas(ctx,
+		[]kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: kadm.StringPtr("anna")}, {Type: "client-id"}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "log.cleaner.threads", Value: kadm.StringPtr("2")}}); err != nil {

@@ -48,8 +48,10 @@ func startCluster(t *testing.T, config map[string]string, kinds ...peers.Kind) *
 	var addresses []string
 	for i, kind := range kinds {
 		id := int32(i + 1)
-		settings := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000", "broker.id": fmt.Sprint(id),
-			"node.id": fmt.Sprint(id), "offsets.topic.replication.factor": fmt.Sprint(min(3, len(kinds))), "auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000"}
+		settings := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000",
+			"zookeeper.connection.timeout.ms": "60000", "broker.id": fmt.Sprint(id),
+			"node.id": fmt.Sprint(id), "offsets.topic.replication.factor": fmt.Sprint(min(3, len(kinds))),
+			"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000"}
 		if !kind.IsApache() {
 			settings["barnabas.admin.listener"] = ""
 		}
@@ -81,7 +83,8 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 	// A topic that is deleted and created again is another one.
 	for range 2 {
 		c.CreateTopic("temporary", []int32{2, 1}, []int32{3, 2})
-		err := c.Client.ProduceSync(context.Background(), &kgo.Record{Topic: "temporary", Value: []byte("v")}, &kgo.Record{Topic: "temporary", Partition: 1, Value: []byte("v")}).FirstErr()
+		err := c.Client.ProduceSync(context.Background(), &kgo.Record{Topic: "temporary", Value: []byte("v")},
+			&kgo.Record{Topic: "temporary", Partition: 1, Value: []byte("v")}).FirstErr()
 		if err != nil {
 			t.Fatal(err, c.Logs())
 		}
@@ -323,7 +326,8 @@ func TestTransactionsWithKafka28(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for i := range 6 {
-		producer, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr, c.Brokers[2].Addr), kgo.TransactionalID(fmt.Sprint("tx-", i)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		producer, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[1].Addr, c.Brokers[2].Addr),
+			kgo.TransactionalID(fmt.Sprint("tx-", i)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,13 +17,15 @@ import (
 // in-sync replicas: the others have to copy from it before it can load them.
 func TestBrokersStartAfterAllWereKilled(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, map[string]string{"transaction.state.log.replication.factor": "3", "transaction.state.log.min.isr": "2", "transaction.state.log.num.partitions": "3"},
+	c := startCluster(t, map[string]string{"transaction.state.log.replication.factor": "3",
+		"transaction.state.log.min.isr": "2", "transaction.state.log.num.partitions": "3"},
 		peers.Barnabas, peers.Barnabas, peers.Barnabas)
 	c.CreateTopic("orders", []int32{1, 2, 3})
 	commit := func(id int) error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		client, err := kgo.NewClient(kgo.SeedBrokers(c.Client.OptValue(kgo.SeedBrokers).([]string)...), kgo.TransactionalID(fmt.Sprint("tx-", id)), kgo.DefaultProduceTopic("orders"))
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.Client.OptValue(kgo.SeedBrokers).([]string)...),
+			kgo.TransactionalID(fmt.Sprint("tx-", id)), kgo.DefaultProduceTopic("orders"))
 		if err != nil {
 			return err
 		}

@@ -48,8 +48,10 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 	}{
 		{peers.Apache39OverZK, map[string]string{"password.encoder.secret": "first"}, "adminplain", "anna", ""},
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "first"}, "anna", "bob", ""},
-		{peers.Barnabas, map[string]string{"password.encoder.secret": "second", "password.encoder.old.secret": "first", "password.encoder.cipher.algorithm": "AES/GCM/NoPadding",
-			"password.encoder.keyfactory.algorithm": "PBKDF2WithHmacSHA256", "password.encoder.key.length": "256", "password.encoder.iterations": "2000"}, "bob", "", ""},
+		{peers.Barnabas, map[string]string{"password.encoder.secret": "second", "password.encoder.old.secret": "first",
+			"password.encoder.cipher.algorithm":     "AES/GCM/NoPadding",
+			"password.encoder.keyfactory.algorithm": "PBKDF2WithHmacSHA256", "password.encoder.key.length": "256",
+			"password.encoder.iterations": "2000"}, "bob", "", ""},
 		{peers.Apache39OverZK, map[string]string{"password.encoder.secret": "second", "password.encoder.cipher.algorithm": "AES/GCM/NoPadding"}, "bob", "carol", ""},
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "second"}, "carol", "dave", "2.8.2"},
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "second"}, "dave", "erin", "3.9.2"},
@@ -58,7 +60,8 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 	}
 	for i, step := range steps {
 		what := fmt.Sprintf("step %d, %s", i+1, step.kind)
-		config := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000", "broker.id": "1"}
+		config := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000",
+			"zookeeper.connection.timeout.ms": "60000", "broker.id": "1"}
 		if !step.kind.IsApache() {
 			config["barnabas.admin.listener"] = ""
 		}
@@ -83,13 +86,15 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			cluster, err := admin(user, time.Second).BrokerMetadata(context.Background())
 			return err == nil && len(cluster.Brokers) > 0 // Apache's broker responds before it knows of itself
 		}
-		testkit.Eventually(t, "the login of "+step.knows+" ("+what+")", func() bool { return isKnown(step.knows) }, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
+		testkit.Eventually(t, "the login of "+step.knows+" ("+what+")", func() bool { return isKnown(step.knows) },
+			testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 		if step.knows != "adminplain" && isKnown("adminplain") {
 			t.Errorf("%s: the password of the file is still in force", what)
 		}
 		value := fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="of-%[1]s";`, step.isToKnow)
 		if step.isToKnow != "" && step.tool == "" {
-			results, err := admin(step.knows, time.Minute).AlterBrokerConfigs(context.Background(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: key, Value: &value}}, 1)
+			results, err := admin(step.knows, time.Minute).AlterBrokerConfigs(context.Background(),
+				[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: key, Value: &value}}, 1)
 			if err != nil || results[0].Err != nil {
 				t.Fatal(what, err, results)
 			}
@@ -102,14 +107,16 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			out, err := exec.Command("java", slices.Concat(peers.ToolJVM, []string{"-cp", filepath.Join(jars, "*"), "kafka.admin.ConfigCommand", "--zookeeper", zookeeper.Addr + "/kafka",
-				"--alter", "--entity-type", "brokers", "--entity-name", "1", "--add-config", key + "=[" + value + "],password.encoder.secret=second"})...).CombinedOutput()
+			out, err := exec.Command("java", slices.Concat(peers.ToolJVM,
+				[]string{"-cp", filepath.Join(jars, "*"), "kafka.admin.ConfigCommand", "--zookeeper", zookeeper.Addr + "/kafka",
+					"--alter", "--entity-type", "brokers", "--entity-name", "1", "--add-config", key + "=[" + value + "],password.encoder.secret=second"})...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
 		}
 		log, err := os.ReadFile(broker.LogPath)
-		if isIgnored := strings.Contains(string(log), "a password in ZooKeeper is ignored"); err != nil || isIgnored != (step.config["password.encoder.secret"] == "wrong") {
+		if isIgnored := strings.Contains(string(log), "a password in ZooKeeper is ignored"); err != nil ||
+			isIgnored != (step.config["password.encoder.secret"] == "wrong") {
 			t.Errorf("%s: the log has %v\n%s", what, err, log)
 		}
 	}
@@ -132,7 +139,8 @@ func TestControllerUsesItsChangedPassword(t *testing.T) {
 	defer zookeeper.Close()
 	const key = "listener.name.plaintext.plain.sasl.jaas.config"
 	login := func(password string) string {
-		return strings.ReplaceAll(`org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="PASSWORD" user_node="PASSWORD";`, "PASSWORD", password)
+		return strings.ReplaceAll(`org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="PASSWORD" user_node="PASSWORD";`,
+			"PASSWORD", password)
 	}
 	var brokers []*peers.Broker
 	var addresses []string
@@ -160,7 +168,8 @@ func TestControllerUsesItsChangedPassword(t *testing.T) {
 		return kadm.NewClient(client)
 	}
 	changed := login("changed")
-	if results, err := connect("at-first").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &changed}}, 1, 2); err != nil || results[0].Err != nil || results[1].Err != nil {
+	if results, err := connect("at-first").AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &changed}},
+		1, 2); err != nil || results[0].Err != nil || results[1].Err != nil {
 		t.Fatal(err, results)
 	}
 	connect("changed")

@@ -86,7 +86,8 @@ func TestTLSAndPasswordToZooKeeper(t *testing.T) {
 	properties := []string{"-Dzookeeper.client.secure=true", "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
 		"-Dzookeeper.ssl.keyStore.location=" + filepath.Join(dir, "broker.pem"), "-Dzookeeper.ssl.keyStore.type=PEM",
 		"-Dzookeeper.ssl.trustStore.location=" + authority, "-Dzookeeper.ssl.trustStore.type=PEM", strings.TrimPrefix(options.Env[0], "KAFKA_OPTS=")}
-	shell := exec.Command("java", slices.Concat(peers.ToolJVM, properties, []string{"-cp", classPath, "org.apache.zookeeper.ZooKeeperMain", "-server", zookeeper.Addr})...)
+	shell := exec.Command("java", slices.Concat(peers.ToolJVM, properties,
+		[]string{"-cp", classPath, "org.apache.zookeeper.ZooKeeperMain", "-server", zookeeper.Addr})...)
 	shell.Stdin = strings.NewReader("getAcl /kafka/brokers/topics\ngetAcl /kafka/config/users\nquit\n")
 	out, err := shell.CombinedOutput()
 	if text := string(out); err != nil || strings.Count(text, "'sasl,'kafka") != 2 || strings.Count(text, "'world,'anyone\n: r\n") != 1 {

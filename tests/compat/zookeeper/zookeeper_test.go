@@ -59,8 +59,10 @@ func TestBrokerOnZooKeeperWithApacheTools(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer broker.Close()
-	tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", broker.Addr, "--create", "--topic", "orders", "--partitions", "2", "--config", "retention.ms=86400000")
-	tool("kafka.admin.ConfigCommand", "--zookeeper", connect, "--alter", "--entity-type", "users", "--entity-name", "bob", "--add-config", "SCRAM-SHA-256=[password=bob-secret]")
+	tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", broker.Addr,
+		"--create", "--topic", "orders", "--partitions", "2", "--config", "retention.ms=86400000")
+	tool("kafka.admin.ConfigCommand", "--zookeeper", connect,
+		"--alter", "--entity-type", "users", "--entity-name", "bob", "--add-config", "SCRAM-SHA-256=[password=bob-secret]")
 	produce := exec.Command("kcat", "-b", broker.Addr, "-t", "orders", "-P", "-p", "1")
 	produce.Stdin = strings.NewReader("first order\n")
 	if out, err := produce.CombinedOutput(); err != nil {
@@ -91,7 +93,8 @@ func TestBrokerOnZooKeeperWithApacheTools(t *testing.T) {
 		out, err := readAsBob()
 		return err == nil && out == "first order\n"
 	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
-	if out := tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", broker.Addr, "--describe", "--topic", "orders"); !strings.Contains(out, "retention.ms=86400000") {
+	if out := tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", broker.Addr,
+		"--describe", "--topic", "orders"); !strings.Contains(out, "retention.ms=86400000") {
 		t.Errorf("the topic's settings are not there: %s", out)
 	}
 	log, err := os.ReadFile(broker.LogPath)

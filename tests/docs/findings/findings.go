@@ -23,7 +23,8 @@ const listName = "README.md"
 const intro = `# Findings
 
 Each script shows that other software does something surprising with valid input, without Barnabas. None of it is a bug of Barnabas.
-Run one by its name, such as ` + "`findings/kafka/kcat-waits-for-a-full-buffer.sh`" + `. It installs fixed versions in a temporary folder and removes them at the end.
+Run one by its name, such as ` + "`findings/kafka/kcat-waits-for-a-full-buffer.sh`" +
+	`. It installs fixed versions in a temporary folder and removes them at the end.
 It exits with 0 if the software still behaves so. If not, it fails and says that this has changed.
 The comment at the start of a script has the details, the tools that it needs, and often a way to avoid the surprise.
 The tables are made of these comments by ` + "`go run ./tests/docs/findings`" + `.

@@ -149,7 +149,8 @@ func (t *tester) plain(all []block) (noticed, err error) {
 	// The earlier program cannot run the hooks, which generate Secrets. The next upgrade leaves this one as it is. Brokers and jobs
 	// reject the setting from secretConfig if they lack its file.
 	all[0].script = "kubectl create secret generic barnabas-cluster --from-literal=secret=$(openssl rand -hex 32) --from-literal=partitions=2\n" +
-		all[0].script + ` --no-hooks --set clusterSecretName=barnabas-cluster --set-json 'secretConfig={"num.partitions": {"name": "barnabas-cluster", "key": "partitions"}}'`
+		all[0].script + ` --no-hooks --set clusterSecretName=barnabas-cluster --set-json 'secretConfig={"num.partitions": ` +
+		`{"name": "barnabas-cluster", "key": "partitions"}}'`
 	for _, b := range all[:installing] {
 		if err := t.run(b.script, t.earlier); err != nil {
 			return nil, err

@@ -62,7 +62,8 @@ until ! has_restorable_topic && grep '^TOPIC' plan; do [ $SECONDS -lt 900 ]; sle
 // restore installs the example values, and reads a deleted topic in a drill. Then all volumes and the generated Secrets are lost. The
 // records before the bound in the log must come back. A later loss of the first volume must not restore again.
 func (t *tester) restore(page string) error {
-	page = strings.NewReplacer("-f production.yaml", "-f production.yaml -f node.yaml", "restore.before=2026-12-28T14:30:00Z", "restore.before=$before").Replace(page)
+	page = strings.NewReplacer("-f production.yaml", "-f production.yaml -f node.yaml",
+		"restore.before=2026-12-28T14:30:00Z", "restore.before=$before").Replace(page)
 	drill, restore := blocks(page, "sh drill"), blocks(page, "sh restore")
 	return t.run(functions+startStore+joined(blocks(page, "sh production"))+logInAsAdmin+exampleChecks+
 		joined(blocks(page, "sh tiered"))+deleteTopic+drill[0].script+`

@@ -66,7 +66,8 @@ func run(bootstrap, properties string) error {
 		return err
 	}
 	defer client.Close()
-	if _, err := kadm.NewClient(client).CreateTopic(context.Background(), loadPartitions, 3, nil, loadTopic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+	if _, err := kadm.NewClient(client).CreateTopic(context.Background(), loadPartitions, 3,
+		nil, loadTopic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
 	}
 	for p := range int32(loadPartitions) { // the creation of the topic is no step

@@ -115,7 +115,8 @@ func run(from string, secure bool) (err error) {
 	}
 
 	// The script is the first process of its namespace, so all others end with it.
-	cmd := exec.Command("unshare", append([]string{"--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "machines.sh", earlier, program}, steps...)...)
+	cmd := exec.Command("unshare",
+		append([]string{"--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "machines.sh", earlier, program}, steps...)...)
 	var output bytes.Buffer
 	cmd.Dir, cmd.Stdout, cmd.SysProcAttr = dir, io.MultiWriter(os.Stdout, &output), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = cmd.Stdout

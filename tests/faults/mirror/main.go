@@ -81,7 +81,8 @@ func (h *harness) run(duration time.Duration, only string) error {
 	}
 	h.source, h.target = new(site), new(site)
 	for name, s := range map[string]*site{"a": h.source, "b": h.target} {
-		o := cluster.Options{Dir: filepath.Join(h.dir, name), Kinds: []peers.Kind{peers.Barnabas}, Brokers: 3, Controllers: 1, ControllerKind: peers.Barnabas, Disks: 1,
+		o := cluster.Options{Dir: filepath.Join(h.dir, name), Kinds: []peers.Kind{peers.Barnabas},
+			Brokers: 3, Controllers: 1, ControllerKind: peers.Barnabas, Disks: 1,
 			FileSystems: h.cutsPower,
 			Config:      map[string]string{"broker.session.timeout.ms": "4000", "broker.heartbeat.interval.ms": "500", "auto.create.topics.enable": "false"}}
 		if err := os.Mkdir(o.Dir, 0o755); err != nil {

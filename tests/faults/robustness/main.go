@@ -145,7 +145,8 @@ func run(kind peers.Kind, dir string, connections, tenth int, wanted *regexp.Reg
 	time.Sleep(2 * time.Second)
 	alone := by.take()
 	fmt.Printf("%s; a bystander alone: p50 %v, p99 %v, of %d produce requests\n\n", kind, alone.quantile(0.5), alone.quantile(0.99), len(alone))
-	fmt.Printf("%-40s %6s %10s %10s %10s %9s %7s %7s %7s %7s %9s %9s\n", "clients", "count", "before MB", "during MB", "after MB", "KiB each", "files", "after", "gorout.", "after", "p50", "p99")
+	fmt.Printf("%-40s %6s %10s %10s %10s %9s %7s %7s %7s %7s %9s %9s\n", "clients", "count", "before MB",
+		"during MB", "after MB", "KiB each", "files", "after", "gorout.", "after", "p50", "p99")
 	passed := 0
 	for _, s := range scenarios(connections, tenth) {
 		if !wanted.MatchString(s.name) {

@@ -55,7 +55,8 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "one of: random bytes, slow bytes, large frames, all of it")
 	flag.Float64Var(&o.keep, "keep", 0.8, "the part of their throughput that clients must keep")
 	flag.Float64Var(&o.memoryMB, "memory", 128, "how many MB the broker may grow by")
-	clients := flag.String("unauthenticated", "", "run the unauthenticated clients, as this program does itself: what they send, and the addresses of the listeners without and with TLS")
+	clients := flag.String("unauthenticated", "",
+		"run the unauthenticated clients, as this program does itself: what they send, and the addresses of the listeners without and with TLS")
 	flag.Parse()
 	if *clients != "" {
 		if err := runUnauthenticatedClients(strings.Split(*clients, ","), o); err != nil {
@@ -141,7 +142,8 @@ func run(o options, dir string) error {
 	defer load.stop()
 	time.Sleep(3 * time.Second) // to warm up
 	fmt.Printf("%s; %d clients that have logged in, half of them over TLS, each produce one record of 1 KiB after the other.\n", o.broker, o.clients)
-	fmt.Printf("%d unauthenticated clients from ten addresses, half of them at the TLS listener, open at most %d connections per second, when nothing else needs a CPU.\n\n", o.connections, o.rate)
+	fmt.Printf("%d unauthenticated clients from ten addresses, half of them at the TLS listener, "+
+		"open at most %d connections per second, when nothing else needs a CPU.\n\n", o.connections, o.rate)
 	line := "%-14s %8s %8s %8s %6s %8s %8s %9s %9s %8s %8s %9s %8s %8s %8s\n"
 	fmt.Printf(line, "they send", "req/s", "req/s", "req/s", "kept", "µs/req", "µs/req", "p99", "p99", "RSS MB", "RSS MB", "clients", "opened", "broker", "their")
 	fmt.Printf(line, "", "before", "during", "after", "", "before", "during", "before", "during", "before", "highest", "held open", "a second", "CPU", "CPU")
@@ -164,13 +166,15 @@ func run(o options, dir string) error {
 		slices.SortFunc(rounds, func(x, y round) int { return cmp.Compare(x.kept(), y.kept()) })
 		r := &rounds[len(rounds)/2]
 		fmt.Printf(line, what, whole(r.alone.perSecond()), whole(r.during.perSecond()), whole(r.after.perSecond()), whole(100*r.kept())+"%",
-			tenth(r.costAlone), tenth(r.cost), r.alone.quantile(0.99).String(), r.during.quantile(0.99).String(), tenth(r.memory), tenth(r.highest), strconv.Itoa(r.held), whole(r.opened),
+			tenth(r.costAlone), tenth(r.cost), r.alone.quantile(0.99).String(), r.during.quantile(0.99).String(),
+			tenth(r.memory), tenth(r.highest), strconv.Itoa(r.held), whole(r.opened),
 			fmt.Sprintf("%.2f", r.cpu), fmt.Sprintf("%.2f", r.theirs))
 		if r.kept() < o.keep {
 			failed += fmt.Sprintf("%s: the clients kept %.0f%% of their throughput; ", what, 100*r.kept())
 		}
 	}
-	fmt.Printf("\ntargets: kept at least %.0f%%; RSS during at most %.0f MB above before; no request of a client fails; no descriptor is left\n", 100*o.keep, o.memoryMB)
+	fmt.Printf("\ntargets: kept at least %.0f%%; RSS during at most %.0f MB above before; no request of a client fails; no descriptor is left\n",
+		100*o.keep, o.memoryMB)
 	if failed != "" && !t.Kind.IsApache() {
 		return fmt.Errorf("%s", failed)
 	}

@@ -242,7 +242,8 @@ func (a *randomApplication) application() *Application {
 			stored = append(stored, StoredTask{t, p.offsets[i]})
 		}
 		for i := range p.active {
-			app.Threads = append(app.Threads, Thread{Process: int32(n), Active: numbers(p.active[i], app.Starts, all), Standby: numbers(p.standby[i], app.Starts, all), Stored: stored})
+			app.Threads = append(app.Threads,
+				Thread{Process: int32(n), Active: numbers(p.active[i], app.Starts, all), Standby: numbers(p.standby[i], app.Starts, all), Stored: stored})
 		}
 	}
 	return app

@@ -13,7 +13,8 @@ import (
 // DeletionFilters returns the filters for the ACLs that the flags select for deletion.
 func (o *Options) DeletionFilters() ([]acl.Filter, error) {
 	if len(o.AllowPrincipals)+len(o.DenyPrincipals) == 0 && (len(o.operations)+len(o.AllowHosts)+len(o.DenyHosts) > 0 || o.Producer || o.Consumer) {
-		return nil, cmdline.Usagef("--operation, --allow-host, --deny-host, --producer and --consumer need --allow-principal or --deny-principal: otherwise all ACLs would be deleted")
+		return nil, cmdline.Usagef("--operation, --allow-host, --deny-host, " +
+			"--producer and --consumer need --allow-principal or --deny-principal: otherwise all ACLs would be deleted")
 	}
 	if len(o.Principals) > 0 {
 		if len(o.AllowPrincipals)+len(o.DenyPrincipals) > 0 || o.Producer || o.Consumer {
@@ -184,7 +185,8 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 	}
 	patterns := o.patterns(p)
 	if len(patterns) == 0 {
-		return nil, &cmdline.UsageError{Message: "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>"}
+		return nil, &cmdline.UsageError{Message: "You must provide at least one resource: " +
+			"--topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>"}
 	}
 	var groups []Group
 	add := func(pattern Pattern, operations ...acl.Operation) error {
@@ -286,7 +288,8 @@ type Group struct {
 // normalize sorts the ACLs, removes duplicates, and rejects operations that do not apply to the resource type.
 func (g *Group) normalize() error {
 	slices.SortFunc(g.Entries, func(a, b acl.Binding) int {
-		return cmp.Or(cmp.Compare(b.Permission, a.Permission), strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), strings.Compare(a.Host, b.Host))
+		return cmp.Or(cmp.Compare(b.Permission, a.Permission), strings.Compare(a.Principal, b.Principal),
+			cmp.Compare(a.Operation, b.Operation), strings.Compare(a.Host, b.Host))
 	})
 	g.Entries = slices.Compact(g.Entries)
 	supported := g.Pattern.Kind.Operations()

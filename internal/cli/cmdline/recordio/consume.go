@@ -253,7 +253,8 @@ func (c *consumer) poll() error {
 			asked = time.Now()
 		case idle > 0 && time.Since(asked) >= idle:
 			if o.Max >= 0 && !o.Exit {
-				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired", ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
+				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired",
+					ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
 			}
 			return nil
 		}

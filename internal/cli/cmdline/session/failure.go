@@ -176,17 +176,21 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 	case errors.As(err, &code):
 		return describeErrorCode(code) + " (" + code.Message + ")", AdviceForCode(code)
 	case errors.As(err, &dns):
-		return "the host name " + dns.Name + " is not known", "If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
+		return "the host name " + dns.Name + " is not known",
+			"If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
 	case errors.Is(err, platform.ErrConnectionRefused):
 		return "nothing is listening on " + addressFromError(err, e.Bootstrap), elsewhere
 	case errors.As(err, &authority):
-		return "the broker's certificate is not signed by an authority that this client trusts", "ssl.truststore.location names the authority's certificate (PEM, PKCS12 or JKS) in the client's properties (--command-config)."
+		return "the broker's certificate is not signed by an authority that this client trusts",
+			"ssl.truststore.location names the authority's certificate (PEM, PKCS12 or JKS) in the client's properties (--command-config)."
 	case errors.As(err, &hostname):
-		return "the broker's certificate is for another host: " + hostname.Error(), "Connect with a name that is in its certificate, or give it a certificate with this name (barnabas cert server)."
+		return "the broker's certificate is for another host: " + hostname.Error(),
+			"Connect with a name that is in its certificate, or give it a certificate with this name (barnabas cert server)."
 	case errors.As(err, &invalid):
 		return "the broker's certificate is invalid: " + invalid.Error(), ""
 	case errors.As(err, &op) && op.Op == "remote error":
-		return "the broker refused the TLS connection: " + op.Err.Error(), e.probeProtocolMismatch("A listener with ssl.client.auth=required needs a client certificate that it trusts: ssl.keystore.location.")
+		return "the broker refused the TLS connection: " + op.Err.Error(),
+			e.probeProtocolMismatch("A listener with ssl.client.auth=required needs a client certificate that it trusts: ssl.keystore.location.")
 	case errors.Is(err, io.EOF), errors.Is(err, platform.ErrConnectionReset), errors.Is(err, platform.ErrBrokenPipe), errors.As(err, &record):
 		return "the broker at " + e.Bootstrap + " closed the connection", e.probeProtocolMismatch("It may not be a Kafka listener; check the broker's log.")
 	case errors.Is(err, context.DeadlineExceeded):

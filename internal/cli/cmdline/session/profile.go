@@ -97,7 +97,8 @@ func (e *Env) checkDefaultAddress() error {
 	if err != nil || len(names) == 0 {
 		return WrapFailure(err, "cannot list the profiles")
 	}
-	return &Failure{What: "cannot determine which cluster is meant", Why: "the command names no address, and uses none of the profiles " + strings.Join(names, ", "),
+	return &Failure{What: "cannot determine which cluster is meant",
+		Why:    "the command names no address, and uses none of the profiles " + strings.Join(names, ", "),
 		Advice: "Name it with --profile or --bootstrap-server, or choose one with `barnabas profile use`."}
 }
 

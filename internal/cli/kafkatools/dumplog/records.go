@@ -110,7 +110,8 @@ func (o *dumper) dumpProducerSnapshot(file string) error {
 			p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, transaction, p.Timestamp)
 		if p.LastOffset >= 0 {
 			first := (p.LastSequence - p.OffsetDelta) & math.MaxInt32 // sequence numbers wrap around to 0
-			fmt.Fprintf(o.out, " firstSequence: %d lastSequence: %d lastOffset: %d offsetDelta: %d timestamp: %d", first, p.LastSequence, p.LastOffset, p.OffsetDelta, p.Timestamp)
+			fmt.Fprintf(o.out, " firstSequence: %d lastSequence: %d lastOffset: %d offsetDelta: %d timestamp: %d",
+				first, p.LastSequence, p.LastOffset, p.OffsetDelta, p.Timestamp)
 		}
 		fmt.Fprintln(o.out)
 	}
@@ -125,7 +126,8 @@ func (o *dumper) dumpTxnIndex(file string) error {
 	}
 	aborted, err := log.ParseTxnIndex(content)
 	for _, t := range aborted {
-		fmt.Fprintf(o.out, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n", t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
+		fmt.Fprintf(o.out, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n",
+			t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
 	}
 	if err != nil {
 		return &ReadError{File: file, Reason: err.Error()}

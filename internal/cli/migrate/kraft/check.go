@@ -52,7 +52,8 @@ func (m *Migration) CheckBroker(id int32, o StepOptions) Verdict {
 	if o.EmptyDisk {
 		v.Reasons = m.soleInSyncPartitions(id).AppendLine(v.Reasons, "an empty disk would lose the only replica that is in sync")
 		if topic := m.findUnlistedTopic(n); topic != "" {
-			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
+			v.Reasons = append(v.Reasons,
+				fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
 	outage := ops.CheckRestart(m.State, id).Outage

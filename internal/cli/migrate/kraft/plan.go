@@ -116,7 +116,8 @@ func (m *Migration) addRemainingSteps(p *Plan, apache []int32, lost []string) {
 	}
 	apache = slices.DeleteFunc(slices.Clone(apache), func(id int32) bool { return m.Quorum.Role(id) != "" })
 	for _, id := range apache {
-		p.Steps = append(p.Steps, fmt.Sprintf("%d. barnabas migrate check %d, then stop Apache Kafka there and start Barnabas on its data. This can be undone.", len(p.Steps)+1, id))
+		p.Steps = append(p.Steps,
+			fmt.Sprintf("%d. barnabas migrate check %d, then stop Apache Kafka there and start Barnabas on its data. This can be undone.", len(p.Steps)+1, id))
 	}
 	p.Steps = append(p.Steps, fmt.Sprintf("%d. If the controllers are still Apache Kafka's: barnabas migrate check controllers, then replace them all at once. "+
 		"This is optional, and cannot be undone.", len(p.Steps)+1))
@@ -255,7 +256,8 @@ func abbreviateTopicList(names []string) string {
 func (n *Node) joinObstacles() []string {
 	lines := settingObstacles(n.Settings)
 	for _, name := range n.NotInFile {
-		lines = append(lines, name+" was changed while the broker ran, and Barnabas would use the old value: write the new one to server.properties, and restart the broker")
+		lines = append(lines,
+			name+" was changed while the broker ran, and Barnabas would use the old value: write the new one to server.properties, and restart the broker")
 	}
 	if _, set := n.Settings["barnabas.cluster.secret"]; set {
 		lines = append(lines, "barnabas.cluster.secret: Apache Kafka's nodes cannot prove it, so it must not be set in a mixed cluster")

@@ -151,7 +151,8 @@ func ineffectiveTopicKeys(ctx context.Context, client kmsg.Requestor, s *ops.Sta
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, p := range s.Partitions {
 		if p.Partition == 0 {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Topic, ConfigNames: keys})
+			req.Resources = append(req.Resources,
+				kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Topic, ConfigNames: keys})
 		}
 	}
 	topics := map[string][]string{}

@@ -27,7 +27,8 @@ func TestBrowserInAnOutage(t *testing.T) {
 	}
 	p := visitor(t, brokers[0])
 	p.get("/brokers/all/settings")
-	p.post("/brokers/all/settings", "set", "barnabas.tenant.rules=shop. max.topics=20 max.partitions=10 max.stored.bytes=500GB min.replicas=3, east. max.retention.ms=30d")
+	p.post("/brokers/all/settings", "set",
+		"barnabas.tenant.rules=shop. max.topics=20 max.partitions=10 max.stored.bytes=500GB min.replicas=3, east. max.retention.ms=30d")
 	p.until("/mirrors", `<span class="chip good">mirroring</span>`)
 	p.until("/tenants", "9 of 10")
 

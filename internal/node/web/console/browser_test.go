@@ -21,7 +21,8 @@ import (
 func TestBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	issuer := startProvider(t, httptest.NewServer)
-	b := brokertest.Start(t, secured(append(issuer.settings(t), "num.partitions=3", "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.console.history.interval.ms=1000")...)...)
+	b := brokertest.Start(t, secured(append(issuer.settings(t),
+		"num.partitions=3", "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.console.history.interval.ms=1000")...)...)
 	c := data(t, b)
 
 	alice := browser.open(address(b))
@@ -139,7 +140,8 @@ func useSchemasAndQuotas(t *testing.T, b *brokertest.Broker, alice *tab) {
 	alice.wants("BACKWARD", `"name": "Payment"`)
 	alice.picture("schema")
 	alice.leave(`document.querySelector('a[href^="/schemas/register"]').click()`)
-	alice.run(`{const f = document.querySelector('textarea'); f.value = f.value.replace('"fields": [', '"fields": [{"name": "currency", "type": "string", "default": "EUR"},')}; 0`)
+	alice.run(`{const f = document.querySelector('textarea'); f.value = f.value.replace('"fields": ` +
+		`[', '"fields": [{"name": "currency", "type": "string", "default": "EUR"},')}; 0`)
 	alice.picture("register")
 	alice.send("/schemas/register")
 	alice.leave(`document.querySelector('a[href^="/schema/compare"]').click()`)
@@ -213,7 +215,8 @@ func grantDeniedPermissions(t *testing.T, b *brokertest.Broker, alice, carol *ta
 	carol.wants("User:carol")
 	pages := []string{"/", "/topics", "/groups", "/security", "/security/denials", "/security/explain?principal=User:erik&name=x", "/security/new-user",
 		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", inspect.Broker(b).NodeID),
-		"/topics?sort=-size", "/topics?sort=-rate", "/groups?sort=-lag", "/schemas", "/schema?subject=payments-value", "/quotas", "/reassignments", "/security/principal?name=User:billing"}
+		"/topics?sort=-size", "/topics?sort=-rate", "/groups?sort=-lag", "/schemas", "/schema?subject=payments-value",
+		"/quotas", "/reassignments", "/security/principal?name=User:billing"}
 	for _, path := range pages {
 		carol.visit(path)
 		if text := carol.text(); contains(text, "orders", "billing", "User:alice", "SASL_PLAINTEXT", "Fullest disk", "cents", "Avro", "byte_rate") {
@@ -262,7 +265,8 @@ func checkPhoneLayout(t *testing.T, alice *tab) {
 		if cut := alice.run("[...document.querySelectorAll('.table')].filter(t => t.scrollWidth > t.clientWidth).length"); cut != "0" {
 			t.Errorf("%s has %s tables that are cut on a phone", path, cut)
 		}
-		if bare := alice.run("[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].filter(f => !f.labels.length && !f.ariaLabel).length"); bare != "0" {
+		if bare := alice.run("[...document.querySelectorAll('input:not([type=hidden]), select, " +
+			"textarea')].filter(f => !f.labels.length && !f.ariaLabel).length"); bare != "0" {
 			t.Errorf("%s has %s fields without a label", path, bare)
 		}
 		alice.picture(fmt.Sprint("phone-", n))
@@ -290,7 +294,8 @@ func data(t *testing.T, b *brokertest.Broker) *kgo.Client {
 func order(n int) *kgo.Record {
 	random, items, id := rand.New(rand.NewPCG(1, uint64(n))), []string{"green tea", "teapot", "cups", "honey"}, fmt.Sprintf("order-%d", 1000+n)
 	return &kgo.Record{Topic: "orders", Key: []byte(id), Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("shop")}},
-		Value: fmt.Appendf(nil, `{"id":"%s","item":"%s","count":%d,"price":%d.%02d}`, id, items[random.IntN(len(items))], 1+random.IntN(5), 3+random.IntN(40), random.IntN(100))}
+		Value: fmt.Appendf(nil, `{"id":"%s","item":"%s","count":%d,"price":%d.%02d}`, id,
+			items[random.IntN(len(items))], 1+random.IntN(5), 3+random.IntN(40), random.IntN(100))}
 }
 
 // commit commits the same offset in all partitions of the orders.

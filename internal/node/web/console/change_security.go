@@ -22,7 +22,8 @@ func deleteACLLink(b *acl.Binding) string {
 
 func (v *pageRequest) deleteACL() error {
 	q := v.r.URL.Query()
-	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")), Permission: acl.ParsePermission(q.Get("permission")),
+	b := acl.Binding{Principal: q.Get("principal"), Host: q.Get("host"), Operation: acl.ParseOperation(q.Get("operation")),
+		Permission:   acl.ParsePermission(q.Get("permission")),
 		ResourceType: acl.ParseResourceType(q.Get("type")), ResourceName: q.Get("name"), PatternType: acl.ParsePatternType(q.Get("pattern"))}
 	// DeleteACLs takes a filter, so a value such as "any" would delete more ACLs than the page shows.
 	if b.ResourceType <= acl.AnyResource || b.PatternType < acl.Literal || b.Operation <= acl.AnyOperation || b.Permission <= acl.AnyPermission {
@@ -72,7 +73,8 @@ func userChangeForm(title, action string) *changeForm {
 var passwordField = formField{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The equivalent command prompts for the password."}
 
 func (v *pageRequest) newUser() error {
-	c, name, mechanism := userChangeForm("Create a user", "/security/new-user"), v.trimmedFormValue("name"), cmp.Or(v.trimmedFormValue("mechanism"), auth.MechanismScramSHA512)
+	c, name, mechanism := userChangeForm("Create a user",
+		"/security/new-user"), v.trimmedFormValue("name"), cmp.Or(v.trimmedFormValue("mechanism"), auth.MechanismScramSHA512)
 	c.Fields = []formField{{Name: "name", Label: "Name", Value: name, Kind: "text", Required: true}, passwordField,
 		{Name: "mechanism", Label: "Mechanism", Value: mechanism, Options: scramMechanisms[1:], Help: "It must be in sasl.enabled.mechanisms of a listener."}}
 	c.Command = commandLineWithArg("user create", cmp.Or(name, "USER"), "-m", mechanism)
@@ -91,7 +93,8 @@ func (v *pageRequest) newUser() error {
 func (v *pageRequest) changePassword() error {
 	name := v.r.URL.Query().Get("name")
 	c := userChangeForm("Change the password", "/security/password?"+queryOf("name", name))
-	c.Text = fmt.Sprintf("New connections of %s need the new password. Existing ones stay open, unless the brokers have security.profile=strict or barnabas.sasl.close.on.password.change=true. The user's console sessions end.", name)
+	c.Text = fmt.Sprintf("New connections of %s need the new password. Existing ones stay open, "+
+		"unless the brokers have security.profile=strict or barnabas.sasl.close.on.password.change=true. The user's console sessions end.", name)
 	c.Fields, c.Command = []formField{passwordField}, commandLineWithArg("user password", name)
 	c.run = func() error {
 		have, err := v.existingUserMechanisms(name)
@@ -162,7 +165,8 @@ func (v *pageRequest) setPassword(name string, mechanisms []string) error {
 			return err
 		}
 		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-		req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: name, Mechanism: int8(number), Iterations: scramIterations, Salt: salt, SaltedPassword: salted}}
+		req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: name, Mechanism: int8(number),
+			Iterations: scramIterations, Salt: salt, SaltedPassword: salted}}
 		if err := v.alterUser(req); err != nil {
 			return err
 		}

@@ -46,7 +46,8 @@ func run(t *testing.T, b *brokertest.Broker, commands string) string {
 		if args[0] == "user" && (args[1] == "create" || args[1] == "password") {
 			args = append(args, "--password-stdin")
 		}
-		if code := cli.Run(args, cli.Streams{Stdin: strings.NewReader("fourth\n"), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}); code != 0 {
+		if code := cli.Run(args, cli.Streams{Stdin: strings.NewReader("fourth\n"), Stdout: &out,
+			Stderr: &out, Getenv: func(string) string { return "" }}); code != 0 {
 			t.Fatalf("%s ends with %d: %s", command, code, &out)
 		}
 	}
@@ -149,7 +150,8 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	logIn(t, byForm, "dora", "fifth")
 	alice.post(deleteACL)
 	alice.wants("the same ACL again", 200, "There is no such ACL")
-	for _, any := range [][2]string{{"operation=Write", "operation=Any"}, {"pattern=LITERAL", "pattern=MATCH"}, {"type=Topic", "type=Any"}, {"permission=Allow", "permission=Any"}} {
+	for _, any := range [][2]string{{"operation=Write", "operation=Any"}, {"pattern=LITERAL", "pattern=MATCH"},
+		{"type=Topic", "type=Any"}, {"permission=Allow", "permission=Any"}} {
 		alice.post(strings.Replace(deleteACL, any[0], any[1], 1))
 		alice.wants(any[1], 400, "does not specify an ACL")
 	}

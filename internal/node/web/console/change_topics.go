@@ -31,7 +31,8 @@ func (v *pageRequest) addPartitions() error {
 		return err
 	}
 	count := v.trimmedFormValue("partitions")
-	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", ops.FormatCount(len(t.partitions), "partition"))
+	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition "+
+		"than older records with the same key. Partitions cannot be removed.", ops.FormatCount(len(t.partitions), "partition"))
 	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
 	c.Command = commandLineWithArg("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {

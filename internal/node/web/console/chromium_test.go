@@ -256,7 +256,8 @@ func (p *tab) text() string {
 func (p *tab) fill(action string, fields map[string]string) {
 	p.t.Helper()
 	for name, value := range fields {
-		p.run(fmt.Sprintf(`{const f = document.querySelector('form[action=%q] [name=%q]'); f.value = %q; f.dispatchEvent(new Event("input", {bubbles: true}))}; 0`, action, name, value))
+		p.run(fmt.Sprintf(`{const f = document.querySelector('form[action=%q] [name=%q]'); f.value = %q; `+
+			`f.dispatchEvent(new Event("input", {bubbles: true}))}; 0`, action, name, value))
 	}
 }
 

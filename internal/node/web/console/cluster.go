@@ -128,7 +128,8 @@ func responseError(code int16, message *string, op acl.Operation, resource acl.R
 	switch c := protocol.ErrorCode(code); {
 	case c == protocol.None:
 		return nil
-	case c == protocol.ErrTopicAuthorizationFailed || c == protocol.ErrGroupAuthorizationFailed || c == protocol.ErrClusterAuthorizationFailed || c == protocol.ErrTransactionalIDAuthorizationFailed:
+	case c == protocol.ErrTopicAuthorizationFailed || c == protocol.ErrGroupAuthorizationFailed ||
+		c == protocol.ErrClusterAuthorizationFailed || c == protocol.ErrTransactionalIDAuthorizationFailed:
 		return &deniedError{op, resource}
 	case message != nil && *message != "":
 		return protocol.Errorf(c, "%s", *message)
@@ -278,7 +279,8 @@ func (c *cluster) topics(names []string) (map[string]*topicMetadata, error) {
 	for _, t := range resp.Topics {
 		name := text(t.Topic)
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-		found[name] = &topicMetadata{name: name, internal: t.IsInternal, partitions: t.Partitions, err: responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
+		found[name] = &topicMetadata{name: name, internal: t.IsInternal, partitions: t.Partitions,
+			err: responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
 	}
 	return found, nil
 }
@@ -303,7 +305,8 @@ const (
 // offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
 // atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
 // Only the last case yields an error.
-func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
+func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic string, partition int32) bool,
+	at int64) (map[protocol.TopicPartition]int64, error) {
 	var names []protocol.TopicPartition
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		for _, p := range topics[name].partitions {

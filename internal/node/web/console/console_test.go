@@ -288,7 +288,8 @@ func TestPagesEscapeWhatClientsWrite(t *testing.T) {
 	}
 	p := visitor(t, b)
 	for _, path := range []string{"/", "/groups", "/group?id=" + url.QueryEscape(mark), "/topics/t/records", "/topics/t/records/0/0", "/topics/t/records/0/1",
-		"/topics/t/records?find=" + url.QueryEscape(mark), "/topics?find=" + url.QueryEscape(mark), "/security/allow?principal=" + url.QueryEscape(mark), "/login?next=" + url.QueryEscape(mark)} {
+		"/topics/t/records?find=" + url.QueryEscape(mark), "/topics?find=" + url.QueryEscape(mark),
+		"/security/allow?principal=" + url.QueryEscape(mark), "/login?next=" + url.QueryEscape(mark)} {
 		p.get(path)
 		if p.status != 200 || strings.Contains(p.page, "<b ") {
 			t.Errorf("%s: status %d\n%s", path, p.status, p.page)
@@ -348,8 +349,10 @@ func TestPagesShowWhatACLsAllow(t *testing.T) {
 }
 
 func TestConsoleReadsFromEveryBroker(t *testing.T) {
-	brokers := brokertest.StartCluster(t, 2, "barnabas.console.listener=HTTP://127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users=User:root", "min.insync.replicas=1", "barnabas.address.principals=127.0.0.0/8=User:root", "listener.name.console.barnabas.address.principals=127.0.0.0/8=User:bob")
+	brokers := brokertest.StartCluster(t, 2,
+		"barnabas.console.listener=HTTP://127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:root", "min.insync.replicas=1", "barnabas.address.principals=127.0.0.0/8=User:root",
+		"listener.name.console.barnabas.address.principals=127.0.0.0/8=User:bob")
 	c := client(t, brokers[0], kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	admin := kadm.NewClient(c)
 	if _, err := admin.CreateTopic(t.Context(), 2, 1, nil, "t"); err != nil {
@@ -362,7 +365,8 @@ func TestConsoleReadsFromEveryBroker(t *testing.T) {
 	p.get("/topics/t/records")
 	p.wants("bob without permission", 403, "User:bob")
 	for _, operation := range []acl.Operation{acl.Read, acl.Describe} {
-		if errs, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:bob", Host: "127.0.0.0/8", Operation: operation, Permission: 3}}); err != nil || errs[0] != nil {
+		if errs, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2,
+			ResourceName: "t", PatternType: 3, Principal: "User:bob", Host: "127.0.0.0/8", Operation: operation, Permission: 3}}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
 		}
 	}

@@ -50,7 +50,8 @@ func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
 		r.Text = "Allow it to write to its topic"
 		a.Operation, a.Resource = acl.Write, acl.Resource{Type: acl.TopicResource} // the form asks for the name
 	}
-	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
+	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) &&
+		plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
 		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
 	}
 	return r
@@ -119,7 +120,8 @@ type evaluatedACLRow struct {
 }
 
 func (v *pageRequest) serveExplainAccess() error {
-	p := &explainAccessPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
+	p := &explainAccessPage{Principal: v.trimmedFormValue("principal"),
+		Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
 		Name: v.trimmedFormValue("name"), Host: v.trimmedFormValue("host"), MemberOf: v.trimmedFormValue("groups")}
 	p.Operations, p.Types = aclFormChoices(acl.Read)
 	if p.Principal != "" {
@@ -131,7 +133,8 @@ func (v *pageRequest) serveExplainAccess() error {
 // action parses the form's fields into the action to be authorized.
 func (p *explainAccessPage) action() (a acl.Action, err error) {
 	kind, name, _ := strings.Cut(p.Principal, ":")
-	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation), Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}
+	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation),
+		Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}
 	if a.Resource.Type == acl.ClusterResource {
 		a.Resource = acl.Cluster()
 	}
@@ -177,7 +180,8 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		options = own.Options()
 		options.Groups = own.Groups()
 	} else {
-		p.Note = "This is what the ACLs say. Super users, groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."
+		p.Note = "This is what the ACLs say. Super users, " +
+			"groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."
 	}
 	authorizer := acl.NewStandardAuthorizer(options)
 	authorizer.Swap(acl.NewSnapshot(func(yield func(acl.Binding) bool) {

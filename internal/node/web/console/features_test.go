@@ -87,7 +87,8 @@ func TestTenantsShowTheirUseBesideTheirLimits(t *testing.T) {
 	alice.wants("no key", 200, "nothing is encrypted")
 	alice.get("/tenants")
 	alice.wants("no rules", 200, "There are no rules")
-	alice.post("/brokers/all/settings", "set", "barnabas.tenant.rules=shop. max.topics=1 max.partitions=10 max.stored.bytes=1GB max.retention.ms=30d locked=segment.ms")
+	alice.post("/brokers/all/settings", "set",
+		"barnabas.tenant.rules=shop. max.topics=1 max.partitions=10 max.stored.bytes=1GB max.retention.ms=30d locked=segment.ms")
 	run(t, b, "barnabas topic create shop.orders -p 9")
 	alice.until("/tenants", "shop.", `chip bad">1 of 1<`, `chip warn">9 of 10<`, "of 1.0 GiB", "max.retention.ms=2592000000 (30d)", "locked=segment.ms")
 	for _, operation := range []string{"DescribeConfigs", "Describe"} {

@@ -47,15 +47,16 @@ type groupsPage struct {
 
 // listGroups returns the groups that the person may see, sorted by id.
 func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
-	err = requestBrokersConcurrently(c, requestPerLiveBroker(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
-		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
-			return err
-		}
-		for _, g := range resp.Groups {
-			all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Lag: -1, Members: -1})
-		}
-		return nil
-	})
+	err = requestBrokersConcurrently(c, requestPerLiveBroker(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())),
+		func(_ int32, resp *kmsg.ListGroupsResponse) error {
+			if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
+				return err
+			}
+			for _, g := range resp.Groups {
+				all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Lag: -1, Members: -1})
+			}
+			return nil
+		})
 	slices.SortFunc(all, func(a, b groupRow) int { return strings.Compare(a.ID, b.ID) })
 	all = slices.CompactFunc(all, func(a, b groupRow) bool { return a.ID == b.ID })
 	return all, err

@@ -39,7 +39,8 @@ func TestLostHistoryIsAGap(t *testing.T) {
 		samples string
 		line    string
 	}{
-		{"broker 2 has restarted", brokerStats{1: response(statsapi.Series{0, 0, 0, 5}, statsapi.Series{2, 2, 2, 2}), 2: response(statsapi.Series{1700, 1700}, statsapi.Series{2, 2})},
+		{"broker 2 has restarted",
+			brokerStats{1: response(statsapi.Series{0, 0, 0, 5}, statsapi.Series{2, 2, 2, 2}), 2: response(statsapi.Series{1700, 1700}, statsapi.Series{2, 2})},
 			"11:57 UTC: at least 5|11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M2 1L3 1"},
 		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: response(statsapi.Series{1700, 1700, 0}, statsapi.Series{1, 1, 2})},
 			"11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M1 1L2 1"},

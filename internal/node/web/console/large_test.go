@@ -83,7 +83,8 @@ func TestLargeCluster(t *testing.T) {
 	grown, share := float64(heap-heapBefore)/1e6, 100*overview.Seconds()/overviewRefresh.Seconds()
 	t.Logf("%d topics, %d partitions, %d groups", *large, *large*10, groups)
 	t.Logf("slowest page:  %.0f ms of CPU time (limit 300)", ms(slowest))
-	t.Logf("memory:        %+.1f MB in use after a collection (limit 20), of %.0f MB; %+.1f MB with what the collector keeps free", grown, float64(heap)/1e6, float64(total-totalBefore)/1e6)
+	t.Logf("memory:        %+.1f MB in use after a collection (limit 20), of %.0f MB; %+.1f MB with what the collector keeps free",
+		grown, float64(heap)/1e6, float64(total-totalBefore)/1e6)
 	t.Logf("open overview: %.2f %% of a core (limit 1); the whole broker with it and the history takes %.2f %%", share, whole)
 	if slowest > 300*time.Millisecond || grown > 20 || share >= 1 {
 		t.Error("a figure is above its limit")
@@ -126,7 +127,8 @@ func measure(p *person, path string) time.Duration {
 	used := (processorTime(p.t) - start) / loads
 	p.wants(path, 200)
 	slices.Sort(times)
-	p.t.Logf("%-30s %6.1f ms of CPU time; by the clock %6.1f ms median, %6.1f ms longest; %3d KiB", path, ms(used), ms(times[loads/2]), ms(times[loads-1]), len(p.page)>>10)
+	p.t.Logf("%-30s %6.1f ms of CPU time; by the clock %6.1f ms median, %6.1f ms longest; %3d KiB",
+		path, ms(used), ms(times[loads/2]), ms(times[loads-1]), len(p.page)>>10)
 	return used
 }
 

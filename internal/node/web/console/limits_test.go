@@ -38,9 +38,10 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 		to   *brokertest.Broker
 		sent string
 	}{
-		"silence":              {plain, ""},
-		"half a header":        {plain, "GET / HTTP/1.1\r\nHost: localhost\r\n"},
-		"half a form":          {plain, "POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n\r\nuser="},
+		"silence":       {plain, ""},
+		"half a header": {plain, "GET / HTTP/1.1\r\nHost: localhost\r\n"},
+		"half a form": {plain,
+			"POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n\r\nuser="},
 		"half a TLS handshake": {secure, "\x16\x03\x01"},
 	} {
 		c := dial(t, tt.to)

@@ -46,7 +46,8 @@ func startProvider(t *testing.T, start func(http.Handler) *httptest.Server) *pro
 	}
 	p, routes := &provider{key: key, codes: map[string]url.Values{}}, http.NewServeMux()
 	routes.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		json.NewEncoder(w).Encode(claims{"issuer": p.URL, "authorization_endpoint": p.URL + "/authorize?tenant=1", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys"})
+		json.NewEncoder(w).Encode(claims{"issuer": p.URL, "authorization_endpoint": p.URL + "/authorize?tenant=1",
+			"token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys"})
 	})
 	routes.HandleFunc("GET /keys", func(w http.ResponseWriter, _ *http.Request) {
 		public, _ := key.PublicKey.Bytes() // 4, x, y
@@ -61,7 +62,8 @@ func startProvider(t *testing.T, start func(http.Handler) *httptest.Server) *pro
 
 func (p *provider) authorize(w http.ResponseWriter, r *http.Request) {
 	q, code := r.URL.Query(), rand.Text()
-	if q.Get("tenant") != "1" || q.Get("client_id") != "console" || q.Get("response_type") != "code" || q.Get("scope") != "openid kafka" || q.Get("code_challenge_method") != "S256" {
+	if q.Get("tenant") != "1" || q.Get("client_id") != "console" || q.Get("response_type") != "code" ||
+		q.Get("scope") != "openid kafka" || q.Get("code_challenge_method") != "S256" {
 		http.Error(w, "invalid_request", http.StatusBadRequest)
 		return
 	}
@@ -78,7 +80,8 @@ func (p *provider) token(w http.ResponseWriter, r *http.Request) {
 	delete(p.codes, r.FormValue("code"))
 	client, secret, _ := r.BasicAuth()
 	challenge := sha256.Sum256([]byte(r.FormValue("code_verifier")))
-	if client != "console" || secret != "a%2Bb" || asked.Get("code_challenge") != base64URL(challenge[:]) || asked.Get("redirect_uri") != r.FormValue("redirect_uri") {
+	if client != "console" || secret != "a%2Bb" || asked.Get("code_challenge") != base64URL(challenge[:]) ||
+		asked.Get("redirect_uri") != r.FormValue("redirect_uri") {
 		http.Error(w, `{"error":"invalid_grant"}`, http.StatusBadRequest)
 		return
 	}

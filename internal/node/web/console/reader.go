@@ -233,7 +233,8 @@ func (d *decoder) detailRow(partition int32, record *protocol.Record) recordRow 
 	headers := headersUnlessLarge(record)
 	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(headers)-headersShown), hasLargeHeaders(record)
 	for _, h := range headers[:min(len(headers), headersShown)] {
-		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(trimPartialRune(h.Key[:min(len(h.Key), shownOfEach)]))), formatForDisplay(h.Value, shownOfEach, false)})
+		row.Headers = append(row.Headers,
+			headerRow{escapeUnprintable(string(trimPartialRune(h.Key[:min(len(h.Key), shownOfEach)]))), formatForDisplay(h.Value, shownOfEach, false)})
 	}
 	return row
 }

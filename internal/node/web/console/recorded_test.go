@@ -188,7 +188,8 @@ func TestRecordsByKeyAndLive(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=3")
 	c := client(t, b, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for n := range int32(3) { // not only where the hash of the key leads
-		produce(t, c, &kgo.Record{Partition: n, Key: []byte("k1"), Value: fmt.Appendf(nil, "wanted %d", n)}, &kgo.Record{Partition: n, Key: []byte("k10"), Value: []byte("other k1")})
+		produce(t, c, &kgo.Record{Partition: n, Key: []byte("k1"), Value: fmt.Appendf(nil, "wanted %d", n)},
+			&kgo.Record{Partition: n, Key: []byte("k10"), Value: []byte("other k1")})
 	}
 	p := visitor(t, b)
 	p.get("/topics/t/records?key=k1")
@@ -218,7 +219,8 @@ func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
 		return append([]byte{0, 0, 0, 0, byte(s.ID)}, data...)
 	}
 	produce(t, asAlice(t, b),
-		&kgo.Record{Topic: "orders", Key: with("orders-key", sr.TypeAvro, `"long"`, "\x36"), Value: with("orders-value", sr.TypeProtobuf, `syntax="proto3"; message Order { int32 cups = 1; }`, "\x00\x08\x96\x01")},
+		&kgo.Record{Topic: "orders", Key: with("orders-key", sr.TypeAvro, `"long"`, "\x36"),
+			Value: with("orders-value", sr.TypeProtobuf, `syntax="proto3"; message Order { int32 cups = 1; }`, "\x00\x08\x96\x01")},
 		&kgo.Record{Topic: "orders", Value: with("treasury-value", sr.TypeAvro, `{"type":"record","name":"T","fields":[{"name":"treasure","type":"int"}]}`, "\x0e")},
 		&kgo.Record{Topic: "orders", Value: []byte("\x00\x00\x00\x01\x00unknown")})
 	run(t, b, "barnabas acl create --allow-principal User:bob --operation Read --topic orders")
@@ -239,7 +241,8 @@ func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
 	bob.wants("one record", 200, `"cups": 150`, "Protobuf, schema 2")
 
 	guid := md5.Sum([]byte(`"long"`))
-	produce(t, asAlice(t, b), &kgo.Record{Topic: "orders", Key: []byte("\x9e\x1f"), Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: append([]byte{1}, guid[:]...)}}})
+	produce(t, asAlice(t, b),
+		&kgo.Record{Topic: "orders", Key: []byte("\x9e\x1f"), Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: append([]byte{1}, guid[:]...)}}})
 	bob.get("/topics/orders/records/0/3")
 	bob.wants("a record with a GUID in its header", 200, ">1999<", fmt.Sprintf("Avro, schema %x-", guid[:4]))
 }

@@ -138,7 +138,8 @@ type offsetRange struct {
 }
 
 func (v *pageRequest) showRecords() error {
-	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.trimmedFormValue("partition"), From: cmp.Or(v.trimmedFormValue("from"), "newest"), At: v.trimmedFormValue("at"), Find: v.r.FormValue("find"),
+	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.trimmedFormValue("partition"),
+		From: cmp.Or(v.trimmedFormValue("from"), "newest"), At: v.trimmedFormValue("at"), Find: v.r.FormValue("find"),
 		Key: v.r.FormValue("key"), Where: v.trimmedFormValue("where"), Limit: defaultRecords}
 	if p.Live = p.From == "live"; p.Live {
 		p.From = "newest"
@@ -268,7 +269,8 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 			p.Notes = append(p.Notes, fmt.Sprintf("Partition %d cannot be read: it has no leader, or its leader does not respond.", part.Partition))
 			continue
 		}
-		s := offsetRange{partition: part.Partition, leader: part.Leader, start: start, end: end, first: start, last: end, until: end, oldestMs: math.MaxInt64, unread: -1}
+		s := offsetRange{partition: part.Partition, leader: part.Leader, start: start, end: end,
+			first: start, last: end, until: end, oldestMs: math.MaxInt64, unread: -1}
 		switch p.From {
 		case "offset":
 			s.first = min(max(offset, start), end)
@@ -363,7 +365,8 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 				from = max(s.start, s.last-back)
 				to = s.last
 			}
-			read := reader{pageRequest: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), field: p.field, decoder: decode, limit: p.Limit, last: backward, budget: &budget}
+			read := reader{pageRequest: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key),
+				field: p.field, decoder: decode, limit: p.Limit, last: backward, budget: &budget}
 			if err := read.run(from, to); err != nil {
 				if isDenied(err) {
 					return err
@@ -401,7 +404,8 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 		p.Notes = append(p.Notes, toSentence(errSpent.Error()+": some records were shown and searched as bytes"))
 	}
 	if p.field != nil && p.field.skipped > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("Values that are not JSON, cannot be decoded or have more than %s were not tested: %s.", sizeText(decodedInList), numberText(p.field.skipped)))
+		p.Notes = append(p.Notes, fmt.Sprintf("Values that are not JSON, cannot be decoded or have more than %s were not tested: %s.",
+			sizeText(decodedInList), numberText(p.field.skipped)))
 	}
 	p.Rows = rows
 	if len(all) == 1 && p.Partition != "" && !p.Live {

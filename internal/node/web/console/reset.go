@@ -121,7 +121,8 @@ func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, erro
 		return nil, inputError("the group has no committed offsets for the selected partitions")
 	}
 	if len(reset.Partitions) > maxMoves {
-		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(reset.Partitions), maxMoves))
+		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line",
+			len(reset.Partitions), maxMoves))
 	}
 	if err := ops.RejectShareGroup(p.offsets.Group); err != nil {
 		return nil, groupError(err, acl.Describe, p.ID)

@@ -169,7 +169,8 @@ type addACLPage struct {
 }
 
 func (v *pageRequest) readAddACLForm() (*addACLPage, []acl.Binding) {
-	p := &addACLPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
+	p := &addACLPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"),
+		Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
 		Name: v.trimmedFormValue("name"), Host: cmp.Or(v.trimmedFormValue("host"), acl.Wildcard), Prefixed: v.trimmedFormValue("prefixed") != ""}
 	p.Operations, p.Types = aclFormChoices(acl.All)
 	b := acl.Binding{ResourceType: acl.ParseResourceType(p.Type), ResourceName: p.Name, PatternType: acl.Literal, Principal: p.Principal,

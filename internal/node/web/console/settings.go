@@ -128,7 +128,8 @@ func (v *pageRequest) topicSettings() error {
 // brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
 func (v *pageRequest) brokerSettings() error {
 	name := v.r.PathValue("broker")
-	of, words := configResource{kind: kmsg.ConfigResourceTypeBroker, name: "", broker: anyBroker, own: kmsg.ConfigSourceDynamicDefaultBrokerConfig, guard: acl.Cluster()}, []string{"cluster"}
+	of, words := configResource{kind: kmsg.ConfigResourceTypeBroker, name: "", broker: anyBroker,
+		own: kmsg.ConfigSourceDynamicDefaultBrokerConfig, guard: acl.Cluster()}, []string{"cluster"}
 	c := &changeForm{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
 	if name != "all" {
 		info, err := v.describe()
@@ -159,7 +160,8 @@ func (v *pageRequest) brokerSettings() error {
 // serveSettings completes and serves a form that sets some settings and resets others.
 func (v *pageRequest) serveSettings(c *changeForm, of configResource, example string, command func(set, reset []string) string) error {
 	c.Fields = []formField{
-		{Name: "set", Label: "Set", Value: normalizeLineEnds(v.r.PostFormValue("set")), Kind: "lines", Help: "One per line, such as " + example + ". The others stay as they are."},
+		{Name: "set", Label: "Set", Value: normalizeLineEnds(v.r.PostFormValue("set")), Kind: "lines",
+			Help: "One per line, such as " + example + ". The others stay as they are."},
 		{Name: "reset", Label: "Reset to the default", Value: normalizeLineEnds(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
 	}
 	set, reset := settingLines(c.Fields[0].Value), formLines(c.Fields[1].Value)

@@ -127,11 +127,13 @@ func TestSessionEndsWhenUserIsDeleted(t *testing.T) {
 
 // The users of PLAIN are in a setting, which can change while the broker runs.
 func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
-	const key, module = "listener.name.sasl_plaintext.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret"`
+	const key, module = "listener.name.sasl_plaintext.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule ` +
+		`required user_alice="secret"`
 	b := brokertest.Start(t, secured(key+"="+module+` user_bob="other" user_carl="third";`)...)
 	alice, bob, carl := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other"), logIn(t, b, "carl", "third")
 	admin := kadm.NewClient(client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
-	changed, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: kadm.StringPtr(module + ` user_carl="new";`)}}, inspect.Broker(b).NodeID)
+	changed, err := admin.AlterBrokerConfigs(t.Context(),
+		[]kadm.AlterConfig{{Name: key, Value: kadm.StringPtr(module + ` user_carl="new";`)}}, inspect.Broker(b).NodeID)
 	if err != nil || changed[0].Err != nil {
 		t.Fatal(err, changed)
 	}
@@ -185,7 +187,8 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 		{"a form without a token", "POST", "/new-topic?none", nil, 403},
 		{"a form of another site", "POST", "/new-topic", map[string]string{"Origin": "http://other.example"}, 403},
 		{"a form of a page without an origin", "POST", "/new-topic", map[string]string{"Origin": "null"}, 403},
-		{"a form of a server on another port", "POST", "/new-topic", map[string]string{"Sec-Fetch-Site": "same-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}, 403},
+		{"a form of a server on another port",
+			"POST", "/new-topic", map[string]string{"Sec-Fetch-Site": "same-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}, 403},
 		{"a link on another site", "GET", "/", map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}, 200},
 		{"a frame on another site", "GET", "/", map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "iframe"}, 403},
 		{"a picture on another site", "GET", "/", map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, 403},
@@ -216,7 +219,8 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 		if resp.StatusCode != tt.status {
 			t.Errorf("%s: status %d, want %d", tt.name, resp.StatusCode, tt.status)
 		}
-		if policy := resp.Header.Get("Content-Security-Policy"); !strings.HasPrefix(policy, "default-src 'none'") || !strings.Contains(policy, "frame-ancestors 'none'") {
+		if policy := resp.Header.Get("Content-Security-Policy"); !strings.HasPrefix(policy, "default-src 'none'") ||
+			!strings.Contains(policy, "frame-ancestors 'none'") {
 			t.Errorf("%s: the policy is %q", tt.name, policy)
 		}
 	}
@@ -237,7 +241,8 @@ func withTLS(t *testing.T) []string {
 	if err := os.WriteFile(store, pair.Joined(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return []string{"barnabas.console.listener=HTTPS://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM", "listener.name.console.ssl.keystore.location=" + store}
+	return []string{"barnabas.console.listener=HTTPS://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM",
+		"listener.name.console.ssl.keystore.location=" + store}
 }
 
 func TestCookieGoesOverTLSAlone(t *testing.T) {
@@ -250,7 +255,8 @@ func TestCookieGoesOverTLSAlone(t *testing.T) {
 	}
 	resp.Body.Close()
 	cookies := resp.Cookies()
-	if len(cookies) != 1 || !cookies[0].Secure || !cookies[0].HttpOnly || cookies[0].SameSite != http.SameSiteLaxMode || !strings.HasPrefix(cookies[0].Name, "__Host-") {
+	if len(cookies) != 1 || !cookies[0].Secure || !cookies[0].HttpOnly ||
+		cookies[0].SameSite != http.SameSiteLaxMode || !strings.HasPrefix(cookies[0].Name, "__Host-") {
 		t.Errorf("the cookies are %v", cookies)
 	}
 	if got := resp.Header.Get("Strict-Transport-Security"); got != "max-age=31536000" {

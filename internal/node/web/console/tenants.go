@@ -50,7 +50,8 @@ func tenantRowOf(s tenant.Status) tenantRow {
 		rule   tenant.Limit
 		used   int64
 		format func(int64) string
-	}{{tenant.MaxTopics, s.Topics, count}, {tenant.MaxPartitions, s.Partitions, count}, {tenant.MaxGroups, s.Groups, count}, {tenant.MaxStoredBytes, s.StoredBytes, sizeText}} {
+	}{{tenant.MaxTopics, s.Topics, count}, {tenant.MaxPartitions, s.Partitions, count},
+		{tenant.MaxGroups, s.Groups, count}, {tenant.MaxStoredBytes, s.StoredBytes, sizeText}} {
 		use := tenantUse{Used: total.format(total.used)}
 		if limit, ok := s.Limits[total.rule]; ok {
 			use.Limit, use.IsNear, use.IsReached = total.format(limit), total.used >= limit-limit/10, total.used >= limit

@@ -272,7 +272,8 @@ func (v *pageRequest) serveTopic() error {
 	t.partitions = t.partitions[from:to]
 	for _, part := range t.partitions {
 		p.Replicas = max(p.Replicas, len(part.Replicas))
-		p.Partitions = append(p.Partitions, partitionRow{Partition: part.Partition, Leader: part.Leader, Replicas: part.Replicas, ISR: part.ISR, Start: -1, End: -1, Bytes: -1})
+		p.Partitions = append(p.Partitions,
+			partitionRow{Partition: part.Partition, Leader: part.Leader, Replicas: part.Replicas, ISR: part.ISR, Start: -1, End: -1, Bytes: -1})
 	}
 	if err := v.addOffsets(p, t); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
@@ -371,7 +372,8 @@ func (v *pageRequest) showNewTopicForm() error {
 }
 
 func (v *pageRequest) readNewTopicForm() *newTopicForm {
-	f := &newTopicForm{Name: v.trimmedFormValue("name"), Partitions: v.trimmedFormValue("partitions"), Replicas: v.trimmedFormValue("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
+	f := &newTopicForm{Name: v.trimmedFormValue("name"), Partitions: v.trimmedFormValue("partitions"),
+		Replicas: v.trimmedFormValue("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
 	var words []string
 	if f.Partitions != "" {
 		words = append(words, "-p", f.Partitions)

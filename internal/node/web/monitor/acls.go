@@ -25,7 +25,8 @@ func (s *Server) unusedACLs(w http.ResponseWriter, _ *http.Request) {
 	}
 	list := []unusedACL{}
 	for _, a := range (*b).UnusedACLs() {
-		list = append(list, unusedACL{ResourceType: a.ResourceType.Name(), ResourceName: a.ResourceName, PatternType: a.PatternType.Name(), Principal: a.Principal, Permission: a.Permission.Name(), Operation: a.Operation.Name(), Host: a.Host})
+		list = append(list, unusedACL{ResourceType: a.ResourceType.Name(), ResourceName: a.ResourceName,
+			PatternType: a.PatternType.Name(), Principal: a.Principal, Permission: a.Permission.Name(), Operation: a.Operation.Name(), Host: a.Host})
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(list)

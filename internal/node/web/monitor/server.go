@@ -167,7 +167,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		if (!isRemotelyAccessiblePath(r.URL.Path) || (s.probesOnly && !isProbe(r.URL.Path))) && !isLocal(r) {
-			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
+			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward",
+				http.StatusForbidden)
 			return
 		}
 		if c, ok := r.Context().Value(connectionKey{}).(*connection); ok {

@@ -59,7 +59,8 @@ func TestContextsHaveTheirOwnIDsAndSettings(t *testing.T) {
 		alice DELETE /contexts/.dev -> 204
 		alice GET /contexts -> 200 ["."]
 		alice POST /subjects/:.dev:t-value/versions {"schema":"\"long\""} -> 200 {"id":3}`)
-	for _, subject := range []string{":.:", ":.dev:", ":.dev", ":*:t-value", ":.::.dev:t-value", ":.dev::.a:t", ":.__GLOBAL:t", ":.dev:__barnabas_highest_id", ":.%0A:t"} {
+	for _, subject := range []string{":.:", ":.dev:", ":.dev", ":*:t-value", ":.::.dev:t-value",
+		":.dev::.a:t", ":.__GLOBAL:t", ":.dev:__barnabas_highest_id", ":.%0A:t"} {
 		play(t, b, "alice POST /subjects/"+subject+`/versions {"schema":"\"int\""} -> 422 42208`)
 	}
 	play(t, b, "alice GET /contexts/.a:b/subjects -> 422 42208")
@@ -227,7 +228,8 @@ func TestReferenceLeadsBackToTheDefaultContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, _, err := serde.NewSchemas(c).Decode(t.Context(), serde.Prefixed([]byte{0, 0, 0, 0, 2, 2, 0, 0}), serde.MaxBytes); string(text) != `["LOW"]` || err != nil {
+	if text, _, err := serde.NewSchemas(c).Decode(t.Context(), serde.Prefixed([]byte{0, 0, 0, 0, 2, 2, 0, 0}),
+		serde.MaxBytes); string(text) != `["LOW"]` || err != nil {
 		t.Errorf("%s, %v", text, err)
 	}
 }

@@ -38,7 +38,8 @@ func nested(before, innermost, after string, depth int) string {
 func descriptor(fields int) string {
 	m := &descriptorpb.DescriptorProto{Name: new("M")}
 	for i := range int32(fields) {
-		m.Field = append(m.Field, &descriptorpb.FieldDescriptorProto{Name: new(fmt.Sprint("f", i)), Number: new(20_000 + i), Type: new(descriptorpb.FieldDescriptorProto_TYPE_BOOL)})
+		m.Field = append(m.Field, &descriptorpb.FieldDescriptorProto{Name: new(fmt.Sprint("f", i)),
+			Number: new(20_000 + i), Type: new(descriptorpb.FieldDescriptorProto_TYPE_BOOL)})
 	}
 	data, _ := proto.Marshal(&descriptorpb.FileDescriptorProto{Syntax: new("proto3"), MessageType: []*descriptorpb.DescriptorProto{m}})
 	return base64.StdEncoding.EncodeToString(data)
@@ -56,7 +57,8 @@ var shapes = map[string]func(n int) string{
 	},
 	"AVRO symbols": func(n int) string { return `{"type":"enum","name":"E","symbols":[` + repeated(`"s$N"`, ",", n) + `]}` },
 	"AVRO self-referring": func(n int) string {
-		return `{"type":"record","name":"R","fields":[{"name":"f","type":[` + repeated(`{"type":"record","name":"n$N.R","fields":[{"name":"f","type":"R"}]}`, ",", n) + `]}]}`
+		return `{"type":"record","name":"R","fields":[{"name":"f","type":[` +
+			repeated(`{"type":"record","name":"n$N.R","fields":[{"name":"f","type":"R"}]}`, ",", n) + `]}]}`
 	},
 	"JSON deep":       func(n int) string { return nested(`{"items":`, `{}`, "}", n) },
 	"JSON properties": func(n int) string { return `{"properties":{` + repeated(`"$N":{}`, ",", n) + `}}` },

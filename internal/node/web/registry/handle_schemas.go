@@ -253,7 +253,8 @@ func (c *apiRequest) schemaInPath() (*Schema, error) {
 	case 1:
 		return found[0], nil
 	}
-	return nil, errorf(codeInvalidSubject, "The id %d has different schemas in the contexts %s and %s: name the context in the subject or in the address of the registry",
+	return nil, errorf(codeInvalidSubject,
+		"The id %d has different schemas in the contexts %s and %s: name the context in the subject or in the address of the registry",
 		id, contextLabel(found[0].Context), contextLabel(found[1].Context))
 }
 
@@ -396,7 +397,8 @@ func (c *apiRequest) explainHiddenReferences(err error) error {
 		c.h.logger.Info("a schema is not deleted, because subjects that the caller may not read refer to it",
 			"subject", c.subject, "principal", c.who.Principal.String(), "referencedBy", hidden, "repeated", skipped)
 	}
-	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", rejected.response.Message)
+	return errorf(codeReferenced,
+		"%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", rejected.response.Message)
 }
 
 func deleteActionName(forGood bool) string {

@@ -50,7 +50,8 @@ func (c *apiRequest) readConfigUpdate() (update map[string]json.RawMessage, alia
 	if body.Compatibility != nil || body.Level != "" {
 		level, ok := parseLevel(string(*cmp.Or(body.Compatibility, &body.Level)))
 		if !ok || (body.Level != "" && !strings.EqualFold(string(body.Level), string(level))) {
-			return nil, "", errorf(codeInvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, forward_transitive, and full_transitive")
+			return nil, "", errorf(codeInvalidLevel,
+				"Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, forward_transitive, and full_transitive")
 		}
 		body.Level = level
 	}

@@ -14,7 +14,8 @@ import (
 func twoTeams(t *testing.T) (b *brokertest.Broker, alice, bob, root *sr.Client) {
 	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="a" user_bob="b" user_root="r";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_alice="a" user_bob="b" user_root="r";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:root", "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	allow(t, b, "User:alice", acl.TopicResource, "payroll", acl.All)
 	allow(t, b, "User:bob", acl.TopicResource, "scratch", acl.All)

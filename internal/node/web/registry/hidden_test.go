@@ -36,7 +36,8 @@ func (c *hiddenCall) response(t *testing.T, b *brokertest.Broker) string {
 func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="secret" user_carl="secret";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_alice="secret" user_bob="secret" user_carl="secret";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:alice", "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	const topic, write = 2, 4
 	allow(t, b, "User:bob", topic, "orders", write)
@@ -57,8 +58,10 @@ func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 		for _, s := range hidden {
 			for _, query := range []string{"", "?deleted=true", "?permanent=true", "?defaultToGlobal=true"} {
 				for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
-					for _, path := range []string{"/subjects/%s", "/subjects/%s/versions", "/subjects/%s/versions/1", "/subjects/%s/versions/latest", "/subjects/%s/versions/9", "/subjects/%s/versions/1/schema",
-						"/subjects/%s/metadata", "/subjects/%s/versions/latest/referencedby", "/compatibility/subjects/%s/versions", "/compatibility/subjects/%s/versions/latest"} {
+					for _, path := range []string{"/subjects/%s", "/subjects/%s/versions", "/subjects/%s/versions/1",
+						"/subjects/%s/versions/latest", "/subjects/%s/versions/9", "/subjects/%s/versions/1/schema",
+						"/subjects/%s/metadata", "/subjects/%s/versions/latest/referencedby",
+						"/compatibility/subjects/%s/versions", "/compatibility/subjects/%s/versions/latest"} {
 						add(method, fmt.Sprintf(path, s)+query, price)
 					}
 					add(method, "/config/"+s+query, `{"compatibility":"NONE"}`)
@@ -71,7 +74,8 @@ func TestHiddenSubjectsChangeNoResponse(t *testing.T) {
 				}
 			}
 		}
-		for _, path := range []string{"/subjects", "/subjects?deleted=true", "/schemas", "/schemas?deleted=true", "/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions",
+		for _, path := range []string{"/subjects", "/subjects?deleted=true", "/schemas", "/schemas?deleted=true",
+			"/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions",
 			"/contexts", "/contexts/.dev/subjects", "/schemas?subjectPrefix=:*:", "/schemas/ids/1?subject=hidden-value", "/schemas?aliases=true"} {
 			add("GET", path, "")
 		}

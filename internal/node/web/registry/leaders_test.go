@@ -159,7 +159,8 @@ func TestResponsesAreCorrectWhileLeadersChange(t *testing.T) {
 			h := history{texts: map[int]string{}}
 			var wg sync.WaitGroup
 			for n := range 5 {
-				c := historyClient{t: t, seed: seed, store: stores[n%len(stores)], history: &h, own: fmt.Sprintf("own%d-value", n), random: rand.New(rand.NewPCG(seed, uint64(n+1)))}
+				c := historyClient{t: t, seed: seed, store: stores[n%len(stores)], history: &h,
+					own: fmt.Sprintf("own%d-value", n), random: rand.New(rand.NewPCG(seed, uint64(n+1)))}
 				wg.Go(func() {
 					for range 12 {
 						c.step()

@@ -97,7 +97,8 @@ func (c *apiRequest) checkNoImportConflict() error {
 		all, _ = s.Mode(contextOf(c.subject))
 	})
 	if own == modeReadWrite && all == modeImport && authorizeGlobalChange(c.who) != nil {
-		return errorf(codeForbidden, "The context %s is in IMPORT mode, in which a new schema needs the operation %s on the cluster", contextLabel(contextOf(c.subject)), acl.Alter.Name())
+		return errorf(codeForbidden, "The context %s is in IMPORT mode, in which a new schema needs the operation %s on the cluster",
+			contextLabel(contextOf(c.subject)), acl.Alter.Name())
 	}
 	return nil
 }
@@ -113,7 +114,8 @@ func (c *apiRequest) authorizeContextCreation() error {
 		return err
 	}
 	if authorizeGlobalChange(c.who) != nil {
-		return errorf(codeForbidden, "There is no context %s, and user is denied operation %s on the cluster, which creates one", contextLabel(context), acl.Alter.Name())
+		return errorf(codeForbidden, "There is no context %s, and user is denied operation %s on the cluster, which creates one",
+			contextLabel(context), acl.Alter.Name())
 	}
 	return nil
 }

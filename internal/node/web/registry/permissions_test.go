@@ -14,7 +14,8 @@ import (
 func guarded(t *testing.T, settings ...string) *brokertest.Broker {
 	b := brokertest.Start(t, append(settings, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN", "connection.failed.authentication.delay.ms=0",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="secret" user_carl="secret";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_alice="secret" user_bob="secret" user_carl="secret";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:alice", "barnabas.http.listeners=HTTP://127.0.0.1:0")...)
 	allow(t, b, "User:bob", acl.TopicResource, "orders", acl.Write)
 	return b

@@ -25,7 +25,8 @@ func TestConfluentsPythonSerializer(t *testing.T) {
 	}
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="bob-secret" user_carl="carl-secret";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_bob="bob-secret" user_carl="carl-secret";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	const topic, group, read, write, create = 2, 3, 3, 4, 5
 	allow(t, b, "User:bob", topic, "orders", read)

@@ -41,7 +41,8 @@ func (s *Store) register(ctx context.Context, w workLimiter, subject string, giv
 				return nil, errMoved
 			}
 			if len(problems) > 0 {
-				return nil, errorf(codeIncompatible, "Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", subject, strings.Join(problems, ", "))
+				return nil, errorf(codeIncompatible, "Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]",
+					subject, strings.Join(problems, ", "))
 			}
 			id, records, err = s.planRegistration(subject, given)
 			return records, err

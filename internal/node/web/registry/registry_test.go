@@ -201,7 +201,8 @@ func TestCallersHaveTheirOwnPermissions(t *testing.T) {
 	record := filepath.Join(t.TempDir(), "audit.json")
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="other" user_carl="third";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_alice="secret" user_bob="other" user_carl="third";`,
 		`listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;`,
 		"barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=fourth]",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:alice", "connection.failed.authentication.delay.ms=0",
@@ -235,7 +236,8 @@ func TestCallersHaveTheirOwnPermissions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		c    *sr.Client
 		want []string
-	}{"alice": {alice, []string{"com.acme.Order", "orders-value"}}, "bob": {bob, []string{"orders-value"}}, "carl": {carl, []string{}}, "dora": {dora, []string{"orders-value"}}} {
+	}{"alice": {alice, []string{"com.acme.Order", "orders-value"}}, "bob": {bob, []string{"orders-value"}},
+		"carl": {carl, []string{}}, "dora": {dora, []string{"orders-value"}}} {
 		if names, err := tt.c.Subjects(ctx); err != nil || !slices.Equal(names, tt.want) {
 			t.Errorf("%s sees %v, %v, want %v", name, names, err, tt.want)
 		}
@@ -280,7 +282,8 @@ func TestCallersHaveTheirOwnPermissions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"principal":"User:dora"`, `"mechanism":"Basic"`, `"outcome":"failed"`, `barnabas acl create`, `Subject:com.acme.Order`, `"what":"register a schema"`} {
+	for _, want := range []string{`"principal":"User:dora"`, `"mechanism":"Basic"`, `"outcome":"failed"`, `barnabas acl create`,
+		`Subject:com.acme.Order`, `"what":"register a schema"`} {
 		if !bytes.Contains(data, []byte(want)) {
 			t.Errorf("the audit record has no %s", want)
 		}

@@ -86,7 +86,8 @@ func TestReferencesAsConfluentTakesThem(t *testing.T) {
 	const (
 		money = `{"schema":"{\"type\":\"enum\",\"name\":\"M\",\"symbols\":[\"A\"]}"}`
 		more  = `{"schema":"{\"type\":\"enum\",\"name\":\"M\",\"symbols\":[\"A\",\"B\"]}"}`
-		line  = `{"schema":"{\"type\":\"record\",\"name\":\"L\",\"fields\":[{\"name\":\"m\",\"type\":\"M\"}]}","references":[{"name":"M","subject":"m","version":-1}]}`
+		line  = `{"schema":"{\"type\":\"record\",\"name\":\"L\",\"fields\":[{\"name\":\"m\",` +
+			`\"type\":\"M\"}]}","references":[{"name":"M","subject":"m","version":-1}]}`
 		whole = `"{\"type\":\"record\",\"name\":\"L\",\"fields\":[{\"name\":\"m\",\"type\":{\"type\":\"enum\",\"name\":\"M\",\"symbols\":[\"A\"]}}]}"`
 		m, l  = `{"name":"M","subject":"m","version":2}`, `{"name":"L","subject":"l","version":1}`
 		both  = `{"schema":"[\"M\",\"L\"]","references":[`

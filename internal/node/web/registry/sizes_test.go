@@ -24,7 +24,8 @@ func wideAvro(size int) sr.Schema {
 }
 
 func wideJSON(size int) sr.Schema {
-	return sr.Schema{Type: sr.TypeJSON, Schema: filled(size, `{"properties":{`, `"c%d":{"oneOf":[{"type":"null"},{"type":"string"}]}`, `},"additionalProperties":false}`)}
+	return sr.Schema{Type: sr.TypeJSON,
+		Schema: filled(size, `{"properties":{`, `"c%d":{"oneOf":[{"type":"null"},{"type":"string"}]}`, `},"additionalProperties":false}`)}
 }
 
 // With its escapes, each of the records is longer than the default max.message.bytes.

@@ -109,7 +109,8 @@ func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error
 		}
 	}
 	if size >= maxShareBytes {
-		return errorf(codeSchemaTooLarge, "The subjects that share the ACLs of one topic have %d bytes or more; delete versions permanently to free space", maxShareBytes)
+		return errorf(codeSchemaTooLarge,
+			"The subjects that share the ACLs of one topic have %d bytes or more; delete versions permanently to free space", maxShareBytes)
 	}
 	return nil
 }
@@ -121,7 +122,8 @@ func (s *State) checkMemoryLimits(size int, hasTopic bool) error {
 	case s.size+size > maxTotalBytes:
 		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", maxTotalBytes)
 	case s.size+size > reservedFrom && !hasTopic:
-		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", reservedFrom)
+		return errorf(codeSchemaTooLarge,
+			"All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", reservedFrom)
 	}
 	return nil
 }
@@ -257,7 +259,8 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 	if size > most {
 		return nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; delete versions permanently to free space", subject, most)
 	}
-	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind, Contract: given.contract}
+	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text,
+		References: given.references, SchemaType: given.kind, Contract: given.contract}
 	size = own
 	if known := s.idSpaceOf(context).schemas[id]; known != nil {
 		value.Schema, value.References = known.Text, known.References
@@ -299,7 +302,8 @@ func (s *State) planDeleteSubject(subject string, forGood bool) (numbers []int, 
 	if forGood {
 		return numbers, s.deletionRecordsWithSettings(all), nil
 	}
-	return numbers, []record{{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &subject, Magic: 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}, nil
+	return numbers, []record{{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &subject, Magic: 0}),
+		mustEncode(deleteValue{subject, all[len(all)-1].Number})}}, nil
 }
 
 // deletionRecordsWithSettings is like deletionRecords, but also removes the subject's config and mode if it has no other version.
@@ -329,7 +333,8 @@ func (s *State) deletionRecords(versions []*Version) (records []record) {
 	}
 	context := versions[0].Schema.Context
 	name := context + highestID
-	return append(records, record{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &name, Magic: 0}), mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
+	return append(records, record{mustEncode(subjectKey{KeyType: "DELETE_SUBJECT", Subject: &name, Magic: 0}),
+		mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
 }
 
 // planDeleteVersion returns the number of the version to delete, and the records that delete it.

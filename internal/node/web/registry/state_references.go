@@ -141,7 +141,8 @@ func (s *State) checkUnreferenced(versions []*Version, forGood bool) error {
 	}
 	for _, v := range versions {
 		if by := slices.DeleteFunc(s.referencedBy(v, forGood), func(user *Version) bool { return goes[user] }); len(by) > 0 {
-			return &referencedError{errorf(codeReferenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,version=%d}.", v.Subject, v.Number), by}
+			return &referencedError{errorf(codeReferenced,
+				"One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,version=%d}.", v.Subject, v.Number), by}
 		}
 	}
 	return nil

@@ -60,8 +60,10 @@ func TestDeletedSchemasGiveTheirSpaceBack(t *testing.T) {
 			t.Error("a schema whose records may still be there is gone at once")
 		}
 	}
-	if s.size != before || s.goneSize > s.maxGone || len(s.idSpaceOf("").schemas) > 20 || len(s.idSpaceOf("").ids) != len(s.idSpaceOf("").schemas) || len(s.gone) != len(s.idSpaceOf("").schemas)-1 {
-		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms", s.size, before, s.goneSize, len(s.gone), len(s.idSpaceOf("").schemas), len(s.idSpaceOf("").ids))
+	if s.size != before || s.goneSize > s.maxGone || len(s.idSpaceOf("").schemas) > 20 ||
+		len(s.idSpaceOf("").ids) != len(s.idSpaceOf("").schemas) || len(s.gone) != len(s.idSpaceOf("").schemas)-1 {
+		t.Errorf("%d bytes, before %d; %d bytes of %d deleted schemas; %d schemas, %d forms",
+			s.size, before, s.goneSize, len(s.gone), len(s.idSpaceOf("").schemas), len(s.idSpaceOf("").ids))
 	}
 	// A schema that comes back has its old id, and counts again.
 	text := s.gone[0].Text
@@ -112,7 +114,8 @@ func TestReferencesCount(t *testing.T) {
 	stored, most := 0, maxSubjectBytes+maxSubjectBytes/8
 	for n := 0; stored <= most; n++ {
 		text := fmt.Sprintf(`{"maxLength":%d}`, n)
-		_, records, err := s.planRegistration("t-value", submittedSchema{kind: typeJSON, text: text, form: canonicalDigest(typeJSON, text, references), references: references})
+		_, records, err := s.planRegistration("t-value", submittedSchema{kind: typeJSON, text: text,
+			form: canonicalDigest(typeJSON, text, references), references: references})
 		if err != nil {
 			break
 		}
@@ -215,7 +218,8 @@ func TestSchemasInUseAreNotDeleted(t *testing.T) {
 	s := newState()
 	registerIn(t, s, "used-value", `"int"`)
 	do(t, s, []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "t-value", Version: 1, Magic: 1}),
-		[]byte(`{"subject":"t-value","version":1,"id":2,"schemaType":"JSON","schema":"{}","references":[{"name":"x","subject":"used-value","version":1}],"deleted":false}`)}}, nil)
+		[]byte(`{"subject":"t-value","version":1,"id":2,"schemaType":"JSON","schema":"{}",` +
+			`"references":[{"name":"x","subject":"used-value","version":1}],"deleted":false}`)}}, nil)
 	if _, _, err := s.planDeleteSubject("used-value", false); err == nil {
 		t.Error("a subject is deleted though another one refers to it")
 	}

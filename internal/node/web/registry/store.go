@@ -449,7 +449,8 @@ func (s *Store) decide(decide func(*State) ([]record, error)) ([]record, error) 
 // that this broker has not read.
 func (s *Store) fencingBatch(attempt int) (*pendingWrite, error) {
 	epoch := int(s.producer.Epoch) + 1<<min(attempt-1, 15) // the leader may remember a later epoch
-	return newPendingWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{KeyType: "NOOP", Subject: nil, Magic: 0})})
+	return newPendingWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))},
+		record{key: mustEncode(subjectKey{KeyType: "NOOP", Subject: nil, Magic: 0})})
 }
 
 // maxUncompressedBytes is the size above which a batch is compressed. With its escapes, a schema of 1 MiB is longer than the

@@ -234,7 +234,8 @@ func TestRecordsThatANewLeaderHidesAreNotLeftOut(t *testing.T) {
 func TestUnreplicatedChangeIsNotOverlooked(t *testing.T) {
 	topic := &fakeTopic{}
 	mustRegister(t, newTestStore(topic), "a-value", `"int"`, 1)
-	records := []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "b-value", Version: 1, Magic: 1}), mustEncode(schemaValue{Subject: "b-value", Version: 1, ID: 2, Schema: `"long"`})},
+	records := []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "b-value", Version: 1, Magic: 1}),
+		mustEncode(schemaValue{Subject: "b-value", Version: 1, ID: 2, Schema: `"long"`})},
 		{mustEncode(settingRecordKey("CONFIG", "b-value")), []byte(`{"compatibilityLevel":"NONE"}`)}}
 	w, err := newPendingWrite(protocol.Producer{BaseSequence: 1}, records...)
 	if err != nil {
@@ -474,10 +475,13 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 	for _, r := range [][2]string{
 		{`{"keytype":"NOOP","magic":0}`, ``},
 		{`{"keytype":"CONFIG","magic":0}`, `{"compatibilityLevel":"FULL"}`},
-		{`{"magic":1,"version":1,"subject":"a-value","keytype":"SCHEMA"}`, `{"subject":"a-value","version":1,"id":7,"schema":"{\"name\": \"R\", \"type\": \"record\", \"fields\": []}","deleted":false}`},
-		{`{"keytype":"SCHEMA","subject":"b-value","version":1,"magic":1}`, `{"subject":"b-value","version":1,"id":8,"schema":"syntax = \"proto3\";","schemaType":"PROTOBUF","deleted":false}`},
+		{`{"magic":1,"version":1,"subject":"a-value","keytype":"SCHEMA"}`,
+			`{"subject":"a-value","version":1,"id":7,"schema":"{\"name\": \"R\", \"type\": \"record\", \"fields\": []}","deleted":false}`},
+		{`{"keytype":"SCHEMA","subject":"b-value","version":1,"magic":1}`,
+			`{"subject":"b-value","version":1,"id":8,"schema":"syntax = \"proto3\";","schemaType":"PROTOBUF","deleted":false}`},
 		{`{"keytype":"SCHEMA","subject":":.dev:c-value","version":1,"magic":1}`, `{"subject":":.dev:c-value","version":1,"id":7,"schema":"\"int\"","deleted":false}`},
-		{`{"keytype":"SCHEMA","subject":"d-value","version":1,"magic":1}`, `{"subject":"d-value","version":1,"id":9,"schema":"\"int\"","deleted":false,"ruleSet":{"domainRules":[]}}`},
+		{`{"keytype":"SCHEMA","subject":"d-value","version":1,"magic":1}`,
+			`{"subject":"d-value","version":1,"id":9,"schema":"\"int\"","deleted":false,"ruleSet":{"domainRules":[]}}`},
 		{`{"keytype":"DELETE_SUBJECT","subject":"d-value","magic":0}`, `{"subject":"d-value","version":1}`},
 	} {
 		var value []byte

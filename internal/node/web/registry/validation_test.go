@@ -84,7 +84,8 @@ func TestRecordsNeedASchemaOfTheirSubject(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range producePipelined(t, b, batch, 5) {
-		if p.ErrorCode != kerr.InvalidRecord.Code || len(p.ErrorRecords) != 1 || p.ErrorRecords[0].RelativeOffset != 1 || !strings.Contains(*p.ErrorMessage, "t-value has no schema with the id 3") {
+		if p.ErrorCode != kerr.InvalidRecord.Code || len(p.ErrorRecords) != 1 || p.ErrorRecords[0].RelativeOffset != 1 ||
+			!strings.Contains(*p.ErrorMessage, "t-value has no schema with the id 3") {
 			t.Errorf("%+v", p)
 		}
 	}

@@ -24,7 +24,8 @@ func javaDriver(t *testing.T, broker, topic string) driver {
 	check(t, err)
 	jars, err := cache.ClientJars(*modelJava)
 	check(t, err)
-	java := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"), "testdata/ModelConsumer.java", broker, topic)
+	java := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"),
+		"testdata/ModelConsumer.java", broker, topic)
 	java.Stderr = os.Stderr
 	in, err := java.StdinPipe()
 	check(t, err)

@@ -49,7 +49,8 @@ func restDriver(c caller, topic string) driver {
 		}
 		switch command {
 		case "open":
-			c.newInstance(topic, fmt.Sprintf(`{"name":%q,"auto.commit.enable":%t,"auto.offset.reset":%q}`, member, args[0] == 1, []string{"latest", "earliest"}[args[1]]))
+			c.newInstance(topic,
+				fmt.Sprintf(`{"name":%q,"auto.commit.enable":%t,"auto.offset.reset":%q}`, member, args[0] == 1, []string{"latest", "earliest"}[args[1]]))
 		case "close":
 			c.do("DELETE", instance, jsonV2, "", 204, "")
 		case "subscribe":
@@ -133,7 +134,8 @@ func (m *groupModel) produce(partition int64) {
 	p := &m.partitions[partition]
 	var records []*kgo.Record
 	for range 1 + m.random.IntN(6) {
-		records = append(records, &kgo.Record{Topic: m.topic, Partition: int32(partition), Value: []byte("v"), Timestamp: m.began.Add(time.Duration(p.end) * time.Second)})
+		records = append(records, &kgo.Record{Topic: m.topic, Partition: int32(partition),
+			Value: []byte("v"), Timestamp: m.began.Add(time.Duration(p.end) * time.Second)})
 		p.end++
 	}
 	check(m.t, m.client.ProduceSync(m.t.Context(), records...).FirstErr())

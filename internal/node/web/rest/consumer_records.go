@@ -56,7 +56,8 @@ func (c *apiRequest) pollRecords() (any, error) {
 			return nil, errorf(codeIllegalState, "The instance has neither a subscription nor partitions")
 		}
 		if wanted != i.format {
-			return nil, errorf(codeWrongFormat, "The requested embedded data format does not match the deserializer for this consumer instance: accept application/vnd.kafka.%s.v2+json", i.format)
+			return nil, errorf(codeWrongFormat,
+				"The requested embedded data format does not match the deserializer for this consumer instance: accept application/vnd.kafka.%s.v2+json", i.format)
 		}
 		wait := i.pollTime
 		if timeoutMs >= 0 {
@@ -155,9 +156,11 @@ func (r *reader) fetchError(ctx context.Context, f kgo.FetchError) error {
 	case errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
 		return nil
 	case errors.Is(f.Err, errNoMemory):
-		return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the other instances, or delete them", f.Topic, f.Partition, errNoMemory)
+		return errorf(http.StatusServiceUnavailable,
+			"The next records of %s-%d cannot be read now (%v): read from the other instances, or delete them", f.Topic, f.Partition, errNoMemory)
 	case errors.Is(f.Err, errLargeBatch):
-		return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or seek past them", f.Topic, f.Partition, errLargeBatch)
+		return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or seek past them",
+			f.Topic, f.Partition, errLargeBatch)
 	}
 	return r.correctPosition(ctx, f)
 }
@@ -223,5 +226,6 @@ func conversionError(r *kgo.Record, e *Error) error {
 	if e.Code/100 != http.StatusUnprocessableEntity {
 		return e // permissions are missing, or the registry does not respond
 	}
-	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or seek past it", r.Offset, r.Topic, r.Partition, e.Message)
+	return errorf(codeKafka, "The record at offset %d of %s-%d cannot be read (%s): read it with an instance of the format binary, or seek past it",
+		r.Offset, r.Topic, r.Partition, e.Message)
 }

@@ -150,8 +150,10 @@ func (c *apiRequest) createConsumer(req consumerRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := instanceKey{principal: c.who.Principal.WithoutGroups(), group: c.PathValue("group"), name: cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
-	if err := c.h.consumers.add(&consumerInstance{instanceKey: key, consumerSettings: settings, owner: c.who.Client(), certificate: web.CertificateValidity(c.Request)}); err != nil {
+	key := instanceKey{principal: c.who.Principal.WithoutGroups(), group: c.PathValue("group"),
+		name: cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
+	if err := c.h.consumers.add(&consumerInstance{instanceKey: key, consumerSettings: settings,
+		owner: c.who.Client(), certificate: web.CertificateValidity(c.Request)}); err != nil {
 		return nil, err
 	}
 	return map[string]string{"instance_id": key.name, "base_uri": c.thisBrokerURL() + pathOf("consumers", key.group, "instances", key.name)}, nil

@@ -20,11 +20,14 @@ import (
 
 // guarded starts a broker with the topic orders, which alice may read from 127.0.0.1 only. bob has no permissions.
 func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Client, alice, bob caller) {
-	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
+	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_admin="a" user_alice="b" user_bob="c";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "barnabas.http.listeners=HTTP://127.0.0.1:0",
 		"barnabas.http.trusted.proxies=127.0.0.1", "barnabas.http.login.listener=SASL_PLAINTEXT", "group.initial.rebalance.delay.ms=0")
-	admin, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "admin", Pass: "a"}.AsMechanism()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	admin, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()),
+		kgo.SASL(plain.Auth{User: "admin", Pass: "a"}.AsMechanism()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,8 +35,10 @@ func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Cl
 	if _, err := kadm.NewClient(admin).CreateTopic(t.Context(), 2, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	for _, acls := range []*kadm.ACLBuilder{kadm.NewACLs().Topics("orders").Groups("billing").AllowHosts("127.0.0.1"), kadm.NewACLs().Groups("open").AllowHosts("*")} {
-		if _, err := kadm.NewClient(admin).CreateACLs(t.Context(), acls.Allow("User:alice").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
+	for _, acls := range []*kadm.ACLBuilder{kadm.NewACLs().Topics("orders").Groups("billing").AllowHosts("127.0.0.1"),
+		kadm.NewACLs().Groups("open").AllowHosts("*")} {
+		if _, err := kadm.NewClient(admin).CreateACLs(t.Context(),
+			acls.Allow("User:alice").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -112,7 +117,8 @@ func TestInstanceStateIsBounded(t *testing.T) {
 
 func TestHeadersOfARecordAreBounded(t *testing.T) {
 	b, _, alice, _ := guarded(t)
-	caller{t: t, url: alice.url, user: "admin", pass: "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
+	caller{t: t, url: alice.url, user: "admin",
+		pass: "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
 		`{"headers":[`+strings.Repeat(`{"name":""},`, 1000)+`{"name":""}]}`, 200, "may have 1000 elements")
 }
 

@@ -47,7 +47,8 @@ func TestDeniedConsumerIsClosedIfItIsNotPolled(t *testing.T) {
 
 func TestFetchedRecordsNeedThePresentPermission(t *testing.T) {
 	_, admin, alice, _ := guarded(t, kgo.ProducerLinger(time.Second))
-	if err := admin.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("one")}, &kgo.Record{Topic: "orders", Value: []byte("two")}).FirstErr(); err != nil {
+	if err := admin.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("one")},
+		&kgo.Record{Topic: "orders", Value: []byte("two")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	instance := alice.assigned("billing")

@@ -143,8 +143,10 @@ func TestStreamNeedsThePresentPermissions(t *testing.T) {
 func TestStreamEndsWhenUserIsDeleted(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512", "barnabas.scram.users=SCRAM-SHA-512=[name=dora,password=d]",
-		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;", "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	s := caller{t: t, url: "http://" + b.Address("HTTP"), user: "dora", pass: "d"}.openStream("/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics/orders/records")
+		"listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+		"barnabas.http.listeners=HTTP://127.0.0.1:0")
+	s := caller{t: t, url: "http://" + b.Address("HTTP"), user: "dora",
+		pass: "d"}.openStream("/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics/orders/records")
 	s.exchange(`{}`, `"offset":0`)
 	_, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
 	check(t, err)
@@ -186,6 +188,7 @@ func TestRejectedRecordSaysWhatIsMissing(t *testing.T) {
 	alice.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 403, "Write on the topic")
 
 	c, v3 := newOrders(t)
-	c.do("POST", strings.TrimSuffix(v3, "/orders/records"), "application/json", `{"topic_name":"table","configs":[{"name":"cleanup.policy","value":"compact"}]}`, 201, "")
+	c.do("POST", strings.TrimSuffix(v3, "/orders/records"),
+		"application/json", `{"topic_name":"table","configs":[{"name":"cleanup.policy","value":"compact"}]}`, 201, "")
 	c.do("POST", "/topics/table", jsonV2, `{"records":[{"value":1}]}`, 200, "A compacted topic needs keys")
 }

@@ -130,7 +130,8 @@ func (in *recordV3) toKafkaRecord(s *schemaAccess, out *produceResultV3) (*kgo.R
 	for _, h := range in.Headers {
 		// Readers would take the id at the start of the data for a part of the data.
 		if part := map[string]*keyOrValueInfoV3{serde.KeyHeader: out.Key, serde.ValueHeader: out.Value}[h.Name]; part != nil && part.SchemaID != 0 {
-			return nil, errorf(http.StatusBadRequest, "The header %s cannot be used with a schema, whose id goes into the data: leave it out, or send the type BINARY", h.Name)
+			return nil, errorf(http.StatusBadRequest,
+				"The header %s cannot be used with a schema, whose id goes into the data: leave it out, or send the type BINARY", h.Name)
 		}
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Name, Value: h.Value})
 	}

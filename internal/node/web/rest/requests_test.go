@@ -36,7 +36,8 @@ func TestRequestsAreRejectedByName(t *testing.T) {
 		status     int
 		want       string
 	}{
-		{"/consumers/g", `{"enable.auto.commit":"false"}`, 422, "enable.auto.commit is not supported: the fields here are name, format, auto.offset.reset, auto.commit.enable"},
+		{"/consumers/g", `{"enable.auto.commit":"false"}`, 422,
+			"enable.auto.commit is not supported: the fields here are name, format, auto.offset.reset, auto.commit.enable"},
 		{"/consumers/g", `{"auto.commit.enable":"no"}`, 422, "auto.commit.enable must be true or false"},
 		{"/consumers/g", `{"Name":"a"}`, 422, "Name is not supported"},
 		{"/consumers/g", `{"name":"a","name":"b"}`, 422, "name appears twice"},
@@ -77,7 +78,8 @@ func TestSchemaIDMustBelongToTheSubject(t *testing.T) {
 	c.do("POST", "/topics/orders", avroV2, `{"key_schema_id":1,"records":[{"key":1}]}`, 422, "not a version of the subject orders-key")
 	c.do("POST", v3, "application/json", `{"value":{"schema_id":2,"data":"a"}}`, 200, "not a version of the subject orders-value")
 	c.do("POST", "/topics/orders", avroV2, `{"value_schema_id":"1","records":[{"value":1}]}`, 200, `"offset":0`)
-	c.do("POST", v3, "application/json", `{"value":{"subject":"other-value","schema_id":2,"data":"a"}}`, 200, `"subject":"other-value","schema_id":2,"schema_version":1`)
+	c.do("POST", v3, "application/json", `{"value":{"subject":"other-value","schema_id":2,"data":"a"}}`, 200,
+		`"subject":"other-value","schema_id":2,"schema_version":1`)
 }
 
 // baseURI creates a consumer with the given headers of the request, and returns its base_uri.

@@ -93,11 +93,13 @@ func (c caller) newInstance(group, settings string) string {
 }
 
 func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=2", "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0")
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=2",
+		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
 	cluster := inspect.Store(b).Image().ClusterID()
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 404, `"error_code":40401`)
-	c.do("POST", "/v3/clusters/"+cluster+"/topics", "application/json", `{"topic_name":"orders","partitions_count":2,"configs":[{"name":"retention.ms","value":"1000000"}]}`, 201, `"partitions_count":2`)
+	c.do("POST", "/v3/clusters/"+cluster+"/topics",
+		"application/json", `{"topic_name":"orders","partitions_count":2,"configs":[{"name":"retention.ms","value":"1000000"}]}`, 201, `"partitions_count":2`)
 	c.do("POST", "/v3/clusters/"+cluster+"/topics", "application/json", `{"topic_name":"orders"}`, 400, "already exists")
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"key":"k","value":{"n": 1},"partition":0},{"value":{"n":2},"partition":0}]}`, 200,
 		`"offsets":[{"partition":0,"offset":0,"error_code":null,"error":null},{"partition":0,"offset":1,"error_code":null,"error":null}]`)
@@ -116,8 +118,10 @@ func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 
 	// A stream of v3: what fails does not keep the others.
 	v3 := c.do("POST", "/v3/clusters/"+cluster+"/topics/orders/records", "application/json",
-		`{"partition_id":0,"value":{"type":"STRING","data":"three"}}{"partition_id":9,"value":{"type":"JSON","data":1}} {"partition_id":0,"headers":[{"name":"h","value":"aA=="}],"value":{"type":"JSON","data":{"n":4}}}`, 200, `"offset":3`)
-	if lines := strings.Split(v3, "\n"); len(lines) != 3 || !strings.Contains(lines[0], `"error_code":200`) || !strings.Contains(lines[1], "40402") || !strings.Contains(lines[2], `"size":7`) {
+		`{"partition_id":0,"value":{"type":"STRING","data":"three"}}{"partition_id":9,"value":{"type":"JSON","data":1}} `+
+			`{"partition_id":0,"headers":[{"name":"h","value":"aA=="}],"value":{"type":"JSON","data":{"n":4}}}`, 200, `"offset":3`)
+	if lines := strings.Split(v3, "\n"); len(lines) != 3 || !strings.Contains(lines[0], `"error_code":200`) ||
+		!strings.Contains(lines[1], "40402") || !strings.Contains(lines[2], `"size":7`) {
 		t.Errorf("the results of a stream: %s", v3)
 	}
 	c.do("GET", "/v3/clusters", "application/json", "", 200, cluster)
@@ -164,9 +168,12 @@ func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 }
 
 func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
-	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule `+
+			`required user_admin="a" user_alice="b" user_bob="c";`,
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
+		"connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "admin", Pass: "a"}.AsMechanism()))
 	if err != nil {
 		t.Fatal(err)
@@ -178,7 +185,8 @@ func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := admin.CreateACLs(t.Context(), kadm.NewACLs().Topics("orders").Allow("User:alice").AllowHosts("*").Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
+	if _, err := admin.CreateACLs(t.Context(), kadm.NewACLs().Topics("orders").Allow("User:alice").AllowHosts(
+		"*").Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 		t.Fatal(err)
 	}
 	url := "http://" + b.Address("HTTP")
@@ -204,7 +212,8 @@ func TestCallersOfHTTPHaveTheirOwnPermissions(t *testing.T) {
 func TestOtherBrokersServeCallersOfHTTP(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + brokers[0].Address("HTTP")}
-	c.do("POST", "/v3/clusters/"+inspect.Store(brokers[0]).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":6}`, 201, "")
+	c.do("POST", "/v3/clusters/"+inspect.Store(brokers[0]).Image().ClusterID()+"/topics",
+		"application/json", `{"topic_name":"orders","partitions_count":6}`, 201, "")
 	brokertest.AwaitMetadata(t, brokers...)
 	for _, partition := range []string{"0", "1", "2", "3", "4", "5"} {
 		c.do("POST", "/topics/orders/partitions/"+partition, jsonV2, `{"records":[{"value":`+partition+`}]}`, 200, `"offset":0`)

@@ -60,7 +60,8 @@ func (c *apiRequest) newSchemaAccess() (*schemaAccess, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &schemaAccess{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.UseTime(clientID, 0)}, nil
+	return &schemaAccess{c: c, registry: registry, codecs: serde.NewSchemas(registry),
+		chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.UseTime(clientID, 0)}, nil
 }
 
 // allow sets the limit for the encoded keys and values of a request, or of one record in a stream, from the limit for their

@@ -33,13 +33,15 @@ func TestRecordsWithSchemas(t *testing.T) {
 		c.do("POST", path, kind, "{"+records, 422, "42202")
 		c.do("POST", path, kind, `{"value_schema":"?",`+records, 422, "42205")
 		c.do("POST", path, kind, `{"value_schema_id":99,`+records, 422, "42207")
-		c.do("POST", path, kind, `{"value_schema":`+quoted(tt.schema)+","+records, 200, fmt.Sprintf(`{"key_schema_id":null,"value_schema_id":%d,"offsets":[{"partition":0,"offset":0,`, id))
+		c.do("POST", path, kind, `{"value_schema":`+quoted(tt.schema)+","+records, 200,
+			fmt.Sprintf(`{"key_schema_id":null,"value_schema_id":%d,"offsets":[{"partition":0,"offset":0,`, id))
 		c.do("POST", path, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"value":%s},{"value":{"n":"x"}}]}`, id, tt.value), 422, `42203,"message":"Record 2: `)
 		c.do("POST", path, kind, fmt.Sprintf(`{"value_schema_id":%d,"records":[{"key":1}]}`, id), 422, "42201")
 		c.do("POST", path, kind, fmt.Sprintf(`{"records":[{"value":null}],"value_schema_id":%d}`, id), 200, `"offset":1`)
 		c.do("POST", path, jsonV2, "{"+records, 200, `"offset":null,"error_code":50002`) // the topic rejects it
 
-		stream := fmt.Sprintf(`{"value":{"type":%q,"schema":%s,"data":%s}} {"value":{"schema_id":%d,"data":%[3]s}} {"value":{"data":{"n":"x"}}} {"value":{"data":%[3]s}}`,
+		stream := fmt.Sprintf(
+			`{"value":{"type":%q,"schema":%s,"data":%s}} {"value":{"schema_id":%d,"data":%[3]s}} {"value":{"data":{"n":"x"}}} {"value":{"data":%[3]s}}`,
 			strings.ToUpper(tt.format), quoted(tt.schema), tt.value, id)
 		results := strings.Split(c.do("POST", topics+"/"+tt.format+"/records", "application/json", stream, 200, ""), "\n")
 		for n, want := range []string{fmt.Sprintf(`"type":%q`, strings.ToUpper(tt.format)), fmt.Sprintf(`"schema_id":%d`, id), "42203", `"offset":4`} {
@@ -58,7 +60,8 @@ func TestRecordsWithSchemas(t *testing.T) {
 	}
 	c.do("POST", "/topics/jsonschema", "application/vnd.kafka.avro.v2+json", `{"value_schema_id":2,"records":[{"value":{"n":1}}]}`, 200, `"offset":5`)
 	c.do("POST", topics+"/jsonschema/records", "application/json", `{"value":{"type":"AVRO","schema_id":2,"data":{"n":1}}}`, 200, "has the type JSON")
-	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"key_schema":"\"string\"","records":[{"key":"k"}]}`, 200, `"key_schema_id":4,"value_schema_id":null`)
+	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"key_schema":"\"string\"","records":[{"key":"k"}]}`, 200,
+		`"key_schema_id":4,"value_schema_id":null`)
 	c.do("GET", "/schemas/ids/1?includeSubjects=True", "application/json", "", 200, `"subjects":["avro-value"]`)
 	c.do("GET", "/subjects", "application/json", "", 200, `["avro-key","avro-value","jsonschema-value","protobuf-value"]`)
 }

@@ -65,7 +65,8 @@ func routesV3() map[string]endpoint {
 		"POST" + cluster + "/acls":               withBody((*apiRequest).createACLV3),
 		"POST" + cluster + "/acls:batch":         withBody((*apiRequest).createACLsV3),
 	}
-	for path, scope := range map[string]configScope{topic + "/configs": topicConfigs, broker + "/configs": brokerConfigs, cluster + "/broker-configs": clusterConfigs} {
+	for path, scope := range map[string]configScope{topic + "/configs": topicConfigs,
+		broker + "/configs": brokerConfigs, cluster + "/broker-configs": clusterConfigs} {
 		routes["GET"+path] = listOf(scope.lister())
 		routes["GET"+path+"/{name}"] = oneOf(scope.lister())
 		routes["PUT"+path+"/{name}"] = withBody(scope.set)

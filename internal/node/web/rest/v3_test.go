@@ -59,7 +59,8 @@ func TestLinksOfV3LeadSomewhere(t *testing.T) {
 func TestV3AdministersWithTheCallersPermissions(t *testing.T) {
 	admin, bob, cluster := withGroup(t)
 	const (
-		rule   = `{"resource_type":"TOPIC","resource_name":"a b","pattern_type":"PREFIXED","principal":"User:carol","host":"*","operation":"DESCRIBE_CONFIGS","permission":"ALLOW"}`
+		rule = `{"resource_type":"TOPIC","resource_name":"a b","pattern_type":"PREFIXED",` +
+			`"principal":"User:carol","host":"*","operation":"DESCRIBE_CONFIGS","permission":"ALLOW"}`
 		filter = "/acls?resource_type=ANY&pattern_type=any&operation=ANY&permission=ANY&principal=User:carol"
 	)
 	for _, tt := range []struct {

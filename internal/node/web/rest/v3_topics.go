@@ -129,7 +129,8 @@ var partitionsV3 = lister{"KafkaPartition", func(q query, emit func(string, fiel
 	partitions, err := q.partitions()
 	for _, p := range partitions {
 		path := partitionPath(p.Topic, p.Partition)
-		f := fields{"topic_name": p.Topic, "partition_id": p.Partition, "leader_id": p.Leader, "replicas": link(path + "/replicas"), "reassignment": link(path + "/reassignment")}
+		f := fields{"topic_name": p.Topic, "partition_id": p.Partition, "leader_id": p.Leader,
+			"replicas": link(path + "/replicas"), "reassignment": link(path + "/reassignment")}
 		if p.Leader >= 0 {
 			f["leader"] = link(path + pathOf("replicas", p.Leader))
 		}

@@ -104,7 +104,8 @@ func (c *Cluster) CreateTopic(name string, replicas ...[]int32) {
 			}
 			defer conn.Close()
 			response := kmsg.NewPtrMetadataResponse()
-			return conn.Call(metadata, response) == nil && len(response.Topics) == 1 && response.Topics[0].ErrorCode == 0 && len(response.Topics[0].Partitions) == len(replicas)
+			return conn.Call(metadata, response) == nil && len(response.Topics) == 1 &&
+				response.Topics[0].ErrorCode == 0 && len(response.Topics[0].Partitions) == len(replicas)
 		})
 	}
 }
@@ -134,7 +135,8 @@ func (c *Cluster) CheckRecords(topic string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	reader, err := kgo.NewClient(kgo.SeedBrokers(c.Client.OptValue(kgo.SeedBrokers).([]string)...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	reader, err := kgo.NewClient(kgo.SeedBrokers(c.Client.OptValue(kgo.SeedBrokers).([]string)...),
+		kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		c.Fatal(err)

@@ -68,7 +68,8 @@ func mirrorConfig(a, b string) map[string]string {
 		"plugin.discovery":           "service_load", // saves a scan of all jars
 		"b.plugin.discovery":         "service_load",
 	}
-	for _, topics := range []string{"", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.", "config.storage.", "offset.storage.", "status.storage."} {
+	for _, topics := range []string{"", "checkpoints.topic.", "heartbeats.topic.",
+		"offset-syncs.topic.", "config.storage.", "offset.storage.", "status.storage."} {
 		config[topics+"replication.factor"] = "1"
 	}
 	for _, job := range []string{"refresh.groups", "emit.checkpoints", "sync.group.offsets", "sync.topic.configs"} {

@@ -59,7 +59,8 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		zookeeper, err := cache.StartZooKeeperWith(t.TempDir(), map[string]string{"clientPortAddress": "127.0.0.1"})
 		check(t, err)
 		t.Cleanup(zookeeper.Close)
-		export(t, map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000", "broker.id": "1"}, append(ofGroup, ofPartitions...))
+		export(t, map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000", "broker.id": "1"},
+			append(ofGroup, ofPartitions...))
 	})
 	t.Run("RaftWithVersion3", func(t *testing.T) {
 		export(t, map[string]string{"barnabas.offsets.max.record.version": "3"}, append(ofGroup, ofPartitions...))

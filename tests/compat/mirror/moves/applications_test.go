@@ -227,7 +227,8 @@ func (s *share) start(at *site, why occasion) {
 func (s *share) stop(at *site, why occasion) {
 	if why == byPromotion {
 		moveGuide.says(s.t, "Let share groups finish their records, and then stop them too.")
-		testkit.Eventually(s.t, "the end of the share group's backlog", func() error { return s.checkNoLag(at) }, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
+		testkit.Eventually(s.t, "the end of the share group's backlog",
+			func() error { return s.checkNoLag(at) }, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 	}
 	s.job.stop(at, why)
 }

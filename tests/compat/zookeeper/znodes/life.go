@@ -94,11 +94,13 @@ func (l *life) topics() {
 	l.create("temporary", map[string]string{"cleanup.policy": "compact"}, []int32{1, 2}, []int32{2, 1})
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	grow.TimeoutMillis = 30_000
-	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 4, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{2, 1}}}}}
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "orders", Count: 4,
+		Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{2, 1}}}}}
 	request(l, "add a partition", grow, func(r *kmsg.CreatePartitionsResponse) int16 { return r.Topics[0].ErrorCode })
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	reassign.TimeoutMillis = 30_000
-	reassign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "moved", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{2}}}}}
+	reassign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "moved",
+		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{2}}}}}
 	request(l, "reassign", reassign, func(r *kmsg.AlterPartitionAssignmentsResponse) int16 {
 		if r.ErrorCode != 0 {
 			return r.ErrorCode
@@ -124,7 +126,8 @@ func (l *life) settings() {
 		if value == "" {
 			c.Op, c.Value = kmsg.IncrementalAlterConfigOpDelete, nil
 		}
-		r.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+		r.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind,
+			ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
 		request(l, "alter "+key, r, func(r *kmsg.IncrementalAlterConfigsResponse) int16 { return r.Resources[0].ErrorCode })
 	}
 	alter(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "100000")
@@ -148,7 +151,8 @@ func (l *life) acls() {
 	add(kmsg.ACLResourceTypeTransactionalId, "*", kmsg.ACLResourcePatternTypeLiteral, "User:bob", kmsg.ACLOperationAll)
 	name := "app"
 	r := kmsg.NewPtrDeleteACLsRequest()
-	r.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternTypePrefixed,
+	r.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceTypeGroup,
+		ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternTypePrefixed,
 		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}}
 	request(l, "remove an ACL", r, func(r *kmsg.DeleteACLsResponse) int16 { return r.Results[0].ErrorCode })
 }
@@ -185,7 +189,8 @@ func (l *life) users() {
 		altered, err := l.admin.AlterUserSCRAMs(l.ctx, remove, upsert)
 		l.note("alter a user", errors.Join(err, altered.Error()))
 	}
-	alter([]kadm.UpsertSCRAM{{User: "al ice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}, {User: "gone", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "secret"}}, nil)
+	alter([]kadm.UpsertSCRAM{{User: "al ice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"},
+		{User: "gone", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "secret"}}, nil)
 	alter(nil, []kadm.DeleteSCRAM{{User: "gone", Mechanism: kadm.ScramSha512}})
 }
 

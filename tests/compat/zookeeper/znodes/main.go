@@ -99,7 +99,8 @@ func treeOf(ctx context.Context, kind peers.Kind, dir string) (map[string]string
 		}
 	}()
 	for id := 1; id <= 2; id++ {
-		config := map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000", "broker.id": fmt.Sprint(id), "node.id": fmt.Sprint(id),
+		config := map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000",
+			"broker.id": fmt.Sprint(id), "node.id": fmt.Sprint(id),
 			"auto.leader.rebalance.enable": "false", "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS;User:adminplain",
 			"delegation.token.secret.key": "secret of both brokers", "offsets.topic.replication.factor": "2"}
 		if !kind.IsApache() {

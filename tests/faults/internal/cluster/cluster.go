@@ -209,7 +209,8 @@ func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(c.Addresses()...), kgo.Dialer(c.Connections.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		// A client leaves a frozen broker soon.
-		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(2 * time.Second), kgo.RequestTimeoutOverhead(3 * time.Second), kgo.ProduceRequestTimeout(5 * time.Second),
+		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(2 * time.Second),
+		kgo.RequestTimeoutOverhead(3 * time.Second), kgo.ProduceRequestTimeout(5 * time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		// A broker of Apache Kafka 3.9 on ZooKeeper does not know any topic just after its start.
 		kgo.UnknownTopicRetries(-1),

@@ -99,7 +99,8 @@ func (d *Disk) Repair() error {
 	// A mount namespace that was made while the disk was mounted has a copy of the mount. Until that namespace ends, a
 	// new mount of the image would be the file system that has failed.
 	isDetached := func() bool { return !d.isAttached() }
-	if err := testkit.Poll(context.Background(), "other namespaces to unmount "+d.image, isDetached, testkit.Within(WaitTimeout), testkit.Every(50*time.Millisecond)); err != nil {
+	if err := testkit.Poll(context.Background(), "other namespaces to unmount "+d.image, isDetached,
+		testkit.Within(WaitTimeout), testkit.Every(50*time.Millisecond)); err != nil {
 		return err
 	}
 	return d.attach()

@@ -101,7 +101,8 @@ func (n *Node) configuration(controllerPort int, voters string) map[string]strin
 		"share.coordinator.state.topic.replication.factor": replicas, "share.coordinator.state.topic.min.isr": inSync,
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
 		"log.segment.bytes": "1048576", "log.index.interval.bytes": "4096", // a segment of Apache Kafka 4 has a megabyte at least
-		"log.retention.check.interval.ms": "500", "log.segment.delete.delay.ms": "500", "log.cleaner.backoff.ms": "500", "log.flush.offset.checkpoint.interval.ms": "500",
+		"log.retention.check.interval.ms": "500", "log.segment.delete.delay.ms": "500",
+		"log.cleaner.backoff.ms": "500", "log.flush.offset.checkpoint.interval.ms": "500",
 	}
 	for _, protocol := range []string{"group.consumer.", "group.streams."} { // members that have crashed keep their partitions that long
 		config[protocol+"min.session.timeout.ms"], config[protocol+"session.timeout.ms"] = "6000", "6000"
@@ -147,7 +148,8 @@ func (n *Node) Start() error {
 		return n.untilStarted(n.Broker.Start)
 	}
 	config := maps.Clone(n.config)
-	options := peers.BrokerOptions{Dir: n.dir, Host: n.host, Config: config, JVM: []string{"-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}} // which start sooner
+	options := peers.BrokerOptions{Dir: n.dir, Host: n.host, Config: config,
+		JVM: []string{"-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}} // which start sooner
 	fmt.Sscanf(n.addr[strings.LastIndexByte(n.addr, ':')+1:], "%d", &options.Port)
 	if n.Kind == peers.EarlierBarnabas {
 		options.Program = n.cluster.Earlier
@@ -344,7 +346,8 @@ func (c *Cluster) lostByApache(p kadm.PartitionDetail, waited time.Duration) *No
 		return nil
 	}
 	for _, n := range c.Nodes() {
-		if n.Kind.IsApache() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID) && (c.nodes[p.Leader-1].Kind.IsApache() || n.rejectedController()) {
+		if n.Kind.IsApache() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID) &&
+			(c.nodes[p.Leader-1].Kind.IsApache() || n.rejectedController()) {
 			return n
 		}
 	}

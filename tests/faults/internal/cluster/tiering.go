@@ -79,7 +79,8 @@ func (c *Cluster) compareLocalParts(topics map[string]int) error {
 // WaitForObjects waits until the store has exactly the copies that the metadata lists, each with its size.
 func (c *Cluster) WaitForObjects() error {
 	s := c.Store.server
-	store, err := objectstore.Open(objectstore.Options{URL: s.URL(storePrefix), Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile})
+	store, err := objectstore.Open(objectstore.Options{URL: s.URL(storePrefix), Endpoint: s.Endpoint,
+		Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile})
 	if err != nil {
 		return err
 	}
@@ -147,7 +148,8 @@ func matchObjects(store objectstore.Store, image *metadata.Image, objects []obje
 	case others > maxOtherObjects:
 		return fmt.Errorf("the store has %d objects that are no copies", others)
 	}
-	fmt.Printf("   the store has the %d copies that the metadata lists, with %d bytes, none without an owner, and %d claims and checkpoints\n", copies, size, others)
+	fmt.Printf("   the store has the %d copies that the metadata lists, with %d bytes, none without an owner, and %d claims and checkpoints\n",
+		copies, size, others)
 	fmt.Printf("   retention and DeleteRecords have removed %d records of tiered topics\n", deleted)
 	return nil
 }

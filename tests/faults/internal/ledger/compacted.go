@@ -38,8 +38,9 @@ func NewCompacted(c *cluster.Cluster) *Compacted { return &Compacted{c: c} }
 
 // Start implements [Ledger].
 func (l *Compacted) Start() (err error) {
-	if err := l.c.CreateTopic(compacted, partitionCount, map[string]*string{"cleanup.policy": kadm.StringPtr("compact"), "min.cleanable.dirty.ratio": kadm.StringPtr("0.01"),
-		"segment.ms": kadm.StringPtr("5000")}); err != nil {
+	if err := l.c.CreateTopic(compacted, partitionCount,
+		map[string]*string{"cleanup.policy": kadm.StringPtr("compact"), "min.cleanable.dirty.ratio": kadm.StringPtr("0.01"),
+			"segment.ms": kadm.StringPtr("5000")}); err != nil {
 		return err
 	}
 	if l.client, err = kgo.NewClient(l.c.ClientOptions(compacted, kgo.DefaultProduceTopic(compacted))...); err != nil {

@@ -91,7 +91,8 @@ func (l *Copies) compare() error {
 		read[r.Partition]++
 		left--
 		if i >= len(list) || list[i] != string(r.Value) {
-			return fmt.Errorf("%s: record %d of partition %d, at offset %d, is %q, and the input has %q", l.topic(), i, r.Partition, r.Offset, r.Value, list[min(i, len(list)):min(i+1, len(list))])
+			return fmt.Errorf("%s: record %d of partition %d, at offset %d, is %q, and the input has %q",
+				l.topic(), i, r.Partition, r.Offset, r.Value, list[min(i, len(list)):min(i+1, len(list))])
 		}
 		return nil
 	}, missing(&left), kgo.FetchIsolationLevel(kgo.ReadCommitted()))

@@ -131,7 +131,8 @@ func (l *Counts) compare() error {
 		word := string(r.Key)
 		got[word]++
 		if count, _ := strconv.Atoi(string(r.Value)); count != got[word] || count > want[word] {
-			return fmt.Errorf("%s: offset %d of partition %d says that %s has come %s times, after %d, and it has come %d times", counts, r.Offset, r.Partition, word, r.Value, got[word]-1, want[word])
+			return fmt.Errorf("%s: offset %d of partition %d says that %s has come %s times, after %d, and it has come %d times",
+				counts, r.Offset, r.Partition, word, r.Value, got[word]-1, want[word])
 		}
 		return nil
 	}, missing(&left), kgo.FetchIsolationLevel(kgo.ReadCommitted()))

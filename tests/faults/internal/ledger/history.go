@@ -62,7 +62,8 @@ func (l *History) Start() (err error) {
 	if err := l.c.CreateTopic(history, partitionCount, map[string]*string{"local.retention.ms": new(fmt.Sprint(2 * l.c.Tiering.Milliseconds()))}); err != nil {
 		return err
 	}
-	if l.client, err = kgo.NewClient(l.c.ClientOptions("producer-"+history, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(16<<10))...); err != nil {
+	if l.client, err = kgo.NewClient(l.c.ClientOptions("producer-"+history,
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(16<<10))...); err != nil {
 		return err
 	}
 	var ctx context.Context
@@ -151,7 +152,8 @@ func (l *History) readSample(ctx context.Context) error {
 func (l *History) compare(r *kgo.Record, offset int64) error {
 	want := l.record(r.Partition, offset)
 	if r.Offset != offset || !bytes.Equal(r.Key, want.Key) || !bytes.Equal(r.Value, want.Value) || !r.Timestamp.Equal(want.Timestamp) {
-		return fmt.Errorf("%s-%d: record %d was expected, and offset %d was read with the time %v and the value %.40x", history, r.Partition, offset, r.Offset, r.Timestamp, r.Value)
+		return fmt.Errorf("%s-%d: record %d was expected, and offset %d was read with the time %v and the value %.40x",
+			history, r.Partition, offset, r.Offset, r.Timestamp, r.Value)
 	}
 	return nil
 }
@@ -233,6 +235,7 @@ func (l *History) ReadAgain() error {
 func (l *History) Topics() map[string]int { return map[string]int{history: partitionCount} }
 
 func (l *History) String() string {
-	return fmt.Sprintf("history: %d records below the local start were read and compared during the faults, and %d in the end; %d searches by time; %d topics with copies deleted",
+	return fmt.Sprintf("history: %d records below the local start were read and compared during the faults, "+
+		"and %d in the end; %d searches by time; %d topics with copies deleted",
 		l.remoteRecords.Load(), l.remoteAtEnd, l.searches.Load(), l.topicsGone.Load())
 }

@@ -125,7 +125,8 @@ func (l *Members) read(name string, records []*kgo.Record) map[int32]int64 {
 			p.committed = r.Offset
 		}
 		if r.Offset < p.committed || r.Offset > p.read {
-			l.input.c.Fail(fmt.Errorf("%s reads offset %d of %s-%d; the group has committed %d and read up to %d", name, r.Offset, words, r.Partition, p.committed, p.read))
+			l.input.c.Fail(fmt.Errorf("%s reads offset %d of %s-%d; the group has committed %d and read up to %d",
+				name, r.Offset, words, r.Partition, p.committed, p.read))
 		}
 		p.read, next[r.Partition] = max(p.read, r.Offset+1), r.Offset+1
 	}

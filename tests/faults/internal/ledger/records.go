@@ -43,7 +43,8 @@ func allTopics() []*topic {
 		{name: "compressed", idempotent: true, acks: all, codec: kgo.Lz4Compression()},
 		{name: "plain", acks: all, codec: plain},
 		{name: trimmed, idempotent: true, acks: all, codec: plain, deletes: true},
-		{name: retained, idempotent: true, acks: all, codec: plain, deletes: true, config: map[string]*string{"retention.bytes": kadm.StringPtr(strconv.Itoa(retainedBytes))}},
+		{name: retained, idempotent: true, acks: all, codec: plain, deletes: true,
+			config: map[string]*string{"retention.bytes": kadm.StringPtr(strconv.Itoa(retainedBytes))}},
 	}
 }
 
@@ -141,7 +142,8 @@ func (l *Records) Start() error {
 	}
 	l.read(reader, func(r *kgo.Record) error { return byName[r.Topic].tracks[r.Partition].read(r) })
 	for member := range 2 {
-		client, err := l.newReader(fmt.Sprint("member-", member), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics(slices.Collect(maps.Keys(l.Topics()))...), kgo.BlockRebalanceOnPoll(), kgo.AutoCommitInterval(time.Second))
+		client, err := l.newReader(fmt.Sprint("member-", member), kgo.ConsumerGroup("readers"),
+			kgo.ConsumeTopics(slices.Collect(maps.Keys(l.Topics()))...), kgo.BlockRebalanceOnPoll(), kgo.AutoCommitInterval(time.Second))
 		if err != nil {
 			return err
 		}
@@ -158,7 +160,8 @@ func (l *Records) names() (names []string) {
 }
 
 func (l *Records) newProducer(t *topic) (*kgo.Client, error) {
-	options := []kgo.Opt{kgo.DefaultProduceTopic(t.name), kgo.RequiredAcks(t.acks), kgo.ProducerBatchCompression(t.codec), kgo.ProducerLinger(5 * time.Millisecond),
+	options := []kgo.Opt{kgo.DefaultProduceTopic(t.name), kgo.RequiredAcks(t.acks),
+		kgo.ProducerBatchCompression(t.codec), kgo.ProducerLinger(5 * time.Millisecond),
 		kgo.ProducerBatchMaxBytes(16 << 10), kgo.MaxBufferedRecords(1 << 20)}
 	if !t.idempotent {
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))

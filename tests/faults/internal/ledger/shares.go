@@ -111,7 +111,8 @@ func (l *Shares) confirm(name string, accepted []sharedKey, succeeded map[int32]
 			l.newest = time.Now()
 			r.confirmed = l.newest
 		case r.confirmed.Before(asked):
-			l.input.c.Fail(fmt.Errorf("%s got offset %d of %s-%d, whose acceptance was acknowledged %v before it asked", name, key.offset, words, key.partition, asked.Sub(r.confirmed)))
+			l.input.c.Fail(fmt.Errorf("%s got offset %d of %s-%d, whose acceptance was acknowledged %v before it asked",
+				name, key.offset, words, key.partition, asked.Sub(r.confirmed)))
 		}
 	}
 }

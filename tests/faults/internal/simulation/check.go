@@ -323,7 +323,8 @@ func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, 
 	copies := 0
 	for i := range h.replicas {
 		// A follower that has lost its copy since it proved to have it counts: it will be taken out of the ISR.
-		if records := h.replicas[i].records; k.cluster.brokers[i].lossy || (int64(len(records)) > info.LastOffset && records[info.LastOffset] == h.committed[info.LastOffset]) {
+		if records := h.replicas[i].records; k.cluster.brokers[i].lossy ||
+			(int64(len(records)) > info.LastOffset && records[info.LastOffset] == h.committed[info.LastOffset]) {
 			copies++
 		}
 	}
@@ -337,7 +338,8 @@ func (k *checker) checkRejection(b *broker, p *replication.Partition, sent *batc
 	if sent.producer.sending != sent || p.TopicID != k.topic || sent.topics != k.cluster.topics {
 		return // it came late, and no caller waits for it
 	}
-	if newest := k.partition(p.Partition); newest.Leader == b.id && newest.LeaderEpoch == p.Role().LeaderEpoch && errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) {
+	if newest := k.partition(p.Partition); newest.Leader == b.id && newest.LeaderEpoch == p.Role().LeaderEpoch &&
+		errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) {
 		k.fail("broker %d has forgotten batches of producer %d in partition %d: %v", b.id, sent.producer.number, p.Partition, err)
 	}
 }
@@ -418,7 +420,8 @@ func (k *checker) checkLeaders() {
 			continue
 		}
 		leader := c.broker(p.Leader)
-		if offline := h.replicas[leader.index].offline; offline > 0 && h.replicas[leader.index].life == leader.life && leader.up && !leader.paused && c.network.connected(&leader.host, &c.quorum.leader.host) &&
+		if offline := h.replicas[leader.index].offline; offline > 0 && h.replicas[leader.index].life == leader.life &&
+			leader.up && !leader.paused && c.network.connected(&leader.host, &c.quorum.leader.host) &&
 			c.world.now-max(offline, leader.disturbed, c.quorum.since) > sessionTimeout+2*time.Second &&
 			slices.ContainsFunc(p.ISR, func(id int32) bool { return id != leader.id && c.isWell(c.broker(id)) }) {
 			k.fail("partition %d is led by broker %d, whose log has been out of service for %v", h.partition, leader.id, c.world.now-offline)
@@ -486,7 +489,8 @@ func (k *checker) checkSequences(h *history) {
 				transactions[b.producer.number], next[b.producer.number] = b.transaction, 0 // each has an epoch of its own
 			}
 			if expected := next[b.producer.number]; expected >= 0 && b.sequence != expected {
-				k.fail("partition %d has sequence %d of producer %d at offset %d instead of %d", h.partition, b.sequence, b.producer.number, offset, next[b.producer.number])
+				k.fail("partition %d has sequence %d of producer %d at offset %d instead of %d",
+					h.partition, b.sequence, b.producer.number, offset, next[b.producer.number])
 			}
 			next[b.producer.number] = b.sequence + b.count
 		}

@@ -250,7 +250,8 @@ func (b *broker) fenceStale() {
 
 // command has the controller decide, wherever it is, as the commands of metadata.Store do. When
 // done is called without an error, the broker serves the image that the response rests on.
-func command[T any](b *broker, timeout time.Duration, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error), done func(T, error)) {
+func command[T any](b *broker, timeout time.Duration,
+	decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error), done func(T, error)) {
 	type response struct {
 		result  T
 		version int64

@@ -91,7 +91,8 @@ func (b *broker) copyFromSource() {
 		switch {
 		case err != nil || role.Mirror.State != metadata.Mirroring:
 		case m.epoch >= role.LeaderEpoch:
-			b.changeMirror(metadata.RaiseEpochs, metadata.MirrorTopicChange{Name: topicName, Version: b.image().Topic(topicName).Mirror.Version, Values: map[int32]int64{n: int64(m.epoch)}})
+			b.changeMirror(metadata.RaiseEpochs,
+				metadata.MirrorTopicChange{Name: topicName, Version: b.image().Topic(topicName).Mirror.Version, Values: map[int32]int64{n: int64(m.epoch)}})
 		default:
 			var batches []byte
 			for i := range b.world.rand.Int64N(100) {

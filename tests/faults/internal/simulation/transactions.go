@@ -93,7 +93,8 @@ func (k *checker) readCommitted(b *broker, p *replication.Partition, batches []b
 		case outcome == open:
 			k.fail("broker %d lets readers of committed records read offset %d of partition %d, whose transaction is open", b.id, base, p.Partition)
 		case hidden[id] != (outcome != committed):
-			k.fail("broker %d reports to readers of committed records that the transaction at offset %d of partition %d was aborted: %v; its outcome is %d", b.id, base, p.Partition, hidden[id], outcome)
+			k.fail("broker %d reports to readers of committed records that the transaction at offset %d of partition %d was aborted: %v; its outcome is %d",
+				b.id, base, p.Partition, hidden[id], outcome)
 		}
 	}
 }
