@@ -1,14 +1,13 @@
 package auth
 
 import (
-	"container/list"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha512"
 	"encoding/base64"
-	"sync"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // tokenCredentials bounds how many derived credentials TokenSecrets keeps.
@@ -20,11 +19,8 @@ func NewDelegationTokenID() string { return protocol.NewUUID().String() }
 // TokenSecrets derives the secrets of a delegation token from the token's id and delegation.token.secret.key, which all
 // brokers share. It may be used by any number of goroutines.
 type TokenSecrets struct {
-	key Secret
-
-	mu     sync.Mutex // never held while deriving
-	byID   map[tokenCredentialKey]*list.Element
-	recent *list.List // of tokenCredential, most recently used first
+	key         Secret
+	credentials *lru.Cache[tokenCredentialKey, ScramCredential]
 }
 
 type tokenCredentialKey struct {
@@ -32,14 +28,10 @@ type tokenCredentialKey struct {
 	hash ScramHash
 }
 
-type tokenCredential struct {
-	key        tokenCredentialKey
-	credential ScramCredential
-}
-
 // NewTokenSecrets returns a TokenSecrets for the given secret key.
 func NewTokenSecrets(key Secret) *TokenSecrets {
-	return &TokenSecrets{key: key, byID: make(map[tokenCredentialKey]*list.Element), recent: list.New()}
+	credentials, _ := lru.New[tokenCredentialKey, ScramCredential](tokenCredentials) // fails only for a size below 1
+	return &TokenSecrets{key: key, credentials: credentials}
 }
 
 // HMAC returns the secret half of a token: HMAC-SHA-512 of its id.
@@ -55,47 +47,22 @@ func (t *TokenSecrets) Matches(id string, mac []byte) bool { return hmac.Equal(t
 // Credential returns the SCRAM credential of a token. The password is base64(HMAC), with 4,096 iterations. Deriving a
 // credential takes about a millisecond, so the last 10,000 results are cached. Call it only with ids that exist.
 func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
-	key := tokenCredentialKey{id, h}
-	if c := t.cachedCredential(key); c != nil {
-		return c.credential
+	key := tokenCredentialKey{id: id, hash: h}
+	if c, ok := t.credentials.Get(key); ok {
+		return c
 	}
 	mac := t.HMAC(id)
 	salting := hmac.New(sha512.New, mac)
 	salting.Write([]byte("salt"))
 	c := DeriveScram(h, base64.StdEncoding.EncodeToString(mac), scramSalt(salting.Sum(nil)), scramMinIterations)
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.byID[key] == nil {
-		t.byID[key] = t.recent.PushFront(&tokenCredential{key, c})
-		if t.recent.Len() > tokenCredentials {
-			oldest := t.recent.Remove(t.recent.Back()).(*tokenCredential)
-			delete(t.byID, oldest.key)
-		}
-	}
+	t.credentials.Add(key, c)
 	return c
-}
-
-func (t *TokenSecrets) cachedCredential(key tokenCredentialKey) *tokenCredential {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	e := t.byID[key]
-	if e == nil {
-		return nil
-	}
-	t.recent.MoveToFront(e)
-	return e.Value.(*tokenCredential)
 }
 
 // Forget drops the credentials of a token that no longer exists.
 func (t *TokenSecrets) Forget(id string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	for _, h := range []ScramHash{ScramSHA256, ScramSHA512} {
-		if e := t.byID[tokenCredentialKey{id, h}]; e != nil {
-			t.recent.Remove(e)
-			delete(t.byID, tokenCredentialKey{id, h})
-		}
+		t.credentials.Remove(tokenCredentialKey{id: id, hash: h})
 	}
 }
 

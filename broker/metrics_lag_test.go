@@ -79,7 +79,7 @@ func TestConsumerLagComesFromLeaders(t *testing.T) {
 		inspect.Broker(b).WriteMetrics(&out, false)
 	}
 	for p := range 6 {
-		want := fmt.Sprintf(`kafka_consumergroup_lag{consumergroup="billing",topic="orders",partition="%d"} %d`+"\n", p, p)
+		want := fmt.Sprintf(`kafka_consumergroup_lag{consumergroup="billing",partition="%d",topic="orders"} %d`+"\n", p, p)
 		if !strings.Contains(string(out.Bytes()), want) {
 			t.Errorf("there is no %s", want)
 		}

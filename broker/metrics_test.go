@@ -18,13 +18,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // metricsOf starts a broker, has a client write and read three records, and returns the
 // broker's metrics.
-func metricsOf(t *testing.T) string {
+func metricsOf(t *testing.T) *exposition.Writer {
 	t.Helper()
 	b := brokertest.Start(t, "message.max.bytes=5000")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(),
@@ -56,11 +57,11 @@ func metricsOf(t *testing.T) string {
 	var w exposition.Writer
 	inspect.Node(b).WriteMetrics(&w, true)
 	cl.Close()
-	return string(w.Bytes())
+	return &w
 }
 
 func TestMetricsCountWhatClientsDid(t *testing.T) {
-	metrics := metricsOf(t)
+	metrics := string(metricsOf(t).Bytes())
 	for _, want := range []string{
 		`kafka_server_brokertopicmetrics_messagesin_total{topic="seen"} 3` + "\n",
 		"kafka_server_kafkaserver_brokerstate 3\n",
@@ -68,8 +69,8 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 		`kafka_server_brokertopicmetrics_totalproducerequests_total{topic="seen"} 4` + "\n",
 		`kafka_server_brokertopicmetrics_failedproducerequests_total{topic="seen"} 0` + "\n", // the batch was too large, which Kafka does not count
 		`kafka_server_brokertopicmetrics_failedfetchrequests_total{topic="seen"} 0` + "\n",
-		`kafka_cluster_partition_underminisr{topic="seen",partition="0"} 0` + "\n",
-		`kafka_cluster_partition_atminisr{topic="seen",partition="0"} 1` + "\n",
+		`kafka_cluster_partition_underminisr{partition="0",topic="seen"} 0` + "\n",
+		`kafka_cluster_partition_atminisr{partition="0",topic="seen"} 1` + "\n",
 		"kafka_server_brokertopicmetrics_bytesrejected_total 90",
 		`kafka_network_requestmetrics_totaltimems_count{request="Produce"} 4` + "\n",
 		`kafka_network_requestmetrics_totaltimems_count{request="FetchConsumer"} `,
@@ -83,9 +84,9 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 		`kafka_server_group_coordinator_metrics_classic_group_count{state="Stable"} 1` + "\n",
 		"kafka_server_group_coordinator_metrics_offset_count 1\n",
 		"barnabas_group_members 1\n",
-		`kafka_consumergroup_current_offset{consumergroup="watchers",topic="seen",partition="0"} 3` + "\n",
-		`kafka_consumergroup_lag{consumergroup="watchers",topic="seen",partition="0"} 0` + "\n",
-		`kafka_log_log_logendoffset{topic="seen",partition="0"} 3` + "\n",
+		`kafka_consumergroup_current_offset{consumergroup="watchers",partition="0",topic="seen"} 3` + "\n",
+		`kafka_consumergroup_lag{consumergroup="watchers",partition="0",topic="seen"} 0` + "\n",
+		`kafka_log_log_logendoffset{partition="0",topic="seen"} 3` + "\n",
 		`barnabas_broker_request_duration_seconds_count{api="Produce"} 4` + "\n",
 	} {
 		if !strings.Contains(metrics, want) {
@@ -172,10 +173,13 @@ const metricsDocument = "../docs/reference/metrics.md"
 
 func TestDocumentMetricsListsThemAll(t *testing.T) {
 	var process exposition.Writer
-	process.Runtime(time.Now())
-	var zooKeeper exposition.Writer
-	broker.WriteZooKeeperMetrics(&zooKeeper, metadata.ZooKeeperStatus{})
-	want := metricsMarkdown(metricsOf(t)+string(zooKeeper.Bytes()), string(process.Bytes()))
+	process.Runtime()
+	node := metricsOf(t)
+	broker.WriteZooKeeperMetrics(node, metadata.ZooKeeperStatus{})
+	if _, err := (prometheus.Gatherers{node, &process}).Gather(); err != nil {
+		t.Errorf("a scrape would leave out series: %v", err)
+	}
+	want := metricsMarkdown(node, &process)
 	if flag.Lookup("update").Value.String() == "true" {
 		if err := os.WriteFile(metricsDocument, want, 0o644); err != nil {
 			t.Fatal(err)
@@ -215,7 +219,7 @@ var beans = []struct{ prefix, bean string }{
 	{"kafka_cluster_partition_", "kafka.cluster:type=Partition,name=*,topic=*,partition=*"},
 }
 
-func metricsMarkdown(broker, process string) []byte {
+func metricsMarkdown(node, process *exposition.Writer) []byte {
 	var b bytes.Buffer
 	b.WriteString(`# Metrics
 
@@ -225,7 +229,7 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 
 | path | response |
 |---|---|
-| ` + "`/metrics`" + ` | metrics in Prometheus' text format |
+| ` + "`/metrics`" + ` | metrics in Prometheus' text or Protobuf format, with gzip if the request accepts it; 503 if four scrapes are already running |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
 | ` + "`/acls/unused`" + ` | the ACLs that have decided nothing since the broker started, in JSON: what ` + "`barnabas acl lint --admin`" + ` reads |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |
@@ -251,25 +255,23 @@ stand by topic beside that of all topics: sum what has a topic, or take the one 
 ## Broker
 
 `)
-	table := func(text string) {
+	table := func(writers ...*exposition.Writer) {
 		b.WriteString("| metric | type | meaning | Kafka's bean |\n|---|---|---|---|\n")
-		help := ""
-		for _, line := range strings.Split(text, "\n") {
-			if rest, ok := strings.CutPrefix(line, "# HELP "); ok {
-				_, help, _ = strings.Cut(rest, " ")
+		for _, w := range writers {
+			for _, f := range w.Families() {
+				kind, help := strings.ToLower(f.GetType().String()), strings.ReplaceAll(f.GetHelp(), "|", `\|`)
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.GetName(), kind, help, beanOf(f.GetName()))
 			}
-			rest, ok := strings.CutPrefix(line, "# TYPE ")
-			if !ok {
-				continue
-			}
-			name, kind, _ := strings.Cut(rest, " ")
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, kind, strings.ReplaceAll(help, "|", `\|`), beanOf(name))
 		}
 	}
-	table("# HELP barnabas_info The program's version.\n# TYPE barnabas_info gauge\n" +
-		"# HELP barnabas_broker_ready 1 while clients are served.\n# TYPE barnabas_broker_ready gauge\n" + broker)
+	var port exposition.Writer
+	port.Gauge("barnabas_info", "The program's version.")
+	port.Gauge("barnabas_broker_ready", "1 while clients are served.")
+	table(&port, node)
 	b.WriteString("\nAPIs that have not been called since the start are left out of the metrics by API. " +
 		"What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")
+	b.WriteString("A node has the standard metrics of Prometheus' Go client, such as `go_goroutines`, `go_memstats_heap_alloc_bytes`,\n" +
+		"`process_cpu_seconds_total`, `process_resident_memory_bytes` and `process_open_fds`. It adds these:\n\n")
 	table(process)
 	return b.Bytes()
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"sync"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
@@ -117,34 +119,22 @@ func (l *Log) needsNoShutdownWrite() bool {
 // inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls
 // are made one after the other, so that a simulation is deterministic.
 func (m *Manager) inParallel(ctx context.Context, logs []*Log, do func(*Log) error) error {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var errs error
-	next := make(chan *Log)
 	workers := max(flusherParallel, m.FlushThreads())
 	if m.opts.NoBackground {
 		workers = 1
 	}
-	for range min(workers, len(logs)) {
-		wg.Go(func() {
-			for l := range next {
-				if err := do(l); err != nil {
-					mu.Lock()
-					errs = cmp.Or(errs, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
+	var g errgroup.Group
+	g.SetLimit(workers)
 	for _, l := range logs {
 		if ctx.Err() != nil {
 			break
 		}
-		next <- l
+		g.Go(func() error { return do(l) })
 	}
-	close(next)
-	wg.Wait()
-	return cmp.Or(errs, ctx.Err())
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
 }
 
 // close closes the log's files.

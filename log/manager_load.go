@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+	"golang.org/x/sync/errgroup"
 )
 
 // dirLoad holds the state needed while the logs of one data directory are loaded at startup.
@@ -63,23 +64,22 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	if len(stopped) > 0 && slices.Min(stopped) == slices.Max(stopped) {
 		m.stoppedEpoch = stopped[0]
 	}
-	next := make(chan []job)
-	var wg sync.WaitGroup
-	for range max(1, m.opts.RecoveryThreads) {
-		wg.Go(func() {
-			for batch := range next {
-				for _, j := range batch {
-					j.load.loadOne(j.name)
-				}
+	var loading errgroup.Group
+	loading.SetLimit(max(1, m.opts.RecoveryThreads))
+	const batchSize = 16
+	for batch := range slices.Chunk(jobs, batchSize) {
+		if ctx.Err() != nil {
+			break
+		}
+		loading.Go(func() error {
+			for _, j := range batch {
+				j.load.loadOne(j.name)
 			}
+			return nil
 		})
 	}
-	const share = 16
-	for i := 0; i < len(jobs) && ctx.Err() == nil; i += share {
-		next <- jobs[i:min(i+share, len(jobs))]
-	}
-	close(next)
-	wg.Wait()
+	_ = loading.Wait() // no batch returns an error
+	var wg sync.WaitGroup
 	for _, r := range loads {
 		r.findMissingLogs()
 		wg.Go(func() { r.flushLogs(ctx) })

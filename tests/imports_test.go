@@ -210,6 +210,9 @@ func importersFrom(t *testing.T, root string) map[string]string {
 
 func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 	for pkg, by := range importersFrom(t, module+"broker") {
+		if pkg == "google.golang.org/protobuf/encoding/protowire" {
+			continue // reads the metrics that clients push, without schemas
+		}
 		for _, unwanted := range []string{module + "internal/node/web", module + "internal/schema/",
 			module + "internal/node/balance", "protobuf", "protocompile", "html/template"} {
 			if strings.Contains(pkg, unwanted) {

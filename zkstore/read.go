@@ -1,17 +1,18 @@
 package zkstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/go-zookeeper/zk"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"golang.org/x/sync/errgroup"
 )
 
 // reader reads znodes and returns the records that update an image to match them.
@@ -39,28 +40,23 @@ type reader struct {
 // maxReads limits the number of concurrent znode reads.
 const maxReads = 128
 
-// parallel calls f(0) to f(n-1), with up to maxReads calls running concurrently.
+// parallel calls f(0) to f(n-1), with up to maxReads calls running concurrently. It makes all calls, and returns
+// the error with the lowest index.
 func parallel(n int, f func(i int) error) error { return parallelUpTo(maxReads, n, f) }
 
 // parallelUpTo is like parallel, with up to limit calls running concurrently.
 func parallelUpTo(limit, n int, f func(i int) error) error {
 	errs := make([]error, n)
-	places := make(chan struct{}, limit)
-	var wg sync.WaitGroup
+	var g errgroup.Group
+	g.SetLimit(limit)
 	for i := range n {
-		places <- struct{}{}
-		wg.Go(func() {
+		g.Go(func() error {
 			errs[i] = f(i)
-			<-places
+			return nil
 		})
 	}
-	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	_ = g.Wait() // the errors are in errs
+	return cmp.Or(errs...)
 }
 
 // readEach calls f concurrently for the items, and returns the records in the order of the items.

@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"container/list"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -14,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 const (
@@ -45,8 +45,7 @@ type Manager struct {
 	mu            sync.Mutex
 	subscriptions map[string]config.ClientSubscription
 	version       int // incremented whenever the subscriptions change
-	instances     map[protocol.UUID]*list.Element
-	recent        list.List // holds *clientInstance values, the most recently seen first
+	instances     *simplelru.LRU[protocol.UUID, *clientInstance]
 	connections   map[uint64]*connectionState
 
 	// receiving is held while a payload is decompressed, so that only one payload at a time uses memory.
@@ -92,12 +91,15 @@ func (c *connectionState) allowPush(now time.Time, interval time.Duration) bool 
 
 // New returns a Manager with the receiver that c names.
 func New(c config.Telemetry, logger *slog.Logger) (*Manager, error) {
+	instances, err := simplelru.NewLRU[protocol.UUID, *clientInstance](maxClientInstances, nil)
+	if err != nil {
+		return nil, err
+	}
 	m := &Manager{
 		maxBytes: int(c.MaxBytes), now: time.Now, logger: logger,
 		subscriptions: map[string]config.ClientSubscription{},
-		instances:     map[protocol.UUID]*list.Element{}, connections: map[uint64]*connectionState{},
+		instances:     instances, connections: map[uint64]*connectionState{},
 	}
-	var err error
 	m.receiver, err = openReceiver(c.Receiver, logger)
 	return m, err
 }
@@ -148,14 +150,7 @@ func (m *Manager) Forget(connection uint64) {
 	defer m.mu.Unlock()
 	if c, ok := m.connections[connection]; ok {
 		delete(m.connections, connection)
-		m.dropLocked(c.instance)
-	}
-}
-
-func (m *Manager) dropLocked(id protocol.UUID) {
-	if e := m.instances[id]; e != nil {
-		m.recent.Remove(e)
-		delete(m.instances, id)
+		m.instances.Remove(c.instance)
 	}
 }
 
@@ -174,7 +169,7 @@ func (m *Manager) Subscription(id protocol.UUID, client Client) (Subscription, e
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	asked := id
-	for id.IsZero() || (asked.IsZero() && m.instances[id] != nil) {
+	for id.IsZero() || (asked.IsZero() && m.instances.Contains(id)) {
 		id = protocol.NewUUID()
 	}
 	c, now := m.instanceLocked(id, client), m.now()
@@ -215,8 +210,8 @@ func (m *Manager) Push(p Push, client Client) error {
 			code = protocol.ErrTelemetryTooLarge
 		}
 		m.mu.Lock()
-		if e := m.instances[p.ClientInstanceID]; e != nil {
-			e.Value.(*clientInstance).lastError = code
+		if c, ok := m.instances.Peek(p.ClientInstanceID); ok {
+			c.lastError = code
 		}
 		m.mu.Unlock()
 		return code
@@ -296,28 +291,19 @@ func (m *Manager) connectionLocked(id uint64) *connectionState {
 // none, and matches the client again if the subscriptions have changed.
 func (m *Manager) instanceLocked(id protocol.UUID, client Client) *clientInstance {
 	now := m.now()
-	e := m.instances[id]
-	if e != nil {
-		c := e.Value.(*clientInstance)
-		if now.Sub(c.lastSeen) < max(minInstanceLife, 3*c.interval) {
-			if c.version < m.version {
-				c = m.newInstanceLocked(id, c.client)
-				e.Value = c
-				m.connectionLocked(client.Connection).instance = id
-			}
-			c.lastSeen = now
-			m.recent.MoveToFront(e)
-			return c
-		}
-		m.dropLocked(id)
+	c, ok := m.instances.Get(id)
+	switch {
+	case !ok || now.Sub(c.lastSeen) >= max(minInstanceLife, 3*c.interval):
+		c = m.newInstanceLocked(id, client)
+	case c.version < m.version:
+		c = m.newInstanceLocked(id, c.client)
+	default:
+		c.lastSeen = now
+		return c
 	}
-	c := m.newInstanceLocked(id, client)
 	c.lastSeen = now
-	m.instances[id] = m.recent.PushFront(c)
+	m.instances.Add(id, c)
 	m.connectionLocked(client.Connection).instance = id
-	if len(m.instances) > maxClientInstances {
-		m.dropLocked(m.recent.Back().Value.(*clientInstance).id)
-	}
 	return c
 }
 

@@ -206,14 +206,14 @@ func TestNumberOfClientInstancesIsLimited(t *testing.T) {
 		binary.BigEndian.PutUint64(id[:], uint64(i+1))
 		w.Subscription(id, Client{Connection: uint64(i)})
 	}
-	if len(w.instances) != maxClientInstances || w.recent.Len() != maxClientInstances {
-		t.Errorf("%d and %d clients", len(w.instances), w.recent.Len())
+	if w.instances.Len() != maxClientInstances {
+		t.Errorf("%d clients", w.instances.Len())
 	}
 	for i := range maxClientInstances + 100 {
 		w.Forget(uint64(i))
 	}
-	if len(w.instances) != 0 || len(w.connections) != 0 || w.recent.Len() != 0 {
-		t.Errorf("%d clients and %d connections are left", len(w.instances), len(w.connections))
+	if w.instances.Len() != 0 || len(w.connections) != 0 {
+		t.Errorf("%d clients and %d connections are left", w.instances.Len(), len(w.connections))
 	}
 }
 
@@ -292,7 +292,8 @@ func TestInstancesKeepNoLongNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := m.instances[s.ClientInstanceID].Value.(*clientInstance).client
+	instance, _ := m.instances.Peek(s.ClientInstanceID)
+	kept := instance.client
 	if n := len(kept.ID + kept.SoftwareName + kept.SoftwareVersion); n > 4000 {
 		t.Errorf("an instance has %d bytes of names", n)
 	}

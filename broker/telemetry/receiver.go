@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // receiver takes pushed metrics, one call at a time. metrics is an OTLP MetricsData
@@ -133,41 +134,23 @@ func walkMetricNames(b []byte, fn func(name []byte)) error {
 
 // walkFields calls fn with the bytes of each length-delimited field of that number in a
 // Protocol Buffers message.
-func walkFields(b []byte, number uint64, fn func([]byte) error) error {
+func walkFields(b []byte, number protowire.Number, fn func([]byte) error) error {
 	for len(b) > 0 {
-		tag, n := binary.Uvarint(b)
-		if n <= 0 {
+		field, kind, tagSize := protowire.ConsumeTag(b)
+		// OTLP has no groups, and skipping nested groups would take a deep recursion.
+		if tagSize < 0 || kind == protowire.StartGroupType {
 			return errNotOTLP
 		}
-		b = b[n:]
-		size := uint64(0)
-		switch tag & 7 {
-		case 0:
-			_, n := binary.Uvarint(b)
-			if n <= 0 {
-				return errNotOTLP
-			}
-			size = uint64(n)
-		case 1:
-			size = 8
-		case 5:
-			size = 4
-		case 2:
-			length, n := binary.Uvarint(b)
-			if n <= 0 || length > uint64(len(b)-n) {
-				return errNotOTLP
-			}
-			b, size = b[n:], length
-			if tag>>3 == number {
-				if err := fn(b[:length]); err != nil {
-					return err
-				}
-			}
-		default:
+		b = b[tagSize:]
+		size := protowire.ConsumeFieldValue(field, kind, b)
+		if size < 0 {
 			return errNotOTLP
 		}
-		if size > uint64(len(b)) {
-			return errNotOTLP
+		if field == number && kind == protowire.BytesType {
+			value, _ := protowire.ConsumeBytes(b)
+			if err := fn(value); err != nil {
+				return err
+			}
 		}
 		b = b[size:]
 	}

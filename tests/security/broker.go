@@ -116,9 +116,9 @@ func (w *world) counter(name string) int64 {
 	defer response.Body.Close()
 	for in := bufio.NewScanner(response.Body); in.Scan(); {
 		if value, ok := strings.CutPrefix(in.Text(), name+" "); ok {
-			n, err := strconv.ParseInt(value, 10, 64)
+			n, err := strconv.ParseFloat(value, 64)
 			if err == nil {
-				return n
+				return int64(n)
 			}
 		}
 	}

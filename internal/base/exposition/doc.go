@@ -1,5 +1,8 @@
-// Package exposition writes metrics in Prometheus' text format.
+// Package exposition connects a node's metrics to prometheus/client_golang.
 //
-// A [Writer] builds one response: the caller begins a metric family, and then writes its samples. The Writer knows nothing
-// about what is measured and keeps no state between responses. It is not safe for concurrent use.
+// The parts of a node count in their own atomic variables. For each scrape they write the current values to a [Writer]:
+// they begin a metric family, and then write its samples. A [Handler] adds the metrics of the Go runtime and of the
+// process, and has the library negotiate, encode and compress the response.
+//
+// The package does not use the library's default registry, because brokertest runs many nodes in a user's process.
 package exposition

@@ -1,69 +1,63 @@
 package exposition
 
 import (
-	"math"
+	"bytes"
+	"cmp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 )
 
-// ContentType is the HTTP content type of a metrics response.
-const ContentType = "text/plain; version=0.0.4; charset=utf-8"
-
-// Writer collects samples. The zero value is empty and ready.
+// Writer collects the samples of one scrape. The zero value is ready to use. It is not safe for concurrent use.
+//
+// It builds the library's data model itself, so that series can share their labels. The library's constant metrics
+// allocate the labels of each series, and a broker has two series for each committed offset.
 type Writer struct {
-	b    []byte
-	name string // name of the metric family that the next samples belong to
+	families []*dto.MetricFamily // samples go to the last one
+	pairs    map[label]*dto.LabelPair
 }
 
-// Bytes returns what was written.
-func (w *Writer) Bytes() []byte { return w.b }
+type label struct{ name, value string }
 
 // Gauge begins a family of values that go up and down. If a value is passed, it is written as a sample without labels.
 func (w *Writer) Gauge(name, help string, value ...int64) {
-	w.beginFamily(name, "gauge", help, value...)
+	w.beginFamily(name, help, dto.MetricType_GAUGE, value...)
 }
 
 // Counter begins a family of values that only grow. Its name ends in _total. If a value is passed, it is written as a
 // sample without labels.
 func (w *Writer) Counter(name, help string, value ...int64) {
-	w.beginFamily(name, "counter", help, value...)
+	w.beginFamily(name, help, dto.MetricType_COUNTER, value...)
 }
 
 // Histogram begins a family for [Writer.Buckets].
-func (w *Writer) Histogram(name, help string) { w.beginFamily(name, "histogram", help) }
+func (w *Writer) Histogram(name, help string) { w.beginFamily(name, help, dto.MetricType_HISTOGRAM) }
 
 // Summary begins a family for [Writer.Total].
-func (w *Writer) Summary(name, help string) { w.beginFamily(name, "summary", help) }
+func (w *Writer) Summary(name, help string) { w.beginFamily(name, help, dto.MetricType_SUMMARY) }
 
-func (w *Writer) beginFamily(name, kind, help string, value ...int64) {
-	w.name = name
-	w.b = append(w.b, "# HELP "...)
-	w.b = append(w.b, name...)
-	w.b = append(w.b, ' ')
-	w.b = appendEscaped(w.b, help, false)
-	w.b = append(w.b, "\n# TYPE "...)
-	w.b = append(w.b, name...)
-	w.b = append(w.b, ' ')
-	w.b = append(w.b, kind...)
-	w.b = append(w.b, '\n')
+func (w *Writer) beginFamily(name, help string, kind dto.MetricType, value ...int64) {
+	w.families = append(w.families, &dto.MetricFamily{Name: &name, Help: &help, Type: &kind})
 	for _, v := range value {
 		w.Int(v)
 	}
 }
 
+func (w *Writer) currentFamily() *dto.MetricFamily { return w.families[len(w.families)-1] }
+
 // Int writes a sample. labels alternates between names and values.
-func (w *Writer) Int(value int64, labels ...string) {
-	w.beginSample("", labels, "")
-	w.b = strconv.AppendInt(w.b, value, 10)
-	w.b = append(w.b, '\n')
-}
+func (w *Writer) Int(value int64, labels ...string) { w.Float(float64(value), labels...) }
 
 // Float writes a sample. labels alternates between names and values.
 func (w *Writer) Float(value float64, labels ...string) {
-	w.beginSample("", labels, "")
-	w.b = appendFloat(w.b, value)
-	w.b = append(w.b, '\n')
+	if w.currentFamily().GetType() == dto.MetricType_COUNTER {
+		w.add(&dto.Metric{Counter: &dto.Counter{Value: &value}}, labels)
+	} else {
+		w.add(&dto.Metric{Gauge: &dto.Gauge{Value: &value}}, labels)
+	}
 }
 
 // Bool writes 1 or 0.
@@ -78,100 +72,73 @@ func (w *Writer) Bool(value bool, labels ...string) {
 // Buckets writes one histogram. counts has one element more than bounds, for the values above the last bound. sum is the sum
 // of all observed values.
 func (w *Writer) Buckets(bounds []float64, counts []int64, sum float64, labels ...string) {
-	total := int64(0)
-	for i, n := range counts {
-		total += n
-		bound := math.Inf(1)
-		if i < len(bounds) {
-			bound = bounds[i]
-		}
-		w.beginSample("_bucket", labels, string(appendFloat(nil, bound)))
-		w.b = strconv.AppendInt(w.b, total, 10)
-		w.b = append(w.b, '\n')
+	var total uint64
+	buckets := make([]*dto.Bucket, len(bounds))
+	for i, bound := range bounds {
+		total += uint64(counts[i])
+		buckets[i] = &dto.Bucket{UpperBound: new(bound), CumulativeCount: new(total)}
 	}
-	w.Total(total, sum, labels...)
+	total += uint64(counts[len(bounds)])
+	w.add(&dto.Metric{Histogram: &dto.Histogram{Bucket: buckets, SampleCount: &total, SampleSum: &sum}}, labels)
 }
 
 // Total writes one summary without quantiles: the number of observations and their sum.
 func (w *Writer) Total(count int64, sum float64, labels ...string) {
-	w.beginSample("_sum", labels, "")
-	w.b = appendFloat(w.b, sum)
-	w.b = append(w.b, '\n')
-	w.beginSample("_count", labels, "")
-	w.b = strconv.AppendInt(w.b, count, 10)
-	w.b = append(w.b, '\n')
+	w.add(&dto.Metric{Summary: &dto.Summary{SampleCount: new(uint64(count)), SampleSum: &sum}}, labels)
 }
 
-// beginSample writes a sample's name and labels, and the blank before its value.
-func (w *Writer) beginSample(suffix string, labels []string, bound string) {
-	if cap(w.b)-len(w.b) < 512 {
-		w.b = slices.Grow(w.b, max(16<<10, len(w.b))) // grow in large steps; append alone would copy a large response many times
+func (w *Writer) add(m *dto.Metric, labels []string) {
+	m.Label = make([]*dto.LabelPair, len(labels)/2)
+	for i := range m.Label {
+		m.Label[i] = w.pair(label{name: labels[2*i], value: labels[2*i+1]})
 	}
-	w.b = append(w.b, w.name...)
-	w.b = append(w.b, suffix...)
-	separator := byte('{')
-	for i := 0; i+1 < len(labels); i += 2 {
-		w.writeLabel(separator, labels[i], labels[i+1])
-		separator = ','
-	}
-	if bound != "" {
-		w.writeLabel(separator, "le", bound)
-		separator = ','
-	}
-	if separator == ',' {
-		w.b = append(w.b, '}')
-	}
-	w.b = append(w.b, ' ')
+	slices.SortFunc(m.Label, comparePairs)
+	family := w.currentFamily()
+	family.Metric = append(family.Metric, m)
 }
 
-func (w *Writer) writeLabel(separator byte, name, value string) {
-	w.b = append(w.b, separator)
-	w.b = append(w.b, name...)
-	w.b = append(w.b, `="`...)
-	w.b = appendEscaped(w.b, value, true)
-	w.b = append(w.b, '"')
+// pair returns the shared form of a label. Clients choose some values, and Prometheus accepts only valid UTF-8.
+func (w *Writer) pair(l label) *dto.LabelPair {
+	if w.pairs == nil {
+		w.pairs = map[label]*dto.LabelPair{}
+	}
+	p := w.pairs[l]
+	if p == nil {
+		p = &dto.LabelPair{Name: new(l.name), Value: new(strings.ToValidUTF8(l.value, "\uFFFD"))}
+		w.pairs[l] = p
+	}
+	return p
 }
 
-func appendFloat(b []byte, value float64) []byte {
-	switch {
-	case math.IsInf(value, 1):
-		return append(b, "+Inf"...)
-	case math.IsInf(value, -1):
-		return append(b, "-Inf"...)
-	case math.IsNaN(value):
-		return append(b, "NaN"...)
+func comparePairs(a, b *dto.LabelPair) int {
+	if a == b {
+		return 0
 	}
-	return strconv.AppendFloat(b, value, 'g', -1, 64)
+	return cmp.Or(strings.Compare(a.GetName(), b.GetName()), strings.Compare(a.GetValue(), b.GetValue()))
 }
 
-// appendEscaped writes a help text or a label's value; values come from clients and may
-// hold anything.
-func appendEscaped(b []byte, s string, quotes bool) []byte {
-	if needsNoEscaping(s) {
-		return append(b, s...)
+// Families returns the metric families in the order in which they were begun, including those without samples.
+//
+// Only one of several series with equal labels is kept. A client can cause any number of them, by group ids that differ
+// only in invalid bytes. The library would drop them too, but it formats an error for each.
+func (w *Writer) Families() []*dto.MetricFamily {
+	compare := func(a, b *dto.Metric) int { return slices.CompareFunc(a.Label, b.Label, comparePairs) }
+	for _, f := range w.families {
+		slices.SortFunc(f.Metric, compare)
+		f.Metric = slices.CompactFunc(f.Metric, func(a, b *dto.Metric) bool { return compare(a, b) == 0 })
 	}
-	s = strings.ToValidUTF8(s, "\uFFFD")
-	for i := range len(s) {
-		switch c := s[i]; {
-		case c == '\\':
-			b = append(b, `\\`...)
-		case c == '\n':
-			b = append(b, `\n`...)
-		case c == '"' && quotes:
-			b = append(b, `\"`...)
-		default:
-			b = append(b, c)
-		}
-	}
-	return b
+	return w.families
 }
 
-// needsNoEscaping reports whether s can be written without escaping, as nearly all strings can.
-func needsNoEscaping(s string) bool {
-	for i := range len(s) {
-		if c := s[i]; c == '\\' || c == '\n' || c == '"' || c >= 0x80 {
-			return false
-		}
+// Gather returns the families for [prometheus.Gatherers], which checks, merges and sorts them. It never fails.
+func (w *Writer) Gather() ([]*dto.MetricFamily, error) { return w.Families(), nil }
+
+// Bytes returns the samples in the text format, as a scrape would show them.
+func (w *Writer) Bytes() []byte {
+	families, _ := prometheus.Gatherers{w}.Gather() // like a scrape, leave out what the library rejects
+	var text bytes.Buffer
+	for _, f := range families {
+		_, _ = expfmt.MetricFamilyToText(&text, f) // the family is valid, and a buffer does not fail
 	}
-	return true
+	return text.Bytes()
 }

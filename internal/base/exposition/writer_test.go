@@ -2,10 +2,8 @@ package exposition
 
 import (
 	"math"
-	"regexp"
-	"strings"
+	"runtime"
 	"testing"
-	"time"
 )
 
 func TestSamplesAreInPrometheusTextFormat(t *testing.T) {
@@ -13,7 +11,9 @@ func TestSamplesAreInPrometheusTextFormat(t *testing.T) {
 	w.Gauge("a", "help with \\ and\nnewline")
 	w.Int(-3)
 	w.Float(math.Inf(-1), "label", "quote \" backslash \\ newline \n bad \xff")
-	w.Bool(true, "a", "1", "b", "2")
+	w.Bool(true, "b", "2", "a", "1")
+	w.Counter("c_count", "z", 24<<20)
+	w.Gauge("empty", "no samples")
 	w.Histogram("h", "x")
 	w.Buckets([]float64{0.5, 1}, []int64{1, 0, 2}, 4.25, "api", "Fetch")
 	w.Summary("s", "y")
@@ -23,6 +23,9 @@ func TestSamplesAreInPrometheusTextFormat(t *testing.T) {
 a -3
 a{label="quote \" backslash \\ newline \n bad ` + "\uFFFD" + `"} -Inf
 a{a="1",b="2"} 1
+# HELP c_count z
+# TYPE c_count counter
+c_count 2.5165824e+07
 # HELP h x
 # TYPE h histogram
 h_bucket{api="Fetch",le="0.5"} 1
@@ -41,17 +44,12 @@ s_count 2
 }
 
 func TestRuntimeMetricsAllHaveValues(t *testing.T) {
+	runtime.GC()
 	var w Writer
-	w.Runtime(time.Now())
-	line := regexp.MustCompile(`^[a-z_]+(\{[a-z]+="[^"]*"\})? [0-9.e+]+$`)
-	for _, l := range strings.Split(strings.TrimSpace(string(w.Bytes())), "\n") {
-		if !strings.HasPrefix(l, "#") && !line.MatchString(l) {
-			t.Errorf("%q is not a sample", l)
-		}
-	}
-	for _, name := range []string{"go_goroutines ", "process_resident_memory_bytes ", "process_cpu_seconds_total "} {
-		if !strings.Contains(string(w.Bytes()), "\n"+name) {
-			t.Errorf("%s is missing", name)
+	w.Runtime()
+	for _, f := range w.Families() {
+		if m := f.Metric[0]; m.GetGauge().GetValue()+m.GetCounter().GetValue() <= 0 {
+			t.Errorf("%s has no value", f.GetName())
 		}
 	}
 }

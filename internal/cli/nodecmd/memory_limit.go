@@ -5,12 +5,11 @@ import (
 	"log/slog"
 	"math"
 	"os"
-	"path"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
@@ -23,7 +22,7 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 	if os.Getenv("GOMEMLIMIT") != "" || err != nil {
 		return
 	}
-	limit := min(cgroupMemoryLimit(os.DirFS("/")), int64(machine))
+	limit := int64(min(cgroupMemoryLimit(memlimit.FromCgroup, os.DirFS("/sys/fs/cgroup")), machine))
 	debug.SetMemoryLimit(limit / 10 * 9)
 	if limit < int64(machine) {
 		logger.Info("applying the memory limit of the cgroup", "bytes", limit)
@@ -38,57 +37,23 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 	}
 }
 
-// cgroupMemoryLimit returns the lowest memory limit among the process's control groups (v1 or v2) and their ancestors, or
-// math.MaxInt64 if there is no limit. The parameter root is the root of the file system.
-func cgroupMemoryLimit(root fs.FS) int64 {
-	limit := int64(math.MaxInt64)
-	groups, err := fs.ReadFile(root, "proc/self/cgroup")
-	if err != nil {
+// cgroupMemoryLimit returns the memory limit that provider finds for the process's cgroup, or math.MaxUint64 if there is
+// none. mounts is the directory /sys/fs/cgroup.
+func cgroupMemoryLimit(provider memlimit.Provider, mounts fs.FS) uint64 {
+	limit, err := provider()
+	if err == nil && limit > 0 {
 		return limit
 	}
-	mounts, err := fs.ReadFile(root, "proc/self/mountinfo")
-	if err != nil {
-		return limit
-	}
-	for line := range strings.Lines(string(mounts)) {
-		// 36 35 98:0 /mounted/part /where options optional:fields - type source options
-		place, system, _ := strings.Cut(line, " - ")
-		fields, kind := strings.Fields(place), strings.Fields(system)
-		if len(fields) < 5 || len(kind) < 3 {
+	// The provider fails in a container that has only its own cgroup mounted, but sees the host's path for it. The limit
+	// is then at the root of the mount, of cgroup v2 or v1.
+	for _, name := range []string{"memory.max", "memory/memory.limit_in_bytes"} {
+		content, err := fs.ReadFile(mounts, name)
+		if err != nil {
 			continue
 		}
-		controller, file := "", "memory.max"
-		if kind[0] == "cgroup" && slices.Contains(strings.Split(kind[2], ","), "memory") {
-			controller, file = "memory", "memory.limit_in_bytes"
-		} else if kind[0] != "cgroup2" {
-			continue
-		}
-		// A container may see only its own group. The group's path then lies outside the mounted subtree, so use the root of
-		// the mount.
-		group, inside := strings.CutPrefix(cgroupPath(string(groups), controller), strings.TrimSuffix(fields[3], "/"))
-		if !inside {
-			group = "/"
-		}
-		for dir := path.Clean("/" + group); ; dir = path.Dir(dir) {
-			content, err := fs.ReadFile(root, strings.TrimPrefix(path.Join(fields[4], dir, file), "/"))
-			if n, bad := strconv.ParseInt(strings.TrimSpace(string(content)), 10, 64); err == nil && bad == nil && n > 0 {
-				limit = min(limit, n)
-			}
-			if dir == "/" {
-				break
-			}
+		if limit, err := strconv.ParseUint(strings.TrimSpace(string(content)), 10, 64); err == nil && limit > 0 {
+			return limit
 		}
 	}
-	return limit
-}
-
-// cgroupPath returns the path of the control group that /proc/self/cgroup lists for a controller. In cgroup v2 the controller
-// name is empty.
-func cgroupPath(groups, controller string) string {
-	for line := range strings.Lines(groups) {
-		if part := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3); len(part) == 3 && slices.Contains(strings.Split(part[1], ","), controller) {
-			return part[2]
-		}
-	}
-	return "/"
+	return math.MaxUint64
 }

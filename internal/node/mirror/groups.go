@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 	"unicode/utf16"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -675,13 +675,13 @@ func (l *link) aheadUntilMs(image *metadata.Image) int64 {
 
 // inParallel calls f for each number below count, with at most so many calls at a time.
 func inParallel(count, most int, f func(i int)) {
-	var running sync.WaitGroup
-	for first := range min(count, most) {
-		running.Go(func() {
-			for i := first; i < count; i += most {
-				f(i)
-			}
+	var g errgroup.Group
+	g.SetLimit(most)
+	for i := range count {
+		g.Go(func() error {
+			f(i)
+			return nil
 		})
 	}
-	running.Wait()
+	_ = g.Wait() // no call returns an error
 }

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"golang.org/x/sync/errgroup"
 )
 
 // ledPartition is a partition that this broker leads.
@@ -197,27 +197,26 @@ const maxFailuresInRow = 20
 // After an error, some items may not have been tried.
 func inParallel[T any](items []T, threads int, work func(T) error) error {
 	errs := make([]error, len(items))
-	var next, failures atomic.Int64
-	var workers sync.WaitGroup
-	for range min(len(items), max(1, threads)) {
-		workers.Go(func() {
-			for failures.Load() < maxFailuresInRow {
-				i := next.Add(1) - 1
-				if i >= int64(len(items)) {
-					return
-				}
-				errs[i] = work(items[i])
-				switch {
-				case errs[i] == nil:
-					failures.Store(0)
-				case errors.Is(errs[i], errOutrun): // a producer causes it, and not the store
-				default:
-					failures.Add(1)
-				}
+	var failures atomic.Int64
+	var g errgroup.Group
+	g.SetLimit(max(1, threads))
+	for i, item := range items {
+		g.Go(func() error {
+			if failures.Load() >= maxFailuresInRow {
+				return nil
 			}
+			errs[i] = work(item)
+			switch {
+			case errs[i] == nil:
+				failures.Store(0)
+			case errors.Is(errs[i], errOutrun): // a producer causes it, and not the store
+			default:
+				failures.Add(1)
+			}
+			return nil
 		})
 	}
-	workers.Wait()
+	_ = g.Wait() // the errors are in errs
 	return cmp.Or(errs...)
 }
 

@@ -59,7 +59,6 @@ type Server struct {
 	loopback   bool   // only this machine reaches the port
 	noDebug    bool   // see Options.NoDebug
 	probesOnly bool   // see Options.ProbesOnly
-	started    time.Time
 	broker     atomic.Pointer[Broker]
 	forming    atomic.Int64 // Unix time in nanoseconds of the last SetForming
 	slots      chan struct{}
@@ -80,7 +79,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		return nil, fmt.Errorf("administration port: %w", err)
 	}
 	s := &Server{listener: listener, version: opts.Version, host: host, noDebug: opts.NoDebug, probesOnly: opts.ProbesOnly,
-		started: time.Now(), slots: make(chan struct{}, maxRequests)}
+		slots: make(chan struct{}, maxRequests)}
 	s.server = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: headerTimeout,
@@ -119,14 +118,14 @@ func (s *Server) Close() error { return s.server.Close() }
 
 // Monitoring returns the pages /metrics, /livez and /readyz about a broker, for a listener on which clients log in.
 func Monitoring(version string, b Broker) http.Handler {
-	s := &Server{version: version, started: time.Now()}
+	s := &Server{version: version}
 	s.SetBroker(b)
 	return s.monitoringRoutes()
 }
 
 func (s *Server) monitoringRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/metrics", s.serveMetrics)
+	mux.Handle("/metrics", exposition.NewHandler(s.writeMetrics))
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", s.serveReady)
 	return mux
@@ -255,8 +254,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
-	var out exposition.Writer
+func (s *Server) writeMetrics(out *exposition.Writer, r *http.Request) {
 	out.Gauge("barnabas_info", "The program's version.")
 	out.Int(1, "version", s.version)
 	b := s.broker.Load()
@@ -264,9 +262,6 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	out.Bool(b != nil && (*b).Ready())
 	if b != nil {
 		partitions := r.URL.Query().Get("partitions")
-		(*b).WriteMetrics(&out, partitions != "false" && partitions != "0")
+		(*b).WriteMetrics(out, partitions != "false" && partitions != "0")
 	}
-	out.Runtime(s.started)
-	w.Header().Set("Content-Type", exposition.ContentType)
-	w.Write(out.Bytes())
 }
