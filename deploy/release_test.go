@@ -78,7 +78,7 @@ type release struct {
 
 // TestRelease installs and starts each thing that `make release` has written. Programs for arm64 are started by QEMU.
 // Those for macOS and Windows cannot be started: they are unpacked, and their format is checked. The chart is rendered, and not
-// installed; `make kubernetes` does that.
+// installed; TestKubernetesGuide does that.
 func TestRelease(t *testing.T) {
 	if *releaseVersion == "" {
 		t.Skip("make release-test runs it")

@@ -10,7 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The scenario "restore" of make kubernetes installs these values, but without their PodMonitor.
+// The scenario "restore" of TestKubernetesGuide installs these values, but without their PodMonitor.
 func TestExampleValuesAreComplete(t *testing.T) {
 	values, err := os.ReadFile("example-values.yaml")
 	if err != nil {

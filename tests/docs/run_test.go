@@ -2,7 +2,6 @@ package docs_test
 
 import (
 	"context"
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,15 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
-var long = flag.Bool("long", false, "also run the pages that take more than a few seconds, as make guides does")
-
-// needLong skips a slow test, unless the flag -long is set.
-func needLong(t *testing.T) {
-	t.Helper()
-	if !*long {
-		t.Skip("make guides runs this test")
-	}
-}
+// walkTimeout limits the script of a page. The long tests raise it.
+var walkTimeout = 5 * time.Minute
 
 // needFullRun skips a test in a short run.
 func needFullRun(t *testing.T) {
@@ -96,11 +88,7 @@ trap 'echo "failed: $BASH_COMMAND"' ERR
 func run(t *testing.T, dir string, w walk.Walk, env ...string) string {
 	t.Helper()
 	bin := programs(t) // the time limit does not include the build
-	limit := 5 * time.Minute
-	if *long {
-		limit = 15 * time.Minute
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	ctx, cancel := context.WithTimeout(t.Context(), walkTimeout)
 	defer cancel()
 	w.Script = shellFunctions + w.Script
 	out, err := w.Run(ctx, dir, bin, env...)
@@ -140,10 +128,7 @@ func runOnFreeAddresses(t *testing.T, w walk.Walk, addresses ...string) {
 // programs is a directory with the program barnabas.
 func programs(t *testing.T) string {
 	t.Helper()
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	program, err := cache.Barnabas()
 	if err != nil {
 		t.Fatal(err)

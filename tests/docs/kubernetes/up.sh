@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts a Kubernetes with one node, for tests. All of it runs in namespaces of its own. doc.go explains it.
+# Starts a Kubernetes with one node, for tests. All of it runs in namespaces of its own. The package comment explains it.
 # Usage: up.sh [DIR]    as root. DIR keeps the programs, and the node's files while it runs; K8S_DIR names it too.
 set -euo pipefail
 self=$(realpath "${BASH_SOURCE[0]}")

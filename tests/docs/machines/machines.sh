@@ -1,4 +1,4 @@
-# Makes five machines and runs the steps of docs/guides/cluster.md and operations.md on them. main.go starts it in new namespaces, in a directory
+# Makes five machines and runs the steps of docs/guides/cluster.md and operations.md on them. The test starts it in new namespaces, in a directory
 # that has a script for each step and the program load.
 # Usage: machines.sh EARLIER_PROGRAM PROGRAM STEP...
 set -euo pipefail

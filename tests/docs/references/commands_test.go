@@ -15,8 +15,8 @@ import (
 // skipNotice begins the paragraph in which a guide says which of its commands no test runs, and why.
 const skipNotice = "Not run by the tests:"
 
-// runnerComment is how a guide names the test or the make target that runs one of its scripts; see package walk.
-var runnerComment = regexp.MustCompile(`(?m)^<!-- (sh(?: [\w-]+)?): (?:make ([\w-]+)|(Test\w+)) -->$`)
+// runnerComment is how a guide names the test that runs one of its scripts; see package walk.
+var runnerComment = regexp.MustCompile(`(?m)^<!-- (sh(?: [\w-]+)?): (Test\w+) -->$`)
 
 func TestEachScriptOfAGuideHasATestOrAReason(t *testing.T) {
 	tr := theTree(t)
@@ -35,15 +35,13 @@ func TestUntestedScriptsAreFound(t *testing.T) {
 	const script = "```sh a\nls\n```\n\n"
 	for page, want := range map[string]int{
 		script + "<!-- sh a: TestApplyGuideRunsAsWritten -->": 0,
-		script + "<!-- sh a: make guides -->":                 0,
 		script + "<!-- sh a: TestGone -->":                    1,
-		script + "<!-- sh a: make gone -->":                   1,
-		script + "<!-- sh: make guides -->":                   2,
-		script:                                                1,
-		"```\nls\n```":                                        1,
-		"```console\n$ ls\n```":                               1,
-		"```text\n$ ls\n```":                                  1,
-		"```sh skip\nls\n```":                                 1,
+		script + "<!-- sh: TestApplyGuideRunsAsWritten -->":   2,
+		script:                  1,
+		"```\nls\n```":          1,
+		"```console\n$ ls\n```": 1,
+		"```text\n$ ls\n```":    1,
+		"```sh skip\nls\n```":   1,
 		"```sh skip\nls\n```\n\n" + skipNotice + " a reason.": 0,
 	} {
 		if found := tr.untestedIn(page); len(found) != want {
@@ -75,12 +73,12 @@ func (tr *tree) untestedIn(page string) (problems []string) {
 	}
 	delete(scripts, "sh skip")
 	for _, m := range runnerComment.FindAllStringSubmatch(page, -1) {
-		script, target, test := m[1], m[2], m[3]
+		script, test := m[1], m[2]
 		if !scripts[script] {
 			problems = append(problems, fmt.Sprintf("a comment names the script %q, which is not there", script))
 		}
-		if !tr.targets[target] && !tr.hasTest(test) {
-			problems = append(problems, fmt.Sprintf("there is no test or target %s", target+test))
+		if !tr.hasTest(test) {
+			problems = append(problems, fmt.Sprintf("there is no test %s", test))
 		}
 		delete(scripts, script)
 	}
@@ -92,7 +90,7 @@ func (tr *tree) untestedIn(page string) (problems []string) {
 
 func (tr *tree) hasTest(name string) bool {
 	for file, text := range tr.text {
-		if name != "" && strings.HasSuffix(file, "_test.go") && strings.Contains(text, "\nfunc "+name+"(t *testing.T) {") {
+		if strings.HasSuffix(file, "_test.go") && strings.Contains(text, "\nfunc "+name+"(t *testing.T) {") {
 			return true
 		}
 	}

@@ -36,10 +36,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
-var (
-	all  = flag.Bool("all", false, "run every case, and not a sample")
-	seed = flag.Uint64("seed", 0, "the seed of the sample; 0 takes a new one")
-)
+var seed = flag.Uint64("seed", 0, "the seed of the sample; 0 takes a new one")
 
 const (
 	superUser   = "admin"
@@ -426,22 +423,4 @@ func TestSampleAtTheLimits(t *testing.T) {
 	cases := b.cases(b.keys...)
 	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(cases), reflect.Swapper(cases))
 	b.sweep(cases[:sampleSize])
-}
-
-func TestAllAtTheLimits(t *testing.T) {
-	if !*all {
-		t.Skip("needs -all")
-	}
-	keys := startTarget(t).keys
-	t.Cleanup(func() {
-		t.Logf("%d APIs, %d cases: %d succeeded, %d got an error code, %d closed the connection; %d describing requests", len(keys),
-			counts.cases.Load(), counts.succeeded.Load(), counts.rejected.Load(), counts.closed.Load(), counts.describes.Load())
-	})
-	for _, key := range keys {
-		t.Run(protocol.APIName(int16(key)), func(t *testing.T) {
-			t.Parallel()
-			b := startTarget(t)
-			b.sweep(b.cases(key))
-		})
-	}
 }

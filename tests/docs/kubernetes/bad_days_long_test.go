@@ -1,0 +1,147 @@
+//go:build long
+
+package kubernetes
+
+import (
+	"strings"
+	"testing"
+)
+
+// functions are those of the scripts in this file. A client outside reaches the node's address, and nothing else.
+const functions = `outside() { nsenter --net=/run/netns/outside barnabas "$@"; }
+inside() { kubectl exec barnabas-0 -c broker -- barnabas "$@"; }
+upgrade() { helm upgrade barnabas deploy/helm/barnabas --reuse-values "$@"; }
+trap 'jobs -p | xargs -r kill || true' EXIT
+
+# fails TEXT COMMAND...: the command must fail, and print the text.
+fails() {
+  if "${@:2}" > said 2>&1; then cat said; return 1; fi
+  cat said
+  grep -q "$1" said
+}
+
+# has_brokers N: the cluster is healthy, and knows no further broker.
+has_brokers() {
+  inside cluster status --brokers "$1" --wait 2m
+  test "$(inside cluster brokers | grep -c '^ *[0-9]')" = "$1"
+}
+
+# write writes numbers to the topic kept until it is killed, and notes the time of each acknowledgement.
+write() {
+  set +x
+  for ((n = 1; ; n++)); do
+    if echo $n | outside produce kept -q --timeout 3s 2> /dev/null; then echo "$(date +%s) $n" >> acknowledged; fi
+    sleep 0.1
+  done
+}
+
+start_writing() {
+  : > acknowledged
+  write &
+  writer=$!
+  (set +x; for _ in $(seq 300); do [ "$(wc -l < acknowledged)" -lt 60 ] || exit 0; sleep 1; done; exit 1)
+}
+
+# has_records_before TIME: the topic has all records that were acknowledged before that time.
+has_records_before() {
+  outside consume kept --from-beginning --exit | sort -u > found
+  awk -v bound="$(date -d "$1" +%s)" '$1 < bound { print $2 }' acknowledged | sort > wanted
+  echo "$(wc -l < acknowledged) acknowledged, $(wc -l < wanted) of them before $1, $(wc -l < found) found"
+  test -s wanted
+  test -z "$(comm -23 wanted found)"
+}
+
+# lose_volumes N...: the pods and their volumes go at the same time.
+lose_volumes() {
+  kubectl delete pvc "${@/#/data-barnabas-}" --wait=false
+  kubectl delete pod "${@/#/barnabas-}" --force --grace-period=0
+}
+`
+
+// installPlain is a cluster without security that clients outside reach.
+const installPlain = "helm install barnabas deploy/helm/barnabas --set image.tag=TAG,external.type=NodePort,external.allowInsecure=true --wait"
+
+// rollbackSteps run while clients outside go on. documented is the page's rollback.
+func rollbackSteps(documented block) []block {
+	steps := []block{
+		outsideSteps[1],
+		{"rollback", documented.script + "\nhas_brokers 3"},
+		// The job for the declarations waits for the Secret until the upgrade fails. The new brokers get replicas in that time.
+		{"failed growth", `fails 'has been rolled back' upgrade --set replicas=5 --rollback-on-failure --timeout 1m \
+  --set-json 'declared.users=[{"name": "late", "passwordSecretName": "missing"}]' &
+upgrading=$!
+inside cluster status --brokers 5 --wait 1m
+inside cluster balance --drained --execute --wait 1m
+inside cluster status | awk '$1 == 4 && $(NF-1) > 0' | grep .
+wait $upgrading
+has_brokers 3`},
+		{"wrong setting", `fails 'has been rolled back' upgrade --set 'config.log\.retention\.hours=three' --rollback-on-failure --timeout 1m
+has_brokers 3`},
+		{"rejections", `fails 'keeps three at least' upgrade --set replicas=1
+fails 'security.enabled cannot change' upgrade --set security.enabled=false,external.allowInsecure=true
+fails 'recover.node is set' upgrade --set recover.name=a,recover.node=0
+has_brokers 3`},
+	}
+	for i := range steps {
+		steps[i].script = functions + steps[i].script
+	}
+	return steps
+}
+
+// reinstallation removes the cluster by the page's two blocks. Between them, it installs the chart on the kept volumes.
+func reinstallation(uninstall, deleteData block) string {
+	return `inside config describe cluster | grep 'barnabas.encryption.*true'
+helm get values barnabas -o yaml > kept.yaml
+install() { helm install barnabas deploy/helm/barnabas -f kept.yaml --wait "$@"; }
+` + uninstall.script + `
+kubectl wait --for=delete pod --all --timeout 2m
+fails 'set replicas=3' install --set replicas=1
+helm uninstall barnabas
+install
+has_brokers 3
+inside consume greetings --from-beginning --exit | grep hello
+` + joined([]block{uninstall, deleteData}) + `test -z "$(kubectl get pvc -o name)"
+kubectl delete job,secret --all`
+}
+
+// recover grows a single broker to three, which cannot be rolled back. Then two volumes are lost, and no record may be.
+func (n *node) recover(t *testing.T, documented []block) {
+	n.run(t, functions+installPlain+`
+export BARNABAS_BOOTSTRAP=10.89.0.2:30092
+upgrade --set replicas=3 --wait
+fails 'keeps three at least' helm rollback barnabas 1
+fails 'another operation' upgrade
+helm rollback barnabas 2 --wait
+has_brokers 3
+inside topic create kept -p 6
+start_writing
+lose_volumes 0 2
+kill $writer
+`+joined(documented)+`has_brokers 3
+has_records_before tomorrow
+`+removal, n.now)
+}
+
+// sites installs two releases of the same name. The second mirrors the first, which is then lost. They share the node, so they differ
+// in their namespace and their ports.
+func (n *node) sites(t *testing.T, documented []block) {
+	n.run(t, functions+installPlain+` --set replicas=3,external.nodePort=30192 -n east --create-namespace
+`+installPlain+` --set replicas=3
+export BARNABAS_BOOTSTRAP=10.89.0.2:30192
+outside topic create kept -p 3
+echo security.protocol=PLAINTEXT > east.properties
+`+strings.Replace(documented[0].script, "EAST:PORT", "barnabas.east:9092", 1)+`
+start_writing
+kubectl -n east delete statefulset barnabas --cascade=orphan
+kubectl -n east delete pod --all --force --grace-period=0
+kill $writer
+kubectl delete namespace east
+`+documented[1].script+` 2>&1 | tee failed-over
+bound=$(sed -n 's/.*records after \([^ ]*\) may be missing.*/\1/p' failed-over | tail -n 1)
+test -n "$bound"
+export BARNABAS_BOOTSTRAP=10.89.0.2:30092
+echo later | outside produce kept
+has_records_before "$bound"
+grep later found
+`+removal, n.now)
+}

@@ -1,0 +1,224 @@
+//go:build long
+
+// Package flood opens thousands of unauthenticated connections to the TLS and SASL listeners
+// of a broker while authenticated clients produce, and shows what is left of their throughput.
+//
+//	go test -count=1 -tags peers,long -v -timeout 1h ./tests/security/flood
+//	go test -count=1 -tags peers,long -v -timeout 1h ./tests/security/flood -broker apache-3.9.2
+//
+// The unauthenticated clients are a process of their own, with addresses of their own. They
+// share the machine with the broker, so they run only when nothing else needs a CPU,
+// and open a limited number of connections per second. The log has their number and cost.
+//
+// It fails, for Barnabas, if the clients keep less than -throughput of their throughput, one of
+// their requests fails, the broker's memory grows past -memory, or descriptors are left
+// once the unauthenticated connections are closed.
+package flood
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+)
+
+var (
+	brokerKind    = flag.String("broker", "barnabas", "barnabas, apache-3.9.2 or apache-4.3.1")
+	connections   = flag.Int("connections", 5000, "how many unauthenticated connections there are at a time")
+	rate          = flag.Int("rate", 500, "how many of them are opened per second; those that the broker has closed are opened again")
+	producers     = flag.Int("clients", 8, "how many authenticated clients produce, half of them over TLS")
+	measure       = flag.Duration("measure", 5*time.Second, "how long each figure is measured")
+	roundCount    = flag.Int("rounds", 3, "how often it is measured; the round with the median throughput counts")
+	minThroughput = flag.Float64("throughput", 0.8, "the part of their throughput that clients must keep")
+	maxGrowthMB   = flag.Float64("memory", 128, "how many MB the broker may grow by")
+	childArgs     = flag.String("unauthenticated", "", "set by the test for its child process: what to send, and the addresses without and with TLS")
+)
+
+// TestMain lets the test binary also serve as the process of the unauthenticated clients.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *childArgs == "" {
+		m.Run()
+	} else if err := runUnauthenticatedClients(strings.Split(*childArgs, ",")); err != nil {
+		log.Fatal(err)
+	}
+}
+
+const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required username="alice" password="secret" user_alice="secret";`
+
+// target is a broker with a listener of each kind.
+type target struct {
+	*peers.Broker
+	plaintext, encrypted string
+	ca                   []byte
+}
+
+func start(t *testing.T) *target {
+	dir := peers.DirFor(t)
+	cache := peers.CacheFor(t)
+	ports, err := peers.FreePorts(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := tlsconf.NewDevCA("flood", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Hosts: []string{"127.0.0.1"}, Server: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := &target{plaintext: fmt.Sprintf("127.0.0.1:%d", ports[0]), encrypted: fmt.Sprintf("127.0.0.1:%d", ports[1]), ca: ca.Certificate()}
+	for name, data := range map[string][]byte{"key.pem": pair.Joined(), "ca.pem": b.ca} {
+		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listeners := "SASL_PLAINTEXT://" + b.plaintext + ",SASL_SSL://" + b.encrypted
+	config := map[string]string{
+		"advertised.listeners": listeners, "listeners": listeners,
+		"security.inter.broker.protocol": "SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol": "PLAIN", "sasl.enabled.mechanisms": "PLAIN",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config": jaas, "listener.name.sasl_ssl.plain.sasl.jaas.config": jaas,
+		"ssl.keystore.type": "PEM", "ssl.keystore.location": filepath.Join(dir, "key.pem"),
+		"ssl.truststore.type": "PEM", "ssl.truststore.location": filepath.Join(dir, "ca.pem"),
+		// What they produce goes again at once. Otherwise the page cache grows all along, and
+		// how long a page takes depends on where the machine has it from.
+		"log.segment.bytes": "16777216", "log.retention.bytes": "33554432", "log.retention.check.interval.ms": "1000", "log.segment.delete.delay.ms": "1000",
+	}
+	kind := peers.Kind(*brokerKind)
+	if kind.IsApache() {
+		config["listeners"] += fmt.Sprintf(",CONTROLLER://127.0.0.1:%d", ports[2])
+		config["controller.quorum.voters"] = fmt.Sprintf("1@127.0.0.1:%d", ports[2])
+		config["listener.security.protocol.map"] = "SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT"
+	}
+	b.Broker, err = cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, "broker"), Port: ports[0], Config: config})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.Close() })
+	return b
+}
+
+func TestFlood(t *testing.T) {
+	b := start(t)
+	load, err := newLoad(b, *producers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(load.stop)
+	time.Sleep(3 * time.Second) // to warm up
+	for _, what := range []string{"random bytes", "slow bytes", "large frames", "all of it"} {
+		t.Run(what, func(t *testing.T) { testFlood(t, b, load, what) })
+	}
+}
+
+func testFlood(t *testing.T, b *target, load *load, what string) {
+	report := t.Errorf
+	if b.Kind.IsApache() {
+		report = t.Logf // it is only measured
+	}
+	var rounds []round
+	for range *roundCount {
+		r, err := measureRound(b, load, what)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rounds = append(rounds, r)
+		if growth := r.highest - r.memory; growth > *maxGrowthMB {
+			report("the broker grew by %.0f MB, want at most %.0f", growth, *maxGrowthMB)
+		}
+		if r.left > 50 {
+			report("%d descriptors are left", r.left)
+		}
+	}
+	slices.SortFunc(rounds, func(x, y round) int { return cmp.Compare(x.kept(), y.kept()) })
+	r := &rounds[len(rounds)/2]
+	const figures = "%s: %.0f requests/s, %.1f µs of CPU time each, p99 %v, RSS %.1f MB"
+	t.Logf(figures, "before", r.alone.perSecond(), r.costAlone, r.alone.quantile(0.99), r.memory)
+	t.Logf(figures, "during", r.during.perSecond(), r.cost, r.during.quantile(0.99), r.highest)
+	t.Logf("after: %.0f requests/s; %.0f%% of the throughput was kept", r.after.perSecond(), 100*r.kept())
+	t.Logf("flood: %d connections open, %.0f opened per second, %.2f CPUs; broker: %.2f CPUs", r.held, r.opened, r.theirs, r.cpu)
+	if r.kept() < *minThroughput {
+		report("the clients kept %.2f of their throughput, want at least %.2f", r.kept(), *minThroughput)
+	}
+}
+
+// round is one measurement.
+type round struct {
+	alone, during, after seen
+	costAlone, cost      float64 // of the broker's CPU time, in µs for one request
+	memory, highest      float64 // MB
+	held                 int     // unauthenticated connections that the broker had open at a time
+	left                 int     // descriptors, once they were gone
+	cpu, theirs          float64 // processors
+	opened               float64 // connections a second
+}
+
+func (r *round) kept() float64 {
+	return r.during.perSecond() / ((r.alone.perSecond() + r.after.perSecond()) / 2)
+}
+
+// measureRound measures before, during and after a flood.
+func measureRound(b *target, load *load, what string) (r round, err error) {
+	sample := func(pid int) (s procfs.Sample) {
+		if err == nil {
+			s, err = procfs.Read(pid)
+		}
+		return s
+	}
+	cpu := func(from, to procfs.Sample) float64 { return float64(to.CPU-from.CPU) / float64(to.At.Sub(from.At)) }
+	load.take()
+	idle := sample(b.Pid)
+	time.Sleep(*measure)
+	r.alone = load.take()
+	before := sample(b.Pid)
+	r.costAlone = cpu(idle, before) * 1e6 / r.alone.perSecond()
+	clients, failed := startUnauthenticatedClients(what, b)
+	if failed != nil {
+		return r, failed
+	}
+	defer clients.stop()
+	// Until they have all been there once, and are at what they do.
+	time.Sleep(time.Duration(*connections)*time.Second/time.Duration(*rate) + time.Second)
+	load.take()
+	from, theirs := sample(b.Pid), sample(clients.pid())
+	highest, opened := from.RSSAnon, clients.opened.Load()
+	for began := time.Now(); time.Since(began) < *measure; time.Sleep(200 * time.Millisecond) {
+		s := sample(b.Pid)
+		highest, r.held = max(highest, s.RSSAnon), max(r.held, s.OpenFiles-before.OpenFiles)
+	}
+	r.during = load.take()
+	r.opened = float64(clients.opened.Load()-opened) / r.during.over.Seconds()
+	to := sample(b.Pid)
+	r.cpu, r.theirs = cpu(from, to), cpu(theirs, sample(clients.pid()))
+	r.cost = r.cpu * 1e6 / r.during.perSecond()
+	r.memory, r.highest = mb(before.RSSAnon), mb(highest)
+	clients.stop()
+	time.Sleep(time.Second)
+	load.take()
+	time.Sleep(*measure)
+	r.after = load.take()
+	// After a timeout, r.left reports the connections that remain.
+	_ = testkit.Poll(context.Background(), "the broker to close the connections", func() bool {
+		r.left = sample(b.Pid).OpenFiles - before.OpenFiles
+		return r.left <= 10
+	}, testkit.Within(20*time.Second), testkit.Every(100*time.Millisecond))
+	if failed := load.failure(); failed != nil && err == nil {
+		err = fmt.Errorf("a client that has logged in: %w", failed)
+	}
+	return r, err
+}
+
+func mb(n int64) float64 { return float64(n) / (1 << 20) }
