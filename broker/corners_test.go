@@ -285,7 +285,7 @@ func TestRemoveRaftVoterRejections(t *testing.T) {
 	}
 }
 
-// The fields of rejections besides the error code. tests/compat/conformance -secured found them.
+// The fields of rejections besides the error code. TestConformanceSecured found them.
 func TestDenialsHaveApachesForm(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	newTopic(t, b, "hidden")

@@ -1,4 +1,4 @@
-package main
+package conformance
 
 import (
 	"path/filepath"
@@ -11,7 +11,7 @@ import (
 )
 
 // Each golden script is a minimized case that once differed from Apache. We must respond as Apache did to
-// it, or in a way that explained.go has a reason for.
+// it, or in a way that explained_test.go has a reason for.
 func TestGoldenResponsesMatchApache(t *testing.T) {
 	paths, err := filepath.Glob(filepath.Join("testdata", "golden", "*.txt"))
 	if err != nil || len(paths) == 0 {

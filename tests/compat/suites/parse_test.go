@@ -1,4 +1,4 @@
-package main
+package suites
 
 import (
 	"maps"
@@ -50,9 +50,9 @@ func TestAGoTestThatDidNotEndHasFailed(t *testing.T) {
 	}
 	got := map[string]status{}
 	for _, r := range results {
-		got[r.name] = r.status
-		if r.status == skipped && r.reason != "no such broker" {
-			t.Errorf("the reason of %s is %q", r.name, r.reason)
+		got[r.Name] = r.Status
+		if r.Status == skipped && r.Reason != "no such broker" {
+			t.Errorf("the reason of %s is %q", r.Name, r.Reason)
 		}
 	}
 	want := map[string]status{"TestGood": passed, "TestOther": passed, "TestBad": failed, "TestNotHere": skipped, "TestHangs": failed}
@@ -64,7 +64,7 @@ func TestAGoTestThatDidNotEndHasFailed(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, got[name], s)
 		}
 	}
-	if got := results[1].failures; !slices.Equal(got, []string{"TestBad/one/inner"}) {
+	if got := results[1].Failures; !slices.Equal(got, []string{"TestBad/one/inner"}) {
 		t.Errorf("failures %v", got)
 	}
 }
@@ -89,8 +89,8 @@ func TestAListedSubTestExcusesItselfOnly(t *testing.T) {
 		}
 		o.complete(nil, regexp.MustCompile(""))
 		for _, r := range o.results {
-			if r.name == "TestBad" && r.status != tt.want {
-				t.Errorf("list %v: %s, want %s", tt.list, r.status, tt.want)
+			if r.Name == "TestBad" && r.Status != tt.want {
+				t.Errorf("list %v: %s, want %s", tt.list, r.Status, tt.want)
 			}
 		}
 	}
@@ -103,15 +103,15 @@ func TestTheSummaryOfLibrdkafkasRunnerIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := states["0001_multiobj"]; r.status != passed || r.duration.Milliseconds() != 2402 {
+	if r := states["0001_multiobj"]; r.Status != passed || r.Duration.Milliseconds() != 2402 {
 		t.Errorf("%+v", r)
 	}
-	if r := states["0011_produce_batch"]; r.status != failed || r.reason != "it failed" {
+	if r := states["0011_produce_batch"]; r.Status != failed || r.Reason != "it failed" {
 		t.Errorf("%+v", r)
 	}
 	states, err = parseTestRunner(write(t, "\x1b[31m### Test \"0061_consumer_lag (do_test:192: with transactions)\" failed at testcpp.h:77:() at Monday: ###\n"+
 		"init_transactions() failed\n### Test \"<MAIN>\" failed at test.c:1950:test_wait_exit() at Monday: ###\nno matter\n"))
-	if r := states["0061_consumer_lag"]; err != nil || r.status != failed || r.reason != "init_transactions() failed" {
+	if r := states["0061_consumer_lag"]; err != nil || r.Status != failed || r.Reason != "init_transactions() failed" {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -121,7 +121,7 @@ func TestATestThatWasSkippedIsReadWithItsReason(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := states["0113_cooperative_rebalance"]; r.status != skipped || r.reason != "not now" {
+	if r := states["0113_cooperative_rebalance"]; r.Status != skipped || r.Reason != "not now" {
 		t.Errorf("%+v", r)
 	}
 }
@@ -140,8 +140,12 @@ func TestAReasonHoldsForTheTestsBelowIt(t *testing.T) {
 }
 
 func TestEveryListIsWellFormed(t *testing.T) {
-	for _, s := range allSuites() {
-		if _, err := readList(s.name + ".txt"); err != nil {
+	paths, err := filepath.Glob("*.txt")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no lists: %v", err)
+	}
+	for _, path := range paths {
+		if _, err := readList(path); err != nil {
 			t.Error(err)
 		}
 	}
@@ -173,11 +177,11 @@ func TestTheReportOfApachesTestsIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []result{
-		{name: "ATest.good", status: passed, duration: 1500 * time.Millisecond},
-		{name: "ATest.bad", status: failed, duration: 2 * time.Millisecond, reason: "classic: expected 1", failures: []string{"ATest.bad/2"}},
-		{name: "ATest.hangs", status: failed, reason: "began and did not end"},
-		{name: "ATest.late", status: failed, reason: "did not run"},
-		{name: "BTest", status: failed, reason: "skipped: disabled"},
+		{Name: "ATest.good", Status: passed, Duration: 1500 * time.Millisecond},
+		{Name: "ATest.bad", Status: failed, Duration: 2 * time.Millisecond, Reason: "classic: expected 1", Failures: []string{"ATest.bad/2"}},
+		{Name: "ATest.hangs", Status: failed, Reason: "began and did not end"},
+		{Name: "ATest.late", Status: failed, Reason: "did not run"},
+		{Name: "BTest", Status: failed, Reason: "skipped: disabled"},
 	}
 	if !reflect.DeepEqual(results, want) {
 		t.Errorf("%+v\nwant %+v", results, want)

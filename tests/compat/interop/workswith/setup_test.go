@@ -1,4 +1,4 @@
-//go:build peers
+//go:build long
 
 package workswith
 
@@ -21,10 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-var (
-	withPeers = flag.Bool("peers", false, "run the tests, which install other software")
-	kind      = flag.String("broker", string(peers.Barnabas), "the broker to test, such as apache-4.4.0")
-)
+var kind = flag.String("broker", string(peers.Barnabas), "the broker to test, such as apache-4.4.0")
 
 // waitTimeout is the limit of each wait. A JVM needs minutes to start on a loaded machine.
 const waitTimeout = 5 * time.Minute
@@ -36,12 +33,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// openCache skips the test unless the flag -peers is set.
 func openCache(t *testing.T) *peers.Cache {
-	if !*withPeers {
-		t.Skip("make works-with runs it")
-	}
-	cache, err := peers.OpenCache(os.Stderr)
+	cache, err := peers.OpenCache(t.Output())
 	check(t, err)
 	return cache
 }

@@ -1,0 +1,81 @@
+//go:build peers
+
+// Package diskdiff sends the same requests, byte for byte, to Apache Kafka 3.9.2 and to
+// Barnabas, and compares what they leave on disk: segments, indexes, producer snapshots,
+// leader epochs and checkpoints after a clean stop, byte for byte; then, started again with
+// a cleaner and retention, every record that compaction and retention leave, and where the
+// segments begin. A difference is a failure unless explained_test.go explains it.
+package diskdiff
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+)
+
+const waitTimeout = time.Minute
+
+// left is what a broker leaves.
+type left struct {
+	dir     string // the data directory after the first clean stop
+	records map[string]*partitionLeft
+}
+
+func TestFilesAndRecordsMatchApache(t *testing.T) {
+	cache, err := peers.OpenCache(t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := workdir.New(t)
+	script := newScript(time.Now().UnixMilli())
+	var sides [2]*left
+	for i, kind := range []peers.Kind{peers.Apache39, peers.Barnabas} {
+		sides[i], err = fill(cache, kind, filepath.Join(dir, string(kind)), script)
+		if err != nil {
+			t.Fatalf("%s: %v", kind, err)
+		}
+		t.Logf("%s: %d requests, %d topics", kind, script.count, len(script.topics))
+	}
+	d := &differ{apache: sides[0], ours: sides[1]}
+	t.Run("files", d.files)
+	t.Run("records", d.records)
+	d.logCleaned(t, script)
+}
+
+// fill runs the script on one broker, twice: with everything at rest, and with a cleaner.
+func fill(cache *peers.Cache, kind peers.Kind, dir string, script *script) (*left, error) {
+	still := map[string]string{
+		"log.cleaner.enable": "false", "log.retention.check.interval.ms": "3600000", "log.retention.hours": "-1",
+		"log.segment.delete.delay.ms": "100", "auto.create.topics.enable": "false", "offsets.topic.num.partitions": "1",
+		"log.index.interval.bytes": "1024", "barnabas.admin.listener": "", "log.roll.jitter.ms": "0",
+	}
+	b, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: dir, Config: still})
+	if err != nil {
+		return nil, err
+	}
+	defer b.Close()
+	if err := script.send(b.Addr); err != nil {
+		return nil, err
+	}
+	if err := b.Stop(waitTimeout); err != nil {
+		return nil, err
+	}
+	l := &left{dir: filepath.Join(dir, "after-stop")}
+	if err := os.CopyFS(l.dir, os.DirFS(b.DataDir)); err != nil {
+		return nil, err
+	}
+	busy := maps.Clone(still)
+	maps.Copy(busy, map[string]string{"log.cleaner.enable": "true", "log.cleaner.backoff.ms": "200",
+		"log.cleaner.min.cleanable.ratio": "0.01", "log.retention.check.interval.ms": "500", "log.initial.task.delay.ms": "500"})
+	if b, err = cache.StartBroker(kind, peers.BrokerOptions{Dir: dir, Config: busy}); err != nil {
+		return nil, err
+	}
+	defer b.Close()
+	l.records, err = script.settle(b.Addr, b.DataDir)
+	return l, err
+}
