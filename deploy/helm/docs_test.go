@@ -1,3 +1,5 @@
+//go:build peers
+
 package main
 
 import (
@@ -6,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v4/pkg/strvals"
 	appsv1 "k8s.io/api/apps/v1"
 )
 
 // The commands for Kubernetes in the documentation name charts, values and files that exist. Their cluster is left out.
 func TestDocumentedCommandsForKubernetes(t *testing.T) {
+	needHelm(t)
 	install := regexp.MustCompile(`(?m)^helm install barnabas (\S+) --set (\S+)`)
 	apply := regexp.MustCompile(`(?m)^kubectl apply -f (\S+)`)
 	installs, applies := 0, 0
@@ -22,11 +24,7 @@ func TestDocumentedCommandsForKubernetes(t *testing.T) {
 		}
 		for _, m := range install.FindAllStringSubmatch(string(text), -1) {
 			installs++
-			values, err := strvals.Parse(m[2])
-			if err != nil {
-				t.Fatalf("%s: %v", m[0], err)
-			}
-			manifests, err := render("../../"+m[1], values)
+			manifests, err := helmTemplate("barnabas", "../../"+m[1], "", "--set", m[2])
 			if err != nil {
 				t.Fatalf("%s: %v", m[0], err)
 			}

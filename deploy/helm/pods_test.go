@@ -75,7 +75,7 @@ func TestPodsFormACluster(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("network namespaces need root")
 	}
-	manifests, err := render("barnabas", map[string]any{"replicas": 3})
+	manifests, err := renderYAML(t, "replicas: 3")
 	if err != nil {
 		t.Fatal(err)
 	}

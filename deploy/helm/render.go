@@ -1,27 +1,23 @@
-// Command helm renders the chart in barnabas/ to plain manifests for users without Helm.
+// Command helm renders the chart in barnabas/ to plain manifests for users without Helm. It needs helm on the PATH.
 package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
-	"path"
-	"sort"
+	"os/exec"
+	"slices"
 	"strings"
-
-	"helm.sh/helm/v4/pkg/chart/common"
-	"helm.sh/helm/v4/pkg/chart/common/util"
-	"helm.sh/helm/v4/pkg/chart/v2/loader"
-	"helm.sh/helm/v4/pkg/engine"
 )
 
 // manifests are the files that are written, and the values they are rendered with.
-var manifests = map[string]map[string]any{
-	"../kubernetes/single-node.yaml": {"standalone": true},
+var manifests = map[string]string{
+	"../kubernetes/single-node.yaml": "standalone: true",
 }
 
 func main() {
 	for file, values := range manifests {
-		content, err := render("barnabas", values)
+		content, err := helmTemplate("barnabas", "barnabas", values)
 		if err == nil {
 			err = os.WriteFile(file, []byte(content), 0o644)
 		}
@@ -32,35 +28,32 @@ func main() {
 	}
 }
 
-// render returns the manifests of a release called barnabas in the namespace default, in the
-// order of the templates' names.
-func render(dir string, values map[string]any) (string, error) {
-	return renderRelease(dir, values, common.ReleaseOptions{Name: "barnabas", Namespace: "default", Revision: 1, IsInstall: true})
+// helmTemplate returns the manifests of a release of the chart in dir, for the namespace default. The values are YAML, and
+// the flags are passed to helm.
+func helmTemplate(release, dir, values string, flags ...string) (string, error) {
+	args := append([]string{"template", release, dir, "--namespace", "default", "--values", "-"}, flags...)
+	var stderr strings.Builder
+	cmd := exec.Command("helm", args...)
+	cmd.Stdin = strings.NewReader(values)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%w\n%s", err, stderr.String())
+	}
+	return normalize(string(out)), nil
 }
 
-func renderRelease(dir string, values map[string]any, release common.ReleaseOptions) (string, error) {
-	chart, err := loader.LoadDir(dir)
-	if err != nil {
-		return "", err
+// normalize makes helm's output independent of its version. It orders the documents by the names of their templates, and
+// removes the comments and blank lines that helm adds.
+func normalize(output string) string {
+	byTemplate := map[string]string{}
+	for _, document := range strings.Split(output, "---\n# Source: ")[1:] {
+		template, content, _ := strings.Cut(document, "\n")
+		byTemplate[template] += "---\n" + strings.TrimSpace(content) + "\n"
 	}
-	all, err := util.ToRenderValues(chart, values, release, common.DefaultCapabilities)
-	if err != nil {
-		return "", err
-	}
-	files, err := engine.Render(chart, all)
-	if err != nil {
-		return "", err
-	}
-	names := make([]string, 0, len(files))
-	for name, content := range files {
-		if path.Ext(name) == ".yaml" && strings.TrimSpace(content) != "" {
-			names = append(names, name)
-		}
-	}
-	sort.Strings(names)
 	var b strings.Builder
-	for _, name := range names {
-		fmt.Fprintf(&b, "---\n%s\n", strings.TrimSpace(files[name]))
+	for _, template := range slices.Sorted(maps.Keys(byTemplate)) {
+		b.WriteString(byTemplate[template])
 	}
-	return b.String(), nil
+	return b.String()
 }

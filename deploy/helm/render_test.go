@@ -1,3 +1,5 @@
+//go:build peers
+
 package main
 
 import (
@@ -8,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v4/pkg/chart/common"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -99,7 +100,11 @@ ssl.key.password: pa$$word
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			manifests, err := render("barnabas", values)
+			text, err := yaml.Marshal(values)
+			if err != nil {
+				t.Fatal(err)
+			}
+			manifests, err := renderYAML(t, string(text))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -139,13 +144,13 @@ ssl.key.password: pa$$word
 // Release names have up to 53 characters, as tools make them for preview environments. Kubernetes takes the names of all objects, and no two
 // releases share them.
 func TestObjectNamesKeepKubernetesBounds(t *testing.T) {
+	needHelm(t)
 	label := regexp.MustCompile(`^[a-z]([-a-z0-9]*[a-z0-9])?$`)
 	long := "preview-environment-of-pull-request-1234-for-shop"
 	seen := map[string]string{}
 	for _, release := range []string{"barnabas", "orders", long, long + "-a", long + "-b",
 		"preview-environment-of-pull-request-1234-shop-barnabas"[:53], "1234-orders", "shop.orders", "shop-orders"} {
-		manifests, err := renderRelease("barnabas", map[string]any{"replicas": 3, "imagePullSecrets": []any{map[string]any{"name": "registry"}}},
-			common.ReleaseOptions{Name: release, Namespace: "default", Revision: 1, IsInstall: true})
+		manifests, err := helmTemplate(release, "barnabas", "{replicas: 3, imagePullSecrets: [{name: registry}]}")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,7 +177,7 @@ func TestObjectNamesKeepKubernetesBounds(t *testing.T) {
 }
 
 func TestBrokersTakeANamedClusterSecret(t *testing.T) {
-	manifests, err := render("barnabas", map[string]any{"replicas": 3, "clusterSecretName": "made-before"})
+	manifests, err := renderYAML(t, "{replicas: 3, clusterSecretName: made-before}")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +195,7 @@ func TestBrokersTakeANamedClusterSecret(t *testing.T) {
 // The plain manifests are the chart's. `make manifests` writes them.
 func TestManifestsAreRendered(t *testing.T) {
 	for file, values := range manifests {
-		want, err := render("barnabas", values)
+		want, err := renderYAML(t, values)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,3 +1,5 @@
+//go:build peers
+
 package main
 
 import (
@@ -10,20 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v4/pkg/chart/common"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 )
-
-func renderYAML(t *testing.T, text string) (string, error) {
-	t.Helper()
-	values, err := common.ReadValues([]byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return render("barnabas", values)
-}
 
 // openPorts returns the ports that the network policy opens to all pods.
 func openPorts(objects map[string]any) (ports []string) {

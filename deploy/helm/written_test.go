@@ -1,3 +1,5 @@
+//go:build peers
+
 package main
 
 import (
@@ -6,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v4/pkg/chart/common"
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -36,7 +37,7 @@ config: {a: 9007199254740991, b: "9223372036854775807", c: [20261228, 0.00001], 
 	if want := `barnabas:1.10 true 007 brokers 10737418240 ""`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	manifests, err := renderRelease("barnabas", nil, common.ReleaseOptions{Name: "1234", Namespace: "default"})
+	manifests, err := helmTemplate("1234", "barnabas", "")
 	if err != nil || strings.Contains(manifests, "instance: 1234") {
 		t.Errorf("the name of the release becomes a number, or: %v", err)
 	}

@@ -1,3 +1,0 @@
-module github.com/goreleaser/chglog
-
-go 1.26.8

@@ -1,2 +1,0 @@
-// Package kubernetes would be the client itself.
-package kubernetes
