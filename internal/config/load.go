@@ -360,10 +360,6 @@ func (l *loader) reportUnknownKey(s Setting) {
 		l.addNote(NoteUnknownKey, s, "unknown key, which may be a part of a secret. In a value of several lines, each line but the last ends with a backslash")
 		return
 	}
-	if what := removedKeys[s.Name]; what != "" {
-		l.addNote(NoteRemoved, s, "removed from Barnabas, delete the line: %s", what)
-		return
-	}
 	n := Note{Kind: NoteUnknownKey, Setting: s, Message: "unknown key"}
 	if n.Nearest = similarKey(s.Name); n.Nearest != "" {
 		n.Message += "; did you mean " + n.Nearest + "?"

@@ -116,18 +116,6 @@ func TestZooKeeperConnectCanBeUnset(t *testing.T) {
 	}
 }
 
-func TestRemovedKeyIsNamedWithWhatToDo(t *testing.T) {
-	notes := mustLoad(t, "node.id=1\nbarnabas.authentication.concurrency=4\n").Notes()
-	if len(notes) != 1 || notes[0].Kind != NoteRemoved || !notes[0].Warn() || notes[0].Line != 2 || !strings.Contains(notes[0].Message, "delete the line") {
-		t.Fatalf("notes %v", notes)
-	}
-	for key := range removedKeys {
-		if LookupBroker(key) != nil {
-			t.Errorf("%s is still a key", key)
-		}
-	}
-}
-
 func TestHeartbeatsMustBeMoreOftenThanSessionsEnd(t *testing.T) {
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		_, err := loadText(t,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strconv"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
@@ -13,11 +14,9 @@ import (
 )
 
 // A command often follows `barnabas start &` at once, before the broker listens. So a command whose only bootstrap address is
-// on loopback repeats a refused connection: for startupGrace in any case, and after that only while this machine has a
-// broker process younger than startupLimit. With a wrong port and no such process, the error comes after startupGrace.
+// on loopback repeats a refused connection for startupGrace, or for half of its timeout if that is less.
 const (
-	startupGrace         = time.Second
-	startupLimit         = 10 * time.Second
+	startupGrace         = 3 * time.Second
 	startupRetryInterval = 50 * time.Millisecond
 )
 
@@ -30,16 +29,20 @@ func (e *Env) dialer(c *clientconf.Client) dialFunc {
 		return dial
 	}
 	e.firstConnect.Do(func() { e.firstConnectAt = time.Now() })
-	mayBeStarting := func() bool {
-		waited := time.Since(e.firstConnectAt)
-		return waited < min(startupGrace, e.Timeout/2) || (waited < startupLimit && platform.HasYoungProcess("start", startupLimit))
-	}
+	mayBeStarting := func() bool { return time.Since(e.firstConnectAt) < min(startupGrace, e.Timeout/2) }
 	return retryWhileRefused(dial, cmdline.SplitList(e.Bootstrap)[0], mayBeStarting)
 }
 
 func (e *Env) waitsForStartup() bool {
 	servers := cmdline.SplitList(e.Bootstrap)
-	return !e.FailFast && len(servers) == 1 && isLoopback(servers[0])
+	return !e.FailFast && len(servers) == 1 && isLoopback(servers[0]) && !hasPrivilegedPort(servers[0])
+}
+
+// hasPrivilegedPort reports whether the port of a host:port is below 1024, where a user's broker cannot listen.
+func hasPrivilegedPort(server string) bool {
+	_, port, _ := net.SplitHostPort(server) // after an error the port is empty
+	number, err := strconv.Atoi(port)
+	return err == nil && number < 1024
 }
 
 // retryWhileRefused returns a dial function that repeats refused connections to one address while mayBeStarting returns true.

@@ -37,7 +37,8 @@ func TestRefusedConnectionIsRepeatedWhileABrokerMayBeStarting(t *testing.T) {
 }
 
 func TestOnlyASingleLoopbackAddressIsAwaited(t *testing.T) {
-	for bootstrap, want := range map[string]bool{"localhost:9092": true, "[::1]:9092": true, "kafka-1:9092": false, "127.0.0.1:1,127.0.0.1:2": false} {
+	for bootstrap, want := range map[string]bool{"localhost:9092": true, "[::1]:9092": true, "kafka-1:9092": false,
+		"127.0.0.1:9092,127.0.0.1:9192": false, "127.0.0.1:1": false} {
 		e := &Env{Bootstrap: bootstrap, Timeout: time.Minute}
 		if got := e.waitsForStartup(); got != want {
 			t.Errorf("%s is awaited: %v", bootstrap, got)
