@@ -240,6 +240,25 @@ func TestBrokerNamesNoService(t *testing.T) {
 	}
 }
 
+// A service declares what it uses. Only code that serves requests over HTTP gets what the broker's own handlers get, because
+// it needs the authorizer, the audit log, the quotas and the memory pool as they do.
+func TestServicesGetNoRequestContext(t *testing.T) {
+	servesRequests := []string{"internal/node/web", "internal/node/web/rest"}
+	for _, s := range sources(t) {
+		if s.isTest() || !strings.HasPrefix(s.pkg(), "internal/node/") || slices.Contains(servesRequests, s.pkg()) {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if pointer, ok := n.(*ast.StarExpr); ok {
+				if name := types.ExprString(pointer.X); name == "request.Context" || name == "broker.Broker" {
+					t.Errorf("%s takes the whole %s; declare the parts that it uses", positions.Position(n.Pos()), name)
+				}
+			}
+			return true
+		})
+	}
+}
+
 // The design names these libraries and folders. A smaller program is no reason to remove one.
 func TestDesignIsKept(t *testing.T) {
 	importer := importersFrom(t, module+"cmd/barnabas")

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
@@ -34,16 +35,42 @@ type Service interface {
 // must follow the metadata before the broker does.
 func (n *Node) openServices() {
 	b, parts := n.broker, n.broker.Parts()
-	mirrors := &mirror.Service{Options: mirror.Options{Context: b.Context, Groups: parts.Groups, Peers: parts.Peers,
-		EnsureTopic: parts.EnsureTopic, InCharge: n.hasLowestLiveID, Logger: n.namedLogger("mirror")}}
+	mirrors := &mirror.Service{Options: mirror.Options{
+		NodeID:       b.NodeID,
+		Metadata:     b.Metadata,
+		Config:       b.Config,
+		Clock:        b.Clock,
+		Replicas:     b.Replicas,
+		Groups:       parts.Groups,
+		Peers:        parts.Peers,
+		EnsureTopic:  parts.EnsureTopic,
+		EnforcesACLs: b.ACLs != nil,
+		Audit:        func() *audit.Log { return b.Audit },
+		FullTenants:  b.FullTenants.Load,
+		InCharge:     n.hasLowestLiveID,
+		Logger:       n.namedLogger("mirror"),
+	}}
 	n.watch = n.newWatch()
-	n.recorder = stats.New(stats.Options{Context: b.Context, Version: n.opts.Version, Logs: n.logs,
-		Interval: n.opts.Config.Broker().ConsoleHistoryInterval, Lags: n.eachLag, Readers: n.readersOf, Listeners: n.listenerStates,
-		Tenants: b.Tenants})
+	n.recorder = stats.New(stats.Options{
+		Version:          n.opts.Version,
+		Interval:         n.opts.Config.Broker().ConsoleHistoryInterval,
+		Logs:             n.logs,
+		Logger:           b.Logger,
+		Image:            b.Image,
+		Config:           b.Config,
+		Authorizer:       b.Access,
+		HasClusterSecret: b.ByProof,
+		TrafficByTopic:   b.Replicas.TrafficByTopic,
+		Lags:             n.eachLag,
+		Readers:          n.readersOf,
+		Listeners:        n.listenerStates,
+		Tenants:          b.Tenants,
+	})
 	b.OnDenial = n.recorder.RecordDenial
 
 	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
-	reporter := &cruisecontrol.Reporter{Broker: b.Context, Load: b.Load, Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}
+	reporter := &cruisecontrol.Reporter{NodeID: b.NodeID, Config: b.Config, Image: b.Image, Replicas: b.Replicas, Load: b.Load,
+		Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}
 
 	n.services = []Service{n.tiering, mirrors, balancer, reporter, n.watch, n.recorder}
 	for _, s := range n.services {

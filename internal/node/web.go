@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 	"github.com/barnabas-broker/barnabas/internal/node/web/registry"
 	"github.com/barnabas-broker/barnabas/internal/node/web/rest"
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 // closeHTTPTimeout is how long a stopping node waits for HTTP requests to finish.
@@ -56,7 +57,15 @@ func httpFileDescriptors(c *config.Broker) int {
 func (w *httpListeners) open(ctx context.Context, n *Node) error {
 	b := n.broker
 	w.broker = b
-	w.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.Parts().Peers, EnsureTopic: b.Parts().EnsureTopic}, b.Logger)
+	w.schemas = registry.NewStore(&registry.Topic{
+		NodeID:      b.NodeID,
+		Metadata:    b.Metadata,
+		LogConfig:   func(overrides map[string]string) *log.Config { return b.Config().Topic(overrides) },
+		Replicas:    b.Replicas,
+		Logger:      b.Logger,
+		Peers:       b.Parts().Peers,
+		EnsureTopic: b.Parts().EnsureTopic,
+	}, b.Logger)
 	if l := w.opts.Config.Broker().Console; l != nil {
 		if err := w.listenConsole(ctx, *l, n); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
@@ -22,7 +21,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // sendTimeout limits the requests of one report together. A report that fails is not sent again.
@@ -30,8 +31,11 @@ const sendTimeout = 30 * time.Second
 
 // Reporter writes reports while metric.reporters names Cruise Control's class.
 type Reporter struct {
-	Broker *request.Context
-	Load   func() broker.Load
+	NodeID   int32
+	Config   func() *config.Config  // returns the effective settings, including dynamic ones
+	Image    func() *metadata.Image // returns the newest metadata
+	Replicas *replication.Manager
+	Load     func() broker.Load
 	// Address is the host and port at which other brokers reach this one.
 	Address string
 	Logger  *slog.Logger
@@ -42,7 +46,7 @@ func (r *Reporter) Run(ctx context.Context) {
 	var before *reading
 	isFailing := false
 	for {
-		c := r.Broker.Config()
+		c := r.Config()
 		var now *reading
 		if c.Broker().CruiseControl.Enabled {
 			now = r.read()
@@ -80,12 +84,12 @@ func (r *Reporter) read() *reading {
 	load := r.Load()
 	now := &reading{at: time.Now(), idleShare: load.IdleShare, topics: map[string]counters{}, sizes: map[protocol.TopicPartition]int64{},
 		requests: counters{brokerProduces: load.Produces, brokerConsumerFetches: load.ConsumerFetches, brokerFollowerFetches: load.FollowerFetches}}
-	for p := range r.Broker.Replicas.All() {
+	for p := range r.Replicas.All() {
 		if l, err := p.Log(); err == nil {
 			now.sizes[p.TopicPartition] = l.Size()
 		}
 	}
-	for topic, t := range r.Broker.Replicas.TrafficByTopic() {
+	for topic, t := range r.Replicas.TrafficByTopic() {
 		now.topics[topic] = counters{
 			topicBytesIn:             t.BytesIn.Load(),
 			topicBytesOut:            t.BytesOut.Load(),
@@ -115,7 +119,7 @@ func (r *Reporter) send(ctx context.Context, c *config.Config, at time.Time, val
 	}
 	defer client.Close()
 	settings := &c.Broker().CruiseControl
-	if settings.CreatesTopic && r.Broker.Image().Topic(settings.Topic) == nil {
+	if settings.CreatesTopic && r.Image().Topic(settings.Topic) == nil {
 		if err := createTopic(ctx, client, settings); err != nil {
 			return fmt.Errorf("create the topic: %w", err)
 		}
@@ -123,7 +127,7 @@ func (r *Reporter) send(ctx context.Context, c *config.Config, at time.Time, val
 	// ProduceSync could wait forever: after ctx has ended, only Close fails the records that the client has buffered.
 	var results kgo.FirstErrPromise
 	for _, v := range values {
-		key, b := v.encode(r.Broker.NodeID, at)
+		key, b := v.encode(r.NodeID, at)
 		client.Produce(ctx, &kgo.Record{Topic: settings.Topic, Key: key, Value: b, Timestamp: at}, results.Promise()) // Cruise Control seeks by time
 	}
 	if err := client.Flush(ctx); err != nil {

@@ -45,7 +45,7 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	}
 
 	names := map[acl.ResourceType][]string{}
-	for _, t := range topicsOf(l.Image(), l.name) {
+	for _, t := range topicsOf(l.Metadata.Image(), l.name) {
 		if !l.isTrusted(t.Name) {
 			names[acl.TopicResource] = append(names[acl.TopicResource], t.Name)
 		}
@@ -64,7 +64,7 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	// A list that lacks groups would remove their ACLs, and a removed DENY grants a permission.
 	groups, err := l.source.listGroups(ctx, v, m.Groups)
 	if err == nil {
-		names[acl.GroupResource] = groupsWithACLs(m, l.Image(), resources, groups)
+		names[acl.GroupResource] = groupsWithACLs(m, l.Metadata.Image(), resources, groups)
 		err = send(metadata.SyncACLs)
 	}
 	if err == nil {

@@ -32,18 +32,18 @@ func (l *link) changeACLs(ctx context.Context, c metadata.MirrorChange) error {
 		_, err := l.change(ctx, c)
 		return err
 	}
-	if !l.Audit.Enabled() {
+	if !l.Audit().Enabled() {
 		return send()
 	}
 	if _, err := l.change(ctx, validationOf(c)); err != nil {
 		return err
 	}
-	added, removed, err := controller.PreviewMirrorACLs(l.Image(), c)
+	added, removed, err := controller.PreviewMirrorACLs(l.Metadata.Image(), c)
 	if err != nil || len(added)+len(removed) == 0 {
 		return err
 	}
 	changes := slices.Concat(describeACLChanges("delete", removed), describeACLChanges("create", added))
-	return l.Audit.Administer(l.ownChange(changes), send)
+	return l.Audit().Administer(l.ownChange(changes), send)
 }
 
 func describeACLChanges(verb string, bindings []*acl.Binding) (changes []audit.Change) {
@@ -56,7 +56,7 @@ func describeACLChanges(verb string, bindings []*acl.Binding) (changes []audit.C
 
 // copyTopics sends a change of the operation SyncTopics. Its results are those of [Service.change].
 func (l *link) copyTopics(ctx context.Context, c metadata.MirrorChange) (rejected map[string]string, err error) {
-	if !l.Audit.Enabled() {
+	if !l.Audit().Enabled() {
 		return l.change(ctx, c)
 	}
 	if rejected, err = l.change(ctx, validationOf(c)); err != nil {
@@ -64,7 +64,7 @@ func (l *link) copyTopics(ctx context.Context, c metadata.MirrorChange) (rejecte
 	}
 	c.Topics = slices.DeleteFunc(slices.Clone(c.Topics), func(t metadata.MirrorTopicChange) bool { return rejected[t.Name] != "" })
 	var late map[string]string // what the controller rejects only now
-	err = l.Audit.Administer(l.ownChange(describeTopicChanges(l.Image(), c.Topics)), func() (err error) {
+	err = l.Audit().Administer(l.ownChange(describeTopicChanges(l.Metadata.Image(), c.Topics)), func() (err error) {
 		late, err = l.change(ctx, c)
 		return firstRejection(late, err)
 	})
@@ -103,7 +103,7 @@ func describeSettingChanges(resource string, settings []metadata.ConfigChange) (
 
 // alterGroups changes the settings of groups, and returns a result for each.
 func (l *link) alterGroups(ctx context.Context, alterations []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
-	if !l.Audit.Enabled() {
+	if !l.Audit().Enabled() {
 		return l.Metadata.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: alterations})
 	}
 	checked, err := l.Metadata.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: alterations, ValidateOnly: true})
@@ -124,7 +124,7 @@ func (l *link) alterGroups(ctx context.Context, alterations []metadata.ConfigAlt
 	if len(changes) == 0 {
 		return rejected, nil
 	}
-	err = l.Audit.Administer(l.ownChange(changes), func() (err error) {
+	err = l.Audit().Administer(l.ownChange(changes), func() (err error) {
 		results, err = l.Metadata.IncrementalAlterConfigs(ctx, command)
 		for _, r := range results {
 			err = errors.Join(err, r.Err)

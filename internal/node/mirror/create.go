@@ -43,7 +43,7 @@ type creation struct {
 // cannot be copied.
 func (s *Service) create(ctx context.Context, d mirrorapi.Definition, isDryRun bool) (mirrorapi.Report, error) {
 	d.Mirror.Client, d.Mirror.SourceCluster = d.Login, ""
-	c := &creation{Service: s, Definition: d, isDryRun: isDryRun, image: s.Image(), source: s.newSource(&d.Mirror)}
+	c := &creation{Service: s, Definition: d, isDryRun: isDryRun, image: s.Metadata.Image(), source: s.newSource(&d.Mirror)}
 	defer c.source.close()
 	if err := c.plan(ctx); err != nil {
 		return c.report, err
@@ -198,7 +198,7 @@ func (c *creation) planACLs(ctx context.Context) error {
 	if !c.Mirror.ACLs {
 		return nil
 	}
-	if c.ACLs == nil {
+	if !c.EnforcesACLs {
 		return errors.New("this cluster has no authorizer, so copied ACLs would have no effect")
 	}
 	if _, err := c.source.describeACLs(ctx, c.view); err != nil {

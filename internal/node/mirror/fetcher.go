@@ -497,7 +497,7 @@ func (f *fetcher) step(p *fetched, logs *sourceLogs, fetchOffset int64, a *kmsg.
 	}
 
 	// A mirror counts towards the stored bytes of a tenant, like any producer.
-	if err := f.link.FullTenants.Load().Rejection(p.Topic); err != nil {
+	if err := f.link.FullTenants().Rejection(p.Topic); err != nil {
 		return false, err
 	}
 

@@ -84,7 +84,7 @@ func (l *link) groupLoop(ctx context.Context) {
 			continue
 		}
 		takesOffsets := func(t *metadata.Topic) bool { return l.takesOffsets(t, v) }
-		if m.Closed && !slices.ContainsFunc(topicsOf(l.Image(), l.name), takesOffsets) {
+		if m.Closed && !slices.ContainsFunc(topicsOf(l.Metadata.Image(), l.name), takesOffsets) {
 			continue // after a failover, the status keeps the times of the last offsets
 		}
 		if time.Since(settingsAt) >= settingsIntervals*l.interval() {
@@ -128,7 +128,7 @@ func (l *link) takesOffsets(t *metadata.Topic, v *view) bool {
 // delays only its own groups.
 func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int32]int64) *reading {
 	m := l.mirror.Load()
-	r := &reading{atMs: l.nowMs(), image: l.Image(), groups: map[string]*readGroup{}}
+	r := &reading{atMs: l.nowMs(), image: l.Metadata.Image(), groups: map[string]*readGroup{}}
 	listed, listErr := l.source.listGroups(ctx, v, m.Groups)
 	if listErr == nil {
 		listErr = l.addUnlistedGroups(ctx, v, listed)
@@ -393,7 +393,7 @@ func (l *link) commitGroup(ctx context.Context, r *reading, g *readGroup, ends m
 		g.Problem = errMetadataTooLarge.Error()
 		return nil
 	}
-	image, ignored := l.Image(), l.mirror.Load().Ignored
+	image, ignored := l.Metadata.Image(), l.mirror.Load().Ignored
 	var offsets []group.MirroredOffset
 	isCopying := false
 	for _, o := range g.offsets {
@@ -467,7 +467,7 @@ func (l *link) commitShareOffsets(name string, offsets []group.MirroredOffset,
 	if next.epoch == last.epoch {
 		maps.Copy(next.offsets, last.offsets) // a failed topic is not in the reading, and its offsets may have to be lowered
 	}
-	image := l.Image()
+	image := l.Metadata.Image()
 	maps.DeleteFunc(next.offsets, func(_ protocol.TopicPartition, c copiedStart) bool {
 		return !image.TopicByID(c.TopicID).IsMirror()
 	})
@@ -499,7 +499,7 @@ func (l *link) commitShareOffsets(name string, offsets []group.MirroredOffset,
 // Settings come after the offsets and only with them. A group that is in use here, or whose offsets the coordinator has
 // rejected, gets none.
 func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error {
-	image, byName := l.Image(), map[string]*readGroup{}
+	image, byName := l.Metadata.Image(), map[string]*readGroup{}
 	room := maxGroupsWithSettings - len(image.ConfigNames(metadata.GroupResource))
 	var alterations []metadata.ConfigAlteration
 	for _, g := range groups {

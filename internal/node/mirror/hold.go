@@ -99,9 +99,9 @@ func (l *link) awaitResults(ctx context.Context, what rank) error {
 
 // awaitResultsAndNotify passes each reason for waiting to notify, and nil at the end.
 func (l *link) awaitResultsAndNotify(ctx context.Context, what rank, notify func(*hold)) error {
-	first := l.Image()
+	first := l.Metadata.Image()
 	for tries := 1; ; tries++ {
-		before, listedAt := l.Image(), time.Now()
+		before, listedAt := l.Metadata.Image(), time.Now()
 		ends, err := l.listEnds(ctx, what)
 		if h, ok := errors.AsType[*hold](err); ok {
 			notify(h)
@@ -190,7 +190,7 @@ func (l *link) skips(q mirrorapi.SkipsQuestion) (all []mirrorapi.Skip) {
 func (l *link) findSkip(ctx context.Context, q mirrorapi.SkipsQuestion, before *metadata.Image, listedAt time.Time,
 	partitions map[protocol.TopicPartition]int64) (h *hold) {
 	// Only the memory of a leader knows of a skip, so that leader must have led all the time.
-	now, topicsByLeader := l.Image(), map[int32]map[string]bool{}
+	now, topicsByLeader := l.Metadata.Image(), map[int32]map[string]bool{}
 	for tp := range partitions {
 		old, p := before.Partition(tp), now.Partition(tp)
 		if old == nil || p == nil || old.LeaderEpoch != p.LeaderEpoch {
@@ -226,7 +226,7 @@ func (l *link) askForSkips(ctx context.Context, broker int32, q mirrorapi.SkipsQ
 
 // hasStateChanged reports whether a topic of an earlier image has since been deleted, or has changed its state.
 func (l *link) hasStateChanged(before *metadata.Image) bool {
-	now := l.Image()
+	now := l.Metadata.Image()
 	return slices.ContainsFunc(topicsOf(before, l.name), func(old *metadata.Topic) bool {
 		t := now.TopicByID(old.ID)
 		return !t.BelongsTo(l.name) || t.Mirror.Version != old.Mirror.Version
@@ -247,7 +247,7 @@ func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicParti
 	if err != nil {
 		return nil, err
 	}
-	image, m := l.Image(), l.mirror.Load()
+	image, m := l.Metadata.Image(), l.mirror.Load()
 	counts := func(name string) bool { return rankOf(m, name) < what && !mirrorapi.Matches(m.Ignored, name) }
 	if err := l.checkHiddenTopics(ctx, image, v, counts); err != nil {
 		return nil, err
@@ -344,7 +344,7 @@ func (l *link) checkHiddenTopics(ctx context.Context, image *metadata.Image, v *
 // A partition stays removed. Its last stable offset can fall only by a truncation, which changes the state of its
 // topic, or if all its replicas in sync lose power.
 func (l *link) removeReached(ctx context.Context, missing map[protocol.TopicPartition]int64) *hold {
-	image, asked := l.Image(), map[protocol.TopicPartition]bool{}
+	image, asked := l.Metadata.Image(), map[protocol.TopicPartition]bool{}
 	for tp, end := range missing {
 		if end > 0 && image.Topic(tp.Topic).BelongsTo(l.name) && image.Partition(tp) != nil {
 			asked[tp] = true
@@ -409,7 +409,7 @@ func (l *link) limitLoop(ctx context.Context, what rank) {
 // below 100 kB a second.
 func (l *link) limitInterval() time.Duration {
 	partitions := 0
-	for _, t := range topicsOf(l.Image(), l.name) {
+	for _, t := range topicsOf(l.Metadata.Image(), l.name) {
 		partitions += len(t.Partitions)
 	}
 	return min(l.interval(), max(l.interval()/10, time.Duration(partitions)*time.Millisecond))
@@ -503,7 +503,7 @@ func (l *link) startLoop(ctx context.Context) {
 //
 // A fenced broker is left out. Its groups are covered once their new coordinators have made a complete round.
 func (l *link) askForOldestOffsets(ctx context.Context) (ageMs int64, ok bool) {
-	image, covered := l.Image(), map[int32]bool{}
+	image, covered := l.Metadata.Image(), map[int32]bool{}
 	for _, b := range image.Brokers() {
 		if b.Fenced {
 			continue

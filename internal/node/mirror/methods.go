@@ -167,7 +167,7 @@ func (s *Service) groupsAtEnds(_ context.Context, in mirrorapi.Topics) ([]mirror
 // topicStates leaves out the topics that have never been mirrors.
 func (s *Service) topicStates(_ context.Context, _ adminapi.Filter,
 	in adminapi.Topics) (map[string]mirrorapi.TopicState, error) {
-	image, states := s.Image(), map[string]mirrorapi.TopicState{}
+	image, states := s.Metadata.Image(), map[string]mirrorapi.TopicState{}
 	for _, name := range in.Names {
 		t := image.Topic(name)
 		if t == nil || t.Mirror == nil {

@@ -10,20 +10,43 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
-	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Options connect a Service to its broker. All fields are required.
+// MetadataStore is the part of [metadata.Store] that mirrors use.
+type MetadataStore interface {
+	Image() *metadata.Image
+	Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel func())
+	Supports(c metadata.Capability) error
+	ChangeMirror(ctx context.Context, c metadata.MirrorChange) ([]error, error)
+	IncrementalAlterConfigs(ctx context.Context, c metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error)
+}
+
+// Options connect a Service to its broker. All fields but Clock are required.
 type Options struct {
-	*request.Context
+	NodeID      int32
+	Metadata    MetadataStore
+	Config      func() *config.Config // returns the effective settings, including dynamic ones
+	Clock       *clock.Clock          // nil except in tests
+	Replicas    *replication.Manager
 	Groups      *group.Coordinator
 	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates an internal topic
+	// EnforcesACLs is true if the broker has an authorizer that uses ACLs.
+	EnforcesACLs bool
+	// Audit returns the audit log. The broker opens it when it starts, which is after the Service is built.
+	Audit func() *audit.Log
+	// FullTenants returns the tenants that have reached max.stored.bytes, or nil.
+	FullTenants func() *tenant.Full
 	// InCharge reports whether this broker does the work that concerns a whole mirror. Two brokers may do it at once.
 	InCharge func() bool
 	Logger   *slog.Logger

@@ -154,7 +154,7 @@ func problemOf(last progress, minAge time.Duration) string {
 
 // reports calls report for each mirror that has a link.
 func (s *Service) reports(report func(*link, *metadata.Image) mirrorapi.Report) (all []mirrorapi.Report) {
-	image := s.Image()
+	image := s.Metadata.Image()
 	for _, m := range image.Mirrors() {
 		if l := s.linkOf(m.Name); l == nil {
 			all = append(all, mirrorapi.Report{Mirror: *m})

@@ -37,7 +37,7 @@ type step struct {
 
 // existingLink returns the link of a mirror, and an image that has the mirror.
 func (s *Service) existingLink(name string) (*link, *metadata.Image, error) {
-	image, l := s.Image(), s.linkOf(name)
+	image, l := s.Metadata.Image(), s.linkOf(name)
 	if l == nil || image.Mirror(name) == nil {
 		return nil, nil, fmt.Errorf("there is no mirror '%s'", name)
 	}
@@ -316,7 +316,7 @@ func (s *step) forGroups(f func() error) error {
 	if err := f(); err != nil {
 		return err
 	}
-	t := s.Image().Topic(group.OffsetsTopic)
+	t := s.Metadata.Image().Topic(group.OffsetsTopic)
 	if t == nil {
 		return nil
 	}

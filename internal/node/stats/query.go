@@ -22,12 +22,12 @@ func (r *Recorder) query(_ context.Context, filter adminapi.Filter, q statsapi.Q
 		r.addClusterDetails(a, &q, may)
 	}
 	if q.Census {
-		a.Census = countTopics(r.opts.Context.Image(), may)
+		a.Census = countTopics(r.opts.Image(), may)
 	}
 	if q.Search != nil && q.Search.Measure != "" {
 		a.Measures = r.measure(q.Search, may)
 	} else if q.Search != nil {
-		a.Found = findTopics(q.Search, r.opts.Context.Image(), may)
+		a.Found = findTopics(q.Search, r.opts.Image(), may)
 	}
 	a.Marks = r.marks(q.Marks, may)
 	if q.Readers != "" {
@@ -57,15 +57,15 @@ func (r *Recorder) addClusterDetails(a *statsapi.Response, q *statsapi.Question,
 	if !q.Denials {
 		return
 	}
-	x := r.opts.Context
+	authorizer := r.opts.Authorizer
 	for _, f := range r.denials.all(time.Now()) {
 		if !may(acl.Describe, f.Resource) {
 			continue
 		}
-		switch d := x.Access.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
-		case x.ByProof && f.Operation == acl.ClusterAction:
+		switch d := authorizer.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
+		case r.opts.HasClusterSecret && f.Operation == acl.ClusterAction:
 			f.NoACL = true
-		case !d.Denied(), f.Operation == acl.IdempotentWrite && !x.Access.AuthorizeAny(f.Principal, f.Host, acl.Write, acl.TopicResource).Denied():
+		case !d.Denied(), f.Operation == acl.IdempotentWrite && !authorizer.AuthorizeAny(f.Principal, f.Host, acl.Write, acl.TopicResource).Denied():
 			f.Allowed = true
 		case d.Reason == acl.MatchingACL:
 			f.Denial = d.Binding

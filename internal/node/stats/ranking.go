@@ -12,7 +12,7 @@ import (
 
 // measure returns Response.Measures.
 func (r *Recorder) measure(s *statsapi.Search, may accessCheck) map[string]int64 {
-	image, own := r.opts.Context.Image(), map[string]int64{}
+	image, own := r.opts.Image(), map[string]int64{}
 	switch s.Measure {
 	case statsapi.ByRate:
 		own = r.history.newestRates()

@@ -2,18 +2,23 @@ package stats
 
 import (
 	"context"
+	"iter"
+	"log/slog"
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // maxNameBytes limits the names of groups, resources and principals. Data about longer names is not recorded individually.
@@ -21,10 +26,18 @@ const maxNameBytes = 512
 
 // Options of a Recorder. All are required.
 type Options struct {
-	Context  *request.Context
 	Version  string        // the version of this program
 	Interval time.Duration // time between two samples
 	Logs     *log.Manager
+	Logger   *slog.Logger
+	Image    func() *metadata.Image // returns the newest metadata
+	Config   func() *config.Config  // returns the effective settings, including dynamic ones
+	// Authorizer decides whether a recorded denial would still be one.
+	Authorizer acl.Authorizer
+	// HasClusterSecret is true if the cluster secret grants ClusterAction, so that no ACL can.
+	HasClusterSecret bool
+	// TrafficByTopic returns the counters of each topic on this broker.
+	TrafficByTopic func() iter.Seq2[string, *replication.Traffic]
 	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
 	// if it is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
@@ -64,7 +77,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		return
 	}
 	if err := r.takeSamples(ctx); err != nil {
-		r.opts.Context.Logger.Error("the console has stopped recording its history", "err", err)
+		r.opts.Logger.Error("the console has stopped recording its history", "err", err)
 	}
 }
 
@@ -100,7 +113,7 @@ type trafficCounters [statsapi.RecordsIn + 1]int64
 // traffic returns the counters of the topics that have had traffic.
 func (r *Recorder) traffic() map[string]trafficCounters {
 	all := map[string]trafficCounters{}
-	for topic, t := range r.opts.Context.Replicas.TrafficByTopic() {
+	for topic, t := range r.opts.TrafficByTopic() {
 		c := trafficCounters{statsapi.BytesIn: t.BytesIn.Load(), statsapi.BytesOut: t.BytesOut.Load(), statsapi.RecordsIn: t.MessagesIn.Load()}
 		if c != (trafficCounters{}) {
 			all[topic] = c
@@ -127,7 +140,7 @@ func rates(before, now map[string]trafficCounters, passed time.Duration) (sample
 
 // appendGaugeReadings appends the readings that are not rates: under-replicated partitions, lag, live brokers and disk usage.
 func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
-	image := r.opts.Context.Image()
+	image := r.opts.Image()
 	for t := range image.Topics() {
 		behind := int64(0)
 		for _, p := range t.Partitions {

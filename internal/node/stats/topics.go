@@ -90,10 +90,10 @@ func (r *Recorder) marks(topics []string, may accessCheck) map[string]statsapi.M
 	if len(topics) == 0 {
 		return nil
 	}
-	image, all := r.opts.Context.Image(), map[string]statsapi.Marks{}
+	image, all := r.opts.Image(), map[string]statsapi.Marks{}
 	for _, name := range topics[:min(len(topics), statsapi.MaxFound)] {
 		if t := image.Topic(name); t != nil && may(acl.DescribeConfigs, acl.Topic(name)) {
-			settings := r.opts.Context.Config().Topic(image.Config(metadata.TopicResource, name))
+			settings := r.opts.Config().Topic(image.Config(metadata.TopicResource, name))
 			all[name] = statsapi.Marks{Encrypted: t.IsEncrypted(), Tiered: image.IsTiered(name), Compacted: settings.Compact, Mirrored: t.IsMirror()}
 		}
 	}

@@ -44,7 +44,7 @@ const MaxFiles = 2 * maxConnections
 
 // Options of a Server. All but Passwords, Tokens and Site are required.
 type Options struct {
-	Context   *request.Context
+	Context   *request.Context    // for each [request.Caller]: HTTP requests are authorized, audited and throttled like Kafka's
 	Listener  config.Listener     // HTTP or HTTPS
 	Security  *security.Listener  // for the listener's certificates and the principals of clients that have not logged in
 	Passwords *security.Passwords // nil if no client can log in with a password

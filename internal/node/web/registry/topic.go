@@ -4,16 +4,17 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
-	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // TopicName is the topic of the schemas.
@@ -24,9 +25,19 @@ const (
 	appendTimeoutMs = 5000
 )
 
+// MetadataSource is the part of [metadata.Store] that a Topic uses.
+type MetadataSource interface {
+	Image() *metadata.Image
+	Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel func())
+}
+
 // Topic implements [Log] for a broker. It reads and writes through the partition's leader, which may be this broker.
 type Topic struct {
-	*request.Context
+	NodeID      int32
+	Metadata    MetadataSource
+	LogConfig   func(overrides map[string]string) *log.Config // returns the effective settings of a topic
+	Replicas    *replication.Manager
+	Logger      *slog.Logger
 	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates the topic if it does not exist
 
@@ -41,7 +52,7 @@ type leaderConn struct {
 
 // ID implements Log.
 func (t *Topic) ID() (id protocol.UUID) {
-	if topic := t.Image().Topic(TopicName); topic != nil {
+	if topic := t.Metadata.Image().Topic(TopicName); topic != nil {
 		id = incarnationOf(topic)
 	}
 	return id
@@ -49,7 +60,7 @@ func (t *Topic) ID() (id protocol.UUID) {
 
 // End implements Log.
 func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error) {
-	image := t.Image()
+	image := t.Metadata.Image()
 	topic := image.Topic(TopicName)
 	if topic == nil && image.IsDropped(TopicName) {
 		return id, 0, protocol.ErrLeaderNotAvailable // an empty registry would deny schemas that are about to come back
@@ -101,7 +112,7 @@ func incarnationOf(topic *metadata.Topic) protocol.UUID {
 func (t *Topic) DeleteRetention() time.Duration { return t.settings().DeleteRetention }
 
 func (t *Topic) settings() *log.Config {
-	return t.Config().Topic(t.Image().Config(metadata.TopicResource, TopicName))
+	return t.LogConfig(t.Metadata.Image().Config(metadata.TopicResource, TopicName))
 }
 
 // errorForCode returns the error of a code, nil for the code 0.
@@ -114,7 +125,7 @@ func errorForCode(code int16) error {
 
 // localLog returns the partition's log if this broker leads it. It returns nil without an error if another broker does.
 func (t *Topic) localLog() (*log.Log, error) {
-	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
+	p := t.Metadata.Image().Partition(protocol.TopicPartition{Topic: TopicName})
 	switch {
 	case p == nil:
 		return nil, protocol.ErrUnknownTopicOrPartition
@@ -133,7 +144,7 @@ func (t *Topic) localLog() (*log.Log, error) {
 
 // askLeader sends a request to the partition's leader, over a new connection if the old one fails.
 func (t *Topic) askLeader(ctx context.Context, c *leaderConn, r kmsg.Request) (kmsg.Response, error) {
-	p := t.Image().Partition(protocol.TopicPartition{Topic: TopicName})
+	p := t.Metadata.Image().Partition(protocol.TopicPartition{Topic: TopicName})
 	if p == nil || p.Leader < 0 {
 		return nil, protocol.ErrLeaderNotAvailable
 	}
@@ -231,7 +242,7 @@ func (t *Topic) Append(ctx context.Context, batch []byte) error {
 }
 
 func (t *Topic) append(ctx context.Context, batch []byte) error {
-	if t.Image().Topic(TopicName) == nil {
+	if t.Metadata.Image().Topic(TopicName) == nil {
 		if err := t.EnsureTopic(ctx, TopicName); err != nil {
 			return errorf(codeStoreFailed, "The topic %s cannot be created yet; the broker's log says why", TopicName)
 		}
@@ -239,7 +250,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 			return err
 		}
 	}
-	if t.Image().Topic(TopicName).IsMirror() {
+	if t.Metadata.Image().Topic(TopicName).IsMirror() {
 		return errorf(codeNotPermitted, "The registry is read-only while the topic %s is a mirror", TopicName)
 	}
 	if c := t.settings(); c.Delete || !c.Compact {
