@@ -17,10 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-var (
-	fullSize     = flag.Bool("security.full", false, "test with 20,000 ACLs, 1,000 changes and the deletion of 10,000 partitions")
-	securitySeed = flag.Uint64("security.seed", 0, "seed of the random changes of security data; 0 draws one")
-)
+var securitySeed = flag.Uint64("security.seed", 0, "seed of the random changes of security data; 0 draws one")
 
 // randomSecurityChanges makes random changes of security data.
 type randomSecurityChanges struct {
@@ -91,10 +88,12 @@ func securityDifferences(a, b *metadata.Image) (n int) {
 // The seed fixes the changes and after how many requests a fault comes, but not the order of concurrent requests.
 func TestCachesEqualZooKeeperAfterRandomChangesAndFaults(t *testing.T) {
 	t.Parallel()
-	resources, changes, faultEvery := 300, 100, 20
-	if *fullSize {
-		resources, changes = 5000, 1000
-	}
+	testCachesEqualZooKeeper(t, 300, 100)
+}
+
+// testCachesEqualZooKeeper begins with four ACLs on each resource.
+func testCachesEqualZooKeeper(t *testing.T, resources, changes int) {
+	const faultEvery = 20
 	seed := *securitySeed
 	if seed == 0 {
 		seed = rand.Uint64()

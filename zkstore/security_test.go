@@ -297,10 +297,10 @@ func TestUnreadableZnodesGrantNothing(t *testing.T) {
 // The relay holds back one request of the deletion, so the deletion is under way for as long as the test wants.
 func TestDeletionHoldsUpNoRevocationAndNoElection(t *testing.T) {
 	t.Parallel()
-	partitions := int32(600)
-	if *fullSize {
-		partitions = 10_000
-	}
+	testDeletionHoldsUpNothing(t, 600)
+}
+
+func testDeletionHoldsUpNothing(t *testing.T, partitions int32) {
 	c, relays := newRelayedCluster(t, 3, func(o *zkstore.Options) { o.SessionTimeout = 40 * time.Second })
 	s := c.stores[1]
 	c.createTopic("orders", 3, 1)

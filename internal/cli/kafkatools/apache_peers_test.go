@@ -8,14 +8,12 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/rogpeppe/go-internal/txtar"
 )
 
 var update = flag.Bool("update", false, "write what Apache Kafka's tools print into testdata")
@@ -72,25 +70,6 @@ func startApacheTools(t *testing.T, version string) runner {
 		check(json.NewEncoder(commands).Encode(map[string]any{"classes": classes, "args": args, "stdin": stdin}))
 		check(results.Decode(&r))
 		return r
-	}
-}
-
-func TestApacheToolsPrintTheTranscript(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the transcript changes only with -update")
-	}
-	path, err := filepath.Abs(transcriptFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	transcript, run := readTranscript(t), startApacheTools(t, "4.4.0")
-	if !*update {
-		replay(t, transcript, run, t.Errorf)
-		return
-	}
-	transcript.Comment = []byte(replay(t, transcript, run, t.Logf))
-	if err := os.WriteFile(path, txtar.Format(transcript), 0o644); err != nil {
-		t.Fatal(err)
 	}
 }
 

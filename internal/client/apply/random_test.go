@@ -16,10 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
-var (
-	pairCount = flag.Int("apply.pairs", 12, "how many random pairs of declarations are applied")
-	pairSeed  = flag.Uint64("apply.seed", 0, "the seed of the first pair; 0 chooses one")
-)
+var pairSeed = flag.Uint64("apply.seed", 0, "the seed of the first pair; 0 chooses one")
 
 // dice makes the choices of one declaration. The second declaration of a pair repeats each choice of the first, except for a
 // share of them.
@@ -178,11 +175,13 @@ func (r *pairRun) wantSameMeaning(file string) {
 
 // If the plan from one declaration to another passes, --execute passes, and --check then agrees. If --check agrees, an export
 // means the same as the files.
-func TestRandomPairsOfDeclarations(t *testing.T) {
+func TestRandomPairsOfDeclarations(t *testing.T) { testRandomPairs(t, 12) }
+
+func testRandomPairs(t *testing.T, pairs int) {
 	b := brokertest.StartCluster(t, 2, secured[0], secured[1], "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.audit.topic=audit")[0]
 	first, counts := cmp.Or(*pairSeed, rand.Uint64()>>16), map[string]int{}
 	t.Logf("-apply.seed %d", first)
-	for seed := first; counts["pairs"] < *pairCount; seed++ {
+	for seed := first; counts["pairs"] < pairs; seed++ {
 		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			r := &pairRun{t: t, b: b, prefix: fmt.Sprint("p", seed, "."), counts: counts}
 			d := &dice{random: rand.New(rand.NewPCG(seed, 0)), choices: map[string]int{}}
@@ -215,7 +214,7 @@ func TestRandomPairsOfDeclarations(t *testing.T) {
 				}
 			}
 		})
-		if !passed || counts["first declarations rejected"] > *pairCount*10+100 {
+		if !passed || counts["first declarations rejected"] > pairs*10+100 {
 			t.Fatalf("after %v", counts)
 		}
 	}

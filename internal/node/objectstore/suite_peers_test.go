@@ -4,7 +4,6 @@ package objectstore
 
 import (
 	"crypto/rand"
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,36 +12,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-var withAllServers = flag.Bool("servers", false, "test Ceph, MinIO and buckets with versioning too")
-
 // optionsFor returns options with a new prefix.
 func optionsFor(s *peers.ObjectStore) Options {
 	return Options{URL: s.URL("a/" + rand.Text()), Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
 }
 
-func TestSeaweedFS(t *testing.T) { testServer(t, peers.SeaweedFS) }
-
-func TestGarage(t *testing.T) { testServer(t, peers.Garage) }
-
-func TestMinIO(t *testing.T) {
-	needAllServers(t)
-	testServer(t, peers.MinIO)
-}
-
-func TestCeph(t *testing.T) {
-	needAllServers(t)
-	testServer(t, peers.Ceph)
-}
-
-func needAllServers(t *testing.T) {
-	if !*withAllServers {
-		t.Skip("make object-stores runs this test")
-	}
-}
-
-func testServer(t *testing.T, kind peers.ObjectStoreKind) {
+func TestSeaweedFS(t *testing.T) {
 	t.Parallel()
-	server := peers.StartObjectStore(t, kind)
+	testServer(t, peers.StartObjectStore(t, peers.SeaweedFS))
+}
+
+func TestGarage(t *testing.T) {
+	t.Parallel()
+	testServer(t, peers.StartObjectStore(t, peers.Garage))
+}
+
+func testServer(t *testing.T, server *peers.ObjectStore) {
 	runSuite(t, func() Options { return optionsFor(server) })
 	t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(server))) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, server) })
@@ -54,18 +39,6 @@ func testServer(t *testing.T, kind peers.ObjectStoreKind) {
 		wantFailure(t, listError(List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a rejected PUT
 		wantFailure(t, listError(List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
 		wantFailure(t, open(t, noBucket).Read(t.Context(), "k", 0, make([]byte, 1)), "create the bucket")
-	})
-	if kind == peers.Garage {
-		return
-	}
-	t.Run("versioning", func(t *testing.T) {
-		needAllServers(t)
-		versioned, err := server.NewBucket()
-		must(t, err)
-		must(t, versioned.KeepVersions())
-		runSuite(t, func() Options { return optionsFor(versioned) })
-		t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(versioned))) })
-		t.Run("faults", func(t *testing.T) { testFaults(t, versioned) })
 	})
 }
 

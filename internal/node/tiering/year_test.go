@@ -3,7 +3,6 @@ package tiering
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -19,8 +18,6 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-var fullYear = flag.Bool("year", false, "simulate a whole year with all partitions")
 
 const (
 	tick        = 5 * time.Minute // the default interval of uploads, and the default delay of a rewrite
@@ -274,8 +271,11 @@ func (p liveMetadata) ChangeBucketOwnership(_ context.Context, next metadata.Buc
 	return err
 }
 
-// Without -year, each load runs for twelve days with a twentieth of its partitions.
-func TestYearFitsIntoMemoryAndIsRestored(t *testing.T) {
+// In this sample, each load runs for twelve days with a twentieth of its partitions.
+func TestYearFitsIntoMemoryAndIsRestored(t *testing.T) { testYear(t, 12, 20) }
+
+// testYear runs each load for some days, with its number of partitions divided by divisor.
+func testYear(t *testing.T, days int64, divisor int32) {
 	const mb, ticksInYear = 1_000_000, int64(365 * day / tick)
 	for _, load := range []struct {
 		name             string
@@ -288,10 +288,7 @@ func TestYearFitsIntoMemoryAndIsRestored(t *testing.T) {
 		{"10,000 partitions with a record a minute", 10_000, 5 * 150, 5},
 	} {
 		t.Run(load.name, func(t *testing.T) {
-			days, partitions := int64(365), load.partitions
-			if !*fullYear {
-				days, partitions = 12, max(1, partitions/20)
-			}
+			partitions := max(1, load.partitions/divisor)
 			cfg := log.DefaultConfig()
 			cfg.RemoteStorage, cfg.RetentionAge = true, -1
 			p, counts := newTieredPartition(t, false), new(requestCounts)

@@ -3,30 +3,26 @@
 package testbroker_test
 
 import (
-	"flag"
 	"os"
 	"testing"
 )
 
-var all = flag.Bool("all", false, "run all cases; without it, only a sample of those in Java, and none that needs three brokers")
+var (
+	pytestCommand = "python3 -m pytest --verbose"
+	mavenCommand  = "mvn --batch-mode --no-transfer-progress test -Dbarnabas.version=" + version
+)
 
-// Package, rules, events and older releases with librdkafka, in one process of pytest.
+// Package, rules, events and older releases with librdkafka, in one process of pytest. The long test adds the cases with three brokers.
 func TestPythonPackageWithLibrdkafka(t *testing.T) {
 	t.Parallel()
-	command := "python3 -m pytest --verbose"
-	if !*all {
-		command += ` -m "not kafka_broker(brokers=3)"`
-	}
+	command := pytestCommand + ` -m "not kafka_broker(brokers=3)"`
 	runTests(t, "python", withWheel(t), command)
 }
 
-// Package, rules, events and older releases with Apache Kafka's client, in one JVM.
+// Package, rules, events and older releases with Apache Kafka's client, in one JVM. This is a sample of the long test.
 func TestJavaPackageWithApacheClient(t *testing.T) {
 	t.Parallel()
-	command := "mvn --batch-mode --no-transfer-progress test -Dbarnabas.version=" + version
-	if !*all {
-		command += ` '-Dtest=RulesTest#lostResponse*,EventsTest#fenced*+consumerFinds*,ExtensionTest'`
-	}
+	command := mavenCommand + ` '-Dtest=RulesTest#lostResponse*,EventsTest#fenced*+consumerFinds*,ExtensionTest'`
 	runTests(t, "java", withJar(t), command)
 }
 
