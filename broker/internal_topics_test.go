@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"context"
-	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,12 +37,13 @@ func findCoordinators(t *testing.T, b *brokertest.Broker) (codes [3]protocol.Err
 // If a client connects to a new cluster before all brokers have joined, the offsets topic must not be created with only
 // one replica.
 func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
-	address := peers.HoldAddress(t)
-	common := []string{"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + address,
-		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"}
-	start := func(options ...string) *brokertest.Broker { return brokertest.Start(t, append(options, common...)...) }
-	c, err := config.Load(config.Options{Overrides: append(common, "node.id=1", "process.roles=controller",
-		"listeners=CONTROLLER://"+address, "log.dirs="+t.TempDir(), "barnabas.admin.listener=")})
+	voters := []string{peers.HoldAddress(t)}
+	common := []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"}
+	start := func(id int) *brokertest.Broker {
+		return brokertest.Start(t, testkit.QuorumNode(id, "broker", voters, common...)...)
+	}
+	settings := testkit.QuorumNode(1, "controller", voters, "log.dirs="+t.TempDir(), "barnabas.admin.listener=")
+	c, err := config.Load(config.Options{Overrides: append(settings, common...)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { controller.Close(context.Background()) })
-	first := start("node.id=2", "process.roles=broker")
+	first := start(2)
 	for brokers := 1; brokers <= 3; brokers++ {
 		want := protocol.ErrCoordinatorNotAvailable
 		if brokers == 3 {
@@ -62,7 +62,7 @@ func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
 			t.Errorf("%d brokers: %v, want %v", brokers, got, want)
 		}
 		if brokers < 3 {
-			brokertest.AwaitMetadata(t, first, start(fmt.Sprintf("node.id=%d", brokers+2), "process.roles=broker"))
+			brokertest.AwaitMetadata(t, first, start(brokers+2))
 		}
 	}
 	for _, name := range coordinatorTopics {

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"fmt"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,12 +16,11 @@ import (
 // The disk with the only in-sync replica fails and is removed from log.dirs. The partition must stay offline and not start
 // again with an empty log.
 func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T) {
-	addresses := [2]string{peers.HoldAddress(t), peers.HoldAddress(t)}
+	voters := []string{peers.HoldAddress(t), peers.HoldAddress(t)}
 	meta, dirs := [2]string{t.TempDir(), t.TempDir()}, []string{t.TempDir(), t.TempDir()}
 	start := func(i int, logDirs string) *brokertest.Broker {
-		b, err := brokertest.Open("process.roles=broker,controller", fmt.Sprintf("node.id=%d", i+1), "controller.listener.names=CONTROLLER",
-			"controller.quorum.voters=1@"+addresses[0]+",2@"+addresses[1], "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-			"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+addresses[i], "broker.heartbeat.interval.ms=50", "metadata.log.dir="+meta[i], "log.dirs="+logDirs)
+		b, err := brokertest.Open(testkit.QuorumNode(i+1, "broker,controller", voters,
+			"broker.heartbeat.interval.ms=50", "metadata.log.dir="+meta[i], "log.dirs="+logDirs)...)
 		if err != nil {
 			t.Error(err)
 			return nil

@@ -100,16 +100,15 @@ func TestRollingRestart(t *testing.T) {
 
 // The internal topic was created by a consumer when the cluster had only one broker.
 func TestStatusNamesInternalTopicsWithTooFewReplicas(t *testing.T) {
-	controller := peers.HoldAddress(t)
-	common := []string{"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + controller, "offsets.topic.num.partitions=2"}
-	brokers := []*brokertest.Broker{brokertest.Start(t,
-		append(common, "node.id=1", "process.roles=broker,controller", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)...)}
+	voters := []string{peers.HoldAddress(t)}
+	const partitions = "offsets.topic.num.partitions=2"
+	brokers := []*brokertest.Broker{brokertest.Start(t, testkit.QuorumNode(1, "broker,controller", voters, partitions)...)}
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders")
 	o.run(0, "produce", "orders", "hello")
 	o.run(0, "consume", "orders", "--group", "billing", "--from-beginning", "--max", "1")
 	o.expect("healthy", o.run(0, "cluster", "status"))
-	brokertest.Start(t, append(common, "process.roles=broker", "node.id=2")...)
+	brokertest.Start(t, testkit.QuorumNode(2, "broker", voters, partitions)...)
 	advice := "barnabas cluster reassign __consumer_offsets --replicas 2 --execute"
 	o.expect("__consumer_offsets has 1 replica, and offsets.topic.replication.factor is 3: "+advice, o.run(0, "cluster", "status", "--wait", "1m"))
 	o.run(0, append(strings.Fields(advice)[1:], "--wait", "1m")...)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -46,20 +45,14 @@ func newControllers(t *testing.T, count int, more ...string) *controllers {
 // config returns the configuration of the node with the id i+1, which logs in as user.
 func (c *controllers) config(t *testing.T, i int, user string) *config.Config {
 	t.Helper()
-	var voters []string
-	for n, a := range c.addresses {
-		voters = append(voters, fmt.Sprintf("%d@%s", n+1, a))
-	}
-	loaded, err := config.Load(config.Options{SecureListeners: true, Overrides: append([]string{
-		"process.roles=controller", fmt.Sprintf("node.id=%d", i+1), "log.dirs=" + c.dirs[i],
-		"controller.listener.names=CONTROLLER", "listeners=CONTROLLER://" + c.addresses[i], "controller.quorum.voters=" + strings.Join(voters, ","),
+	settings := testkit.QuorumNode(i+1, "controller", c.addresses, "log.dirs="+c.dirs[i],
 		"listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT", "sasl.mechanism.controller.protocol=PLAIN", "sasl.enabled.mechanisms=PLAIN",
 		fmt.Sprintf(`listener.name.controller.plain.sasl.jaas.config=%s required username="%s" `+
 			`password="%s" user_node="node" user_alice="alice" user_helper="helper";`,
 			plainModule, user, user),
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:node",
-		"barnabas.admin.listener=", "controller.quorum.election.timeout.ms=200",
-	}, c.more...)})
+		"barnabas.admin.listener=", "controller.quorum.election.timeout.ms=200")
+	loaded, err := config.Load(config.Options{SecureListeners: true, Overrides: append(settings, c.more...)})
 	if err != nil {
 		t.Fatal(err)
 	}

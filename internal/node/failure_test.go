@@ -69,11 +69,10 @@ func (c *lineCounter) Write(line []byte) (int, error) {
 
 // A hand-over needs new metadata. A broker that waited for it would serve with old leaders and old ACLs until it gives up.
 func TestBrokerWithFrozenMetadataStopsWithoutHandOver(t *testing.T) {
-	controller := peers.HoldAddress(t)
+	voters := []string{peers.HoldAddress(t)}
 	failedHandOvers := &lineCounter{text: "shutting down"}
-	start := func(settings ...string) *Node {
-		c, err := config.Load(config.Options{Overrides: append(settings, "log.dirs="+t.TempDir(), "barnabas.admin.listener=",
-			"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@"+controller,
+	start := func(id int, roles string) *Node {
+		c, err := config.Load(config.Options{Overrides: testkit.QuorumNode(id, roles, voters, "log.dirs="+t.TempDir(), "barnabas.admin.listener=",
 			"barnabas.cluster.secret=the secret of the cluster of a test")})
 		if err != nil {
 			t.Fatal(err)
@@ -85,8 +84,8 @@ func TestBrokerWithFrozenMetadataStopsWithoutHandOver(t *testing.T) {
 		t.Cleanup(func() { n.Close(context.Background()) })
 		return n
 	}
-	first := start("node.id=1", "process.roles=broker,controller", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)
-	second := start("node.id=2", "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
+	first := start(1, "broker,controller")
+	second := start(2, "broker")
 	if err := first.store.(*raftstore.Store).Raft().Apply([]byte("an entry of a later version"), 0).Error(); err != nil {
 		t.Fatal(err)
 	}

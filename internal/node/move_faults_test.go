@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -23,23 +24,21 @@ const apacheClusterID = "bWVzc2VuZ2VyQmFybmFiYQ"
 func apacheNodes(t *testing.T) (controller, broker *config.Config) {
 	socket := listenAnywhere(t)
 	socket.Close()
-	node := func(id int, settings ...string) *config.Config {
+	node := func(id int, roles string) *config.Config {
 		dir := t.TempDir()
 		err := errors.Join(os.CopyFS(filepath.Join(dir, kraftimport.DirName), os.DirFS("../../metadata/kraftimport/testdata/3.9.2-directories")),
 			os.WriteFile(filepath.Join(dir, "meta.properties"), fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\n", apacheClusterID, id), 0o644))
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := config.Load(config.Options{Overrides: append(settings, fmt.Sprint("node.id=", id), "log.dirs="+dir, "barnabas.admin.listener=",
-			"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-			"controller.quorum.voters=1@"+socket.Addr().String())})
+		c, err := config.Load(config.Options{Overrides: testkit.QuorumNode(id, roles, []string{socket.Addr().String()}, "log.dirs="+dir,
+			"barnabas.admin.listener=", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
-	return node(1, "process.roles=controller", "listeners=CONTROLLER://"+socket.Addr().String()),
-		node(2, "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
+	return node(1, "controller"), node(2, "broker")
 }
 
 func dataDir(c *config.Config) string { return c.Broker().LogDirs[0] }

@@ -183,21 +183,21 @@ func (c *passwordCluster) start(i int, password string) {
 		c.t.Error(err)
 	}
 	variable := "${dir:" + c.dirs[i] + ":password}"
-	settings := orPanic(config.Load(config.Options{SecureListeners: true, Overrides: []string{
-		fmt.Sprint("node.id=", i+1), "log.dirs=" + filepath.Join(c.dirs[i], "data"), "process.roles=broker,controller", "barnabas.admin.listener=",
+	voters := []string{c.address(0, 2), c.address(1, 2), c.address(2, 2)}
+	settings := orPanic(config.Load(config.Options{SecureListeners: true, Overrides: testkit.QuorumNode(i+1, "broker,controller", voters,
+		"log.dirs="+filepath.Join(c.dirs[i], "data"), "barnabas.admin.listener=",
 		fmt.Sprintf("listeners=CLIENTS://%s,NODES://%s,CONTROLLER://%s", c.address(i, 0), c.address(i, 1), c.address(i, 2)),
-		fmt.Sprintf("controller.quorum.voters=1@%s,2@%s,3@%s", c.address(0, 2), c.address(1, 2), c.address(2, 2)),
 		"listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,NODES:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"controller.listener.names=CONTROLLER", "inter.broker.listener.name=NODES", "barnabas.cluster.secret=the secret of the cluster of a test",
+		"inter.broker.listener.name=NODES", "barnabas.cluster.secret=the secret of the cluster of a test",
 		"config.providers=dir", "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
 		"sasl.enabled.mechanisms=SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512",
-		"listener.name.clients.scram-sha-512.sasl.jaas.config=" + scramModule + " required;",
-		"listener.name.nodes.scram-sha-512.sasl.jaas.config=" + scramModule + ` required username="node" password="` + variable + `";`,
-		"barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=admin];SCRAM-SHA-512=[name=node,password=" + variable + "]",
+		"listener.name.clients.scram-sha-512.sasl.jaas.config="+scramModule+" required;",
+		"listener.name.nodes.scram-sha-512.sasl.jaas.config="+scramModule+` required username="node" password="`+variable+`";`,
+		"barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=admin];SCRAM-SHA-512=[name=node,password="+variable+"]",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin;User:node",
 		"barnabas.node.principals=User:node", "barnabas.sasl.close.on.password.change=true",
 		"default.replication.factor=3", "min.insync.replicas=2", "num.partitions=3", "auto.create.topics.enable=true",
-	}}))
+	)}))
 	var err error
 	if c.nodes[i], err = node.Open(c.t.Context(), node.Options{Config: settings, NoSync: true}); err != nil {
 		c.t.Error(err)

@@ -51,18 +51,17 @@ func startTLSNode(t *testing.T, more ...string) *tlsNode {
 	n := &tlsNode{t: t, ca: orPanic(tlsconf.NewDevCA("authority", nil)), dir: t.TempDir(), addresses: map[string]string{"CONTROLLER": peers.HoldAddress(t)}}
 	var keystore string
 	n.own, keystore = n.issue("own")
-	n.settings = append([]string{
-		"node.id=1", "log.dirs=" + t.TempDir(), "process.roles=broker,controller", "barnabas.admin.listener=", "security.profile=strict",
-		"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + n.addresses["CONTROLLER"], "inter.broker.listener.name=SSL",
-		"listeners=SSL://127.0.0.1:0,SASL_SSL://localhost:0,CONTROLLER://" + n.addresses["CONTROLLER"],
+	n.settings = append(testkit.QuorumNode(1, "broker,controller", []string{n.addresses["CONTROLLER"]},
+		"log.dirs="+t.TempDir(), "barnabas.admin.listener=", "security.profile=strict", "inter.broker.listener.name=SSL",
+		"listeners=SSL://127.0.0.1:0,SASL_SSL://localhost:0,CONTROLLER://"+n.addresses["CONTROLLER"],
 		"listener.security.protocol.map=SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:SSL", "barnabas.http.login.listener=SASL_SSL",
 		"barnabas.http.listeners=HTTPS://127.0.0.1:0", "barnabas.console.listener=HTTPS://127.0.0.1:0", "barnabas.metrics.listener=HTTPS://127.0.0.1:0",
-		"ssl.keystore.type=PEM", keystore, "ssl.truststore.type=PEM", "ssl.truststore.location=" + n.write("ca", n.ca.Certificate()),
+		"ssl.keystore.type=PEM", keystore, "ssl.truststore.type=PEM", "ssl.truststore.location="+n.write("ca", n.ca.Certificate()),
 		"ssl.client.auth=required", "listener.name.sasl_ssl.ssl.client.auth=required", n.revoke("crl"),
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:CN=admin;User:alice",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"sasl.mechanism.controller.protocol=PLAIN", plainLoginOf("sasl_ssl", "alice"), scramLoginOf("sasl_ssl", "alice"),
-	}, more...)
+	), more...)
 	s := orPanic(node.Open(t.Context(), node.Options{Config: n.config()}))
 	t.Cleanup(func() { s.Close(context.Background()) })
 	for _, l := range s.Broker().Listeners() {

@@ -68,11 +68,11 @@ func newWatched(t *testing.T, options ...string) *watched {
 // newWatchedCluster returns three nodes that are not started. They stop without a word to the controller, as if killed.
 func newWatchedCluster(t *testing.T) (nodes []*watched) {
 	host := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254)) // no other test has its ports
-	for id := 1; id <= 3; id++ {
-		nodes = append(nodes, newWatched(t, fmt.Sprint("node.id=", id), "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
-			fmt.Sprintf("listeners=PLAINTEXT://%s:0,CONTROLLER://%[1]s:1909%d", host, id),
-			fmt.Sprintf("controller.quorum.voters=1@%s:19091,2@%[1]s:19092,3@%[1]s:19093", host),
-			"barnabas.cluster.secret=the secret of the cluster of a test", "controlled.shutdown.enable=false"))
+	voters := []string{host + ":19091", host + ":19092", host + ":19093"}
+	for i, voter := range voters {
+		settings := testkit.QuorumNode(i+1, "broker,controller", voters, "listeners=PLAINTEXT://"+host+":0,CONTROLLER://"+voter,
+			"barnabas.cluster.secret=the secret of the cluster of a test", "controlled.shutdown.enable=false")
+		nodes = append(nodes, newWatched(t, settings...))
 	}
 	return nodes
 }

@@ -37,17 +37,13 @@ type site struct {
 
 func newSite(t *testing.T, shared string) *site {
 	s := &site{t: t}
-	voters := []any{peers.HoldAddress(t), peers.HoldAddress(t), peers.HoldAddress(t)}
+	voters := []string{peers.HoldAddress(t), peers.HoldAddress(t), peers.HoldAddress(t)}
 	for i := range s.files {
 		dir := t.TempDir()
 		s.files[i], s.broker, s.registry = filepath.Join(dir, "server.properties"), peers.HoldAddress(t), peers.HoldAddress(t)
-		s.must(os.WriteFile(s.files[i], fmt.Appendf(nil, `node.id=%d
-log.dirs=%s/data
-listeners=PLAINTEXT://%s,CONTROLLER://%s
-barnabas.http.listeners=HTTP://%s
-controller.quorum.voters=%s
-controller.listener.names=CONTROLLER
-process.roles=broker,controller
+		own := testkit.QuorumNode(i+1, "broker,controller", voters, "log.dirs="+filepath.Join(dir, "data"),
+			"barnabas.http.listeners=HTTP://"+s.registry, "listeners=PLAINTEXT://"+s.broker+",CONTROLLER://"+voters[i])
+		s.must(os.WriteFile(s.files[i], fmt.Appendf(nil, `%s
 barnabas.cluster.secret=the secret of the cluster of a test
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:ANONYMOUS
@@ -61,7 +57,7 @@ barnabas.remote.storage.snapshot.interval.ms=300
 barnabas.remote.storage.checkpoint.interval.ms=300
 barnabas.remote.storage.verify.delay.ms=100
 barnabas.remote.storage.delete.delay.ms=1000
-%s`, i+1, dir, s.broker, voters[i], s.registry, fmt.Sprintf("1@%s,2@%s,3@%s", voters...), shared), 0o600))
+%s`, strings.Join(own, "\n"), shared), 0o600))
 	}
 	t.Cleanup(s.stop)
 	return s
