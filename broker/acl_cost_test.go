@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,13 +25,13 @@ func BenchmarkProduceWithACLs(b *testing.B) {
 	for _, pipeline := range []int{1, 5} {
 		b.Run(fmt.Sprintf("pipeline=%d", pipeline), func(b *testing.B) {
 			open := func(options ...string) *broker.Broker {
-				br, err := startWith(b, discardingFS{log.OS{}}, func(s metadata.Store) metadata.Store { return s }, options...)
+				br, err := fixture.StartWith(b, discardingFS{log.OS{}}, func(s metadata.Store) metadata.Store { return s }, options...)
 				if err != nil {
 					b.Fatal(err)
 				}
 				return br
 			}
-			without, with := open(), open(authorizerOption, "allow.everyone.if.no.acl.found=true")
+			without, with := open(), open(fixture.AuthorizerOption, "allow.everyone.if.no.acl.found=true")
 			for _, br := range []*broker.Broker{without, with} {
 				conn, err := net.Dial("tcp", br.Addresses()["PLAINTEXT"])
 				if err != nil {
@@ -51,7 +52,7 @@ func BenchmarkProduceWithACLs(b *testing.B) {
 			turn := func(br *broker.Broker) float64 {
 				source := &requestSource{left: requests, frames: frames, frame: len(frame)}
 				before := cpuTime(b)
-				br.Server().ServeConn(source)
+				br.Sockets.Testing().ServeConn(source)
 				took := cpuTime(b) - before
 				if source.responses != requests {
 					b.Fatalf("%d responses to %d requests", source.responses, requests)

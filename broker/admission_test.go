@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -19,10 +20,10 @@ import (
 // completed early.
 func TestFetchesThatWaitAreCounted(t *testing.T) {
 	b := brokertest.Start(t, "socket.request.max.bytes=200000", "queued.max.request.bytes=1000000")
-	w := dial(t, b)
-	makeTopic(w, "counted")
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "counted")
 	large := func(partitions int) *kmsg.FetchRequest {
-		fetch := fetchOf("counted", 0, 1000)
+		fetch := fixture.FetchOf("counted", 0, 1000)
 		fetch.MaxWaitMillis = 1<<31 - 1
 		topic := &fetch.Topics[0]
 		for range partitions - 1 {
@@ -31,18 +32,18 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 		return fetch
 	}
 	held := func() int64 { _, held := inspect.Broker(b).Panics(); return held }
-	first, second := dial(t, b), dial(t, b)
-	first.send(large(1000))
+	first, second := fixture.Dial(t, b), fixture.Dial(t, b)
+	first.Send(large(1000))
 	testkit.Eventually(t, "the fetch to hold memory", func() bool { return held() > 200_000 })
 	time.Sleep(300 * time.Millisecond)
 	if held() < 200_000 {
 		t.Fatal("it has not waited")
 	}
 	// There is not enough memory for both. The first fetch returns early, and the second takes too much memory to wait.
-	if resp := second.call(large(1500)).(*kmsg.FetchResponse); len(resp.Topics[0].Partitions) != 1500 {
+	if resp := second.Call(large(1500)).(*kmsg.FetchResponse); len(resp.Topics[0].Partitions) != 1500 {
 		t.Fatal(len(resp.Topics[0].Partitions))
 	}
-	if _, _, err := first.receive(); err != nil {
+	if _, _, err := first.Receive(); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the memory to be released", func() bool { return held() == 0 })
@@ -51,30 +52,30 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 // While a request waits for memory, the responses to earlier requests on its connection are sent.
 func TestResponsesDoNotWaitForMemory(t *testing.T) {
 	b := brokertest.Start(t)
-	release := inspect.Broker(b).Server().HoldMemory()
+	release := inspect.Broker(b).Sockets.Testing().HoldMemory()
 	defer release()
-	w := dial(t, b)
-	makeTopic(w, "served")
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "served")
 	metadata := kmsg.NewPtrMetadataRequest()
 	for range 2000 {
 		metadata.Topics = append(metadata.Topics, kmsg.NewMetadataRequestTopic())
 		metadata.Topics[len(metadata.Topics)-1].Topic = kmsg.StringPtr("no topic")
 	}
-	frames := w.frame(kmsg.NewPtrApiVersionsRequest())
+	frames := w.Frame(kmsg.NewPtrApiVersionsRequest())
 	for range 3 { // which are appended together
-		frames = append(frames, w.frame(produceOf("served", 1, recordsOf(t, 1)))...)
+		frames = append(frames, w.Frame(fixture.ProduceOf("served", 1, fixture.RecordsOf(t, 1)))...)
 	}
-	frames = append(frames, w.frame(metadata)...)
-	if _, err := w.conn.Write(frames); err != nil {
+	frames = append(frames, w.Frame(metadata)...)
+	if _, err := w.Conn.Write(frames); err != nil {
 		t.Fatal(err)
 	}
 	for range 4 {
-		if _, _, err := w.receive(); err != nil {
+		if _, _, err := w.Receive(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	release()
-	if _, _, err := w.receive(); err != nil {
+	if _, _, err := w.Receive(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -119,7 +120,7 @@ func TestRequestsWithOwnDecodersAreLimited(t *testing.T) {
 
 func TestNodesDoNotWaitForTheMemoryOfClients(t *testing.T) {
 	b := brokertest.Start(t)
-	release := inspect.Broker(b).Server().HoldMemory()
+	release := inspect.Broker(b).Sockets.Testing().HoldMemory()
 	defer release()
 	epochs := &kmsg.OffsetForLeaderEpochRequest{Version: 3, ReplicaID: 2, Topics: make([]kmsg.OffsetForLeaderEpochRequestTopic, 1000)}
 	for _, req := range []kmsg.Request{fetchOfPartitions(11, 2, 100), fetchOfPartitions(11, 2, 1000), fetchOfPartitions(15, 2, 1000), epochs} {
@@ -131,7 +132,7 @@ func TestNodesDoNotWaitForTheMemoryOfClients(t *testing.T) {
 
 // Only these requests skip the limit on the memory of requests that are being received.
 func TestRequestsBetweenNodesAreDistinguishedFromClientRequests(t *testing.T) {
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
+	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT")...)
 	for _, tt := range []struct {
 		user string
 		key  int16

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -48,83 +48,33 @@ func (x *exchange) allocations(t *testing.T) float64 {
 	return testing.AllocsPerRun(1000, func() { x.once(t) })
 }
 
-func recordsOf(t testing.TB, count int) []byte {
-	t.Helper()
-	records := make([]protocol.Record, count)
-	for i := range records {
-		records[i] = protocol.Record{Key: []byte("key"), Value: make([]byte, 20), Timestamp: time.Now().UnixMilli()}
-	}
-	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, records...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return batch
-}
-
-func makeTopic(w *wire, name string) {
-	w.t.Helper()
-	req := kmsg.NewPtrMetadataRequest()
-	req.SetVersion(4)
-	req.AllowAutoTopicCreation = true
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = &name
-	req.Topics = append(req.Topics, topic)
-	w.call(req)
-}
-
-func produceOf(topic string, acks int16, records []byte) *kmsg.ProduceRequest {
-	req := kmsg.NewPtrProduceRequest()
-	req.SetVersion(9)
-	req.Acks, req.TimeoutMillis = acks, 30_000
-	pt := kmsg.NewProduceRequestTopic()
-	pt.Topic = topic
-	pp := kmsg.NewProduceRequestTopicPartition()
-	pp.Records = records
-	pt.Partitions = append(pt.Partitions, pp)
-	req.Topics = append(req.Topics, pt)
-	return req
-}
-
-func fetchOf(topic string, offset int64, maxBytes int32) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.SetVersion(12)
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 1000, 1, maxBytes, -1
-	ft := kmsg.NewFetchRequestTopic()
-	ft.Topic = topic
-	fp := kmsg.NewFetchRequestTopicPartition()
-	fp.FetchOffset, fp.PartitionMaxBytes, fp.CurrentLeaderEpoch = offset, maxBytes, -1
-	ft.Partitions = append(ft.Partitions, fp)
-	req.Topics = append(req.Topics, ft)
-	return req
-}
-
 // The allocations of a Produce or Fetch request must not depend on the number of its records, and must not grow with the
 // requests before it. The figures are the limits per request.
 func TestProduceAndFetchAllocateNothingPerRecord(t *testing.T) {
-	if raceDetector {
+	if fixture.RaceDetector {
 		t.Skip("pools forget under the race detector")
 	}
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	makeTopic(w, "allocations")
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "allocations")
 	for _, acks := range []int16{1, -1} {
 		for _, records := range []int{1, 1000} {
-			x := &exchange{conn: w.conn, frame: w.frame(produceOf("allocations", acks, recordsOf(t, records)))}
+			x := &exchange{conn: w.Conn, frame: w.Frame(fixture.ProduceOf("allocations", acks, fixture.RecordsOf(t, records)))}
 			if got := x.allocations(t); got > allowedProduce {
 				t.Errorf("a produce with acks=%d of %d records allocates %v times, want at most %d", acks, records, got, allowedProduce)
 			}
 		}
 	}
-	makeTopic(w, "fetched")
-	w.call(produceOf("fetched", -1, recordsOf(t, 1)))
+	fixture.AutoCreateTopic(w, "fetched")
+	w.Call(fixture.ProduceOf("fetched", -1, fixture.RecordsOf(t, 1)))
 	for range 100 {
-		w.call(produceOf("fetched", -1, recordsOf(t, 1000)))
+		w.Call(fixture.ProduceOf("fetched", -1, fixture.RecordsOf(t, 1000)))
 	}
 	for _, tt := range []struct {
 		offset   int64
 		maxBytes int32
 	}{{0, 100}, {1, 30_000}, {1, 1 << 20}} {
-		x := &exchange{conn: w.conn, frame: w.frame(fetchOf("fetched", tt.offset, tt.maxBytes))}
+		x := &exchange{conn: w.Conn, frame: w.Frame(fixture.FetchOf("fetched", tt.offset, tt.maxBytes))}
 		if body := x.once(t); len(body) < int(tt.maxBytes)/2 {
 			t.Fatalf("only %d bytes were fetched", len(body))
 		}
@@ -147,7 +97,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer conn.Close()
-	w := &wire{conn: conn}
+	w := &fixture.Wire{Conn: conn}
 	topic := "bench"
 	m := kmsg.NewPtrMetadataRequest()
 	m.SetVersion(4)
@@ -155,11 +105,11 @@ func BenchmarkRoundTrip(b *testing.B) {
 	mt := kmsg.NewMetadataRequestTopic()
 	mt.Topic = &topic
 	m.Topics = append(m.Topics, mt)
-	(&exchange{conn: conn, frame: w.frame(m)}).once(b)
+	(&exchange{conn: conn, frame: w.Frame(m)}).once(b)
 	for _, acks := range []int16{1, -1} {
 		for _, records := range []int{1, 1000} {
 			b.Run(fmt.Sprintf("produce/acks=%d/records=%d", acks, records), func(b *testing.B) {
-				x := &exchange{conn: conn, frame: w.frame(produceOf(topic, acks, recordsOf(b, records)))}
+				x := &exchange{conn: conn, frame: w.Frame(fixture.ProduceOf(topic, acks, fixture.RecordsOf(b, records)))}
 				b.SetBytes(int64(len(x.frame)))
 				b.ReportAllocs()
 				for b.Loop() {
@@ -170,7 +120,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 	}
 	for _, maxBytes := range []int32{100, 1 << 20} {
 		b.Run(fmt.Sprintf("fetch/bytes=%d", maxBytes), func(b *testing.B) {
-			x := &exchange{conn: conn, frame: w.frame(fetchOf(topic, 0, maxBytes))}
+			x := &exchange{conn: conn, frame: w.Frame(fixture.FetchOf(topic, 0, maxBytes))}
 			b.SetBytes(int64(len(x.once(b))))
 			b.ReportAllocs()
 			for b.Loop() {

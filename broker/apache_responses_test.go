@@ -3,6 +3,7 @@ package broker_test
 import (
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -14,10 +15,10 @@ import (
 // The response to a rejected member has no protocol: null from v7 on, an empty string before.
 func TestARejectedJoinNamesNoProtocol(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.CoordinatorKey = "rejected"
-	testkit.Eventually(t, "the offsets topic to be created", func() bool { return w.call(find).(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
+	testkit.Eventually(t, "the offsets topic to be created", func() bool { return w.Call(find).(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
 	for version := range int16(10) {
 		req := kmsg.NewPtrJoinGroupRequest()
 		req.SetVersion(version)
@@ -26,7 +27,7 @@ func TestARejectedJoinNamesNoProtocol(t *testing.T) {
 		p := kmsg.NewJoinGroupRequestProtocol()
 		p.Name = "range"
 		req.Protocols = append(req.Protocols, p)
-		resp := w.call(req).(*kmsg.JoinGroupResponse)
+		resp := w.Call(req).(*kmsg.JoinGroupResponse)
 		if protocol.ErrorCode(resp.ErrorCode) != protocol.ErrUnknownMemberID || resp.Generation != -1 {
 			t.Fatalf("v%d: error %d, generation %d", version, resp.ErrorCode, resp.Generation)
 		}
@@ -39,49 +40,42 @@ func TestARejectedJoinNamesNoProtocol(t *testing.T) {
 	}
 }
 
-// Records that are not exactly one batch get the error for that, even if the topic is internal and may not be written to.
-func TestAProduceToAnInternalTopicIsJudgedByItsShapeFirst(t *testing.T) {
-	b := brokertest.Start(t)
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
-		{Name: "__consumer_offsets", Partitions: 1, ReplicationFactor: 1}}})
-	if err != nil || made[0].Err != nil {
-		t.Fatal(err, made)
+// The fields of rejections besides the error code. TestConformanceSecured found them.
+func TestDenialsHaveApachesForm(t *testing.T) {
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	fixture.NewTopic(t, b, "hidden")
+	w := fixture.Dial(t, b)
+	find := kmsg.NewPtrFindCoordinatorRequest()
+	find.SetVersion(3)
+	find.CoordinatorKey = "g"
+	if resp := w.Call(find).(*kmsg.FindCoordinatorResponse); resp.ErrorMessage == nil || *resp.ErrorMessage != "Group authorization failed." {
+		t.Errorf("FindCoordinator: %+v", resp)
 	}
-	w := dial(t, b)
-	good := oneRecord(t, "k", "v")
-	for _, c := range []struct {
-		name    string
-		records []byte
-		want    protocol.ErrorCode
-	}{
-		{"a batch", good, protocol.ErrInvalidTopicException},
-		{"two batches", append(append([]byte{}, good...), good...), protocol.ErrInvalidRecord},
-		{"nothing", []byte{}, protocol.ErrInvalidRecord},
-	} {
-		if code := protocol.ErrorCode(
-			w.call(produceOf("__consumer_offsets", -1, c.records)).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode); code != c.want {
-			t.Errorf("%s: %v, want %v", c.name, code, c.want)
-		}
+	join := kmsg.NewPtrJoinGroupRequest()
+	join.SetVersion(7)
+	join.Group = "g"
+	if resp := w.Call(join).(*kmsg.JoinGroupResponse); resp.Protocol != nil {
+		t.Errorf("JoinGroup: %+v", resp)
 	}
-}
-
-// A reader whose epoch has diverged gets the diverging epoch and its end offset, without records. The list of aborted
-// transactions is null.
-func TestADivergingEpochComesWithoutAbortedTransactions(t *testing.T) {
-	b := brokertest.Start(t)
-	id := newTopic(t, b, "diverged")
-	w := dial(t, b)
-	w.produceTo("diverged", 3)
-	for version := int16(12); version <= 16; version++ {
-		req := fetchVersion(version, "diverged", id)
-		p := &req.Topics[0].Partitions[0]
-		p.FetchOffset, p.LastFetchedEpoch = 9, 0
-		got := w.call(req).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		if got.ErrorCode != 0 || got.DivergingEpoch.EndOffset != 3 || got.DivergingEpoch.Epoch != 0 {
-			t.Fatalf("v%d: error %d, diverging %+v", version, got.ErrorCode, got.DivergingEpoch)
-		}
-		if got.AbortedTransactions != nil || len(got.RecordBatches) != 0 {
-			t.Errorf("v%d: aborted transactions %v, %d bytes", version, got.AbortedTransactions, len(got.RecordBatches))
-		}
+	list := kmsg.NewPtrListPartitionReassignmentsRequest()
+	lt := kmsg.NewListPartitionReassignmentsRequestTopic()
+	lt.Topic, lt.Partitions = "hidden", []int32{0}
+	list.Topics = append(list.Topics, lt)
+	if resp := w.Call(list).(*kmsg.ListPartitionReassignmentsResponse); resp.ErrorCode != int16(protocol.ErrClusterAuthorizationFailed) ||
+		len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		t.Errorf("ListPartitionReassignments: %+v", resp)
+	}
+	if _, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "hidden", PatternType: 3,
+		Principal: "User:ANONYMOUS", Host: "*", Operation: 8, Permission: 3}}); err != nil {
+		t.Fatal(err)
+	}
+	del := kmsg.NewPtrDeleteTopicsRequest()
+	del.SetVersion(6)
+	dt := kmsg.NewDeleteTopicsRequestTopic()
+	dt.Topic = kmsg.StringPtr("hidden")
+	del.Topics = append(del.Topics, dt)
+	if resp := w.Call(del).(*kmsg.DeleteTopicsResponse); resp.Topics[0].ErrorCode != int16(protocol.ErrTopicAuthorizationFailed) ||
+		resp.Topics[0].TopicID != [16]byte{} {
+		t.Errorf("DeleteTopics: %+v", resp)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -13,21 +14,21 @@ import (
 )
 
 // apiVersions asks by v5 for a cluster and a node.
-func (w *wire) apiVersions(clusterID *string, nodeID int32) *kmsg.ApiVersionsResponse {
+func apiVersions(w *fixture.Wire, clusterID *string, nodeID int32) *kmsg.ApiVersionsResponse {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(5)
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
 	req.ClusterID, req.NodeID = clusterID, nodeID
-	return w.call(req).(*kmsg.ApiVersionsResponse)
+	return w.Call(req).(*kmsg.ApiVersionsResponse)
 }
 
 // The responses are Apache Kafka 4.4.0's.
 func TestAPIVersionsChecksClusterAndNode(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.SetVersion(12)
-	known := w.call(metadata).(*kmsg.MetadataResponse)
+	known := w.Call(metadata).(*kmsg.MetadataResponse)
 	cluster, node := known.ClusterID, known.Brokers[0].NodeID
 	other, empty := "other", ""
 	for _, tt := range []struct {
@@ -45,7 +46,7 @@ func TestAPIVersionsChecksClusterAndNode(t *testing.T) {
 		{"another node", cluster, node + 1, protocol.ErrRebootstrapRequired},
 		{"node -2", cluster, -2, protocol.ErrRebootstrapRequired},
 	} {
-		resp := w.apiVersions(tt.cluster, tt.node)
+		resp := apiVersions(w, tt.cluster, tt.node)
 		if protocol.ErrorCode(resp.ErrorCode) != tt.want || (len(resp.ApiKeys) > 0) != (tt.want == protocol.None) {
 			t.Errorf("%s: %v with %d APIs, want %v", tt.name, protocol.ErrorCode(resp.ErrorCode), len(resp.ApiKeys), tt.want)
 		}
@@ -53,33 +54,33 @@ func TestAPIVersionsChecksClusterAndNode(t *testing.T) {
 }
 
 func TestAPIVersionsChecksClusterAfterAuthentication(t *testing.T) {
-	w := dial(t, brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...))
+	w := fixture.Dial(t, brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT")...))
 	other := "other"
-	if resp := w.apiVersions(&other, 1); resp.ErrorCode != 0 || len(resp.ApiKeys) == 0 {
+	if resp := apiVersions(w, &other, 1); resp.ErrorCode != 0 || len(resp.ApiKeys) == 0 {
 		t.Errorf("before authentication: %v", protocol.ErrorCode(resp.ErrorCode))
 	}
-	w.authenticate("alice", "secret")
-	if resp := w.apiVersions(&other, 1); protocol.ErrorCode(resp.ErrorCode) != protocol.ErrRebootstrapRequired {
+	w.Authenticate("alice", "secret")
+	if resp := apiVersions(w, &other, 1); protocol.ErrorCode(resp.ErrorCode) != protocol.ErrRebootstrapRequired {
 		t.Errorf("after it: %v", protocol.ErrorCode(resp.ErrorCode))
 	}
 }
 
 func TestUnregisterController(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	active := inspect.Broker(b).Store().Image().ControllerID()
+	w := fixture.Dial(t, b)
+	active := inspect.Store(b).Image().ControllerID()
 	for id, want := range map[int32]protocol.ErrorCode{active: protocol.ErrInvalidRequest,
 		active + 1: protocol.ErrControllerIDNotRegistered, -1: protocol.ErrControllerIDNotRegistered} {
 		req := kmsg.NewPtrUnregisterControllerRequest()
 		req.ControllerID = id
-		if resp := w.call(req).(*kmsg.UnregisterControllerResponse); protocol.ErrorCode(resp.ErrorCode) != want || resp.ErrorMessage == nil {
+		if resp := w.Call(req).(*kmsg.UnregisterControllerResponse); protocol.ErrorCode(resp.ErrorCode) != want || resp.ErrorMessage == nil {
 			t.Errorf("controller %d: %+v, want %v", id, resp, want)
 		}
 	}
 }
 
 func TestDeleteGroupsOfVersion3HasNoMessages(t *testing.T) {
-	w := dial(t, brokertest.Start(t))
+	w := fixture.Dial(t, brokertest.Start(t))
 	req := kmsg.NewPtrDeleteGroupsRequest()
 	req.SetVersion(3)
 	req.Groups = []string{"none"}
@@ -87,8 +88,8 @@ func TestDeleteGroupsOfVersion3HasNoMessages(t *testing.T) {
 	find.CoordinatorKey = "none"
 	var resp *kmsg.DeleteGroupsResponse
 	testkit.Eventually(t, "the group coordinator", func() bool { // the coordinator has loaded the group's partition
-		w.call(find)
-		resp = w.call(req).(*kmsg.DeleteGroupsResponse)
+		w.Call(find)
+		resp = w.Call(req).(*kmsg.DeleteGroupsResponse)
 		return len(resp.Groups) != 1 || !protocol.ErrorCode(resp.Groups[0].ErrorCode).Retriable()
 	})
 	if len(resp.Groups) != 1 || protocol.ErrorCode(resp.Groups[0].ErrorCode) != protocol.ErrGroupIDNotFound || resp.Groups[0].ErrorMessage != nil {
@@ -97,7 +98,7 @@ func TestDeleteGroupsOfVersion3HasNoMessages(t *testing.T) {
 }
 
 func TestRejectedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
-	w := dial(t, brokertest.Start(t, authorizerOption))
+	w := fixture.Dial(t, brokertest.Start(t, fixture.AuthorizerOption))
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.SetVersion(6)
 	req.TransactionalID, req.Group = "x", "g"
@@ -105,7 +106,7 @@ func TestRejectedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
 	topic.TopicID = [16]byte{1}
 	topic.Partitions = []kmsg.TxnOffsetCommitRequestTopicPartition{kmsg.NewTxnOffsetCommitRequestTopicPartition()}
 	req.Topics = append(req.Topics, topic)
-	resp := w.call(req).(*kmsg.TxnOffsetCommitResponse)
+	resp := w.Call(req).(*kmsg.TxnOffsetCommitResponse)
 	if len(resp.Topics) != 1 || resp.Topics[0].TopicID != topic.TopicID ||
 		protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode) != protocol.ErrTransactionalIDAuthorizationFailed {
 		t.Errorf("%+v", resp)
@@ -115,9 +116,9 @@ func TestRejectedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
 // The broker caches the encoded response. The next response must show a change of the metadata.
 func TestAPIVersionsFollowsTheFeatures(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	level := func() (epoch int64, level int16) {
-		resp := w.apiVersions(nil, -1)
+		resp := apiVersions(w, nil, -1)
 		for _, f := range resp.FinalizedFeatures {
 			if f.Name == "transaction.version" {
 				level = f.MaxVersionLevel
@@ -134,7 +135,7 @@ func TestAPIVersionsFollowsTheFeatures(t *testing.T) {
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 	update.Feature, update.MaxVersionLevel, update.UpgradeType = "transaction.version", 1, 2
 	req.FeatureUpdates = append(req.FeatureUpdates, update)
-	if resp := w.call(req).(*kmsg.UpdateFeaturesResponse); resp.ErrorCode != 0 {
+	if resp := w.Call(req).(*kmsg.UpdateFeaturesResponse); resp.ErrorCode != 0 {
 		t.Fatalf("%+v", resp)
 	}
 	if newEpoch, after := level(); after != 1 || newEpoch <= epoch {
@@ -144,7 +145,7 @@ func TestAPIVersionsFollowsTheFeatures(t *testing.T) {
 
 // Responses to UpdateFeatures are those of Apache Kafka 4.4.0. What kafka-features.sh upgrade --release-version 4.4 sends is accepted.
 func TestUpdateFeatures(t *testing.T) {
-	w := dial(t, brokertest.Start(t))
+	w := fixture.Dial(t, brokertest.Start(t))
 	const up, down, unsafe = 1, 2, 3
 	type update struct {
 		name  string
@@ -175,7 +176,7 @@ func TestUpdateFeatures(t *testing.T) {
 			feature.Feature, feature.MaxVersionLevel, feature.UpgradeType = u.name, u.level, u.kind
 			req.FeatureUpdates = append(req.FeatureUpdates, feature)
 		}
-		resp := w.call(req).(*kmsg.UpdateFeaturesResponse)
+		resp := w.Call(req).(*kmsg.UpdateFeaturesResponse)
 		message := ""
 		if resp.ErrorMessage != nil {
 			message = strings.TrimPrefix(*resp.ErrorMessage, "The update failed for all features since the following feature had an error: ")
@@ -188,7 +189,7 @@ func TestUpdateFeatures(t *testing.T) {
 
 // A new cluster has the same feature levels as a new cluster of Apache Kafka 4.4.0, and our own feature.
 func TestNewClusterFeatures(t *testing.T) {
-	resp := dial(t, brokertest.Start(t)).apiVersions(nil, -1)
+	resp := apiVersions(fixture.Dial(t, brokertest.Start(t)), nil, -1)
 	supported, finalized := map[string][2]int16{}, map[string]int16{}
 	for _, f := range resp.SupportedFeatures {
 		supported[f.Name] = [2]int16{f.MinVersion, f.MaxVersion}

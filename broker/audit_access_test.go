@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -21,36 +22,14 @@ import (
 
 var auditedTopic = brokertest.Topic{Name: "jobs", Partitions: 1, Configs: map[string]string{"barnabas.audit.access": "true"}}
 
-func wantAccesses(t *testing.T, path string, want ...string) {
-	t.Helper()
-	var found []string
-	for _, e := range events(t, path) {
-		if e.Kind == audit.Access {
-			found = append(found, e.API+" "+e.Operation+" "+e.Resource)
-		}
-	}
-	if !slices.Equal(found, want) {
-		t.Fatalf("accesses %q, want %q", found, want)
-	}
-}
-
-func setAuditAccess(t *testing.T, b *brokertest.Broker, topic string) error {
-	t.Helper()
-	done, err := kadm.NewClient(newClient(t, b)).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "barnabas.audit.access", Value: new("true")}}, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return done[0].Err
-}
-
 // produceTogether sends requests in one write, so that the broker appends them together. It returns when all have a response.
-func produceTogether(t *testing.T, w *wire, topic string) {
+func produceTogether(t *testing.T, w *fixture.Wire, topic string) {
 	t.Helper()
-	if _, err := w.conn.Write(slices.Repeat(w.frame(produceRequestOf(topic, oneRecord(t, "k", "v"))), 3)); err != nil {
+	if _, err := w.Conn.Write(slices.Repeat(w.Frame(fixture.ProduceRequestOf(topic, fixture.OneRecord(t, "k", "v"))), 3)); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if _, _, err := w.receive(); err != nil {
+		if _, _, err := w.Receive(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,16 +39,16 @@ func TestFirstAccessOfEachConnectionIsRecorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	b := brokertest.Start(t, "barnabas.audit.log.file="+path)
 	b.CreateTopics(auditedTopic, brokertest.Topic{Name: "other", Partitions: 1})
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	for _, topic := range []string{"jobs", "other", "jobs"} {
-		w.produceTo(topic, 2)
-		w.call(fetchOf(topic, 0, 1<<20))
+		w.ProduceTo(topic, 2)
+		w.Call(fixture.FetchOf(topic, 0, 1<<20))
 	}
-	produceTogether(t, dial(t, b), "jobs")
-	asFollower := fetchOf("jobs", 0, 1<<20)
+	produceTogether(t, fixture.Dial(t, b), "jobs")
+	asFollower := fixture.FetchOf("jobs", 0, 1<<20)
 	asFollower.ReplicaID = 7
-	w.call(asFollower)
-	wantAccesses(t, path, "Produce Write Topic:jobs", "Fetch Read Topic:jobs", "Produce Write Topic:jobs", "Fetch ClusterAction Topic:jobs")
+	w.Call(asFollower)
+	fixture.WantAccesses(t, path, "Produce Write Topic:jobs", "Fetch Read Topic:jobs", "Produce Write Topic:jobs", "Fetch ClusterAction Topic:jobs")
 }
 
 // The setting comes after the session has begun, and the session then moves to another connection.
@@ -77,24 +56,24 @@ func TestAccessInFetchSessionIsRecorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	b := brokertest.Start(t, "barnabas.audit.log.file="+path)
 	b.CreateTopics(brokertest.Topic{Name: "jobs", Partitions: 1})
-	w := dial(t, b)
-	w.produceTo("jobs", 1)
-	req := fetchOf("jobs", 1, 1<<20)
+	w := fixture.Dial(t, b)
+	w.ProduceTo("jobs", 1)
+	req := fixture.FetchOf("jobs", 1, 1<<20)
 	req.SessionEpoch, req.MaxWaitMillis = 0, 0
-	req.SessionID, req.Topics = w.call(req).(*kmsg.FetchResponse).SessionID, nil
-	next := func(w *wire) {
+	req.SessionID, req.Topics = w.Call(req).(*kmsg.FetchResponse).SessionID, nil
+	next := func(w *fixture.Wire) {
 		req.SessionEpoch++
-		w.call(req)
+		w.Call(req)
 	}
 	next(w)
-	if err := setAuditAccess(t, b, "jobs"); err != nil {
+	if err := fixture.SetAuditAccess(t, b, "jobs"); err != nil {
 		t.Fatal(err)
 	}
-	w.produceTo("jobs", 1)
+	w.ProduceTo("jobs", 1)
 	next(w)
 	next(w)
-	next(dial(t, b))
-	wantAccesses(t, path, "Produce Write Topic:jobs", "Fetch Read Topic:jobs", "Fetch Read Topic:jobs")
+	next(fixture.Dial(t, b))
+	fixture.WantAccesses(t, path, "Produce Write Topic:jobs", "Fetch Read Topic:jobs", "Fetch Read Topic:jobs")
 }
 
 func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
@@ -103,41 +82,41 @@ func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "audit.log")
-	r := startShareReader(t, 1, 0, "barnabas.audit.log.file="+path, "barnabas.audit.fail.closed=true")
-	if err := setAuditAccess(t, r.broker, "jobs"); err != nil {
+	r := fixture.StartShareReader(t, 1, 0, "barnabas.audit.log.file="+path, "barnabas.audit.fail.closed=true")
+	if err := fixture.SetAuditAccess(t, r.Broker, "jobs"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "the audit log to fail",
-		func() bool { return inspect.Broker(r.broker).Audit.Record(audit.Event{}) != nil }, testkit.Every(20*time.Millisecond))
+		func() bool { return inspect.Broker(r.Broker).Audit.Record(audit.Event{}) != nil }, testkit.Every(20*time.Millisecond))
 	fetch := func() kmsg.FetchResponseTopicPartition {
-		return r.call(fetchOf("jobs", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		return r.Call(fixture.FetchOf("jobs", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	}
 	if p := fetch(); p.ErrorCode != int16(protocol.ErrKafkaStorageError) || len(p.RecordBatches) > 0 {
 		t.Errorf("%+v", p)
 	}
-	if got := r.fetch(0); len(got) > 0 {
+	if got := r.Fetch(0); len(got) > 0 {
 		t.Errorf("a share consumer got %v", got)
 	}
-	produceTogether(t, dial(t, r.broker), "jobs")
+	produceTogether(t, fixture.Dial(t, r.Broker), "jobs")
 
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	epoch := int32(0)
-	testkit.Eventually(t, "records", func() bool { epoch++; return len(r.fetch(epoch)) > 0 }, testkit.Every(20*time.Millisecond))
+	testkit.Eventually(t, "records", func() bool { epoch++; return len(r.Fetch(epoch)) > 0 }, testkit.Every(20*time.Millisecond))
 	if p := fetch(); p.HighWatermark != 1 {
 		t.Errorf("records were written without an entry: %+v", p)
 	}
-	wantAccesses(t, path, "ShareFetch Read Topic:jobs")
+	fixture.WantAccesses(t, path, "ShareFetch Read Topic:jobs")
 }
 
 func TestAuditAccessNeedsAuditLog(t *testing.T) {
 	b := brokertest.Start(t)
 	b.CreateTopics(brokertest.Topic{Name: "jobs", Partitions: 1})
-	if setAuditAccess(t, b, "jobs") == nil {
+	if fixture.SetAuditAccess(t, b, "jobs") == nil {
 		t.Error("the setting is accepted")
 	}
 }
@@ -157,11 +136,11 @@ func TestAuditHeadIsNoSetting(t *testing.T) {
 	}
 	testkit.Eventually(t, "the head of the audit log in the metadata",
 		func() bool { return store.Image().Config(cluster.Type, "")[metadata.AuditHeadKey(1)] != "" })
-	if inspect.Broker(b).Config() != before || len(events(t, path)) > 0 {
+	if inspect.Broker(b).Config() != before || len(fixture.AuditEvents(t, path)) > 0 {
 		t.Error("a head causes a reload or an entry")
 	}
 
-	admin := kadm.NewClient(newClient(t, b))
+	admin := kadm.NewClient(fixture.NewClient(t, b))
 	wantRejected := func(done kadm.AlterConfigsResponses, err error) {
 		t.Helper()
 		if err != nil || done[0].Err == nil {
@@ -207,7 +186,7 @@ func TestOwnerOfTopicCannotEndItsAudit(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "audit.log"),
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 	b.CreateTopics(auditedTopic)
-	admin := kadm.NewClient(newClient(t, b))
+	admin := kadm.NewClient(fixture.NewClient(t, b))
 	if _, err := admin.CreateACLs(t.Context(),
 		kadm.NewACLs().Clusters().Allow("User:admin").Operations(kadm.OpAlter).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {
 		t.Fatal(err)
@@ -220,14 +199,14 @@ func TestOwnerOfTopicCannotEndItsAudit(t *testing.T) {
 	byID := &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: inspect.Store(b).Image().Topic("jobs").ID}}}
 	byName := &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"jobs"}}
 	for _, req := range []kmsg.Request{byID, byName} {
-		if code := dial(t, b).call(req).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode; code != int16(protocol.ErrClusterAuthorizationFailed) {
+		if code := fixture.Dial(t, b).Call(req).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode; code != int16(protocol.ErrClusterAuthorizationFailed) {
 			t.Errorf("a deletion gets %v", protocol.ErrorCode(code))
 		}
 	}
 	if own := inspect.Store(b).Image().Config(metadata.TopicResource, "jobs"); own[metadata.AuditAccessKey] != "true" || own["retention.ms"] != "5" {
 		t.Error(own)
 	}
-	storeACL(t, b, acl.Allow, "User:ANONYMOUS", acl.Alter, acl.Cluster())
+	fixture.StoreACL(t, b, acl.Allow, "User:ANONYMOUS", acl.Alter, acl.Cluster())
 	if _, err := admin.DeleteTopic(t.Context(), "jobs"); err != nil {
 		t.Errorf("with Alter on the cluster: %v", err)
 	}

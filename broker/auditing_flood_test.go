@@ -7,7 +7,9 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,24 +22,24 @@ func auditAllowance(since time.Time) int { return 256 + 2*int(time.Since(since).
 func TestClientWithoutPermissionsCannotFillTheAuditLog(t *testing.T) {
 	const times = 400
 	path := filepath.Join(t.TempDir(), "audit.log")
-	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
-	w, most := dial(t, b), map[string]int{}
+	b := brokertest.Start(t, fixture.AuthorizerOption, "barnabas.audit.log.file="+path)
+	w, most := fixture.Dial(t, b), map[string]int{}
 	for key := range denials {
 		if (!admin.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers) || kmsg.RequestForKey(key) == nil {
 			continue
 		}
 		empty, began := kmsg.RequestForKey(key), time.Now()
 		empty.SetVersion(min(empty.MaxVersion(), schema.Lookup(key).Max))
-		for _, req := range []kmsg.Request{empty, sweepRequest(key, empty.GetVersion(), "orders")} {
+		for _, req := range []kmsg.Request{empty, sweep.Request(key, empty.GetVersion(), "orders")} {
 			for range times {
-				w.call(req)
+				w.Call(req)
 			}
 		}
 		most[protocol.APIName(key)] = auditAllowance(began)
 	}
 	b.Stop()
 	lines, counted := map[string]int{}, map[string]int64{}
-	for _, e := range events(t, path) {
+	for _, e := range fixture.AuditEvents(t, path) {
 		if e.Kind == audit.Administration {
 			lines[e.API]++
 			counted[e.API] += 1 + e.Repeated
@@ -55,19 +57,19 @@ func TestBeginningsOfDeniedRequestsAreBounded(t *testing.T) {
 	const times = 400
 	for _, hasPermission := range []bool{false, true} {
 		path := filepath.Join(t.TempDir(), "audit.log")
-		options := []string{authorizerOption, "barnabas.audit.log.file=" + path, "barnabas.audit.fail.closed=true"}
+		options := []string{fixture.AuthorizerOption, "barnabas.audit.log.file=" + path, "barnabas.audit.fail.closed=true"}
 		if hasPermission {
 			options = append(options, "super.users=User:ANONYMOUS")
 		}
-		w, began, responses := dial(t, brokertest.Start(t, options...)), time.Now(), 0
+		w, began, responses := fixture.Dial(t, brokertest.Start(t, options...)), time.Now(), 0
 		for ; responses < times; responses++ {
-			w.send(sweepRequest(protocol.KeyDeleteRecords, 2, "orders"))
-			if _, _, err := w.receive(); err != nil {
+			w.Send(sweep.Request(protocol.KeyDeleteRecords, 2, "orders"))
+			if _, _, err := w.Receive(); err != nil {
 				break
 			}
 		}
 		begun := 0
-		for _, e := range events(t, path) {
+		for _, e := range fixture.AuditEvents(t, path) {
 			if e.Outcome == audit.Begun {
 				begun++
 			}

@@ -10,24 +10,16 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// allowAnonymous makes an ACL for the clients of these tests.
-func allowAnonymous(t *testing.T, store metadata.Store, kind acl.ResourceType, name string, operation acl.Operation) {
-	t.Helper()
-	errs, err := store.CreateACLs(t.Context(), []metadata.ACL{{ResourceType: kind, ResourceName: name, PatternType: 3,
-		Principal: "User:ANONYMOUS", Host: "*", Operation: operation, Permission: 3}})
-	if err != nil || errs[0] != nil {
-		t.Fatal(err, errs)
-	}
-}
 
 // Numbers of ACLs.
 const (
@@ -49,19 +41,19 @@ func (s comesLate) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) (
 // With Describe alone, a client may learn that a topic does not exist. If the topic is created between that check and the
 // deletion, the request must not delete it.
 func TestATopicThatComesWhileItsDeletionIsAskedForNeedsDelete(t *testing.T) {
-	b, err := startWith(t, log.OS{}, func(s metadata.Store) metadata.Store { return comesLate{s} }, authorizerOption)
+	b, err := fixture.StartWith(t, log.OS{}, func(s metadata.Store) metadata.Store { return comesLate{s} }, fixture.AuthorizerOption)
 	if err != nil {
 		t.Fatal(err)
 	}
-	allowAnonymous(t, b.Store(), topicACL, "late", describeOp)
+	fixture.AllowAnonymous(t, b.Metadata, topicACL, "late", describeOp)
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.SetVersion(5)
 	req.TopicNames, req.TimeoutMillis = []string{"late"}, 10_000
-	resp := dialAddress(t, b.Addresses()["PLAINTEXT"]).call(req).(*kmsg.DeleteTopicsResponse)
+	resp := fixture.DialAddress(t, b.Addresses()["PLAINTEXT"]).Call(req).(*kmsg.DeleteTopicsResponse)
 	if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != int16(protocol.ErrUnknownTopicOrPartition) {
 		t.Errorf("%+v", resp)
 	}
-	if b.Store().Image().Topic("late") == nil {
+	if b.Metadata.Image().Topic("late") == nil {
 		t.Error("the topic is gone")
 	}
 }
@@ -69,20 +61,20 @@ func TestATopicThatComesWhileItsDeletionIsAskedForNeedsDelete(t *testing.T) {
 // If a client may not describe a topic, a request that names the topic without partitions gets the same response whether the
 // topic exists or not.
 func TestTopicsWithoutPartitionsDoNotRevealWhatExists(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	store := inspect.Broker(b).Store()
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}, {Name: "mine", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil || made[1].Err != nil {
 		t.Fatal(err, made)
 	}
-	allowAnonymous(t, store, groupACL, "g", readACL)
-	allowAnonymous(t, store, groupACL, "g", deleteACL)
-	allowAnonymous(t, store, topicACL, "mine", readACL)
-	w := dial(t, b)
-	seed := sweepRequest(protocol.KeyOffsetCommit, 7, "mine").(*kmsg.OffsetCommitRequest)
+	fixture.AllowAnonymous(t, store, groupACL, "g", readACL)
+	fixture.AllowAnonymous(t, store, groupACL, "g", deleteACL)
+	fixture.AllowAnonymous(t, store, topicACL, "mine", readACL)
+	w := fixture.Dial(t, b)
+	seed := sweep.Request(protocol.KeyOffsetCommit, 7, "mine").(*kmsg.OffsetCommitRequest)
 	seed.Group, seed.Generation, seed.MemberID, seed.InstanceID = "g", -1, "", nil
-	w.call(seed) // makes the group
+	w.Call(seed) // makes the group
 	for _, group := range []string{"g", "not mine"} {
 		commit := func(name string) kmsg.Request {
 			req := kmsg.NewPtrOffsetCommitRequest()
@@ -98,7 +90,7 @@ func TestTopicsWithoutPartitionsDoNotRevealWhatExists(t *testing.T) {
 			return req
 		}
 		for _, request := range []func(string) kmsg.Request{commit, remove} {
-			hidden, missing := w.call(request(hiddenName)), w.call(request(missingName))
+			hidden, missing := w.Call(request(hiddenName)), w.Call(request(missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
 				t.Errorf("group %s: the response reveals that it exists: %+v; for a missing one: %+v", group, hidden, missing)
@@ -108,7 +100,7 @@ func TestTopicsWithoutPartitionsDoNotRevealWhatExists(t *testing.T) {
 	mine := kmsg.NewPtrOffsetCommitRequest()
 	mine.SetVersion(7)
 	mine.Group, mine.Generation, mine.Topics = "g", -1, []kmsg.OffsetCommitRequestTopic{{Topic: "mine"}}
-	if resp := w.call(mine).(*kmsg.OffsetCommitResponse); len(resp.Topics) != 0 {
+	if resp := w.Call(mine).(*kmsg.OffsetCommitResponse); len(resp.Topics) != 0 {
 		t.Errorf("%+v, want no response for a topic that is known", resp)
 	}
 }
@@ -119,26 +111,26 @@ func TestDenialWithTwoPossiblePermissionsIsReported(t *testing.T) {
 	for name, dryRun := range map[string]bool{"in force": false, "dry run": true} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.log")
-			options := []string{authorizerOption, "barnabas.audit.log.file=" + path}
+			options := []string{fixture.AuthorizerOption, "barnabas.audit.log.file=" + path}
 			if dryRun {
 				options = append(options, "barnabas.acl.dry.run=true")
 			}
 			b := brokertest.Start(t, options...)
-			w := dial(t, b)
-			w.call(sweepRequest(protocol.KeyInitProducerID, 1, ""))
-			if err := w.creates("made"); (err == nil) != dryRun {
+			w := fixture.Dial(t, b)
+			w.Call(sweep.Request(protocol.KeyInitProducerID, 1, ""))
+			if err := w.TryCreateTopic("made"); (err == nil) != dryRun {
 				t.Error(err)
 			}
-			auto := sweepRequest(protocol.KeyMetadata, 8, "auto").(*kmsg.MetadataRequest)
+			auto := sweep.Request(protocol.KeyMetadata, 8, "auto").(*kmsg.MetadataRequest)
 			auto.AllowAutoTopicCreation = true
-			w.call(auto)
+			w.Call(auto)
 			if dryRun { // two that come in one read
-				frames := append(w.frame(produceOf("made", 1, recordsOf(t, 1))), w.frame(produceOf("made", 1, recordsOf(t, 1)))...)
-				if _, err := w.conn.Write(frames); err != nil {
+				frames := append(w.Frame(fixture.ProduceOf("made", 1, fixture.RecordsOf(t, 1))), w.Frame(fixture.ProduceOf("made", 1, fixture.RecordsOf(t, 1)))...)
+				if _, err := w.Conn.Write(frames); err != nil {
 					t.Fatal(err)
 				}
 				for range 2 {
-					if _, _, err := w.receive(); err != nil {
+					if _, _, err := w.Receive(); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -146,13 +138,13 @@ func TestDenialWithTwoPossiblePermissionsIsReported(t *testing.T) {
 			del := kmsg.NewPtrDeleteTopicsRequest()
 			del.SetVersion(5)
 			del.TopicNames, del.TimeoutMillis = []string{"made"}, 10_000
-			w.call(del)
+			w.Call(del)
 			want := []string{"InitProducerId IdempotentWrite", "CreateTopics Create", "Metadata Describe", "DeleteTopics Describe"}
 			if dryRun {
 				want = append(want, "Metadata Create", "Produce Write", "DeleteTopics Delete")
 			}
 			var reported []string
-			for _, e := range events(t, path) {
+			for _, e := range fixture.AuditEvents(t, path) {
 				if e.Kind == audit.Authorization && e.Outcome == audit.Denied && e.DryRun == dryRun && e.Grant != "" {
 					reported = append(reported, e.API+" "+e.Operation)
 				}
@@ -170,13 +162,13 @@ func TestDenialWithTwoPossiblePermissionsIsReported(t *testing.T) {
 // ClusterAction, which only brokers need.
 func TestAConsumerIsNotReportedForBeingNoBroker(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
-	allowAnonymous(t, inspect.Broker(b).Store(), topicACL, "mine", describeOp)
-	w := dial(t, b)
+	b := brokertest.Start(t, fixture.AuthorizerOption, "barnabas.audit.log.file="+path)
+	fixture.AllowAnonymous(t, inspect.Store(b), topicACL, "mine", describeOp)
+	w := fixture.Dial(t, b)
 	for _, topic := range []string{"mine", "hidden"} {
-		w.call(sweepRequest(protocol.KeyOffsetForLeaderEpoch, 4, topic))
+		w.Call(sweep.Request(protocol.KeyOffsetForLeaderEpoch, 4, topic))
 	}
-	found := events(t, path)
+	found := fixture.AuditEvents(t, path)
 	if len(found) != 1 || found[0].Operation != "Describe" || found[0].Resource != "Topic:LITERAL:hidden" {
 		t.Errorf("%+v", found)
 	}
@@ -189,41 +181,42 @@ func TestSecretIsWithheldIfAuditFails(t *testing.T) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey, "barnabas.audit.log.file="+filepath.Join(dir, "audit"), "barnabas.audit.fail.closed=true")...)
-	bob, alice := plainClient(t, b, "bob", "other"), plainClient(t, b, "alice", "secret")
-	token := createToken(t, bob, "", -1)
-	if d := describeTokens(t, alice, nil)[token.TokenID]; len(d.HMAC) != 64 {
+	b := brokertest.Start(t,
+		fixture.SASLOptions("SASL_PLAINTEXT", fixture.TokenKey, "barnabas.audit.log.file="+filepath.Join(dir, "audit"), "barnabas.audit.fail.closed=true")...)
+	bob, alice := fixture.PlainClient(t, b, "bob", "other"), fixture.PlainClient(t, b, "alice", "secret")
+	token := fixture.CreateToken(t, bob, "", -1)
+	if d := fixture.DescribeTokens(t, alice, nil)[token.TokenID]; len(d.HMAC) != 64 {
 		t.Errorf("%+v", d)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the HMAC to be hidden", func() bool { return len(describeTokens(t, alice, nil)[token.TokenID].HMAC) == 0 })
+	testkit.Eventually(t, "the HMAC to be hidden", func() bool { return len(fixture.DescribeTokens(t, alice, nil)[token.TokenID].HMAC) == 0 })
 }
 
 // A principal that may do everything with groups and transactional ids, but nothing with topics, cannot find out which
 // topics exist.
 func TestGroupPermissionsDoNotRevealWhichTopicsExist(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	store := inspect.Broker(b).Store()
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
 	const transactionACL, allACL = 5, 2
-	allowAnonymous(t, store, groupACL, "*", allACL)
-	allowAnonymous(t, store, transactionACL, "*", allACL)
+	fixture.AllowAnonymous(t, store, groupACL, "*", allACL)
+	fixture.AllowAnonymous(t, store, transactionACL, "*", allACL)
 	makesOffsets := kmsg.NewPtrFindCoordinatorRequest()
 	makesOffsets.CoordinatorKey = "g"
-	w := dial(t, b)
-	w.call(makesOffsets)
-	for _, api := range w.call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	w := fixture.Dial(t, b)
+	w.Call(makesOffsets)
+	for _, api := range w.Call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		if denials[api.ApiKey] == nil || api.ApiKey == protocol.KeyJoinGroup { // which makes names
 			continue
 		}
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
-			hidden := sweepCall(t, b, sweepRequest(api.ApiKey, version, hiddenName))
-			missing := sweepCall(t, b, sweepRequest(api.ApiKey, version, missingName))
+			hidden := sweepCall(t, b, sweep.Request(api.ApiKey, version, hiddenName))
+			missing := sweepCall(t, b, sweep.Request(api.ApiKey, version, missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
 				t.Errorf("%s v%d: the response reveals that the resource exists: %+v; for a missing one: %+v", protocol.APIName(api.ApiKey), version, hidden, missing)
@@ -234,38 +227,38 @@ func TestGroupPermissionsDoNotRevealWhichTopicsExist(t *testing.T) {
 
 // Fetch sessions and waiting fetches do not keep the permissions with which they began: both are denied when the ACL is gone.
 func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	store := inspect.Broker(b).Store()
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
-	allowAnonymous(t, store, topicACL, "t", readACL)
-	allowAnonymous(t, store, topicACL, "t", writeACL)
-	waits, writes := dial(t, b), dial(t, b)
-	writes.call(produceOf("t", 1, recordsOf(t, 1)))
-	fetch := fetchOf("t", 0, 1<<20)
+	fixture.AllowAnonymous(t, store, topicACL, "t", readACL)
+	fixture.AllowAnonymous(t, store, topicACL, "t", writeACL)
+	waits, writes := fixture.Dial(t, b), fixture.Dial(t, b)
+	writes.Call(fixture.ProduceOf("t", 1, fixture.RecordsOf(t, 1)))
+	fetch := fixture.FetchOf("t", 0, 1<<20)
 	fetch.SessionEpoch = 0
-	first := waits.call(fetch).(*kmsg.FetchResponse)
+	first := waits.Call(fetch).(*kmsg.FetchResponse)
 	if first.SessionID == 0 || len(first.Topics) != 1 || first.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatalf("%+v", first)
 	}
 	next := kmsg.NewPtrFetchRequest()
 	next.SetVersion(fetch.GetVersion())
 	next.ReplicaID, next.MaxBytes, next.MaxWaitMillis, next.MinBytes, next.SessionID, next.SessionEpoch = -1, 1<<20, 20_000, 1, first.SessionID, 1
-	again := fetchOf("t", 1, 1<<20) // from the end on: it waits
+	again := fixture.FetchOf("t", 1, 1<<20) // from the end on: it waits
 	next.Topics = again.Topics
-	before := inspect.Broker(b).RequestsOf(protocol.KeyFetch)
-	waits.send(next)
-	testkit.Eventually(t, "the fetch to arrive", func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
+	before := inspect.Broker(b).Sockets.Metrics.APIs[protocol.KeyFetch].Requests()
+	waits.Send(next)
+	testkit.Eventually(t, "the fetch to arrive", func() bool { return inspect.Broker(b).Sockets.Metrics.APIs[protocol.KeyFetch].Requests() > before })
 	name := "t"
 	gone, err := store.DeleteACLs(t.Context(), []acl.Filter{{ResourceType: topicACL, ResourceName: &name, PatternType: 3, Operation: readACL, Permission: 3}})
 	if err != nil || len(gone[0].Deleted) != 1 {
 		t.Fatal(err, gone)
 	}
-	writes.call(produceOf("t", 1, recordsOf(t, 1))) // wakes it
+	writes.Call(fixture.ProduceOf("t", 1, fixture.RecordsOf(t, 1))) // wakes it
 	for epoch := range int32(2) {
-		_, body, err := waits.receive()
+		_, body, err := waits.Receive()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -283,19 +276,19 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 		}
 		if epoch == 0 {
 			next.SessionEpoch, next.Topics = 2, nil
-			waits.send(next)
+			waits.Send(next)
 		}
 	}
 }
 
 // Followers ask for offsets with ClusterAction alone.
 func TestClusterActionIsEnoughForListOffsets(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
+	b := brokertest.Start(t, fixture.AuthorizerOption)
 	if _, err := inspect.Store(b).CreateTopics(t.Context(),
 		metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}}); err != nil {
 		t.Fatal(err)
 	}
-	allowAnonymous(t, inspect.Store(b), 4, "kafka-cluster", 9)
+	fixture.AllowAnonymous(t, inspect.Store(b), 4, "kafka-cluster", 9)
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(7)
 	req.ReplicaID = -1
@@ -303,7 +296,7 @@ func TestClusterActionIsEnoughForListOffsets(t *testing.T) {
 	topic.Topic = "orders"
 	topic.Partitions = []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1, CurrentLeaderEpoch: -1}}
 	req.Topics = append(req.Topics, topic)
-	resp := dialAddress(t, b.Address()).call(req).(*kmsg.ListOffsetsResponse)
+	resp := fixture.DialAddress(t, b.Address()).Call(req).(*kmsg.ListOffsetsResponse)
 	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		t.Error(protocol.ErrorCode(code))
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // commitWithMetadata commits offsets in the first partitions of the topic shop.a, and returns the code of the last.
@@ -25,9 +25,9 @@ func commitWithMetadata(t *testing.T, brokers []*brokertest.Broker, group string
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: &metadata})
 	}
 	for i := 0; t.Context().Err() == nil; i++ {
-		w := dial(t, brokers[i%len(brokers)])
-		code := protocol.ErrorCode(w.call(req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[partitions-1].ErrorCode)
-		w.conn.Close()
+		w := fixture.Dial(t, brokers[i%len(brokers)])
+		code := protocol.ErrorCode(w.Call(req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[partitions-1].ErrorCode)
+		w.Conn.Close()
 		if !slices.Contains([]protocol.ErrorCode{protocol.ErrNotCoordinator, protocol.ErrCoordinatorLoadInProgress, protocol.ErrCoordinatorNotAvailable}, code) {
 			return code
 		}
@@ -55,6 +55,7 @@ func TestBudgetFollowsTheMemoryLimitAndNamesThePrincipal(t *testing.T) {
 }
 
 func TestTenantsGroupsAndOffsetsAreLimitedOverAllBrokers(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 2)
 	brokers[0].CreateTopics(brokertest.Topic{Name: "shop.a", Partitions: 4})
 	setTenantRules(t, brokers[0], "shop. max.groups=3 max.stored.bytes=10KB")

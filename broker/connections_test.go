@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -55,46 +56,46 @@ func askOnce(address string) error {
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(time.Minute))
-	w := &wire{conn: conn}
-	if _, err := conn.Write(w.frame(kmsg.NewPtrApiVersionsRequest())); err != nil {
+	w := &fixture.Wire{Conn: conn}
+	if _, err := conn.Write(w.Frame(kmsg.NewPtrApiVersionsRequest())); err != nil {
 		return err
 	}
-	_, _, err = w.receive()
+	_, _, err = w.Receive()
 	return err
 }
 
 func TestAConnectionPastTheLimitWaitsUntilAnotherCloses(t *testing.T) {
 	b := brokertest.Start(t, "max.connections=2")
-	first, second, third := dial(t, b), dial(t, b), dial(t, b)
-	first.call(kmsg.NewPtrApiVersionsRequest())
-	second.call(kmsg.NewPtrApiVersionsRequest())
-	third.send(kmsg.NewPtrApiVersionsRequest())
-	third.conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-	if n, err := third.conn.Read(make([]byte, 1)); n > 0 || err == io.EOF {
+	first, second, third := fixture.Dial(t, b), fixture.Dial(t, b), fixture.Dial(t, b)
+	first.Call(kmsg.NewPtrApiVersionsRequest())
+	second.Call(kmsg.NewPtrApiVersionsRequest())
+	third.Send(kmsg.NewPtrApiVersionsRequest())
+	third.Conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+	if n, err := third.Conn.Read(make([]byte, 1)); n > 0 || err == io.EOF {
 		t.Fatalf("the third was served or closed: %d %v", n, err)
 	}
-	third.conn.SetReadDeadline(time.Now().Add(time.Minute))
-	first.conn.Close()
-	if _, _, err := third.receive(); err != nil {
+	third.Conn.SetReadDeadline(time.Now().Add(time.Minute))
+	first.Conn.Close()
+	if _, _, err := third.Receive(); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestTheLimitPerAddressClosesAtOnce(t *testing.T) {
 	b := brokertest.Start(t, "max.connections.per.ip=1")
-	first, second := dial(t, b), dial(t, b)
-	first.call(kmsg.NewPtrApiVersionsRequest())
-	if _, _, err := second.receive(); err == nil {
+	first, second := fixture.Dial(t, b), fixture.Dial(t, b)
+	first.Call(kmsg.NewPtrApiVersionsRequest())
+	if _, _, err := second.Receive(); err == nil {
 		t.Fatal("the second was served")
 	}
-	first.call(kmsg.NewPtrApiVersionsRequest())
+	first.Call(kmsg.NewPtrApiVersionsRequest())
 }
 
 func TestALoweredLimitClosesWhatIsTooMuch(t *testing.T) {
 	b := brokertest.Start(t)
-	conns := []*wire{dial(t, b), dial(t, b), dial(t, b)}
+	conns := []*fixture.Wire{fixture.Dial(t, b), fixture.Dial(t, b), fixture.Dial(t, b)}
 	for _, w := range conns {
-		w.call(kmsg.NewPtrApiVersionsRequest())
+		w.Call(kmsg.NewPtrApiVersionsRequest())
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
@@ -104,13 +105,13 @@ func TestALoweredLimitClosesWhatIsTooMuch(t *testing.T) {
 	c.Name, c.Value = "max.connections", &value
 	res.Configs = append(res.Configs, c)
 	req.Resources = append(req.Resources, res)
-	conns[2].send(req)
+	conns[2].Send(req)
 	// Two connections are closed. Whichever the other one is, at least one of the first two is closed.
 	closed := make(chan int, 3)
 	for i, w := range conns {
 		go func() {
 			for {
-				if _, _, err := w.receive(); err != nil {
+				if _, _, err := w.Receive(); err != nil {
 					closed <- i
 					return
 				}
@@ -123,9 +124,9 @@ func TestALoweredLimitClosesWhatIsTooMuch(t *testing.T) {
 
 func TestAnIdleConnectionIsClosed(t *testing.T) {
 	b := brokertest.Start(t, "connections.max.idle.ms=1000", "connection.failed.authentication.delay.ms=10")
-	w := dial(t, b)
-	w.call(kmsg.NewPtrApiVersionsRequest())
-	if _, _, err := w.receive(); err != io.EOF {
+	w := fixture.Dial(t, b)
+	w.Call(kmsg.NewPtrApiVersionsRequest())
+	if _, _, err := w.Receive(); err != io.EOF {
 		t.Fatal(err)
 	}
 }

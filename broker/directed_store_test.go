@@ -1,13 +1,24 @@
 package broker_test
 
 import (
+	"context"
+	"errors"
+	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A broker can miss the deletion of a topic, for example if an operator removed the topic's znodes. A new topic of the
@@ -24,8 +35,8 @@ func TestLogOfAnotherTopicIDGivesWayToANewReplica(t *testing.T) {
 		{false, []int32{2}, nil},
 	} {
 		b := brokertest.Start(t)
-		createTopic(t, b, "t")
-		image := inspect.Broker(b).Store().Image()
+		fixture.CreateTopic(t, b, "t")
+		image := inspect.Store(b).Image()
 		state := *image.Topic("t").Partition(0)
 		state.Leader, state.Replicas, state.ISR = 2, []int32{1, 2}, c.isr
 		command := metadata.ReplicaCommand{TopicPartition: protocol.TopicPartition{Topic: "t"}, TopicID: protocol.NewUUID(), ControllerEpoch: image.ControllerEpoch(),
@@ -34,4 +45,88 @@ func TestLogOfAnotherTopicIDGivesWayToANewReplica(t *testing.T) {
 			t.Errorf("new: %v, in sync: %v: %v", c.isNew, c.isr, errs)
 		}
 	}
+}
+
+// The controller may have notified this broker of a new topic before the metadata has it. A producer that names the old topic of that name by its
+// id must not write to the new one.
+func TestProducerWithAnOldTopicIDDoesNotWriteToTheNewTopic(t *testing.T) {
+	b := brokertest.Start(t)
+	id := fixture.NewTopic(t, b, "made-again")
+	image := inspect.Store(b).Image()
+	command := metadata.ReplicaCommand{TopicPartition: protocol.TopicPartition{Topic: "made-again"}, TopicID: protocol.UUID{9}, IsNew: true,
+		ControllerEpoch: image.ControllerEpoch(), State: image.Topic("made-again").Partitions[0]}
+	if errs := inspect.Broker(b).FollowController(image, []metadata.ReplicaCommand{command}); errs[0] != nil {
+		t.Fatal(errs)
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.SetVersion(13)
+	req.Acks, req.TimeoutMillis = 1, 10_000
+	topic, p := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
+	topic.TopicID, p.Records = id, fixture.OneRecord(t, "k", "v")
+	topic.Partitions = append(topic.Partitions, p)
+	req.Topics = append(req.Topics, topic)
+	w := fixture.Dial(t, b)
+	if got := w.Call(req).(*kmsg.ProduceResponse).Topics[0].Partitions[0]; got.ErrorCode == 0 {
+		t.Errorf("the record of the old topic is at offset %d of the new one", got.BaseOffset)
+	}
+}
+
+// commandedStore acts as the metadata store of a cluster on ZooKeeper, whose controller sends commands. The test is the
+// controller.
+type commandedStore struct{ metadata.Store }
+
+func (commandedStore) Direct(func(*metadata.Image, []metadata.ReplicaCommand) []error) {}
+
+func (commandedStore) MayBeReplaced() bool { return false }
+
+func (commandedStore) HandleRequest(_ context.Context, r kmsg.Request) kmsg.Response {
+	return r.ResponseKind()
+}
+
+// On ZooKeeper, a broker has no replicas after its start until the controller sends the first command.
+func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
+	t.Parallel()
+	ctx, dirs := context.Background(), []string{t.TempDir(), t.TempDir()}
+	start := func(wrap func(metadata.Store) metadata.Store) (b *broker.Broker, logs *log.Manager, stop func()) {
+		c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dirs[0] + "," + dirs[1]}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if logs, err = log.OpenManager(ctx, log.ManagerOptions{Dirs: dirs, NodeID: 1, Config: c.Topic(nil)}); err != nil {
+			t.Fatal(err)
+		}
+		store, err := raftstore.Open(ctx, raftstore.Options{
+			Dir: filepath.Join(dirs[0], raftstore.DirName), NodeID: 1, DirectoryID: logs.Dirs()[0].ID, ClusterID: logs.ClusterID(),
+			Controller: controller.Options{DefaultPartitions: 1, DefaultReplicationFactor: 1, Features: broker.SupportedFeatures()},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if b, err = fixture.StartBare(ctx, broker.Options{NodeID: 1, HostName: "localhost", Config: c, Logs: logs, Store: wrap(store)}); err != nil {
+			t.Fatal(err)
+		}
+		return b, logs, func() {
+			b.Close(ctx)
+			logs.Close(ctx)
+			store.Close()
+		}
+	}
+	b, logs, stop := start(func(s metadata.Store) metadata.Store { return s })
+	fixture.AutoCreateTopic(fixture.DialAddress(t, b.Addresses()["PLAINTEXT"]), "moving")
+	tp := protocol.TopicPartition{Topic: "moving"}
+	to := dirs[0]
+	if logs.Get(tp).DataDir() == to {
+		to = dirs[1]
+	}
+	if _, err := logs.CreateFuture(tp, to); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	b, logs, stop = start(func(s metadata.Store) metadata.Store { return commandedStore{s} })
+	defer stop()
+	image := b.Metadata.Image()
+	if errs := b.FollowController(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(1)); errors.Join(errs...) != nil {
+		t.Fatal(errs)
+	}
+	testkit.Eventually(t, "the log to move", func() bool { return logs.Get(tp).DataDir() == to })
 }

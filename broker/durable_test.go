@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -45,48 +46,26 @@ func TestDurableAcknowledgementsAreGivenToAll(t *testing.T) {
 				cl.Close()
 			}
 			b.Restart()
-			if got := consumeN(t, b, "durable", 600); got != 600 {
+			if got := fixture.ConsumeN(t, b, "durable", 600); got != 600 {
 				t.Fatalf("%d records", got)
 			}
 		})
 	}
 }
 
-// No record is lost if a replica moves to another data directory while producers write to it.
-func TestAReplicaMovesBetweenDataDirectoriesUnderLoad(t *testing.T) {
-	first, second := t.TempDir(), t.TempDir()
-	b := brokertest.Start(t, "log.dirs="+first+","+second)
-	produceN(t, b, "moving", 1000)
-	from := dirOf(t, b, "moving", first, second)
-	to := first
-	if from == first {
-		to = second
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		produceN(t, b, "moving", 5000)
-	}()
-	moveTo(t, b, "moving", to)
-	<-done
-	testkit.Eventually(t, "the replica to move", func() bool { return dirOf(t, b, "moving", first, second) == to })
-	if got := consumeN(t, b, "moving", 6000); got != 6000 {
-		t.Fatalf("%d records", got)
-	}
-}
-
 // The ISR goes from [1] to [2] in one step, and broker 1 then deletes its log. Broker 2 must have synced its copy before.
 func TestReassignedOnlyReplicaIsSyncedBeforeItTakesOver(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 2, "barnabas.durable=auto", "broker.heartbeat.interval.ms=50")
-	createMoving(t, brokers[0], 1)
+	fixture.CreateMoving(t, brokers[0], 1)
 	brokertest.AwaitMetadata(t, brokers...)
-	produceKB(t, brokers[0], "acknowledged", 10, 1)
+	fixture.ProduceKB(t, brokers[0], "acknowledged", 10, 1)
 	tp := protocol.TopicPartition{Topic: "moving"}
 	move := metadata.AlterReassignments{Reassignments: []metadata.Reassignment{{TopicPartition: tp, Replicas: []int32{2}}}}
 	if _, err := inspect.Store(brokers[0]).AlterPartitionReassignments(t.Context(), move); err != nil {
 		t.Fatal(err)
 	}
-	waitForMoving(t, brokers[0], "the replica moves", func(p *metadata.Partition) bool { return slices.Equal(p.Replicas, []int32{2}) })
+	fixture.WaitForMoving(t, brokers[0], "the replica moves", func(p *metadata.Partition) bool { return slices.Equal(p.Replicas, []int32{2}) })
 	if synced := inspect.Broker(brokers[1]).Parts().Logs.Get(tp).DurableOffset(); synced != 10 {
 		t.Errorf("the only replica has synced %d of 10 acknowledged records", synced)
 	}
@@ -116,6 +95,7 @@ func openTransaction(t *testing.T, b *brokertest.Broker, topics ...string) *kgo.
 // One topic has barnabas.durable=on, and the power fails while a transaction is open. If the entry in __transaction_state
 // were lost, no coordinator would ever end the transaction, and readers of committed records would stop at its records.
 func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
+	t.Parallel()
 	dir, afterCut := t.TempDir(), t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir, "transaction.state.log.num.partitions=1")
 	b.CreateTopics(durableTopic)
@@ -145,6 +125,7 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 // The transaction log is synced because of another topic. It must not say that a transaction is complete while a marker
 // could still be lost: the records before the marker would stay an open transaction.
 func TestMarkerIsAsDurableAsTheTransactionLog(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, "transaction.state.log.num.partitions=1")
 	b.CreateTopics(durableTopic, brokertest.Topic{Name: "clicks", Partitions: 1})
 	if err := openTransaction(t, b, "clicks").EndTransaction(t.Context(), kgo.TryCommit); err != nil {

@@ -10,17 +10,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 // envelopeFor returns the request with which a broker represents the user bob at an address.
@@ -29,13 +29,13 @@ func envelopeFor(address string) *kmsg.EnvelopeRequest {
 }
 
 // dialWithSASL returns a connection that has logged in.
-func dialWithSASL(t *testing.T, b *brokertest.Broker, m sasl.Mechanism) *wire {
+func dialWithSASL(t *testing.T, b *brokertest.Broker, m sasl.Mechanism) *fixture.Wire {
 	t.Helper()
-	w := dial(t, b)
-	w.call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: m.Name()})
+	w := fixture.Dial(t, b)
+	w.Call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: m.Name()})
 	session, token, err := m.Authenticate(t.Context(), "")
 	for done := false; err == nil && !done; {
-		resp := w.call(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: token}).(*kmsg.SASLAuthenticateResponse)
+		resp := w.Call(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: token}).(*kmsg.SASLAuthenticateResponse)
 		done, token, err = session.Challenge(resp.SASLAuthBytes)
 	}
 	if err != nil {
@@ -45,14 +45,14 @@ func dialWithSASL(t *testing.T, b *brokertest.Broker, m sasl.Mechanism) *wire {
 }
 
 func TestDelegationTokenCannotRepresentAClient(t *testing.T) {
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey)...)
-	token := createToken(t, plainClient(t, b, "alice", "secret"), "", -1)
+	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT", fixture.TokenKey)...)
+	token := fixture.CreateToken(t, fixture.PlainClient(t, b, "alice", "secret"), "", -1)
 	byToken := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}
 	for want, login := range map[protocol.ErrorCode]sasl.Mechanism{
 		protocol.None:                          plain.Auth{User: "alice", Pass: "secret"}.AsMechanism(),
 		protocol.ErrClusterAuthorizationFailed: byToken.AsSha256Mechanism(),
 	} {
-		resp := dialWithSASL(t, b, login).call(envelopeFor("192.0.2.1")).(*kmsg.EnvelopeResponse)
+		resp := dialWithSASL(t, b, login).Call(envelopeFor("192.0.2.1")).(*kmsg.EnvelopeResponse)
 		if got := protocol.ErrorCode(resp.ErrorCode); got != want {
 			t.Errorf("%s: %v, want %v", login.Name(), got, want)
 		}
@@ -64,13 +64,13 @@ func TestRepresentedConnectionCountsForItsClient(t *testing.T) {
 	b := brokertest.Start(t, "max.connections.per.ip=8")
 	for _, client := range []string{"192.0.2.1", "192.0.2.2"} {
 		for range most {
-			if resp := dial(t, b).call(envelopeFor(client)).(*kmsg.EnvelopeResponse); resp.ErrorCode != 0 {
+			if resp := fixture.Dial(t, b).Call(envelopeFor(client)).(*kmsg.EnvelopeResponse); resp.ErrorCode != 0 {
 				t.Fatalf("%+v", resp)
 			}
 		}
-		w := dial(t, b)
-		w.send(envelopeFor(client))
-		if _, _, err := w.receive(); err == nil {
+		w := fixture.Dial(t, b)
+		w.Send(envelopeFor(client))
+		if _, _, err := w.Receive(); err == nil {
 			t.Errorf("%s has more connections than max.connections.per.ip", client)
 		}
 	}
@@ -78,8 +78,9 @@ func TestRepresentedConnectionCountsForItsClient(t *testing.T) {
 
 // Both brokers deny the record. The one that the HTTP client has not connected to must name the same listener.
 func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.log")
-	brokers := brokertest.StartCluster(t, 2, authorizerOption, "super.users=User:root", "barnabas.address.principals=127.0.0.0/8=User:root",
+	brokers := brokertest.StartCluster(t, 2, fixture.AuthorizerOption, "super.users=User:root", "barnabas.address.principals=127.0.0.0/8=User:root",
 		"barnabas.audit.log.file="+path, "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.http.trusted.proxies=127.0.0.1")
 	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Partitions: 2})
 	allowed := []metadata.ACL{
@@ -107,7 +108,7 @@ func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 			t.Fatalf("status %d: %s", response.StatusCode, body)
 		}
 	}
-	denials := slices.DeleteFunc(events(t, path), func(e audit.Event) bool { return e.API != "Produce" })
+	denials := slices.DeleteFunc(fixture.AuditEvents(t, path), func(e audit.Event) bool { return e.API != "Produce" })
 	if len(denials) != 2 {
 		t.Fatalf("the denials are %+v", denials)
 	}

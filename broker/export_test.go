@@ -12,9 +12,6 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Store is the broker's metadata store, for tests.
-func (b *Broker) Store() metadata.Store { return b.Metadata }
-
 // APIKeys returns the keys of the table of APIs.
 func APIKeys() (keys []int16) {
 	for _, row := range apiTable() {
@@ -28,9 +25,6 @@ func (b *Broker) FollowController(image *metadata.Image, commands []metadata.Rep
 	return b.applyControllerCommands(image, commands)
 }
 
-// RequestsOf returns how many requests of an API have been begun, for tests.
-func (b *Broker) RequestsOf(key int16) int64 { return b.Sockets.Metrics.APIs[key].Requests() }
-
 // ServedAPIs returns the rows of the API table, with those that ApiVersions does not list.
 func (b *Broker) ServedAPIs() (served []network.API) {
 	for _, a := range b.apis {
@@ -40,9 +34,6 @@ func (b *Broker) ServedAPIs() (served []network.API) {
 	}
 	return served
 }
-
-// SetAuthTimeout changes how long clients have for authentication, for tests.
-func (b *Broker) SetAuthTimeout(d time.Duration) { b.Sockets.Testing().SetAuthTimeout(d) }
 
 // ReloadTLS checks the key and certificate files of all listeners for changes, for tests.
 func (b *Broker) ReloadTLS() error {
@@ -54,25 +45,17 @@ func (b *Broker) ReloadTLS() error {
 	return nil
 }
 
-// RemoveExpiredTokens does what the broker does every delegation.token.expiry.check.interval.ms.
-func (b *Broker) RemoveExpiredTokens(ctx context.Context, now time.Time) {
-	b.security.RemoveExpiredTokens(ctx, now)
-}
-
 // PutSessionsForward changes the clock that authentication uses on later connections. Each call of advance moves it
 // forward.
 func (b *Broker) PutSessionsForward() (advance func(time.Duration)) {
 	var ahead atomic.Int64
-	b.Server().ForNewClients(func() {
+	b.Sockets.Testing().ForNewClients(func() {
 		for _, l := range b.listeners {
 			l.security.Gate().Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		}
 	})
 	return func(d time.Duration) { ahead.Add(int64(d)) }
 }
-
-// Server returns what tests of the socket server use.
-func (b *Broker) Server() network.Testing { return b.Sockets.Testing() }
 
 // FetchSessions returns the number of fetch sessions.
 func (b *Broker) FetchSessions() int {
@@ -83,29 +66,6 @@ func (b *Broker) FetchSessions() int {
 // Hosts reports whether this broker has a replica of a partition.
 func (b *Broker) Hosts(topic string, partition int32) bool {
 	return b.Replicas.Get(topic, partition) != nil
-}
-
-// WaitingWriters returns how many writers wait for the high watermark of a partition.
-func (b *Broker) WaitingWriters(topic string, partition int32) int {
-	return b.Replicas.Get(topic, partition).WaitingWriters()
-}
-
-// AppendAsIs writes a batch to a partition as a follower does.
-func (b *Broker) AppendAsIs(topic string, partition int32, batch []byte) error {
-	l, err := b.Replicas.Get(topic, partition).Log()
-	if err != nil {
-		return err
-	}
-	epoch := l.LeaderEpoch()
-	if err := l.BecomeFollower(epoch); err != nil {
-		return err
-	}
-	_, err = l.AppendAsFollower(batch, epoch)
-	l.RaiseHighWatermark(l.LogEndOffset(), epoch)
-	if err == nil {
-		_, err = l.BecomeLeader(epoch)
-	}
-	return err
 }
 
 // panicking is a mechanism whose exchanges panic.
@@ -133,9 +93,6 @@ func (b *Broker) PanicInAuthentication() (over func()) {
 	}
 }
 
-// Unauthenticated returns what the clients take that have not authenticated yet.
-func (b *Broker) Unauthenticated() network.Unauthenticated { return b.Sockets.Unauthenticated() }
-
 // Panics returns how many panics have ended a connection, and how much memory requests hold.
 func (b *Broker) Panics() (ended, held int64) {
 	return b.Sockets.Metrics.Panics.Load(), b.Sockets.WorkBytes()
@@ -151,39 +108,14 @@ func (b *Broker) OffsetsMaxBatchBytes(partition int32) int {
 	return internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic}.MaxBatchBytes(partition)
 }
 
-// FailedAuthentications returns how many authentications have failed, for tests.
-func (b *Broker) FailedAuthentications() int64 { return b.Sockets.Metrics.FailedAuthentications.Load() }
-
-// SendfileBytes returns how many bytes of records were sent by sendfile, for tests.
-func (b *Broker) SendfileBytes() int64 { return b.Sockets.Metrics.SendfileBytes.Load() }
-
 // SharedPartitions returns the number of share-group partitions in memory.
 func (b *Broker) SharedPartitions() int { return b.shares.Partitions() }
 
 // ForgetFetchedNames makes fetch sessions look as if their topics had been unknown when the client first asked for them.
 func (b *Broker) ForgetFetchedNames() { b.fetches.Testing().ForgetNames() }
 
-// FailDir takes a data directory offline, as an I/O error in it does.
-func (b *Broker) FailDir(path string, err error) { b.logs.FailDir(path, err) }
-
-// Start opens and starts a broker without a node around it.
-func Start(ctx context.Context, opts Options) (*Broker, error) {
-	b, err := Open(ctx, opts)
-	if err != nil {
-		return nil, err
-	}
-	if err := b.Start(ctx); err != nil {
-		b.Close(ctx)
-		return nil, err
-	}
-	return b, nil
-}
-
 // CheckBrokersAreKnown is checkBrokersAreKnown, which a start calls.
 func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() }
-
-// PartitionsFetched counts how often fetches have read a partition.
-func (b *Broker) PartitionsFetched() int64 { return b.Metrics.Fetches.Load() }
 
 // MeasureTenants measures the stored bytes of tenants now.
 func (b *Broker) MeasureTenants(ctx context.Context) { b.tenants.Measure(ctx, b.peers) }

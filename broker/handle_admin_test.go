@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -42,7 +43,7 @@ func checkMethodIsDenied(t *testing.T, b *brokertest.Broker, m *adminapi.Info, l
 }
 
 func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
+	b := brokertest.Start(t, fixture.AuthorizerOption)
 	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
@@ -55,7 +56,7 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 	// With all permissions, each method has a handler. Only the console's is still denied.
 	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*"}
 	for kind, name := range names {
-		allowAnonymous(t, store, kind, name, acl.All)
+		fixture.AllowAnonymous(t, store, kind, name, acl.All)
 	}
 	for _, m := range adminapi.Methods() {
 		resp := callMethod(t, b, m, hiddenName)
@@ -76,9 +77,9 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 		}
 	}
 	for permission, methods := range needing {
-		b := brokertest.Start(t, authorizerOption)
+		b := brokertest.Start(t, fixture.AuthorizerOption)
 		for kind, name := range names {
-			allowAnonymous(t, inspect.Store(b), kind, name, acl.All)
+			fixture.AllowAnonymous(t, inspect.Store(b), kind, name, acl.All)
 		}
 		denial := metadata.ACL{ResourceType: permission.Resource, ResourceName: names[permission.Resource], PatternType: acl.Literal,
 			Principal: "User:ANONYMOUS", Host: "*", Operation: permission.Operation, Permission: acl.Deny}

@@ -3,33 +3,33 @@ package broker_test
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // JoinGroup waits for the other members. Their requests must get memory, or it never ends.
 func TestWaitingJoinDoesNotBlockOtherRequests(t *testing.T) {
 	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", "socket.request.max.bytes=100000", "queued.max.request.bytes=100000",
 		"group.initial.rebalance.delay.ms=600000")
-	other := dialAddress(t, b.address)
+	other := fixture.DialAddress(t, b.address)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
 	find.CoordinatorKey = "g"
-	other.call(find)
+	other.Call(find)
 	for n := range 3 {
 		join := kmsg.NewPtrJoinGroupRequest()
 		join.Group, join.SessionTimeoutMillis, join.ProtocolType = "g", 6000, "consumer"
 		protocols := kmsg.NewJoinGroupRequestProtocol()
 		protocols.Name, protocols.Metadata = "range", make([]byte, 60_000)
 		join.Protocols = append(join.Protocols, protocols)
-		w := dialAddress(t, b.address)
-		w.send(join)
+		w := fixture.DialAddress(t, b.address)
+		w.Send(join)
 		// It gets no response yet, and holds no memory.
 		describe := kmsg.NewPtrDescribeGroupsRequest()
 		describe.Groups = []string{"g"}
 		testkit.Eventually(t, "the join to release its memory", func() bool {
 			_, held := b.Broker().Panics()
-			groups := other.call(describe).(*kmsg.DescribeGroupsResponse).Groups
+			groups := other.Call(describe).(*kmsg.DescribeGroupsResponse).Groups
 			return held == 0 && groups[0].State == "PreparingRebalance" && len(groups[0].Members) == n+1
 		})
 	}

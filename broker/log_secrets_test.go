@@ -16,16 +16,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
-
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 // loggedBroker is a broker that logs everything.
@@ -96,7 +96,7 @@ func (b *loggedBroker) client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 func TestNoSecretIsLogged(t *testing.T) {
 	p := &secretProbe{secrets: map[string][]byte{}}
 	auditFile := filepath.Join(t.TempDir(), "audit")
-	options := saslOptions("SASL_PLAINTEXT", "delegation.token.secret.key="+p.secret("token key"),
+	options := fixture.SASLOptions("SASL_PLAINTEXT", "delegation.token.secret.key="+p.secret("token key"),
 		"ssl.key.password="+p.secret("key password"), "ssl.truststore.password="+p.secret("trust store"),
 		"some.plugin.password="+p.secret("unknown key"), "barnabas.audit.log.file="+auditFile, "delegation.token.expiry.check.interval.ms=100")
 	for i, o := range options {
@@ -112,7 +112,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	p.useDelegationTokens(t, b, alice)
 	p.alterSecretSettings(t, alice)
 	testkit.Eventually(t, "the token to be removed", func() bool { // the expired token goes
-		for range b.Broker().Store().Image().DelegationTokens() {
+		for range b.Store().Image().DelegationTokens() {
 			return false
 		}
 		return true
@@ -125,7 +125,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	for _, bad := range []string{plainJAASKey + "=" + p.secret("bad JAAS at start"),
 		plainJAASKey + `=x.Y required user_a="` + p.secret("module at start") + `";`, "ssl.keystore.key=" + p.secret("key at start"),
 		"listeners=SSL://127.0.0.1:0", "num.partitions=none", "delegation.token.master.key=" + p.secret("old key")} {
-		err := startError(t, append(append([]string{}, options...), bad))
+		err := fixture.StartError(t, append(append([]string{}, options...), bad))
 		fmt.Fprintf(&p.responses, "%s: %v\n", bad[:strings.IndexByte(bad, '=')], err)
 	}
 
@@ -180,12 +180,12 @@ func (p *secretProbe) keepResponse(resp kmsg.Response, err error) {
 func (p *secretProbe) failLogins(t *testing.T, b *loggedBroker) {
 	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00a password for a name\x00x",
 		p.secret("no PLAIN"), "x\x00alice\x00" + p.secret("for another")} {
-		w := dialAddress(t, b.address)
-		p.keepResponse(w.call(handshake("PLAIN", 1)), nil)
+		w := fixture.DialAddress(t, b.address)
+		p.keepResponse(w.Call(fixture.Handshake("PLAIN", 1)), nil)
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.SetVersion(2)
 		req.SASLAuthBytes = []byte(token)
-		p.keepResponse(w.call(req), nil)
+		p.keepResponse(w.Call(req), nil)
 	}
 	for _, bytes := range [][]byte{
 		append([]byte{0, 17, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0, 60}, p.secret("mechanism that is none")...),
@@ -195,18 +195,18 @@ func (p *secretProbe) failLogins(t *testing.T, b *loggedBroker) {
 		[]byte(p.secret("no request")),
 		[]byte("GET /" + p.secret("a path") + " HTTP/1.1\r\nAuthorization: Bearer " + p.secret("a header") + "\r\n\r\n"),
 	} {
-		w := dialAddress(t, b.address)
-		w.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(bytes))), bytes...))
-		w.receive()
-		w = dialAddress(t, b.address)
-		w.conn.Write(bytes)
-		w.conn.(interface{ CloseWrite() error }).CloseWrite()
-		w.receive()
+		w := fixture.DialAddress(t, b.address)
+		w.Conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(bytes))), bytes...))
+		w.Receive()
+		w = fixture.DialAddress(t, b.address)
+		w.Conn.Write(bytes)
+		w.Conn.(interface{ CloseWrite() error }).CloseWrite()
+		w.Receive()
 	}
 }
 
 func (p *secretProbe) useSCRAM(t *testing.T, b *loggedBroker, alice *kgo.Client) {
-	setSCRAM(t, alice, "alice", p.secret("scram password"))
+	fixture.SetSCRAM(t, alice, "alice", p.secret("scram password"))
 	for _, password := range []string{string(p.secrets["scram password"]), p.secret("wrong scram password")} {
 		c := b.client(t, kgo.SASL(scram.Auth{User: "alice", Pass: password}.AsSha256Mechanism()))
 		p.keepResponse(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c))
@@ -225,37 +225,37 @@ func (p *secretProbe) useSCRAM(t *testing.T, b *loggedBroker, alice *kgo.Client)
 // request.
 func (p *secretProbe) sendMalformedRequests(t *testing.T, b *loggedBroker) {
 	for _, cut := range []int{-3, 5} {
-		w := dialAddress(t, b.address)
-		w.authenticate("alice", string(p.secrets["password of alice"]))
+		w := fixture.DialAddress(t, b.address)
+		w.Authenticate("alice", string(p.secrets["password of alice"]))
 		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
 		u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "carol", 1, 4096, []byte("salt"), []byte(p.secret("in a broken request"))
 		req.Upsertions = append(req.Upsertions, u)
-		frame := w.frame(req)
+		frame := w.Frame(req)
 		if cut < 0 {
 			frame = frame[:len(frame)+cut]
 		} else {
 			frame = append(frame, make([]byte, cut)...)
 		}
 		binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-		w.conn.Write(frame)
-		w.receive()
+		w.Conn.Write(frame)
+		w.Receive()
 	}
 }
 
 // useDelegationTokens creates, renews and expires a token. Only the responses that create or list a token may have its HMAC.
 func (p *secretProbe) useDelegationTokens(t *testing.T, b *loggedBroker, alice *kgo.Client) {
-	token := createToken(t, alice, "", -1, "bob")
+	token := fixture.CreateToken(t, alice, "", -1, "bob")
 	if token.ErrorCode != 0 {
 		t.Fatal(protocol.ErrorCode(token.ErrorCode))
 	}
 	p.secrets["HMAC"] = token.HMAC
-	renewToken(t, alice, token.HMAC, 60_000)
-	renewToken(t, alice, []byte(p.secret("no HMAC")), 60_000)
+	fixture.RenewToken(t, alice, token.HMAC, 60_000)
+	fixture.RenewToken(t, alice, []byte(p.secret("no HMAC")), 60_000)
 	byToken := b.client(t, kgo.SASL(scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism()))
 	p.keepResponse(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), byToken))
-	expireToken(t, alice, token.HMAC, -1)
-	expireToken(t, alice, []byte(p.secret("expired HMAC")), -1)
+	fixture.ExpireToken(t, alice, token.HMAC, -1)
+	fixture.ExpireToken(t, alice, []byte(p.secret("expired HMAC")), -1)
 }
 
 // alterSecretSettings sends secret settings with valid and invalid values, and secrets in the wrong settings.

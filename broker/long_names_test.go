@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -33,7 +34,7 @@ func lengthen(v, list reflect.Value, name string) {
 // log repeat the name for each partition. The client needs no permission for that.
 func TestLongNameIsNotMultipliedByItsElements(t *testing.T) {
 	const elements, nameBytes = 4000, 30_000
-	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "audit.log"))
+	b := brokertest.Start(t, fixture.AuthorizerOption, "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "audit.log"))
 	allocated := func() uint64 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
@@ -63,15 +64,15 @@ func TestLongNameIsNotMultipliedByItsElements(t *testing.T) {
 				if p, ok := req.(*kmsg.ProduceRequest); ok {
 					p.Acks, p.TransactionID = 1, nil
 				}
-				w := dial(t, b)
-				frame := w.frame(req)
+				w := fixture.Dial(t, b)
+				frame := w.Frame(req)
 				before := allocated()
-				w.conn.Write(frame)
+				w.Conn.Write(frame)
 				discardResponse(t, w)
 				if took := allocated() - before; took > elements*nameBytes/2 {
 					t.Errorf("%s v%d, list %d: %d KB allocate %d MB", protocol.APIName(key), version, i, len(frame)>>10, took>>20)
 				}
-				w.conn.Close()
+				w.Conn.Close()
 			}
 		}
 	}

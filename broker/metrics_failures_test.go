@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -15,9 +16,9 @@ import (
 // alert on them does not fire at every restart.
 func TestFailureCountersCountWhatApacheCounts(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	makeTopic(w, "orders")
-	w.produceTo("orders", 1)
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "orders")
+	w.ProduceTo("orders", 1)
 	sequenced := func(sequence int32) []byte {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &protocol.Producer{ID: 1, BaseSequence: sequence}},
 			protocol.Record{Value: []byte("x"), Timestamp: 1})
@@ -26,8 +27,8 @@ func TestFailureCountersCountWhatApacheCounts(t *testing.T) {
 		}
 		return batch
 	}
-	w.produceBatch("orders", sequenced(0))
-	corrupt := oneRecord(t, "k", "v")
+	w.ProduceBatch("orders", sequenced(0))
+	corrupt := fixture.OneRecord(t, "k", "v")
 	corrupt[len(corrupt)-1] ^= 1
 	for _, step := range []struct {
 		name            string
@@ -35,14 +36,14 @@ func TestFailureCountersCountWhatApacheCounts(t *testing.T) {
 		want            protocol.ErrorCode
 		produces, fetch int // failures counted so far
 	}{
-		{"corrupt records", produceOf("orders", -1, corrupt), protocol.ErrCorruptMessage, 0, 0},
-		{"unknown topic", produceOf("nothing", -1, oneRecord(t, "k", "v")), protocol.ErrUnknownTopicOrPartition, 0, 0},
-		{"offset out of range", fetchOf("orders", 1000, 1000), protocol.ErrOffsetOutOfRange, 0, 0},
-		{"unknown topic", fetchOf("nothing", 0, 1000), protocol.ErrUnknownTopicOrPartition, 0, 0},
-		{"lost records of a producer", produceOf("orders", -1, sequenced(7)), protocol.ErrOutOfOrderSequenceNumber, 1, 0},
+		{"corrupt records", fixture.ProduceOf("orders", -1, corrupt), protocol.ErrCorruptMessage, 0, 0},
+		{"unknown topic", fixture.ProduceOf("nothing", -1, fixture.OneRecord(t, "k", "v")), protocol.ErrUnknownTopicOrPartition, 0, 0},
+		{"offset out of range", fixture.FetchOf("orders", 1000, 1000), protocol.ErrOffsetOutOfRange, 0, 0},
+		{"unknown topic", fixture.FetchOf("nothing", 0, 1000), protocol.ErrUnknownTopicOrPartition, 0, 0},
+		{"lost records of a producer", fixture.ProduceOf("orders", -1, sequenced(7)), protocol.ErrOutOfOrderSequenceNumber, 1, 0},
 	} {
 		var got int16
-		switch resp := w.call(step.request).(type) {
+		switch resp := w.Call(step.request).(type) {
 		case *kmsg.ProduceResponse:
 			got = resp.Topics[0].Partitions[0].ErrorCode
 		case *kmsg.FetchResponse:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -103,13 +104,13 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 // A follower waits for new records nearly all the time. That must not look like slow responses to consumers.
 func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	makeTopic(w, "orders")
-	w.produceTo("orders", 1)
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "orders")
+	w.ProduceTo("orders", 1)
 	for _, replica := range []int32{-1, 2, -1} {
-		fetch := fetchOf("orders", 0, 1000)
+		fetch := fixture.FetchOf("orders", 0, 1000)
 		fetch.ReplicaID, fetch.MaxWaitMillis = replica, 0
-		w.call(fetch)
+		w.Call(fetch)
 	}
 	var out exposition.Writer
 	inspect.Node(b).WriteMetrics(&out, false)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -15,7 +16,7 @@ import (
 // Offsets are collected in batches whose size follows the current configuration of the offsets topic.
 func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	alter := func(name, value string) {
 		t.Helper()
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -25,7 +26,7 @@ func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 		c.Name, c.Value = name, &value
 		res.Configs = append(res.Configs, c)
 		req.Resources = append(req.Resources, res)
-		if code := w.call(req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode; code != 0 {
+		if code := w.Call(req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode; code != 0 {
 			t.Fatal(protocol.ErrorCode(code))
 		}
 	}
@@ -36,7 +37,7 @@ func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 		}
 	}
 	want(0) // there is no such partition yet
-	createTopic(t, b, "__consumer_offsets")
+	fixture.CreateTopic(t, b, "__consumer_offsets")
 	want(1<<20 + 12)
 	alter("max.message.bytes", "500000")
 	want(500_000)
@@ -48,21 +49,21 @@ func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir, "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=1")
-	createTopic(t, b, "t")
-	w := dial(t, b)
-	commit := func(w *wire, group string) int16 {
+	fixture.CreateTopic(t, b, "t")
+	w := fixture.Dial(t, b)
+	commit := func(w *fixture.Wire, group string) int16 {
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.SetVersion(7)
 		req.Group, req.Generation = group, -1
 		req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7, LeaderEpoch: -1}}}}
-		return w.call(req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+		return w.Call(req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 	}
-	fetch := func(w *wire, group string) (int64, int16) {
+	fetch := func(w *fixture.Wire, group string) (int64, int16) {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(5)
 		req.Group = group
 		req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
-		resp := w.call(req).(*kmsg.OffsetFetchResponse)
+		resp := w.Call(req).(*kmsg.OffsetFetchResponse)
 		if resp.ErrorCode != 0 {
 			return 0, resp.ErrorCode
 		}
@@ -86,7 +87,7 @@ func TestGroupsAreServedBesideADamagedBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Restart()
-	w = dial(t, b)
+	w = fixture.Dial(t, b)
 	for group, want := range map[string]int64{"first": 7, "second": -1, "third": 7} {
 		testkit.Eventually(t, "the coordinator to load", func() bool { _, code := fetch(w, group); return code == 0 })
 		if offset, _ := fetch(w, group); offset != want {

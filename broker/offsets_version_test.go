@@ -6,6 +6,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +14,7 @@ import (
 
 // Lag monitors decode the offsets and the classic groups in __consumer_offsets. Apache Kafka 3.9 writes both in version 3.
 func TestSettingKeepsRecordVersionsThatOlderMonitorsRead(t *testing.T) {
+	t.Parallel()
 	const offsetKey, groupKey = 1, 2
 	for _, tt := range []struct {
 		options []string
@@ -22,10 +24,10 @@ func TestSettingKeepsRecordVersionsThatOlderMonitorsRead(t *testing.T) {
 		{[]string{"barnabas.offsets.max.record.version=3"}, 3},
 	} {
 		b := brokertest.Start(t, append(tt.options, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")...)
-		produceN(t, b, "orders", 1)
+		fixture.ProduceN(t, b, "orders", 1)
 
 		// One group commits its offset directly, and another in a transaction.
-		member := newClient(t, b, kgo.ConsumerGroup("plain"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+		member := fixture.NewClient(t, b, kgo.ConsumerGroup("plain"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 		if err := member.CommitRecords(t.Context(), member.PollFetches(t.Context()).Records()...); err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +50,7 @@ func TestSettingKeepsRecordVersionsThatOlderMonitorsRead(t *testing.T) {
 			fmt.Sprint("plain ", groupKey): 3, fmt.Sprint("transactional ", groupKey): 3,
 		}
 		got := map[string]uint16{}
-		monitor := newClient(t, b, kgo.ConsumeTopics("__consumer_offsets"))
+		monitor := fixture.NewClient(t, b, kgo.ConsumeTopics("__consumer_offsets"))
 		for len(got) < len(want) {
 			monitor.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) {
 				var key kmsg.GroupMetadataKey // every key begins with its version and the group

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -12,34 +13,35 @@ import (
 
 func TestARequestThatComesTooSlowlyClosesItsConnection(t *testing.T) {
 	b := brokertest.Start(t)
-	slow, other := dial(t, b), dial(t, b)
-	other.call(kmsg.NewPtrApiVersionsRequest())
-	slow.conn.Write(slow.frame(largeMetadataRequest())[:1000])
-	testkit.Eventually(t, "a partly received request", func() bool { requests, _ := inspect.Broker(b).Server().Waiting(); return requests == 1 })
-	inspect.Broker(b).Server().Sweep(time.Minute)
-	other.call(kmsg.NewPtrApiVersionsRequest())
+	slow, other := fixture.Dial(t, b), fixture.Dial(t, b)
+	other.Call(kmsg.NewPtrApiVersionsRequest())
+	slow.Conn.Write(slow.Frame(largeMetadataRequest())[:1000])
+	testkit.Eventually(t, "a partly received request", func() bool { requests, _ := inspect.Broker(b).Sockets.Testing().Waiting(); return requests == 1 })
+	inspect.Broker(b).Sockets.Testing().Sweep(time.Minute)
+	other.Call(kmsg.NewPtrApiVersionsRequest())
 	if requests, _ := inspect.Broker(b).SlowClosed(); requests != 0 {
 		t.Fatal("closed within the minute")
 	}
-	inspect.Broker(b).Server().Sweep(time.Minute + 3*time.Second)
-	if _, _, err := slow.receive(); err == nil {
+	inspect.Broker(b).Sockets.Testing().Sweep(time.Minute + 3*time.Second)
+	if _, _, err := slow.Receive(); err == nil {
 		t.Fatal("the request got a response")
 	}
 	if requests, responses := inspect.Broker(b).SlowClosed(); requests != 1 || responses != 0 {
 		t.Errorf("counted %d and %d", requests, responses)
 	}
-	other.call(kmsg.NewPtrApiVersionsRequest())
+	other.Call(kmsg.NewPtrApiVersionsRequest())
 }
 
 // A client that sends a byte from time to time must not keep a connection open forever.
 func TestPartsOfARequestAreNoSignOfLife(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, "connections.max.idle.ms=1000")
-	w := dial(t, b)
-	w.call(kmsg.NewPtrApiVersionsRequest())
-	frame := w.frame(largeMetadataRequest())
+	w := fixture.Dial(t, b)
+	w.Call(kmsg.NewPtrApiVersionsRequest())
+	frame := w.Frame(largeMetadataRequest())
 	ended := make(chan error, 1)
 	go func() {
-		_, _, err := w.receive()
+		_, _, err := w.Receive()
 		ended <- err
 	}()
 	for i := 0; ; i++ {
@@ -53,37 +55,37 @@ func TestPartsOfARequestAreNoSignOfLife(t *testing.T) {
 			if i == 100 {
 				t.Fatal("it lives on")
 			}
-			w.conn.Write(frame[i : i+1])
+			w.Conn.Write(frame[i : i+1])
 		}
 	}
 }
 
 func TestAClientThatReadsNoResponseIsClosed(t *testing.T) {
 	b := brokertest.Start(t, "connections.max.idle.ms=-1")
-	other := dial(t, b)
-	makeTopic(other, "unread")
-	batch := recordsOf(t, 1000)
+	other := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(other, "unread")
+	batch := fixture.RecordsOf(t, 1000)
 	for range 20 {
-		other.call(produceOf("unread", 1, batch))
+		other.Call(fixture.ProduceOf("unread", 1, batch))
 	}
-	other.conn.Close() // its last response may seem to be under way still when minutes are skipped
-	testkit.Eventually(t, "the connections to close", func() bool { return inspect.Broker(b).Server().Connections() == 0 })
-	w := dial(t, b)
+	other.Conn.Close() // its last response may seem to be under way still when minutes are skipped
+	testkit.Eventually(t, "the connections to close", func() bool { return inspect.Broker(b).Sockets.Testing().Connections() == 0 })
+	w := fixture.Dial(t, b)
 	// More than fits into the socket buffers.
 	for range 200 {
-		if _, err := w.conn.Write(w.frame(fetchOf("unread", 0, 10<<20))); err != nil {
+		if _, err := w.Conn.Write(w.Frame(fixture.FetchOf("unread", 0, 10<<20))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	testkit.Eventually(t, "a blocked response", func() bool { _, responses := inspect.Broker(b).Server().Waiting(); return responses == 1 })
-	inspect.Broker(b).Server().Sweep(9 * time.Minute)
+	testkit.Eventually(t, "a blocked response", func() bool { _, responses := inspect.Broker(b).Sockets.Testing().Waiting(); return responses == 1 })
+	inspect.Broker(b).Sockets.Testing().Sweep(9 * time.Minute)
 	if _, responses := inspect.Broker(b).SlowClosed(); responses != 0 {
 		t.Fatal("closed too early")
 	}
-	inspect.Broker(b).Server().Sweep(11 * time.Minute)
+	inspect.Broker(b).Sockets.Testing().Sweep(11 * time.Minute)
 	if _, responses := inspect.Broker(b).SlowClosed(); responses != 1 {
 		t.Fatal("it is still there")
 	}
-	testkit.Eventually(t, "the connection to close", func() bool { _, err := w.conn.Write([]byte{0}); return err != nil }, testkit.Every(20*time.Millisecond))
-	dial(t, b).call(kmsg.NewPtrApiVersionsRequest())
+	testkit.Eventually(t, "the connection to close", func() bool { _, err := w.Conn.Write([]byte{0}); return err != nil }, testkit.Every(20*time.Millisecond))
+	fixture.Dial(t, b).Call(kmsg.NewPtrApiVersionsRequest())
 }

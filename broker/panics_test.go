@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,25 +31,25 @@ func TestAPanicInAnAuthenticationEndsItsConnectionAndNoOther(t *testing.T) {
 	if fault.Disabled {
 		t.Skip("every panic ends the process")
 	}
-	b := startLogged(t, saslOptions("SASL_PLAINTEXT")...)
-	other := dialAddress(t, b.address)
-	other.authenticate("alice", "secret")
+	b := startLogged(t, fixture.SASLOptions("SASL_PLAINTEXT")...)
+	other := fixture.DialAddress(t, b.address)
+	other.Authenticate("alice", "secret")
 	over := b.Broker().PanicInAuthentication()
 	for range 5 {
-		w := dialAddress(t, b.address)
-		w.send(handshake("PLAIN", 1))
-		if _, _, err := w.receive(); err == nil {
+		w := fixture.DialAddress(t, b.address)
+		w.Send(fixture.Handshake("PLAIN", 1))
+		if _, _, err := w.Receive(); err == nil {
 			t.Fatal("the request got a response")
 		}
-		other.call(kmsg.NewPtrMetadataRequest())
+		other.Call(kmsg.NewPtrMetadataRequest())
 	}
 	testkit.Eventually(t, "the panic to be counted", func() bool {
 		ended, _ := b.Broker().Panics()
-		cost := b.Broker().Unauthenticated()
-		return ended == 5 && cost.Connections == 0 && cost.Bytes == 0 && b.Broker().Server().CPUSlots() == 0
+		cost := b.Broker().Sockets.Unauthenticated()
+		return ended == 5 && cost.Connections == 0 && cost.Bytes == 0 && b.Broker().Sockets.Testing().CPUSlots() == 0
 	})
 	over()
-	if resp := dialAddress(t, b.address).authenticate("alice", "secret"); resp.ErrorCode != 0 {
+	if resp := fixture.DialAddress(t, b.address).Authenticate("alice", "secret"); resp.ErrorCode != 0 {
 		t.Fatalf("a valid login is rejected: %+v", resp)
 	}
 	if text := b.log.String(); !strings.Contains(text, "internal error (panic)") || strings.Contains(text, "a-secret") {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -12,26 +13,26 @@ import (
 // is begun.
 func TestNothingIsBegunBehindARequestThatClosesTheConnection(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	makeTopic(w, "behind")
-	good := produceOf("behind", 1, recordsOf(t, 1))
-	cut := w.frame(good)
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "behind")
+	good := fixture.ProduceOf("behind", 1, fixture.RecordsOf(t, 1))
+	cut := w.Frame(good)
 	cut = cut[:len(cut)-20]
 	binary.BigEndian.PutUint32(cut, uint32(len(cut)-4))
-	failing := produceOf("nowhere", 0, recordsOf(t, 1))
-	bad := recordsOf(t, 1)
+	failing := fixture.ProduceOf("nowhere", 0, fixture.RecordsOf(t, 1))
+	bad := fixture.RecordsOf(t, 1)
 	bad[len(bad)-1] ^= 1
-	corrupt := produceOf("behind", 0, bad)
-	withoutAcks := produceOf("behind", 0, recordsOf(t, 1))
+	corrupt := fixture.ProduceOf("behind", 0, bad)
+	withoutAcks := fixture.ProduceOf("behind", 0, fixture.RecordsOf(t, 1))
 	for name, first := range map[string][]byte{
-		"cut short": cut, "failed with acks=0": w.frame(failing),
-		"failed with acks=0 among its like": append(w.frame(corrupt), w.frame(withoutAcks)...),
+		"cut short": cut, "failed with acks=0": w.Frame(failing),
+		"failed with acks=0 among its like": append(w.Frame(corrupt), w.Frame(withoutAcks)...),
 	} {
-		other := dial(t, b)
-		if _, err := other.conn.Write(append(first, other.frame(good)...)); err != nil {
+		other := fixture.Dial(t, b)
+		if _, err := other.Conn.Write(append(first, other.Frame(good)...)); err != nil {
 			t.Fatal(err)
 		}
-		if id, _, err := other.receive(); err == nil {
+		if id, _, err := other.Receive(); err == nil {
 			t.Fatalf("%s: request %d got a response", name, id)
 		}
 	}
@@ -43,7 +44,7 @@ func TestNothingIsBegunBehindARequestThatClosesTheConnection(t *testing.T) {
 	partition.Timestamp, partition.CurrentLeaderEpoch = -1, -1
 	topic.Partitions = append(topic.Partitions, partition)
 	list.Topics = append(list.Topics, topic)
-	resp := w.call(list).(*kmsg.ListOffsetsResponse)
+	resp := w.Call(list).(*kmsg.ListOffsetsResponse)
 	if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 || p.Offset != 0 {
 		t.Errorf("end offset %d, error %d; want nothing appended", p.Offset, p.ErrorCode)
 	}
@@ -52,42 +53,42 @@ func TestNothingIsBegunBehindARequestThatClosesTheConnection(t *testing.T) {
 // Requests before an invalid frame get their responses, even if they still wait when the frame arrives.
 func TestRequestsBeforeABadFrameAreServed(t *testing.T) {
 	b := brokertest.Start(t)
-	w := dial(t, b)
-	makeTopic(w, "before")
-	waiting := fetchOf("before", 0, 1<<20)
+	w := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(w, "before")
+	waiting := fixture.FetchOf("before", 0, 1<<20)
 	waiting.MaxWaitMillis, waiting.MinBytes = 50, 1
-	first := w.next
-	all := w.frame(waiting)
+	first := w.CorrelationID
+	all := w.Frame(waiting)
 	all = append(all, 0, 0, 0, 4, 0x7f, 0xff, 0, 0)
-	if _, err := w.conn.Write(all); err != nil {
+	if _, err := w.Conn.Write(all); err != nil {
 		t.Fatal(err)
 	}
-	if id, _, err := w.receive(); err != nil || id != first+1 {
+	if id, _, err := w.Receive(); err != nil || id != first+1 {
 		t.Fatalf("response to request %d: %v; want %d", id, err, first+1)
 	}
-	if _, _, err := w.receive(); err == nil {
+	if _, _, err := w.Receive(); err == nil {
 		t.Error("the connection is still open")
 	}
 }
 
 // The same holds for an authenticated client on a SASL listener.
 func TestRequestsBeforeOneThatIsTooLargeAreServed(t *testing.T) {
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "socket.request.max.bytes=100000")...)
-	w := dial(t, b)
-	if resp := w.authenticate("alice", "secret"); resp.ErrorCode != 0 {
+	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT", "socket.request.max.bytes=100000")...)
+	w := fixture.Dial(t, b)
+	if resp := w.Authenticate("alice", "secret"); resp.ErrorCode != 0 {
 		t.Fatal(resp)
 	}
-	makeTopic(w, "before")
-	waiting := fetchOf("before", 0, 1<<20)
+	fixture.AutoCreateTopic(w, "before")
+	waiting := fixture.FetchOf("before", 0, 1<<20)
 	waiting.MaxWaitMillis, waiting.MinBytes = 50, 1
-	all := append(w.frame(waiting), 0, 0x10, 0, 0, 0, 0)
-	if _, err := w.conn.Write(all); err != nil {
+	all := append(w.Frame(waiting), 0, 0x10, 0, 0, 0, 0)
+	if _, err := w.Conn.Write(all); err != nil {
 		t.Fatal(err)
 	}
-	if id, _, err := w.receive(); err != nil || id != w.next {
-		t.Fatalf("response to request %d: %v; want %d", id, err, w.next)
+	if id, _, err := w.Receive(); err != nil || id != w.CorrelationID {
+		t.Fatalf("response to request %d: %v; want %d", id, err, w.CorrelationID)
 	}
-	if _, _, err := w.receive(); err == nil {
+	if _, _, err := w.Receive(); err == nil {
 		t.Error("the connection is still open")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -19,7 +20,7 @@ import (
 func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir)
-	createTopic(t, b, "t")
+	fixture.CreateTopic(t, b, "t")
 	if p := inspect.Node(b).Problems(); len(p) != 0 {
 		t.Fatal(p)
 	}
@@ -34,7 +35,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp := dial(t, b).call(produceOf("t", 1, batch)).(*kmsg.ProduceResponse)
+	resp := fixture.Dial(t, b).Call(fixture.ProduceOf("t", 1, batch)).(*kmsg.ProduceResponse)
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrKafkaStorageError {
 		t.Fatal(code)
 	}
@@ -46,7 +47,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if !strings.Contains(string(w.Bytes()), "kafka_server_replicamanager_offlinereplicacount 1\n") {
 		t.Error("no metric counts the partition")
 	}
-	image := inspect.Broker(b).Store().Image()
+	image := inspect.Store(b).Image()
 	commands := metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(image.Brokers()[0].ID)
 	if errs := inspect.Broker(b).FollowController(image, commands); len(errs) != 1 || errs[0] != protocol.ErrKafkaStorageError {
 		t.Errorf("the commands of a controller on ZooKeeper returned %v", errs)
@@ -58,12 +59,12 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 		"share.coordinator.state.topic.num.partitions=1")
-	createTopic(t, b, "t")
+	fixture.CreateTopic(t, b, "t")
 	find := func(kind int8) protocol.ErrorCode {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(6)
 		req.CoordinatorType, req.CoordinatorKeys = kind, []string{"a:AAAAAAAAAAAAAAAAAAAAAQ:0"}
-		return protocol.ErrorCode(dial(t, b).call(req).(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode)
+		return protocol.ErrorCode(fixture.Dial(t, b).Call(req).(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode)
 	}
 	for kind := range int8(3) {
 		if code := find(kind); code != protocol.None {
@@ -88,7 +89,7 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp := dial(t, b).call(produceOf("t", 1, batch)).(*kmsg.ProduceResponse)
+	resp := fixture.Dial(t, b).Call(fixture.ProduceOf("t", 1, batch)).(*kmsg.ProduceResponse)
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		t.Error(code)
 	}
@@ -101,7 +102,7 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 func TestPartitionWithoutADirectoryIsAProblem(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir)
-	createTopic(t, b, "t")
+	fixture.CreateTopic(t, b, "t")
 	b.Stop()
 	path := filepath.Join(dir, "t-0")
 	if err := os.RemoveAll(path); err != nil {

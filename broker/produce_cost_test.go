@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -23,7 +24,7 @@ func BenchmarkProduceAlone(b *testing.B) {
 				value = 100
 			}
 			b.Run(fmt.Sprintf("records=%d/pipeline=%d", records, pipeline), func(b *testing.B) {
-				broker := startOn(b, discardingFS{log.OS{}})
+				broker := fixture.StartOn(b, discardingFS{log.OS{}})
 				conn, err := net.Dial("tcp", broker.Addresses()["PLAINTEXT"])
 				if err != nil {
 					b.Fatal(err)
@@ -38,7 +39,7 @@ func BenchmarkProduceAlone(b *testing.B) {
 				source.frame = len(frame)
 				b.ReportAllocs()
 				b.ResetTimer()
-				broker.Server().ServeConn(source)
+				broker.Sockets.Testing().ServeConn(source)
 				b.StopTimer()
 				if source.responses != b.N {
 					b.Fatalf("%d responses to %d requests", source.responses, b.N)
@@ -86,12 +87,17 @@ func (s *requestSource) Write(p []byte) (int, error) {
 }
 
 func (s *requestSource) Close() error { return nil }
+
 func (s *requestSource) RemoteAddr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
 }
-func (s *requestSource) LocalAddr() net.Addr              { return s.RemoteAddr() }
-func (s *requestSource) SetDeadline(time.Time) error      { return nil }
-func (s *requestSource) SetReadDeadline(time.Time) error  { return nil }
+
+func (s *requestSource) LocalAddr() net.Addr { return s.RemoteAddr() }
+
+func (s *requestSource) SetDeadline(time.Time) error { return nil }
+
+func (s *requestSource) SetReadDeadline(time.Time) error { return nil }
+
 func (s *requestSource) SetWriteDeadline(time.Time) error { return nil }
 
 // discardingFS discards the bytes that are written to segments.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -19,11 +20,11 @@ import (
 
 // startWithWideACLs starts a broker whose clients may do everything with all topics, and create and delete on the cluster.
 func startWithWideACLs(t *testing.T, options ...string) (*brokertest.Broker, *kgo.Client) {
-	b := brokertest.Start(t, append(options, authorizerOption)...)
-	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "*", acl.All)
-	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Create)
-	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Delete)
-	return b, newClient(t, b)
+	b := brokertest.Start(t, append(options, fixture.AuthorizerOption)...)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.TopicResource, "*", acl.All)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Create)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Delete)
+	return b, fixture.NewClient(t, b)
 }
 
 func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
@@ -48,7 +49,7 @@ func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
 	_, err = admin.DeleteTopic(ctx, "audit")
 	wantDenied("DeleteTopics", err)
 
-	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "audit", acl.Delete)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.TopicResource, "audit", acl.Delete)
 	if _, err = admin.DeleteTopic(ctx, "audit"); err != nil {
 		t.Errorf("DeleteTopics with an ACL for the name: %v", err)
 	}
@@ -56,8 +57,10 @@ func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
 
 // Without an ACL on the cluster, allow.everyone.if.no.acl.found gives ClusterAction to every client.
 func TestOpenClusterTakesNoClientForABroker(t *testing.T) {
-	b := brokertest.StartCluster(t, 1, authorizerOption, "allow.everyone.if.no.acl.found=true", "barnabas.audit.topic=audit", "barnabas.cluster.secret=")[0]
-	err := newClient(t, b).ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr()
+	t.Parallel()
+	b := brokertest.StartCluster(t, 1, fixture.AuthorizerOption,
+		"allow.everyone.if.no.acl.found=true", "barnabas.audit.topic=audit", "barnabas.cluster.secret=")[0]
+	err := fixture.NewClient(t, b).ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr()
 	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("Produce: %v", err)
 	}
@@ -73,7 +76,7 @@ func TestOpenClusterTakesNoClientForABroker(t *testing.T) {
 	if err := inspect.Broker(b).CheckBrokersAreKnown(); err == nil || !strings.Contains(err.Error(), "super.users") {
 		t.Errorf("a start beside another broker: %v", err)
 	}
-	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
 	brokertest.AwaitMetadata(t, b)
 	if err := inspect.Broker(b).CheckBrokersAreKnown(); err != nil {
 		t.Errorf("with an ACL for the brokers: %v", err)
@@ -83,7 +86,7 @@ func TestOpenClusterTakesNoClientForABroker(t *testing.T) {
 func TestSchemasTopicIsProtectedOnlyWithOurRegistry(t *testing.T) {
 	for listeners, want := range map[string]error{"": nil, "HTTP://127.0.0.1:0": kerr.TopicAuthorizationFailed} {
 		_, client := startWithWideACLs(t, "barnabas.http.listeners="+listeners)
-		if err := creates(t, client, "_schemas"); !errors.Is(err, want) {
+		if err := fixture.TryCreateTopic(t, client, "_schemas"); !errors.Is(err, want) {
 			t.Errorf("with the HTTP listeners %q: %v", listeners, err)
 		}
 	}
@@ -92,7 +95,7 @@ func TestSchemasTopicIsProtectedOnlyWithOurRegistry(t *testing.T) {
 // Kafka allows only one of two topics whose names differ only in dots and underscores.
 func TestNameThatCollidesWithProtectedTopicIsProtected(t *testing.T) {
 	_, client := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	if err := creates(t, client, ".schemas"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+	if err := fixture.TryCreateTopic(t, client, ".schemas"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("CreateTopics: %v", err)
 	}
 }
@@ -102,7 +105,7 @@ func TestMetadataDoesNotCreateProtectedTopic(t *testing.T) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = true
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("_schemas")}}
-	resp := dial(t, b).call(req).(*kmsg.MetadataResponse)
+	resp := fixture.Dial(t, b).Call(req).(*kmsg.MetadataResponse)
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("Metadata: %v", err)
 	}
@@ -110,14 +113,14 @@ func TestMetadataDoesNotCreateProtectedTopic(t *testing.T) {
 
 func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
 	b, _ := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	allowAnonymous(t, inspect.Store(b), acl.GroupResource, "app", acl.All)
-	createTopic(t, b, "words")
-	w := dial(t, b)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.GroupResource, "app", acl.All)
+	fixture.CreateTopic(t, b, "words")
+	w := fixture.Dial(t, b)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
 	find.CoordinatorKey = "app"
-	w.call(find)
+	w.Call(find)
 	for {
-		resp := w.call(joinStreams("app", "words", "_schemas")).(*kmsg.StreamsGroupHeartbeatResponse)
+		resp := w.Call(fixture.JoinStreams("app", "words", "_schemas")).(*kmsg.StreamsGroupHeartbeatResponse)
 		err := kerr.ErrorForCode(resp.ErrorCode)
 		if kerr.IsRetriable(err) { // the coordinator is loading
 			continue
@@ -136,7 +139,7 @@ func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
 func TestClusterActionOpensAuditTopicOnlyWithoutClusterSecret(t *testing.T) {
 	for secret, want := range map[string]error{"": nil, strings.Repeat("s", 32): kerr.TopicAuthorizationFailed} {
 		b, client := startWithWideACLs(t, "barnabas.audit.topic=audit", "barnabas.cluster.secret="+secret)
-		allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
+		fixture.AllowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
 		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("with the secret %q: %v", secret, err)
 		}
@@ -145,11 +148,11 @@ func TestClusterActionOpensAuditTopicOnlyWithoutClusterSecret(t *testing.T) {
 
 func TestDeletedAuditTopicIsCreatedAgain(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.audit.topic=audit", "barnabas.audit.fail.closed=true")
-	client := newClient(t, b)
+	client := fixture.NewClient(t, b)
 	if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), "audit"); err != nil {
 		t.Fatal(err)
 	}
-	if err := creates(t, client, "orders"); err != nil {
+	if err := fixture.TryCreateTopic(t, client, "orders"); err != nil {
 		t.Errorf("a request that must be recorded first: %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -11,13 +12,13 @@ import (
 )
 
 func TestARequestInPlaceOfATokenIsRejectedInItsOwnForm(t *testing.T) {
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
+	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT")...)
 	const illegal = int16(protocol.ErrIllegalSASLState)
 	rejected := func(req kmsg.Request) kmsg.Response {
-		w := dial(t, b)
-		w.call(handshake("PLAIN", 1))
-		resp := w.call(req)
-		if _, _, err := w.receive(); err == nil {
+		w := fixture.Dial(t, b)
+		w.Call(fixture.Handshake("PLAIN", 1))
+		resp := w.Call(req)
+		if _, _, err := w.Receive(); err == nil {
 			t.Errorf("%T: the connection stays open", req)
 		}
 		return resp
@@ -45,15 +46,15 @@ func TestARequestInPlaceOfATokenIsRejectedInItsOwnForm(t *testing.T) {
 	if code := rejected(heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != illegal {
 		t.Errorf("Heartbeat: %d", code)
 	}
-	if inspect.Broker(b).Store().Image().Topic("t") != nil {
+	if inspect.Store(b).Image().Topic("t") != nil {
 		t.Error("the topic is there")
 	}
 	// A request that cannot be decoded gets no response.
-	w := dial(t, b)
-	w.call(handshake("PLAIN", 1))
+	w := fixture.Dial(t, b)
+	w.Call(fixture.Handshake("PLAIN", 1))
 	began := time.Now()
-	w.conn.Write([]byte{0, 0, 0, 12, 0, 3, 0, 12, 0, 0, 0, 1, 255, 255, 0, 200})
-	if _, _, err := w.receive(); err == nil {
+	w.Conn.Write([]byte{0, 0, 0, 12, 0, 3, 0, 12, 0, 0, 0, 1, 255, 255, 0, 200})
+	if _, _, err := w.Receive(); err == nil {
 		t.Errorf("a response after %v", time.Since(began))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -16,8 +17,8 @@ import (
 
 func TestAResourceNamedAgainAndAgainDoesNotMakeAResponseLarge(t *testing.T) {
 	b := brokertest.Start(t)
-	newTopic(t, b, "t")
-	w := dial(t, b)
+	fixture.NewTopic(t, b, "t")
+	w := fixture.Dial(t, b)
 	for kind, name := range map[kmsg.ConfigResourceType]func(int) string{
 		kmsg.ConfigResourceTypeTopic:  func(int) string { return "t" },
 		kmsg.ConfigResourceTypeBroker: func(i int) string { return fmt.Sprintf("%0*d", 1+i%9, 1) },
@@ -31,7 +32,7 @@ func TestAResourceNamedAgainAndAgainDoesNotMakeAResponseLarge(t *testing.T) {
 			r.ResourceType, r.ResourceName = kind, name(i)
 			req.Resources = append(req.Resources, r)
 		}
-		resp := w.call(req).(*kmsg.DescribeConfigsResponse)
+		resp := w.Call(req).(*kmsg.DescribeConfigsResponse)
 		if len(resp.Resources) != times || resp.Resources[0].ErrorCode != 0 || resp.Resources[1].ErrorCode != 0 {
 			t.Fatalf("%v: %d resources, the first %+v", kind, len(resp.Resources), resp.Resources[0].ErrorCode)
 		}
@@ -47,28 +48,28 @@ func TestAResourceNamedAgainAndAgainDoesNotMakeAResponseLarge(t *testing.T) {
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeBroker, fmt.Sprint(int64(1)+1<<32)
 	req.Resources = append(req.Resources, r)
-	if code := w.call(req).(*kmsg.DescribeConfigsResponse).Resources[0].ErrorCode; protocol.ErrorCode(code) != protocol.ErrInvalidRequest {
+	if code := w.Call(req).(*kmsg.DescribeConfigsResponse).Resources[0].ErrorCode; protocol.ErrorCode(code) != protocol.ErrInvalidRequest {
 		t.Error(protocol.ErrorCode(code))
 	}
 }
 
 func TestAPartitionNamedAgainAndAgainDoesNotListItsProducersEachTime(t *testing.T) {
 	b := brokertest.Start(t)
-	newTopic(t, b, "t")
-	w := dial(t, b)
+	fixture.NewTopic(t, b, "t")
+	w := fixture.Dial(t, b)
 	for id := range int64(40) {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &protocol.Producer{ID: id + 1}}, protocol.Record{Value: []byte("v")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.produceBatch("t", batch)
+		w.ProduceBatch("t", batch)
 	}
 	const times = 2000
 	req := kmsg.NewPtrDescribeProducersRequest()
 	topic := kmsg.NewDescribeProducersRequestTopic()
 	topic.Topic, topic.Partitions = "t", make([]int32, times)
 	req.Topics = append(req.Topics, topic)
-	resp := w.call(req).(*kmsg.DescribeProducersResponse)
+	resp := w.Call(req).(*kmsg.DescribeProducersResponse)
 	partitions := resp.Topics[0].Partitions
 	if len(partitions) != times || len(partitions[1].ActiveProducers) != 40 {
 		t.Fatalf("%d partitions", len(partitions))
@@ -93,19 +94,19 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 		req.Topics = append(req.Topics, topic)
 		return req
 	}
-	w := dialAddress(t, b.address)
+	w := fixture.DialAddress(t, b.address)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
 	find.CoordinatorKey = "g"
-	w.call(find)
-	if resp := w.call(naming(10_000)).(*kmsg.OffsetFetchResponse); len(resp.Topics[0].Partitions) != 10_000 {
+	w.Call(find)
+	if resp := w.Call(naming(10_000)).(*kmsg.OffsetFetchResponse); len(resp.Topics[0].Partitions) != 10_000 {
 		t.Fatalf("%d partitions", len(resp.Topics[0].Partitions))
 	}
-	go w.conn.Write(w.frame(naming(2_100_000)))
-	if _, _, err := w.receive(); err == nil {
+	go w.Conn.Write(w.Frame(naming(2_100_000)))
+	if _, _, err := w.Receive(); err == nil {
 		t.Fatal("2,100,000 were served")
 	}
 	testkit.Eventually(t, "the rejection to be logged", func() bool { return strings.Contains(b.log.String(), "2100001 elements would take") })
-	if resp := dialAddress(t, b.address).call(naming(1)).(*kmsg.OffsetFetchResponse); resp.ErrorCode != 0 {
+	if resp := fixture.DialAddress(t, b.address).Call(naming(1)).(*kmsg.OffsetFetchResponse); resp.ErrorCode != 0 {
 		t.Error(protocol.ErrorCode(resp.ErrorCode))
 	}
 }
@@ -113,19 +114,19 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 func TestATransactionNamedAgainAndAgainDoesNotListItsPartitionsEachTime(t *testing.T) {
 	b := brokertest.Start(t)
 	const partitions, times = 500, 3000
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "t", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	begin := kmsg.NewPtrInitProducerIDRequest()
 	begin.SetVersion(4)
 	begin.TransactionalID, begin.TransactionTimeoutMillis = kmsg.StringPtr("x"), 60_000
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
 	add.SetVersion(3)
 	testkit.Eventually(t, "a producer id", func() bool {
-		producer := w.call(begin).(*kmsg.InitProducerIDResponse)
+		producer := w.Call(begin).(*kmsg.InitProducerIDResponse)
 		add.TransactionalID, add.ProducerID, add.ProducerEpoch = "x", producer.ProducerID, producer.ProducerEpoch
 		return producer.ErrorCode == 0
 	})
@@ -133,14 +134,14 @@ func TestATransactionNamedAgainAndAgainDoesNotListItsPartitionsEachTime(t *testi
 	for i := range int32(partitions) {
 		add.Topics[0].Partitions = append(add.Topics[0].Partitions, i)
 	}
-	if code := w.call(add).(*kmsg.AddPartitionsToTxnResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
+	if code := w.Call(add).(*kmsg.AddPartitionsToTxnResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
 		t.Fatal(protocol.ErrorCode(code))
 	}
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	for range times {
 		req.TransactionalIDs = append(req.TransactionalIDs, "x")
 	}
-	resp := w.call(req).(*kmsg.DescribeTransactionsResponse)
+	resp := w.Call(req).(*kmsg.DescribeTransactionsResponse)
 	states := resp.TransactionStates
 	if len(states) != times || len(states[1].Topics) != 1 || len(states[1].Topics[0].Partitions) != partitions {
 		t.Fatalf("%d states, the second %+v", len(states), states[1])

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -51,13 +52,13 @@ func TestRepetitionsDoNotMultiplyWork(t *testing.T) {
 						all.Index(j).Set(list.Index(0))
 					}
 					list.Set(all)
-					w := dial(t, b)
-					frame := w.frame(req)
+					w := fixture.Dial(t, b)
+					frame := w.Frame(req)
 					before := allocations()
-					w.conn.Write(frame)
+					w.Conn.Write(frame)
 					discardResponse(t, w)
 					took[n] = allocations() - before
-					w.conn.Close()
+					w.Conn.Close()
 				}
 				if more := took[1] - took[0]; more > most {
 					t.Errorf("%s v%d, list %d: %d allocations more for a topic of %d partitions and segments", protocol.APIName(key), version, i, more, size)
@@ -72,18 +73,18 @@ func topicOf(t *testing.T, size int) *brokertest.Broker {
 	t.Helper()
 	b := brokertest.Start(t, "group.initial.rebalance.delay.ms=0")
 	small := "100" // bytes: room for one batch
-	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "t", Partitions: int32(size), ReplicationFactor: 1, Configs: []metadata.ConfigEntry{{Name: "segment.bytes", Value: &small}}}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	for i := range size {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Value: fmt.Append(nil, i)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.produceBatch("t", batch)
+		w.ProduceBatch("t", batch)
 	}
 	return b
 }

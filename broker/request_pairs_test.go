@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -97,7 +98,7 @@ var variableFields = fieldValues{"TopicID": nil, "ClusterID": nil, "ControllerID
 
 // pairClient has one connection to broker 1 of three, which leads all partitions and so is every coordinator.
 type pairClient struct {
-	*wire
+	*fixture.Wire
 	brokers    []*brokertest.Broker
 	isTogether bool // the requests of a pair are sent in one write
 	covered    map[int16]bool
@@ -109,43 +110,43 @@ type pairClient struct {
 }
 
 func startPairClient(t *testing.T, isTogether bool) *pairClient {
-	brokers := brokertest.StartCluster(t, 3, tokenKey, authorizerOption, "super.users=User:alice",
+	brokers := brokertest.StartCluster(t, 3, fixture.TokenKey, fixture.AuthorizerOption, "super.users=User:alice",
 		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "inter.broker.listener.name=PLAINTEXT",
 		"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		"listener.name.plaintext.plain.sasl.jaas.config="+strings.TrimSuffix(plainLogin, ";")+` username="alice" password="secret";`,
+		"listener.name.plaintext.plain.sasl.jaas.config="+strings.TrimSuffix(fixture.PlainLogin, ";")+` username="alice" password="secret";`,
 		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 		"group.streams.initial.rebalance.delay.ms=0", "broker.session.timeout.ms=60000",
 		// The followers are slow: they get records only when their fetches time out.
 		"barnabas.replica.stream.enable=false", "replica.fetch.min.bytes=1000000", "replica.fetch.wait.max.ms=15")
-	c := &pairClient{wire: &wire{t: t}, brokers: brokers, isTogether: isTogether, covered: map[int16]bool{}}
+	c := &pairClient{Wire: &fixture.Wire{T: t}, brokers: brokers, isTogether: isTogether, covered: map[int16]bool{}}
 	for _, name := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state"} {
 		c.createTopic(name)
 	}
 	c.beginSubject("start")
 	for _, req := range []kmsg.Request{c.request(kmsg.OffsetFetch, 7, nil), c.request(kmsg.InitProducerID, 4, nil),
 		c.request(kmsg.ListTransactions, 0, nil), c.request(kmsg.InitializeShareGroupState, 0, nil)} {
-		testkit.Eventually(t, "the coordinators to load", func() bool { return hasNoErrors(c.call(req)) }) // the coordinators load
+		testkit.Eventually(t, "the coordinators to load", func() bool { return hasNoErrors(c.Call(req)) }) // the coordinators load
 	}
 	return c
 }
 
 func (c *pairClient) createTopic(name string) protocol.UUID {
 	topic := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{1, 2, 3}}}}
-	created, err := inspect.Store(c.brokers[0]).CreateTopics(c.t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
+	created, err := inspect.Store(c.brokers[0]).CreateTopics(c.T.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
 	if err != nil || created[0].Err != nil {
-		c.t.Fatal(err, created)
+		c.T.Fatal(err, created)
 	}
-	brokertest.AwaitMetadata(c.t, c.brokers...)
+	brokertest.AwaitMetadata(c.T, c.brokers...)
 	return created[0].ID
 }
 
 // beginSubject opens a new connection, and creates a topic with one record.
 func (c *pairClient) beginSubject(name string) {
-	c.wire = dial(c.t, c.brokers[0])
-	c.authenticate("alice", "secret")
+	c.Wire = fixture.Dial(c.T, c.brokers[0])
+	c.Authenticate("alice", "secret")
 	c.name, c.responses = name, nil
 	c.known = fieldValues{"TopicID": c.createTopic(name), "TimeoutMillis": 60_000}
-	testkit.Eventually(c.t, "a successful produce", func() bool { return hasNoErrors(c.call(c.produce(protocol.BatchOptions{}))) })
+	testkit.Eventually(c.T, "a successful produce", func() bool { return hasNoErrors(c.Call(c.produce(protocol.BatchOptions{}))) })
 }
 
 // request returns a request that has the subject's name in every string and one item in every list, apart from the values.
@@ -159,9 +160,9 @@ func (c *pairClient) request(key kmsg.Key, version int16, values fieldValues) km
 func (c *pairClient) produce(options protocol.BatchOptions) *kmsg.ProduceRequest {
 	batch, err := protocol.AppendBatch(nil, options, protocol.Record{Value: []byte("v"), Timestamp: -1})
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	req := produceOf(c.name, -1, batch)
+	req := fixture.ProduceOf(c.name, -1, batch)
 	if options.Transactional {
 		req.TransactionID = &c.name
 	}
@@ -177,31 +178,31 @@ func hasNoErrors(resp kmsg.Response) bool {
 
 // pair sends two requests and records their responses. The first must succeed, and pair returns its response.
 func (c *pairClient) pair(first, second kmsg.Request) kmsg.Response {
-	c.t.Helper()
+	c.T.Helper()
 	resp := c.pairThatMayFail(first, second)
 	if !hasNoErrors(resp) {
-		c.t.Errorf("the first request has failed: %s", c.responses[len(c.responses)-1])
+		c.T.Errorf("the first request has failed: %s", c.responses[len(c.responses)-1])
 	}
 	return resp
 }
 
 func (c *pairClient) pairThatMayFail(first, second kmsg.Request) kmsg.Response {
-	c.t.Helper()
+	c.T.Helper()
 	var responses []kmsg.Response
 	if c.isTogether {
-		if _, err := c.conn.Write(slices.Concat(c.frame(first), c.frame(second))); err != nil {
-			c.t.Fatal(err)
+		if _, err := c.Conn.Write(slices.Concat(c.Frame(first), c.Frame(second))); err != nil {
+			c.T.Fatal(err)
 		}
-		responses = append(responses, c.responseTo(first, c.next-1), c.responseTo(second, c.next))
+		responses = append(responses, c.ResponseTo(first, c.CorrelationID-1), c.ResponseTo(second, c.CorrelationID))
 	} else {
-		responses = append(responses, c.call(first), c.call(second))
+		responses = append(responses, c.Call(first), c.Call(second))
 	}
 	text := fmt.Sprintf("%s, then %s", protocol.APIName(first.Key()), protocol.APIName(second.Key()))
 	for _, resp := range responses {
 		c.covered[resp.Key()] = true
 		copied := resp.RequestKind().ResponseKind()
 		if err := copied.ReadFrom(resp.AppendTo(nil)); err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		variableFields.setIn(reflect.ValueOf(copied))
 		encoded, _ := json.Marshal(copied) // no field can fail
@@ -215,10 +216,10 @@ func sendRecordPairs(c *pairClient) {
 	produce := c.produce(protocol.BatchOptions{})
 	c.pair(produce, produce)
 	c.pair(produce, c.request(kmsg.ListOffsets, 7, fieldValues{"Timestamp": -1}))
-	c.pair(produce, fetchOf(c.name, 0, 1<<20))
+	c.pair(produce, fixture.FetchOf(c.name, 0, 1<<20))
 	c.pair(produce, c.request(kmsg.OffsetForLeaderEpoch, 4, nil))
 	c.pair(produce, c.request(kmsg.DeleteRecords, 2, fieldValues{"Offset": 7}))
-	atEnd := fetchOf(c.name, 7, 1<<20)
+	atEnd := fixture.FetchOf(c.name, 7, 1<<20)
 	atEnd.MaxWaitMillis = 100
 	c.pair(atEnd, produce)
 	c.pair(c.request(kmsg.DeleteRecords, 2, fieldValues{"Offset": 8}), c.request(kmsg.ListOffsets, 7, fieldValues{"Timestamp": -2}))
@@ -239,8 +240,8 @@ func sendTransactionPairs(c *pairClient) {
 		// The markers are written after the response, so the later request must not depend on them.
 		c.pair(c.request(kmsg.EndTxn, 3, fieldValues{"Commit": true}),
 			c.request(kmsg.ListTransactions, 0, fieldValues{"StateFilters": []string{"Ongoing"}, "ProducerIDFilters": nil}))
-		testkit.Eventually(c.t, "the commit to complete", func() bool {
-			return c.call(describe).(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == "CompleteCommit"
+		testkit.Eventually(c.T, "the commit to complete", func() bool {
+			return c.Call(describe).(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == "CompleteCommit"
 		})
 	}
 	c.pair(addPartition, addOffsets)
@@ -274,7 +275,7 @@ func sendNewGroupPairs(c *pairClient) {
 	join := c.request(kmsg.ConsumerGroupHeartbeat, 1, fieldValues{"MemberID": "m", "RebalanceTimeoutMillis": 600_000,
 		"SubscribedTopicRegex": nil, "ServerAssignor": nil, "Topics": []kmsg.ConsumerGroupHeartbeatRequestTopic{}})
 	c.pair(join, c.request(kmsg.ConsumerGroupDescribe, 0, nil))
-	streams := joinStreams("streams", c.name, "")
+	streams := fixture.JoinStreams("streams", c.name, "")
 	streams.Topology.Subtopologies[0].StateChangelogTopics = nil
 	c.name = streams.Group
 	describe := c.request(kmsg.StreamsGroupDescribe, 0, nil)
@@ -285,13 +286,13 @@ func sendNewGroupPairs(c *pairClient) {
 func sendShareGroupPairs(c *pairClient) {
 	describe := c.request(kmsg.DescribeShareGroupOffsets, 0, nil)
 	c.pair(c.request(kmsg.AlterShareGroupOffsets, 0, nil), describe)
-	c.call(c.produce(protocol.BatchOptions{}))
+	c.Call(c.produce(protocol.BatchOptions{}))
 	member := "AAAAAAAAAAAAAAAAAAAAAQ"
 	fetch := c.request(kmsg.ShareFetch, 1, fieldValues{"MemberID": &member, "MaxWaitMillis": 60_000, "MinBytes": 1, "MaxRecords": 10, "BatchSize": 10,
 		"AcknowledgementBatches": nil, "ForgottenTopicsData": nil})
 	accept := func(offset int) kmsg.Request {
 		return c.request(kmsg.ShareAcknowledge, 1, fieldValues{"MemberID": &member, "ShareSessionEpoch": offset + 1,
-			"FirstOffset": offset, "LastOffset": offset, "AcknowledgeTypes": []int8{acceptJob}})
+			"FirstOffset": offset, "LastOffset": offset, "AcknowledgeTypes": []int8{fixture.AcceptJob}})
 	}
 	c.pair(fetch, accept(0))
 	c.pair(accept(1), describe)
@@ -318,7 +319,7 @@ func sendTopicPairs(c *pairClient) {
 	c.pair(c.request(kmsg.CreatePartitions, 3, fieldValues{"Count": 2}), c.request(kmsg.DescribeTopicPartitions, 0, nil))
 	c.pair(c.request(kmsg.DeleteTopics, 5, nil), describe)
 	c.pair(c.request(kmsg.CreateTopics, 4, fieldValues{"NumPartitions": -1, "ReplicationFactor": -1, "Configs": nil}), describe)
-	c.pair(alterationOf(kmsg.ConfigResourceTypeClientMetrics, c.name, kmsg.IncrementalAlterConfigOpSet, "interval.ms", "60000"),
+	c.pair(fixture.AlterationOf(kmsg.ConfigResourceTypeClientMetrics, c.name, kmsg.IncrementalAlterConfigOpSet, "interval.ms", "60000"),
 		c.request(kmsg.ListConfigResources, 0, nil))
 }
 
@@ -337,15 +338,15 @@ func sendSecurityPairs(c *pairClient) {
 	renew := c.request(kmsg.RenewDelegationToken, 2, nil)
 	c.pair(renew, tokens)
 	c.pair(c.request(kmsg.ExpireDelegationToken, 2, fieldValues{"ExpiryPeriodMillis": -1}), renew)
-	id := c.call(create).(*kmsg.CreateDelegationTokenResponse).TokenID
+	id := c.Call(create).(*kmsg.CreateDelegationTokenResponse).TokenID
 	c.pair(sweep.MethodRequest(adminapi.ExpireToken.Info, id), tokens)
 }
 
 func sendClusterPairs(c *pairClient) {
 	registration := metadata.BrokerRegistration{ID: 4, Incarnation: protocol.UUID{4}, PreviousEpoch: -1,
 		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 1}}}
-	if _, err := inspect.Store(c.brokers[0]).RegisterBroker(c.t.Context(), registration); err != nil {
-		c.t.Fatal(err)
+	if _, err := inspect.Store(c.brokers[0]).RegisterBroker(c.T.Context(), registration); err != nil {
+		c.T.Fatal(err)
 	}
 	describe := c.request(kmsg.DescribeCluster, 2, fieldValues{"IncludeFencedBrokers": true})
 	c.pair(c.request(kmsg.UnregisterBroker, 0, fieldValues{"BrokerID": 4}), describe)

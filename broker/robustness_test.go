@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -59,39 +60,39 @@ func (l leaks) check(t *testing.T) {
 // in memory, and frees everything afterwards.
 func TestASlowReaderHoldsUpItselfAlone(t *testing.T) {
 	b := brokertest.Start(t)
-	bystander := dial(t, b)
-	makeTopic(bystander, "slow")
-	batch := recordsOf(t, 10_000)
+	bystander := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(bystander, "slow")
+	batch := fixture.RecordsOf(t, 10_000)
 	for range 20 {
-		bystander.call(produceOf("slow", 1, batch))
+		bystander.Call(fixture.ProduceOf("slow", 1, batch))
 	}
 	before := watchLeaks()
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
-	var slow []*wire
+	var slow []*fixture.Wire
 	for range 20 {
-		w := dial(t, b)
-		w.conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+		w := fixture.Dial(t, b)
+		w.Conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 		// 1,000 requests of up to 7 MB each; the broker stops reading them at some point.
 		for range 1000 {
-			if _, err := w.conn.Write(w.frame(fetchOf("slow", 0, 8<<20))); err != nil {
+			if _, err := w.Conn.Write(w.Frame(fixture.FetchOf("slow", 0, 8<<20))); err != nil {
 				break
 			}
 		}
 		slow = append(slow, w)
 	}
-	bystander.call(produceOf("slow", 1, batch))
+	bystander.Call(fixture.ProduceOf("slow", 1, batch))
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(memory.HeapAlloc); grown > 50<<20 {
 		t.Errorf("20 connections that do not read hold %d bytes", grown)
 	}
 	for _, w := range slow {
-		w.conn.Close()
+		w.Conn.Close()
 	}
 	before.check(t)
-	bystander.call(kmsg.NewPtrApiVersionsRequest())
+	bystander.Call(kmsg.NewPtrApiVersionsRequest())
 }
 
 // A client that sends a whole pipeline before it reads any response gets all responses, in order. This also holds if the
@@ -100,10 +101,10 @@ func TestAPipelineIsReadLate(t *testing.T) {
 	for _, slabs := range []int64{1024, 1, 0} {
 		t.Run(fmt.Sprint(slabs, " slabs"), func(t *testing.T) {
 			b := brokertest.Start(t)
-			inspect.Broker(b).Server().SetBuffers(slabs)
-			w := dial(t, b)
-			makeTopic(w, "pipeline")
-			w.call(produceOf("pipeline", 1, recordsOf(t, 100)))
+			inspect.Broker(b).Sockets.Testing().SetBuffers(slabs)
+			w := fixture.Dial(t, b)
+			fixture.AutoCreateTopic(w, "pipeline")
+			w.Call(fixture.ProduceOf("pipeline", 1, fixture.RecordsOf(t, 100)))
 			large := kmsg.NewPtrProduceRequest()
 			large.SetVersion(7)
 			large.Acks = 1
@@ -114,28 +115,28 @@ func TestAPipelineIsReadLate(t *testing.T) {
 				large.Topics = append(large.Topics, topic)
 			}
 			var all []byte
-			first := w.next
+			first := w.CorrelationID
 			const count = 1000
 			for i := range count {
 				switch {
 				case i%100 == 99:
-					all = append(all, w.frame(large)...)
+					all = append(all, w.Frame(large)...)
 				case i%3 == 0:
-					all = append(all, w.frame(produceOf("pipeline", -1, recordsOf(t, 1)))...)
+					all = append(all, w.Frame(fixture.ProduceOf("pipeline", -1, fixture.RecordsOf(t, 1)))...)
 				case i%3 == 1:
-					all = append(all, w.frame(fetchOf("pipeline", 0, 1<<20))...)
+					all = append(all, w.Frame(fixture.FetchOf("pipeline", 0, 1<<20))...)
 				default:
-					all = append(all, w.frame(kmsg.NewPtrApiVersionsRequest())...)
+					all = append(all, w.Frame(kmsg.NewPtrApiVersionsRequest())...)
 				}
 			}
 			sent := make(chan error, 1)
 			go func() {
-				_, err := w.conn.Write(all)
+				_, err := w.Conn.Write(all)
 				sent <- err
 			}()
 			time.Sleep(50 * time.Millisecond)
 			for i := range count {
-				id, _, err := w.receive()
+				id, _, err := w.Receive()
 				if err != nil || id != first+int32(i)+1 {
 					t.Fatalf("response %d: %d %v", i, id, err)
 				}
@@ -152,30 +153,30 @@ func TestAPipelineIsReadLate(t *testing.T) {
 func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	b := brokertest.Start(t, "socket.send.buffer.bytes=16384")
 	const slabs = 4
-	inspect.Broker(b).Server().SetBuffers(slabs)
+	inspect.Broker(b).Sockets.Testing().SetBuffers(slabs)
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
 	var all []byte
-	var deaf []*wire
+	var deaf []*fixture.Wire
 	for range 100 {
-		w := dial(t, b)
+		w := fixture.Dial(t, b)
 		if all == nil {
 			for range 3000 {
-				all = append(all, w.frame(kmsg.NewPtrApiVersionsRequest())...)
+				all = append(all, w.Frame(kmsg.NewPtrApiVersionsRequest())...)
 			}
 		}
-		w.conn.(*net.TCPConn).SetReadBuffer(16 << 10)
-		w.conn.SetWriteDeadline(time.Now().Add(20 * time.Millisecond))
-		w.conn.Write(all) // as much as the broker takes
+		w.Conn.(*net.TCPConn).SetReadBuffer(16 << 10)
+		w.Conn.SetWriteDeadline(time.Now().Add(20 * time.Millisecond))
+		w.Conn.Write(all) // as much as the broker takes
 		deaf = append(deaf, w)
 	}
-	bystander := dial(t, b)
-	makeTopic(bystander, "late")
-	batch := recordsOf(t, 10_000)
+	bystander := fixture.Dial(t, b)
+	fixture.AutoCreateTopic(bystander, "late")
+	batch := fixture.RecordsOf(t, 10_000)
 	for range 5 {
-		bystander.call(produceOf("late", 1, batch))
-		bystander.call(fetchOf("late", 0, 1<<20))
+		bystander.Call(fixture.ProduceOf("late", 1, batch))
+		bystander.Call(fixture.FetchOf("late", 0, 1<<20))
 	}
 	runtime.GC()
 	runtime.GC() // what pools keep is let go the second time
@@ -186,9 +187,9 @@ func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 		t.Errorf("%d clients that do not read hold %d bytes", len(deaf), grown)
 	}
 	for _, w := range deaf {
-		w.conn.Close()
+		w.Conn.Close()
 	}
-	testkit.Eventually(t, "all slabs to be free", func() bool { return inspect.Broker(b).Server().BuffersLeft() == slabs })
+	testkit.Eventually(t, "all slabs to be free", func() bool { return inspect.Broker(b).Sockets.Testing().BuffersLeft() == slabs })
 }
 
 // The memory for a frame grows with the bytes that have arrived, not with its declared size.
@@ -198,10 +199,10 @@ func TestPartOfAFrameTakesNoMoreThanItsBytes(t *testing.T) {
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
-	var halves []*wire
+	var halves []*fixture.Wire
 	const count = 300
 	for i := range count {
-		w := dial(t, b)
+		w := fixture.Dial(t, b)
 		var half []byte
 		switch i % 3 {
 		case 0:
@@ -211,17 +212,17 @@ func TestPartOfAFrameTakesNoMoreThanItsBytes(t *testing.T) {
 		default:
 			half = append(binary.BigEndian.AppendUint32(nil, 1<<20), make([]byte, 1000)...)
 		}
-		w.conn.Write(half)
+		w.Conn.Write(half)
 		halves = append(halves, w)
 	}
-	dial(t, b).call(kmsg.NewPtrApiVersionsRequest())
+	fixture.Dial(t, b).Call(kmsg.NewPtrApiVersionsRequest())
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapAlloc) - int64(memory.HeapAlloc); grown > count*(64<<10+16<<10)+8<<20 {
 		t.Errorf("%d halves of frames hold %d bytes", count, grown)
 	}
 	for _, w := range halves {
-		w.conn.Close()
+		w.Conn.Close()
 	}
 	before.goroutines++ // the bystander
 	before.descriptors = append(before.descriptors, "the bystander here", "and there")
@@ -240,31 +241,31 @@ func joinRequest(group, member string) *kmsg.JoinGroupRequest {
 }
 
 // findGroup waits until the group coordinator serves requests.
-func findGroup(w *wire, group string) {
-	w.t.Helper()
-	testkit.Eventually(w.t, "the group coordinator", func() bool {
+func findGroup(w *fixture.Wire, group string) {
+	w.T.Helper()
+	testkit.Eventually(w.T, "the group coordinator", func() bool {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(1)
 		req.CoordinatorKey = group
-		if w.call(req).(*kmsg.FindCoordinatorResponse).ErrorCode != 0 {
+		if w.Call(req).(*kmsg.FindCoordinatorResponse).ErrorCode != 0 {
 			return false
 		}
 		hb := kmsg.NewPtrHeartbeatRequest()
 		hb.Group = group
-		code := protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode)
+		code := protocol.ErrorCode(w.Call(hb).(*kmsg.HeartbeatResponse).ErrorCode)
 		return code != protocol.ErrCoordinatorLoadInProgress && code != protocol.ErrNotCoordinator && code != protocol.ErrCoordinatorNotAvailable
 	})
 }
 
 // joined makes the client of w the only member, and so the leader, of the group.
-func joined(w *wire, group string) (member string, generation int32) {
-	w.t.Helper()
-	resp := w.call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
+func joined(w *fixture.Wire, group string) (member string, generation int32) {
+	w.T.Helper()
+	resp := w.Call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
 	if protocol.ErrorCode(resp.ErrorCode) == protocol.ErrMemberIDRequired {
-		resp = w.call(joinRequest(group, resp.MemberID)).(*kmsg.JoinGroupResponse)
+		resp = w.Call(joinRequest(group, resp.MemberID)).(*kmsg.JoinGroupResponse)
 	}
 	if resp.ErrorCode != 0 {
-		w.t.Fatal(protocol.ErrorCode(resp.ErrorCode))
+		w.T.Fatal(protocol.ErrorCode(resp.ErrorCode))
 	}
 	return resp.MemberID, resp.Generation
 }
@@ -273,7 +274,7 @@ func joined(w *wire, group string) (member string, generation int32) {
 // Other clients must be able to join the group.
 func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 	b := brokertest.Start(t, "group.min.session.timeout.ms=100", "offsets.topic.num.partitions=1")
-	bystander := dial(t, b)
+	bystander := fixture.Dial(t, b)
 	findGroup(bystander, "g")
 	joined(bystander, "g") // opens the files of the group's partition
 	for _, tt := range []struct {
@@ -281,60 +282,60 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 		vanish func(group string)
 	}{
 		{"before the response to a first join", func(group string) {
-			w := dial(t, b)
-			w.send(joinRequest(group, ""))
-			w.conn.Close()
+			w := fixture.Dial(t, b)
+			w.Send(joinRequest(group, ""))
+			w.Conn.Close()
 		}},
 		{"while others are waited for", func(group string) {
-			leader, second := dial(t, b), dial(t, b)
+			leader, second := fixture.Dial(t, b), fixture.Dial(t, b)
 			joined(leader, group)
-			resp := second.call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
-			second.send(joinRequest(group, resp.MemberID)) // waits for the leader to join again
+			resp := second.Call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
+			second.Send(joinRequest(group, resp.MemberID)) // waits for the leader to join again
 			time.Sleep(time.Millisecond)
-			second.conn.Close()
-			leader.conn.Close()
+			second.Conn.Close()
+			leader.Conn.Close()
 		}},
 		{"as a leader that should assign", func(group string) {
-			w := dial(t, b)
+			w := fixture.Dial(t, b)
 			joined(w, group)
-			w.conn.Close()
+			w.Conn.Close()
 		}},
 		{"as a follower waiting for its assignment", func(group string) {
-			w := dial(t, b)
+			w := fixture.Dial(t, b)
 			member, generation := joined(w, group)
-			second := dial(t, b)
-			resp := second.call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
-			second.send(joinRequest(group, resp.MemberID))
+			second := fixture.Dial(t, b)
+			resp := second.Call(joinRequest(group, "")).(*kmsg.JoinGroupResponse)
+			second.Send(joinRequest(group, resp.MemberID))
 			testkit.Eventually(t, "the second member to join", func() bool {
 				hb := kmsg.NewPtrHeartbeatRequest()
 				hb.SetVersion(3)
 				hb.Group, hb.MemberID, hb.Generation = group, member, generation
-				return protocol.ErrorCode(w.call(hb).(*kmsg.HeartbeatResponse).ErrorCode) == protocol.ErrRebalanceInProgress
+				return protocol.ErrorCode(w.Call(hb).(*kmsg.HeartbeatResponse).ErrorCode) == protocol.ErrRebalanceInProgress
 			})
-			again := w.call(joinRequest(group, member)).(*kmsg.JoinGroupResponse)
+			again := w.Call(joinRequest(group, member)).(*kmsg.JoinGroupResponse)
 			if again.Generation != generation+1 {
 				t.Errorf("generation %d after %d", again.Generation, generation)
 			}
-			if _, _, err := second.receive(); err != nil {
+			if _, _, err := second.Receive(); err != nil {
 				t.Fatal(err)
 			}
 			sync := kmsg.NewPtrSyncGroupRequest()
 			sync.SetVersion(3)
 			sync.Group, sync.MemberID, sync.Generation = group, resp.MemberID, again.Generation
-			second.send(sync) // waits for the leader's
-			second.conn.Close()
-			w.conn.Close()
+			second.Send(sync) // waits for the leader's
+			second.Conn.Close()
+			w.Conn.Close()
 		}},
 		{"with an assignment", func(group string) {
-			w := dial(t, b)
+			w := fixture.Dial(t, b)
 			member, generation := joined(w, group)
 			sync := kmsg.NewPtrSyncGroupRequest()
 			sync.SetVersion(3)
 			sync.Group, sync.MemberID, sync.Generation = group, member, generation
-			if resp := w.call(sync).(*kmsg.SyncGroupResponse); resp.ErrorCode != 0 {
+			if resp := w.Call(sync).(*kmsg.SyncGroupResponse); resp.ErrorCode != 0 {
 				t.Error(protocol.ErrorCode(resp.ErrorCode))
 			}
-			w.conn.Close()
+			w.Conn.Close()
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -344,7 +345,7 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 				tt.vanish(group + string(rune('a'+i)))
 			}
 			before.check(t)
-			bystander.conn.SetDeadline(time.Now().Add(time.Minute))
+			bystander.Conn.SetDeadline(time.Now().Add(time.Minute))
 			tt.vanish(group)
 			joined(bystander, group) // once the sessions of the vanished are over
 		})

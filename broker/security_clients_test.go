@@ -13,14 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // valueOf returns a value that names its topic. It has a size for which buffers are reused.
@@ -34,9 +35,9 @@ func valueOf(topic string, n int) []byte {
 func TestRecordsStayInTheirTopic(t *testing.T) {
 	b := brokertest.Start(t, "auto.create.topics.enable=false")
 	topics := []string{"red", "green", "blue"}
-	setup := saslClient(t, b, nil)
+	setup := fixture.SASLClient(t, b, nil)
 	for _, topic := range topics {
-		if err := creates(t, setup, topic); err != nil {
+		if err := fixture.TryCreateTopic(t, setup, topic); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -45,7 +46,7 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 		wg.Go(func() {
 			random := rand.New(rand.NewPCG(1, uint64(n)))
 			for range 15 {
-				w := dial(t, b)
+				w := fixture.Dial(t, b)
 				for range 1 + random.IntN(8) {
 					topic := topics[random.IntN(len(topics))]
 					batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Value: valueOf(topic, random.IntN(40_000))})
@@ -57,25 +58,25 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 					req.SetVersion(8)
 					req.Acks, req.TimeoutMillis = int16(random.IntN(3)-1), 10_000
 					req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-					frame := w.frame(req)
+					frame := w.Frame(req)
 					half := random.IntN(4) == 0
 					if half {
 						frame = frame[:random.IntN(len(frame))]
 					}
-					if _, err := w.conn.Write(frame); err != nil || half {
+					if _, err := w.Conn.Write(frame); err != nil || half {
 						break
 					}
 				}
 				if random.IntN(2) == 0 { // reads what there is; the others close with responses unread
-					w.conn.(*net.TCPConn).CloseWrite()
-					io.Copy(io.Discard, w.conn)
+					w.Conn.(*net.TCPConn).CloseWrite()
+					io.Copy(io.Discard, w.Conn)
 				}
-				w.conn.Close()
+				w.Conn.Close()
 			}
 		})
 	}
 	for n := range 2 { // that give up
-		c := saslClient(t, b, nil, kgo.MaxBufferedRecords(50), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequestRetries(2))
+		c := fixture.SASLClient(t, b, nil, kgo.MaxBufferedRecords(50), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequestRetries(2))
 		wg.Go(func() {
 			random := rand.New(rand.NewPCG(2, uint64(n)))
 			for range 200 {
@@ -92,7 +93,7 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	reader := saslClient(t, b, nil, kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	reader := fixture.SASLClient(t, b, nil, kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	seen, ends := 0, 0
@@ -118,17 +119,17 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 
 // A response to a principal without permissions has no names that the request did not have.
 func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
-	b, alice := brokerWithACLs(t)
+	b, alice := fixture.StartWithACLs(t)
 	adm := kadm.NewClient(alice)
 	acls := kadm.NewACLs().Allow("User:hidden-user").AllowHosts("10.9.8.7").Topics("hidden-topic").Groups(
 		"hidden-group").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
 	if _, err := adm.CreateACLs(t.Context(), acls); err != nil {
 		t.Fatal(err)
 	}
-	if err := creates(t, alice, "hidden-topic"); err != nil {
+	if err := fixture.TryCreateTopic(t, alice, "hidden-topic"); err != nil {
 		t.Fatal(err)
 	}
-	setSCRAM(t, alice, "hidden-user", "x")
+	fixture.SetSCRAM(t, alice, "hidden-user", "x")
 	if err := adm.CommitAllOffsets(t.Context(), "hidden-group", kadm.OffsetsFromRecords(kgo.Record{Topic: "hidden-topic", Offset: 1})); err != nil {
 		t.Fatal(err)
 	}
@@ -139,11 +140,11 @@ func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 	}
 	// reveals reports whether the response to a user has the hidden name. An empty request asks for everything.
 	reveals := func(user, password string, req kmsg.Request) bool {
-		w := dial(t, b)
-		defer w.conn.Close()
-		w.authenticate(user, password)
-		w.send(req)
-		_, body, _ := w.receive()
+		w := fixture.Dial(t, b)
+		defer w.Conn.Close()
+		w.Authenticate(user, password)
+		w.Send(req)
+		_, body, _ := w.Receive()
 		return strings.Contains(string(body), "hidden") || strings.Contains(string(body), "10.9.8.7")
 	}
 	all := func(key, version int16) kmsg.Request {
@@ -165,12 +166,12 @@ func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 		return req
 	}
 	toAlice := 0
-	for _, k := range dial(t, b).call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, k := range fixture.Dial(t, b).Call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		if k.ApiKey == protocol.KeySASLHandshake || k.ApiKey == protocol.KeySASLAuthenticate {
 			continue
 		}
 		for version := k.MinVersion; version <= k.MaxVersion; version++ {
-			for _, req := range []kmsg.Request{sweepRequest(k.ApiKey, version, "t"), all(k.ApiKey, version)} { // bob may read and write t
+			for _, req := range []kmsg.Request{sweep.Request(k.ApiKey, version, "t"), all(k.ApiKey, version)} { // bob may read and write t
 				if reveals("bob", "other", req) {
 					t.Errorf("%s v%d reveals the secret", protocol.APIName(k.ApiKey), version)
 				}
@@ -187,14 +188,14 @@ func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 
 // A request for several topics is authorized for each of them, whatever their order.
 func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
-	b, alice := brokerWithACLs(t)
+	b, alice := fixture.StartWithACLs(t)
 	for _, name := range []string{"u", "v"} {
-		if err := creates(t, alice, name); err != nil {
+		if err := fixture.TryCreateTopic(t, alice, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	bob := dial(t, b)
-	bob.authenticate("bob", "other")
+	bob := fixture.Dial(t, b)
+	bob.Authenticate("bob", "other")
 	wantCodes := map[string]protocol.ErrorCode{"t": 0, "u": protocol.ErrTopicAuthorizationFailed, "v": protocol.ErrTopicAuthorizationFailed}
 	orders := [][]string{{"t", "u", "v"}, {"u", "t", "v"}, {"v", "u", "t"}}
 	for _, names := range orders {
@@ -217,7 +218,7 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 		meta.SetVersion(8)
 		for _, name := range names {
 			pp := kmsg.NewProduceRequestTopicPartition()
-			pp.Records = oneRecord(t, "k", "v")
+			pp.Records = fixture.OneRecord(t, "k", "v")
 			produce.Topics = append(produce.Topics, kmsg.ProduceRequestTopic{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{pp}})
 			fp := kmsg.NewFetchRequestTopicPartition()
 			fp.PartitionMaxBytes = 1 << 20
@@ -230,26 +231,26 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 			meta.Topics = append(meta.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(name)})
 		}
 		returned := map[string]int{}
-		for _, out := range bob.call(produce).(*kmsg.ProduceResponse).Topics {
+		for _, out := range bob.Call(produce).(*kmsg.ProduceResponse).Topics {
 			check("Produce", out.Topic, out.Partitions[0].ErrorCode)
 			returned["Produce"]++
 		}
-		for _, out := range bob.call(fetch).(*kmsg.FetchResponse).Topics {
+		for _, out := range bob.Call(fetch).(*kmsg.FetchResponse).Topics {
 			check("Fetch", out.Topic, out.Partitions[0].ErrorCode)
 			if out.Topic != "t" && len(out.Partitions[0].RecordBatches) > 0 {
 				t.Errorf("Fetch of %v: records of %s", names, out.Topic)
 			}
 			returned["Fetch"]++
 		}
-		for _, out := range bob.call(offsets).(*kmsg.ListOffsetsResponse).Topics {
+		for _, out := range bob.Call(offsets).(*kmsg.ListOffsetsResponse).Topics {
 			check("ListOffsets", out.Topic, out.Partitions[0].ErrorCode)
 			returned["ListOffsets"]++
 		}
-		for _, out := range bob.call(epochs).(*kmsg.OffsetForLeaderEpochResponse).Topics {
+		for _, out := range bob.Call(epochs).(*kmsg.OffsetForLeaderEpochResponse).Topics {
 			check("OffsetForLeaderEpoch", out.Topic, out.Partitions[0].ErrorCode)
 			returned["OffsetForLeaderEpoch"]++
 		}
-		for _, out := range bob.call(meta).(*kmsg.MetadataResponse).Topics {
+		for _, out := range bob.Call(meta).(*kmsg.MetadataResponse).Topics {
 			check("Metadata", *out.Topic, out.ErrorCode)
 			returned["Metadata"]++
 		}
@@ -274,27 +275,28 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 // header that a proxy would send.
 func TestListenerIgnoresProxyHeaders(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
-	b := brokertest.Start(t, authorizerOption, "super.users=User:alice", "barnabas.address.principals=10.0.0.0/8=User:alice", "barnabas.audit.log.file="+audit)
-	create := func(w *wire) []byte {
+	b := brokertest.Start(t, fixture.AuthorizerOption,
+		"super.users=User:alice", "barnabas.address.principals=10.0.0.0/8=User:alice", "barnabas.audit.log.file="+audit)
+	create := func(w *fixture.Wire) []byte {
 		req := kmsg.NewPtrCreateTopicsRequest()
 		topic := kmsg.NewCreateTopicsRequestTopic()
 		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "by-nobody", 1, 1
 		req.Topics = append(req.Topics, topic)
-		return w.frame(req)
+		return w.Frame(req)
 	}
 	for name, prefix := range map[string][]byte{
 		"PROXY": []byte("PROXY TCP4 10.0.0.1 10.0.0.2 12345 9092\r\n"),
 		"HTTP":  []byte("POST / HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 10.0.0.1\r\n\r\n"),
 		"text":  []byte("help\n"),
 	} {
-		w := dial(t, b)
-		w.conn.Write(append(prefix, create(w)...))
-		w.conn.(*net.TCPConn).CloseWrite()
-		if response, err := io.ReadAll(w.conn); len(response) > 0 {
+		w := fixture.Dial(t, b)
+		w.Conn.Write(append(prefix, create(w)...))
+		w.Conn.(*net.TCPConn).CloseWrite()
+		if response, err := io.ReadAll(w.Conn); len(response) > 0 {
 			t.Errorf("%s: %q, %v", name, response, err)
 		}
 	}
-	if inspect.Broker(b).Store().Image().Topic("by-nobody") != nil {
+	if inspect.Store(b).Image().Topic("by-nobody") != nil {
 		t.Error("a topic was made")
 	}
 }
@@ -302,8 +304,8 @@ func TestListenerIgnoresProxyHeaders(t *testing.T) {
 // The start fails if a listener has TLS but no usable keys, and if settings have bad values or unknown listener names. A
 // misspelt key gets a warning that names the right one.
 func TestIncompleteTLSStopsTheStart(t *testing.T) {
-	f := newTLSFiles(t)
-	good := sslOptions(f, "required")
+	f := fixture.NewTLSFiles(t)
+	good := fixture.SSLOptions(f, "required")
 	for _, wrong := range [][]string{
 		{"listeners=SSL://127.0.0.1:0", "security.inter.broker.protocol=SSL"}, // no key store
 		{"listeners=SASL_SSL://127.0.0.1:0", "security.inter.broker.protocol=SASL_SSL",
@@ -318,11 +320,11 @@ func TestIncompleteTLSStopsTheStart(t *testing.T) {
 		append(append([]string{}, good...), "ssl.truststore.location=/nowhere/ca.pem"),
 		append(append([]string{}, good...), "security.profile=strong"),
 	} {
-		if err := startError(t, wrong); err == nil {
+		if err := fixture.StartError(t, wrong); err == nil {
 			t.Errorf("%q: the broker started", wrong[len(wrong)-1])
 		}
 	}
-	if err := startError(t, good); err != nil {
+	if err := fixture.StartError(t, good); err != nil {
 		t.Fatal(err)
 	}
 	for misspelt, meant := range map[string]string{"ssl.client.auht=required": "ssl.client.auth",
@@ -343,11 +345,11 @@ func TestIncompleteTLSStopsTheStart(t *testing.T) {
 
 // Another principal can neither continue a fetch session nor end it.
 func TestFetchSessionBelongsToItsPrincipal(t *testing.T) {
-	b, _ := brokerWithACLs(t)
-	alice, bob := dial(t, b), dial(t, b)
-	alice.authenticate("alice", "secret")
-	bob.authenticate("bob", "other")
-	fetch := func(w *wire, session, epoch int32, topics ...string) *kmsg.FetchResponse {
+	b, _ := fixture.StartWithACLs(t)
+	alice, bob := fixture.Dial(t, b), fixture.Dial(t, b)
+	alice.Authenticate("alice", "secret")
+	bob.Authenticate("bob", "other")
+	fetch := func(w *fixture.Wire, session, epoch int32, topics ...string) *kmsg.FetchResponse {
 		req := kmsg.NewPtrFetchRequest()
 		req.SetVersion(11)
 		req.ReplicaID, req.MaxBytes, req.SessionID, req.SessionEpoch = -1, 1<<20, session, epoch
@@ -356,7 +358,7 @@ func TestFetchSessionBelongsToItsPrincipal(t *testing.T) {
 			p.PartitionMaxBytes = 1 << 20
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{p}})
 		}
-		return w.call(req).(*kmsg.FetchResponse)
+		return w.Call(req).(*kmsg.FetchResponse)
 	}
 	session := fetch(alice, 0, 0, "t").SessionID
 	if session == 0 {
@@ -375,9 +377,9 @@ func TestFetchSessionBelongsToItsPrincipal(t *testing.T) {
 }
 
 func TestFetchAllocatesOnlyItsResponse(t *testing.T) {
-	b, _ := brokerWithACLs(t)
-	w := dial(t, b)
-	w.authenticate("alice", "secret")
+	b, _ := fixture.StartWithACLs(t)
+	w := fixture.Dial(t, b)
+	w.Authenticate("alice", "secret")
 	for _, size := range []int32{-1, 0, 1, 1 << 20, 100 << 20} {
 		req := kmsg.NewPtrFetchRequest()
 		req.SetVersion(11)
@@ -385,8 +387,8 @@ func TestFetchAllocatesOnlyItsResponse(t *testing.T) {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.PartitionMaxBytes = size
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		w.send(req)
-		_, body, err := w.receive()
+		w.Send(req)
+		_, body, err := w.Receive()
 		if err != nil || len(body) > 1<<10 {
 			t.Errorf("a fetch of %d bytes: %d bytes, %v", size, len(body), err)
 		}
@@ -396,14 +398,14 @@ func TestFetchAllocatesOnlyItsResponse(t *testing.T) {
 // Whatever names a client sends, each entry of the log is one line, and the audit log names only principals that exist.
 func TestClientNamesAreEscapedInLog(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
-	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", authorizerOption, "barnabas.audit.log.file="+audit)
+	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", fixture.AuthorizerOption, "barnabas.audit.log.file="+audit)
 	names := []string{"${name} %s {}", "two\nlines", "two\r\nlines", "\x1b[31mred", "\u2028", `a "quoted" word`}
 	for _, name := range names {
 		for _, key := range []int16{protocol.KeyMetadata, protocol.KeyFetch, protocol.KeyProduce,
 			protocol.KeyCreateTopics, protocol.KeyFindCoordinator, protocol.KeyJoinGroup,
 			protocol.KeyOffsetFetch, protocol.KeyInitProducerID, protocol.KeyDescribeConfigs, protocol.KeyIncrementalAlterConfigs, protocol.KeyCreateACLs} {
-			w := dialAddress(t, b.address)
-			req := sweepRequest(key, 1, name)
+			w := fixture.DialAddress(t, b.address)
+			req := sweep.Request(key, 1, name)
 			if key == protocol.KeyIncrementalAlterConfigs {
 				req.SetVersion(0)
 			}
@@ -413,19 +415,19 @@ func TestClientNamesAreEscapedInLog(t *testing.T) {
 			h := protocol.AppendRequestHeader(make([]byte, 4), &protocol.RequestHeader{Key: key, Version: req.GetVersion(), CorrelationID: 1, ClientID: []byte(name)})
 			frame := req.AppendTo(h)
 			binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-			w.conn.Write(frame)
-			w.receive()
-			w.conn.Write([]byte("\x00\x00\x00\x10" + name + "                ")) // and bytes that are none
-			w.conn.(*net.TCPConn).CloseWrite()
-			io.Copy(io.Discard, w.conn)
-			w.conn.Close()
+			w.Conn.Write(frame)
+			w.Receive()
+			w.Conn.Write([]byte("\x00\x00\x00\x10" + name + "                ")) // and bytes that are none
+			w.Conn.(*net.TCPConn).CloseWrite()
+			io.Copy(io.Discard, w.Conn)
+			w.Conn.Close()
 		}
 		versions := kmsg.NewPtrApiVersionsRequest()
 		versions.SetVersion(3)
 		versions.ClientSoftwareName, versions.ClientSoftwareVersion = name, name
-		w := dialAddress(t, b.address)
-		w.send(versions)
-		w.receive()
+		w := fixture.DialAddress(t, b.address)
+		w.Send(versions)
+		w.Receive()
 	}
 	if err := b.Close(context.Background()); err != nil {
 		t.Fatal(err)
@@ -446,7 +448,7 @@ func TestClientNamesAreEscapedInLog(t *testing.T) {
 	if denials < len(names) {
 		t.Errorf("only %d denials are in the log", denials)
 	}
-	for _, e := range events(t, audit) {
+	for _, e := range fixture.AuditEvents(t, audit) {
 		if e.Principal != "User:ANONYMOUS" && e.Principal != "" {
 			t.Errorf("%+v", e)
 		}

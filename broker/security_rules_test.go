@@ -10,38 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// brokerWithACLs starts a broker with a topic t that has one record. alice may do everything; bob may read and write t.
-func brokerWithACLs(t *testing.T, more ...string) (b *brokertest.Broker, alice *kgo.Client) {
-	t.Helper()
-	b = brokertest.Start(t, saslOptions("SASL_PLAINTEXT", more...)...)
-	alice = saslClient(t, b, plain.Auth{User: "alice", Pass: "secret"}.AsMechanism(), kgo.RequestRetries(3))
-	if err := creates(t, alice, "t"); err != nil {
-		t.Fatal(err)
-	}
-	if err := alice.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("one")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	acls := kadm.NewACLs().Allow("User:bob").AllowHosts("*").Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpWrite)
-	results, err := kadm.NewClient(alice).CreateACLs(t.Context(), acls)
-	for _, r := range results {
-		err = errors.Join(err, r.Err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b, alice
-}
 
 func endOffset(t *testing.T, c *kgo.Client) int64 {
 	t.Helper()
@@ -55,9 +32,9 @@ func endOffset(t *testing.T, c *kgo.Client) int64 {
 
 // A fetch with a replica id moves the high watermark, so it needs ClusterAction.
 func TestFetchAsReplicaNeedsClusterAction(t *testing.T) {
-	b, alice := brokerWithACLs(t)
-	bob := dial(t, b)
-	bob.authenticate("bob", "other")
+	b, alice := fixture.StartWithACLs(t)
+	bob := fixture.Dial(t, b)
+	bob.Authenticate("bob", "other")
 	for _, replica := range []int32{-1, 1, 2} {
 		for _, version := range []int16{11, 12} {
 			req := kmsg.NewPtrFetchRequest()
@@ -66,7 +43,7 @@ func TestFetchAsReplicaNeedsClusterAction(t *testing.T) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.FetchOffset, p.PartitionMaxBytes = 1, 1<<20
 			req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-			resp := bob.call(req).(*kmsg.FetchResponse)
+			resp := bob.Call(req).(*kmsg.FetchResponse)
 			code := protocol.ErrorCode(resp.ErrorCode)
 			if code == 0 {
 				code = protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode)
@@ -82,9 +59,9 @@ func TestFetchAsReplicaNeedsClusterAction(t *testing.T) {
 }
 
 func TestTransactionalProduceNeedsTransactionalIDWrite(t *testing.T) {
-	b, alice := brokerWithACLs(t)
-	bob := dial(t, b)
-	bob.authenticate("bob", "other")
+	b, alice := fixture.StartWithACLs(t)
+	bob := fixture.Dial(t, b)
+	bob.Authenticate("bob", "other")
 	for name, id := range map[string]*string{"no id": nil, "an id without permissions": kmsg.StringPtr("other"), "an empty id": kmsg.StringPtr("")} {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Transactional: true, Producer: &protocol.Producer{ID: 1}}, protocol.Record{Value: []byte("x")})
 		if err != nil {
@@ -94,7 +71,7 @@ func TestTransactionalProduceNeedsTransactionalIDWrite(t *testing.T) {
 		req.SetVersion(9)
 		req.TransactionID, req.Acks, req.TimeoutMillis = id, -1, 5000
 		req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-		resp := bob.call(req).(*kmsg.ProduceResponse)
+		resp := bob.Call(req).(*kmsg.ProduceResponse)
 		if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrTransactionalIDAuthorizationFailed {
 			t.Errorf("%s: %v", name, code)
 		}
@@ -105,7 +82,7 @@ func TestTransactionalProduceNeedsTransactionalIDWrite(t *testing.T) {
 }
 
 func TestDescribeConfigsHidesSecrets(t *testing.T) {
-	_, alice := brokerWithACLs(t, "delegation.token.secret.key=token-secret", "ssl.key.password=key-secret")
+	_, alice := fixture.StartWithACLs(t, "delegation.token.secret.key=token-secret", "ssl.key.password=key-secret")
 	adm := kadm.NewClient(alice)
 	brokers, err := adm.ListBrokers(t.Context())
 	if err != nil {
@@ -136,7 +113,7 @@ func TestDescribeConfigsHidesSecrets(t *testing.T) {
 // An unauthenticated client cannot make the broker wait for, or allocate, more than a login needs. A slightly larger frame
 // closes the connection at once.
 func TestUnauthenticatedFrameSizeIsLimited(t *testing.T) {
-	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
+	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT")...)
 	c, err := net.Dial("tcp", b.Address())
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +130,7 @@ func TestUnauthenticatedFrameSizeIsLimited(t *testing.T) {
 // AlterConfigs see TestPasswordsChangeWithoutARestart.
 func TestUnknownLoginModuleIsRejected(t *testing.T) {
 	const key = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
-	if startError(t, saslOptions("SASL_PLAINTEXT", key+`=org.example.OtherLoginModule required user_alice="secret";`)) == nil {
+	if fixture.StartError(t, fixture.SASLOptions("SASL_PLAINTEXT", key+`=org.example.OtherLoginModule required user_alice="secret";`)) == nil {
 		t.Error("the broker started")
 	}
 }
@@ -161,7 +138,7 @@ func TestUnknownLoginModuleIsRejected(t *testing.T) {
 // The configuration file may refer to variables. In settings from clients, such references are plain text.
 func TestConfigVariablesOfClientsAreNotExpanded(t *testing.T) {
 	t.Setenv("BARNABAS_TEST_SECRET", "do-not-show")
-	_, alice := brokerWithACLs(t, "config.providers=env", "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider")
+	_, alice := fixture.StartWithACLs(t, "config.providers=env", "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider")
 	adm := kadm.NewClient(alice)
 	value := "${env:BARNABAS_TEST_SECRET}"
 	for _, key := range []string{"compression.type", "follower.replication.throttled.replicas"} {
@@ -186,7 +163,7 @@ func TestConfigVariablesOfClientsAreNotExpanded(t *testing.T) {
 
 // A search for a timestamp before or after all records takes no longer than any other.
 func TestOffsetsOfTimestampsOutsideTheLog(t *testing.T) {
-	_, alice := brokerWithACLs(t)
+	_, alice := fixture.StartWithACLs(t)
 	for at, want := range map[int64]int64{0: 0, time.Now().AddDate(1, 0, 0).UnixMilli(): -1} {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.SetVersion(5)
@@ -203,8 +180,8 @@ func TestOffsetsOfTimestampsOutsideTheLog(t *testing.T) {
 // The table that dispatches the APIs also lists the permissions that each one needs. The sweep (see denials) calls every
 // advertised API as a principal without ACLs.
 func TestEveryAPIIsInTheAuthorizationSweep(t *testing.T) {
-	w := dial(t, brokertest.Start(t))
-	for _, k := range w.call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	w := fixture.Dial(t, brokertest.Start(t))
+	for _, k := range w.Call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		if _, ok := denials[k.ApiKey]; !ok {
 			t.Errorf("%s is served and not in the sweep of principals without ACLs", protocol.APIName(k.ApiKey))
 		}
@@ -225,27 +202,27 @@ func TestAdminListenerIsLoopbackByDefault(t *testing.T) {
 
 // Describe on a group is not enough to see its members if the group reads a topic that the client may not describe.
 func TestConsumerGroupDescribeHidesTopics(t *testing.T) {
-	b, alice := brokerWithACLs(t)
-	if err := creates(t, alice, "hidden"); err != nil {
+	b, alice := fixture.StartWithACLs(t)
+	if err := fixture.TryCreateTopic(t, alice, "hidden"); err != nil {
 		t.Fatal(err)
 	}
 	acls := kadm.NewACLs().Allow("User:bob").AllowHosts("*").Groups("open", "closed").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe)
 	if _, err := kadm.NewClient(alice).CreateACLs(t.Context(), acls); err != nil {
 		t.Fatal(err)
 	}
-	member, bob := dial(t, b), dial(t, b)
-	member.authenticate("alice", "secret")
-	bob.authenticate("bob", "other")
+	member, bob := fixture.Dial(t, b), fixture.Dial(t, b)
+	member.Authenticate("alice", "secret")
+	bob.Authenticate("bob", "other")
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
 	find.CoordinatorKey = "open"
-	member.call(find)
+	member.Call(find)
 	for group, topics := range map[string][]string{"open": {"t"}, "closed": {"t", "hidden"}} {
 		join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		join.SetVersion(1)
 		join.Group, join.MemberID, join.RebalanceTimeoutMillis = group, "m", 60_000
 		join.SubscribedTopicNames, join.Topics = topics, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		testkit.Eventually(t, "the coordinator to load", func() bool {
-			code := protocol.ErrorCode(member.call(join).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
+			code := protocol.ErrorCode(member.Call(join).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
 			if code == protocol.None {
 				return true
 			}
@@ -258,7 +235,7 @@ func TestConsumerGroupDescribeHidesTopics(t *testing.T) {
 	describe := kmsg.NewPtrConsumerGroupDescribeRequest()
 	describe.SetVersion(1)
 	describe.Groups = []string{"open", "closed"}
-	groups := bob.call(describe).(*kmsg.ConsumerGroupDescribeResponse).Groups
+	groups := bob.Call(describe).(*kmsg.ConsumerGroupDescribeResponse).Groups
 	if open := groups[0]; open.ErrorCode != 0 || len(open.Members) != 1 || len(open.Members[0].TargetAssignment.TopicPartitions) != 1 {
 		t.Errorf("a group of topics that bob may describe: %+v", open)
 	}
@@ -269,19 +246,19 @@ func TestConsumerGroupDescribeHidesTopics(t *testing.T) {
 
 // The same holds for the topics of a streams group, also for those in the topology description that a member has sent.
 func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
-	b, _ := brokerWithACLs(t, "group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin")
-	member, bob := dial(t, b), dial(t, b)
-	member.authenticate("alice", "secret")
-	bob.authenticate("bob", "other")
+	b, _ := fixture.StartWithACLs(t, "group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin")
+	member, bob := fixture.Dial(t, b), fixture.Dial(t, b)
+	member.Authenticate("alice", "secret")
+	bob.Authenticate("bob", "other")
 	acls := kmsg.NewPtrCreateACLsRequest()
 	acls.SetVersion(3)
 	acls.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeGroup,
 		ResourceName: "app", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 		Principal: "User:bob", Host: "*", Operation: kmsg.ACLOperationDescribe, PermissionType: kmsg.ACLPermissionTypeAllow}}
-	member.call(acls)
+	member.Call(acls)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
 	find.CoordinatorKey = "app"
-	member.call(find)
+	member.Call(find)
 	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	join.Group, join.MemberID, join.RebalanceTimeoutMillis, join.ProcessID = "app", "m", 60_000, new(string)
 	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",
@@ -289,7 +266,7 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks, join.ClientTags = []kmsg.TaskIDs{},
 		[]kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.StreamsGroupHeartbeatRequestClientTag{}
 	testkit.Eventually(t, "the coordinator to load", func() bool {
-		code := protocol.ErrorCode(member.call(join).(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode)
+		code := protocol.ErrorCode(member.Call(join).(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode)
 		if code == protocol.None {
 			return true
 		}
@@ -302,16 +279,16 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	update.Group, update.MemberID = "app", "m"
 	update.TopologyDescription.Subtopologies = []kmsg.TopologyDescriptionSubtopology{{SubtopologyID: "0",
 		Nodes: []kmsg.TopologyDescriptionNode{{Name: "source", NodeType: 1, SourceTopics: []string{"hidden"}}}}}
-	if resp := member.call(update).(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse); resp.ErrorCode != 0 {
+	if resp := member.Call(update).(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse); resp.ErrorCode != 0 {
 		t.Fatalf("describe the topology: %+v", resp)
 	}
 	describe := kmsg.NewPtrStreamsGroupDescribeRequest()
 	describe.SetVersion(1)
 	describe.Groups, describe.IncludeTopologyDescription = []string{"app"}, true
-	if seen := member.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]; seen.TopologyDescription == nil || len(seen.Members) != 1 {
+	if seen := member.Call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]; seen.TopologyDescription == nil || len(seen.Members) != 1 {
 		t.Fatalf("for a user that may see everything: %+v", seen)
 	}
-	denied := bob.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
+	denied := bob.Call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
 	if protocol.ErrorCode(denied.ErrorCode) != protocol.ErrTopicAuthorizationFailed ||
 		denied.Topology != nil || len(denied.Members) != 0 || denied.TopologyDescription != nil {
 		t.Errorf("for a user that may not see the topic: %+v", denied)

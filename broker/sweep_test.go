@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
@@ -17,8 +18,6 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-const authorizerOption = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
 // denials has, for each API, the response to a principal without ACLs (apis.md §6). It is an error code that some part of
 // the response must have, and no part may have another one. It is None if the response silently leaves out names, or if the
@@ -130,14 +129,14 @@ const (
 )
 
 func TestAPrincipalWithoutACLsIsDeniedByEveryAPIInEveryVersion(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	store := inspect.Broker(b).Store()
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
 	versions := kmsg.NewPtrApiVersionsRequest()
-	for _, api := range dial(t, b).call(versions).(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, api := range fixture.Dial(t, b).Call(versions).(*kmsg.ApiVersionsResponse).ApiKeys {
 		want, known := denials[api.ApiKey]
 		if !known {
 			t.Errorf("%s: the sweep does not know what a principal without ACLs gets", protocol.APIName(api.ApiKey))
@@ -148,8 +147,8 @@ func TestAPrincipalWithoutACLsIsDeniedByEveryAPIInEveryVersion(t *testing.T) {
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
 			t.Run(fmt.Sprintf("%s/v%d", protocol.APIName(api.ApiKey), version), func(t *testing.T) {
 				before := store.Image().Version()
-				hidden := sweepCall(t, b, sweepRequest(api.ApiKey, version, hiddenName))
-				missing := sweepCall(t, b, sweepRequest(api.ApiKey, version, missingName))
+				hidden := sweepCall(t, b, sweep.Request(api.ApiKey, version, hiddenName))
+				missing := sweepCall(t, b, sweep.Request(api.ApiKey, version, missingName))
 				checkRejection(t, hidden, want(version))
 				if after := store.Image().Version(); after != before {
 					t.Errorf("the metadata went from version %d to %d", before, after)
@@ -165,25 +164,21 @@ func TestAPrincipalWithoutACLsIsDeniedByEveryAPIInEveryVersion(t *testing.T) {
 
 // A Produce request with acks=0 has no response, so the broker denies it by closing the connection.
 func TestAProduceWithoutAcksThatIsNotAllowedClosesItsConnection(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	w := dial(t, b)
-	req := sweepRequest(protocol.KeyProduce, 9, missingName).(*kmsg.ProduceRequest)
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	w := fixture.Dial(t, b)
+	req := sweep.Request(protocol.KeyProduce, 9, missingName).(*kmsg.ProduceRequest)
 	req.Acks = 0
-	w.send(req)
-	if _, _, err := w.receive(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+	w.Send(req)
+	if _, _, err := w.Receive(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatalf("got %v, want the end of the connection", err)
 	}
 }
 
 func sweepCall(t *testing.T, b *brokertest.Broker, req kmsg.Request) kmsg.Response {
 	t.Helper()
-	w := dial(t, b)
-	defer w.conn.Close()
-	return w.call(req)
-}
-
-func sweepRequest(key, version int16, name string) kmsg.Request {
-	return sweep.Request(key, version, name)
+	w := fixture.Dial(t, b)
+	defer w.Conn.Close()
+	return w.Call(req)
 }
 
 // checkRejection checks that some part of a response has the error code want, and that all other parts have that code or
@@ -229,8 +224,8 @@ func errorCodes(v reflect.Value, seen map[protocol.ErrorCode]int) {
 // A principal with an ACL for everything on every resource is never denied. So the table lists all permissions that the
 // handlers ask for.
 func TestAPrincipalWithAllACLsIsDeniedByNoAPI(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption)
-	store := inspect.Broker(b).Store()
+	b := brokertest.Start(t, fixture.AuthorizerOption)
+	store := inspect.Store(b)
 	var acls []metadata.ACL
 	for kind, name := range map[acl.ResourceType]string{2: "*", 3: "*", 4: "kafka-cluster", 5: "*"} {
 		acls = append(acls, metadata.ACL{ResourceType: kind, ResourceName: name, PatternType: 3, Principal: "User:ANONYMOUS", Host: "*", Operation: 2, Permission: 3})
@@ -238,14 +233,14 @@ func TestAPrincipalWithAllACLsIsDeniedByNoAPI(t *testing.T) {
 	if errs, err := store.CreateACLs(t.Context(), acls); err != nil || errs[0] != nil {
 		t.Fatal(err, errs)
 	}
-	createTopic(t, b, hiddenName)
-	for _, api := range dial(t, b).call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	fixture.CreateTopic(t, b, hiddenName)
+	for _, api := range fixture.Dial(t, b).Call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		if denials[api.ApiKey] == nil || api.ApiKey == protocol.KeyDeleteACLs {
 			continue // the ACLs themselves stay
 		}
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
 			seen := map[protocol.ErrorCode]int{}
-			resp := sweepCall(t, b, sweepRequest(api.ApiKey, version, hiddenName))
+			resp := sweepCall(t, b, sweep.Request(api.ApiKey, version, hiddenName))
 			errorCodes(reflect.ValueOf(resp).Elem(), seen)
 			for _, code := range []protocol.ErrorCode{protocol.ErrTopicAuthorizationFailed, protocol.ErrGroupAuthorizationFailed,
 				protocol.ErrClusterAuthorizationFailed, protocol.ErrTransactionalIDAuthorizationFailed} {

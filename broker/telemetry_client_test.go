@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,7 +17,7 @@ import (
 )
 
 // setClientMetrics makes or changes a CLIENT_METRICS resource.
-func setClientMetrics(t *testing.T, w *wire, name string, settings ...string) {
+func setClientMetrics(t *testing.T, w *fixture.Wire, name string, settings ...string) {
 	t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.SetVersion(1)
@@ -28,7 +29,7 @@ func setClientMetrics(t *testing.T, w *wire, name string, settings ...string) {
 		res.Configs = append(res.Configs, c)
 	}
 	req.Resources = append(req.Resources, res)
-	resp := w.call(req).(*kmsg.IncrementalAlterConfigsResponse)
+	resp := w.Call(req).(*kmsg.IncrementalAlterConfigsResponse)
 	if code := resp.Resources[0].ErrorCode; code != 0 {
 		t.Fatalf("%v: %v", settings, protocol.ErrorCode(code))
 	}
@@ -39,11 +40,11 @@ func TestTelemetryIsAdvertisedOnlyWithAReceiver(t *testing.T) {
 		options []string
 		want    bool
 	}{{nil, false}, {[]string{"barnabas.telemetry.receiver=log"}, true}} {
-		w := dial(t, brokertest.Start(t, tt.options...))
+		w := fixture.Dial(t, brokertest.Start(t, tt.options...))
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.SetVersion(0)
 		got := 0
-		for _, k := range w.call(req).(*kmsg.ApiVersionsResponse).ApiKeys {
+		for _, k := range w.Call(req).(*kmsg.ApiVersionsResponse).ApiKeys {
 			if k.ApiKey == protocol.KeyGetTelemetrySubscriptions || k.ApiKey == protocol.KeyPushTelemetry {
 				got++
 			}
@@ -58,7 +59,7 @@ func TestTelemetryIsAdvertisedOnlyWithAReceiver(t *testing.T) {
 func TestMetricsOfARealClientReachTheReceiver(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "metrics")
 	b := brokertest.Start(t, "barnabas.telemetry.receiver="+path)
-	setClientMetrics(t, dial(t, b), "everything", "metrics", "*", "interval.ms", "100", "match", "client_id=pusher")
+	setClientMetrics(t, fixture.Dial(t, b), "everything", "metrics", "*", "interval.ms", "100", "match", "client_id=pusher")
 
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(), kgo.ClientID("pusher"), kgo.DefaultProduceTopic("t"))
 	if err != nil {

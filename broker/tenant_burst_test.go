@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,7 +26,7 @@ func TestTenantIsStoppedNearItsStoredBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := brokertest.Start(t)
 			checkRejection(t, sweepCall(t, b, creationOf(1, 1, c.setting, "shop.a")), protocol.None)
-			w, began := dial(t, b), time.Now().UnixMilli()
+			w, began := fixture.Dial(t, b), time.Now().UnixMilli()
 			batchAt := func(timestamp int64, producer *protocol.Producer) []byte {
 				record := protocol.Record{Timestamp: timestamp, Value: []byte(strings.Repeat("v", c.valueSize))}
 				batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Producer: producer}, record)
@@ -35,13 +36,13 @@ func TestTenantIsStoppedNearItsStoredBytes(t *testing.T) {
 				return batch
 			}
 			for id := range c.producers {
-				w.produceBatch("shop.a", batchAt(began, &protocol.Producer{ID: int64(id)}))
+				w.ProduceBatch("shop.a", batchAt(began, &protocol.Producer{ID: int64(id)}))
 			}
 			setTenantRules(t, b, "shop. max.stored.bytes=1MB")
 			accepted := 0
 			isAccepted := func() bool {
-				req := produceRequestOf("shop.a", batchAt(began+10*int64(accepted+1), nil))
-				return w.call(req).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode == 0
+				req := fixture.ProduceRequestOf("shop.a", batchAt(began+10*int64(accepted+1), nil))
+				return w.Call(req).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode == 0
 			}
 			for accepted*c.cost <= 2*limit && isAccepted() {
 				accepted++

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
@@ -53,13 +54,6 @@ func growthOf(topic string, count int32, assignments ...kmsg.CreatePartitionsReq
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.TimeoutMillis = 60_000
 	req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count, Assignment: assignments}}
-	return req
-}
-
-func alterationOf(kind kmsg.ConfigResourceType, name string, op kmsg.IncrementalAlterConfigOp, key, value string) *kmsg.IncrementalAlterConfigsRequest {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: name,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: op, Value: &value}}}}
 	return req
 }
 
@@ -106,13 +100,13 @@ func waysAroundRules(t *testing.T) []wayAround {
 		{"max.partitions=4", growthOf("shop.a", 5)},
 		{"max.partitions=4", growthOf("shop.a", 5, twoReplicas, twoReplicas, twoReplicas)},
 		{"max.retention.ms", replacement},
-		{"max.retention.ms", alterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSet, "retention.ms", "-1")},
-		{"max.retention.ms", alterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpDelete, "retention.ms", "")},
-		{"max.retention.ms", alterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSubtract, "cleanup.policy", "delete")},
-		{"locked=max.message.bytes", alterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSet, "max.message.bytes", "5")},
-		{"min.insync.replicas=2", alterationOf(kmsg.ConfigResourceTypeBroker, "", kmsg.IncrementalAlterConfigOpSet, "min.insync.replicas", "1")},
+		{"max.retention.ms", fixture.AlterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSet, "retention.ms", "-1")},
+		{"max.retention.ms", fixture.AlterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpDelete, "retention.ms", "")},
+		{"max.retention.ms", fixture.AlterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSubtract, "cleanup.policy", "delete")},
+		{"locked=max.message.bytes", fixture.AlterationOf(topic, "shop.a", kmsg.IncrementalAlterConfigOpSet, "max.message.bytes", "5")},
+		{"min.insync.replicas=2", fixture.AlterationOf(kmsg.ConfigResourceTypeBroker, "", kmsg.IncrementalAlterConfigOpSet, "min.insync.replicas", "1")},
 		{"min.replicas=2", reassignment},
-		{"max.stored.bytes=0", produceRequestOf("full.a", oneRecord(t, "k", "v"))},
+		{"max.stored.bytes=0", fixture.ProduceRequestOf("full.a", fixture.OneRecord(t, "k", "v"))},
 	}
 }
 
@@ -125,6 +119,7 @@ var cannotBreakRules = map[int16]string{
 }
 
 func TestNoAPIGetsAroundARule(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "min.insync.replicas=2")
 	for _, req := range []kmsg.Request{creationOf(2, 2, "retention.ms=1000", "shop.a"), creationOf(1, 3, "", "full.a")} {
 		checkRejection(t, sweepCall(t, brokers[0], req), protocol.None)
@@ -132,7 +127,7 @@ func TestNoAPIGetsAroundARule(t *testing.T) {
 	setTenantRules(t, brokers[0], sweptRules)
 	store, ways := inspect.Store(brokers[0]), waysAroundRules(t)
 	before := store.Image()
-	for _, api := range dial(t, brokers[0]).call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
+	for _, api := range fixture.Dial(t, brokers[0]).Call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
 		isSwept := false
 		for _, way := range ways {
 			if way.req.Key() == api.ApiKey {
@@ -176,6 +171,7 @@ func sweepWayAround(t *testing.T, brokers []*brokertest.Broker, way wayAround, a
 }
 
 func TestRequestsAtOnceShareOneLimit(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	const writers = 12
 	var names []string
@@ -192,11 +188,11 @@ func TestRequestsAtOnceShareOneLimit(t *testing.T) {
 			creationOf(1, 1, "", fmt.Sprint("p.new", i)),
 			growthOf(fmt.Sprint("p.", i), 2),
 		} {
-			w := dial(t, brokers[i%len(brokers)])
-			frame := w.frame(req)
+			w := fixture.Dial(t, brokers[i%len(brokers)])
+			frame := w.Frame(req)
 			all.Go(func() {
-				_, sent := w.conn.Write(frame)
-				if _, _, err := w.receive(); sent != nil || err != nil {
+				_, sent := w.Conn.Write(frame)
+				if _, _, err := w.Receive(); sent != nil || err != nil {
 					t.Error(sent, err)
 				}
 			})
@@ -223,9 +219,9 @@ func expectMetrics(t *testing.T, b *brokertest.Broker, lines ...string) {
 
 func TestOnlyAlterConfigsOnTheClusterChangesRules(t *testing.T) {
 	b, _ := startWithWideACLs(t)
-	set := alterationOf(kmsg.ConfigResourceTypeBroker, "", kmsg.IncrementalAlterConfigOpSet, tenant.RulesKey, "* max.topics=1")
+	set := fixture.AlterationOf(kmsg.ConfigResourceTypeBroker, "", kmsg.IncrementalAlterConfigOpSet, tenant.RulesKey, "* max.topics=1")
 	checkRejection(t, sweepCall(t, b, set), protocol.ErrClusterAuthorizationFailed)
-	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.AlterConfigs)
+	fixture.AllowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.AlterConfigs)
 	checkRejection(t, sweepCall(t, b, set), protocol.None)
 	set.Resources[0].Configs[0].Value = new("* max.topic=1")
 	checkRejection(t, sweepCall(t, b, set), protocol.ErrInvalidConfig)
@@ -235,11 +231,11 @@ func TestStreamsGroupCannotCreateTopicsPastARule(t *testing.T) {
 	b := brokertest.Start(t, "offsets.topic.num.partitions=1")
 	b.CreateTopics(brokertest.Topic{Name: "source"})
 	setTenantRules(t, b, "* max.topics=1") // the coordinator's own topic does not count
-	w := dial(t, b)
-	w.call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "app"})
+	w := fixture.Dial(t, b)
+	w.Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "app"})
 	var resp *kmsg.StreamsGroupHeartbeatResponse
 	testkit.Eventually(t, "the member to join", func() bool {
-		resp = w.call(joinStreams("app", "source", "changelog")).(*kmsg.StreamsGroupHeartbeatResponse)
+		resp = w.Call(fixture.JoinStreams("app", "source", "changelog")).(*kmsg.StreamsGroupHeartbeatResponse)
 		return resp.ErrorCode == 0
 	})
 	if !strings.Contains(fmt.Sprint(resp.Status), "max.topics=1") || inspect.Store(b).Image().Topic("changelog") != nil {
@@ -248,13 +244,14 @@ func TestStreamsGroupCannotCreateTopicsPastARule(t *testing.T) {
 }
 
 func TestStoredBytesAreCountedOverAllBrokers(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	create := creationOf(-1, -1, "", "shop.1", "shop.2", "other")
 	for i, replicas := range [][]int32{{1, 2}, {2, 3}, {1}} {
 		create.Topics[i].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
 	}
 	checkRejection(t, sweepCall(t, brokers[0], create), protocol.None)
-	batch := oneRecord(t, "k", "v")
+	batch := fixture.OneRecord(t, "k", "v")
 	segment := len(batch) + log.SegmentOverhead
 	setTenantRules(t, brokers[0], fmt.Sprint("shop. min.replicas=3 max.stored.bytes=", 4*segment))
 	measure := func() {
@@ -262,38 +259,38 @@ func TestStoredBytesAreCountedOverAllBrokers(t *testing.T) {
 			inspect.Broker(b).MeasureTenants(t.Context())
 		}
 	}
-	first := dial(t, brokers[0])
-	first.produceBatch("shop.1", batch)
+	first := fixture.Dial(t, brokers[0])
+	first.ProduceBatch("shop.1", batch)
 	measure()
-	dial(t, brokers[1]).produceBatch("shop.2", batch)
+	fixture.Dial(t, brokers[1]).ProduceBatch("shop.2", batch)
 	measure()
 	expectMetrics(t, brokers[2], fmt.Sprint(`barnabas_tenant_stored_bytes{prefix="shop."} `, 4*segment), `barnabas_tenant_violating_topics{prefix="shop."} 2`)
 
 	// Requests that arrive together take another way to the log.
-	req := produceRequestOf("shop.1", batch)
-	if _, err := first.conn.Write(slices.Concat(first.frame(req), first.frame(req), first.frame(req))); err != nil {
+	req := fixture.ProduceRequestOf("shop.1", batch)
+	if _, err := first.Conn.Write(slices.Concat(first.Frame(req), first.Frame(req), first.Frame(req))); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if _, body, err := first.receive(); err != nil || !strings.Contains(string(body), "max.stored.bytes") {
+		if _, body, err := first.Receive(); err != nil || !strings.Contains(string(body), "max.stored.bytes") {
 			t.Errorf("%q, %v", body, err)
 		}
 	}
-	first.produceBatch("other", batch)
+	first.ProduceBatch("other", batch)
 
-	admin := kadm.NewClient(newClient(t, brokers[0]))
+	admin := kadm.NewClient(fixture.NewClient(t, brokers[0]))
 	if _, err := admin.DeleteTopic(t.Context(), "shop.2"); err != nil {
 		t.Fatal(err)
 	}
 	brokertest.AwaitMetadata(t, brokers...)
 	measure()
-	first.produceBatch("shop.1", batch)
+	first.ProduceBatch("shop.1", batch)
 }
 
 func TestFullTenantAcknowledgesABatchThatItHas(t *testing.T) {
 	b := brokertest.Start(t)
 	b.CreateTopics(brokertest.Topic{Name: "shop.a"})
-	w := dial(t, b)
+	w := fixture.Dial(t, b)
 	batchAt := func(sequence int32) []byte {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &protocol.Producer{ID: 7, BaseSequence: sequence}},
 			protocol.Record{Timestamp: time.Now().UnixMilli()})
@@ -302,16 +299,16 @@ func TestFullTenantAcknowledgesABatchThatItHas(t *testing.T) {
 		}
 		return batch
 	}
-	w.produceBatch("shop.a", batchAt(0))
+	w.ProduceBatch("shop.a", batchAt(0))
 	setTenantRules(t, b, "shop. max.stored.bytes=0")
-	w.produceBatch("shop.a", batchAt(0))
-	checkRejection(t, w.call(produceRequestOf("shop.a", batchAt(1))), protocol.ErrPolicyViolation)
-	client := newClient(t, b)
+	w.ProduceBatch("shop.a", batchAt(0))
+	checkRejection(t, w.Call(fixture.ProduceRequestOf("shop.a", batchAt(1))), protocol.ErrPolicyViolation)
+	client := fixture.NewClient(t, b)
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.a"}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a client gets %v", err)
 	}
 	setTenantRules(t, b, "")
-	w.produceBatch("shop.a", batchAt(1))
+	w.ProduceBatch("shop.a", batchAt(1))
 	if r, err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.a"}).First(); err != nil || r.Offset != 2 {
 		t.Errorf("without the limit: offset %d, %v", r.Offset, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -282,31 +283,38 @@ func (s *corruptingConn) Write(b []byte) (int, error) {
 }
 
 func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
-	f := newTLSFiles(t)
+	checkUnauthenticatedClients(t, *firstSeed, *clientsPerListener)
+}
+
+// checkUnauthenticatedClients sends count byte streams to each kind of listener. Their seeds begin at first.
+func checkUnauthenticatedClients(t *testing.T, first, count uint64) {
+	t.Logf("-unauthenticated.seed %d -unauthenticated.count %d", first, count)
+	f := fixture.NewTLSFiles(t)
 	insecure := &tls.Config{InsecureSkipVerify: true}
-	otherCA := newTLSFiles(t).client(t, "alice") // of another authority
+	otherCA := fixture.NewTLSFiles(t).Client(t, "alice") // of another authority
 	otherCA.InsecureSkipVerify = true
 	for name, tt := range map[string]struct {
 		options []string
 		tls     []*tls.Config // what clients may begin with; nil is without
 	}{
-		"SASL_PLAINTEXT":      {options: saslOptions("SASL_PLAINTEXT")},
-		"with sessions":       {options: saslOptions("SASL_PLAINTEXT", "connections.max.reauth.ms=1000", "barnabas.su.enable=true")},
-		"SASL_SSL":            {options: append(saslOptions("SASL_SSL"), f.options()...), tls: []*tls.Config{nil, insecure, insecure, otherCA}},
-		"SASL_SSL or without": {options: append(saslOptions("SASL_SSL", "barnabas.tls.optional.enable=true"), f.options()...), tls: []*tls.Config{nil, insecure}},
-		"SSL":                 {options: sslOptions(f, "required"), tls: []*tls.Config{nil, insecure, otherCA}},
+		"SASL_PLAINTEXT": {options: fixture.SASLOptions("SASL_PLAINTEXT")},
+		"with sessions":  {options: fixture.SASLOptions("SASL_PLAINTEXT", "connections.max.reauth.ms=1000", "barnabas.su.enable=true")},
+		"SASL_SSL":       {options: append(fixture.SASLOptions("SASL_SSL"), f.Options()...), tls: []*tls.Config{nil, insecure, insecure, otherCA}},
+		"SASL_SSL or without": {options: append(fixture.SASLOptions("SASL_SSL", "barnabas.tls.optional.enable=true"), f.Options()...),
+			tls: []*tls.Config{nil, insecure}},
+		"SSL": {options: fixture.SSLOptions(f, "required"), tls: []*tls.Config{nil, insecure, otherCA}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := brokertest.Start(t, tt.options...)
-			inspect.Broker(b).Server().LimitUnauthenticated(100_000, 64<<20)
-			made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+			inspect.Broker(b).Sockets.Testing().LimitUnauthenticated(100_000, 64<<20)
+			made, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 				{Name: hidden, Partitions: 1, ReplicationFactor: 1}, {Name: "t", Partitions: 1, ReplicationFactor: 1}}})
 			if err != nil || made[0].Err != nil {
 				t.Fatal(err, made)
 			}
-			version := inspect.Broker(b).Store().Image().Version()
-			for seed := *firstSeed; seed < *firstSeed+*clientsPerListener; seed++ {
+			version := inspect.Store(b).Image().Version()
+			for seed := first; seed < first+count; seed++ {
 				r := rand.New(rand.NewPCG(seed, 0))
 				s := generateStream(r)
 				conn, err := net.Dial("tcp", b.Address())
@@ -359,13 +367,13 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 							continue
 						}
 					}
-					if inspect.Broker(b).RequestsOf(key) > 0 {
+					if inspect.Broker(b).Sockets.Metrics.APIs[key].Requests() > 0 {
 						t.Fatalf("-unauthenticated.seed %d: %s was served before authentication; sent % x", seed, protocol.APIName(key), s.bytes)
 					}
 				}
 			}
-			if now := inspect.Broker(b).Store().Image().Version(); now != version {
-				t.Fatalf("unauthenticated clients have changed the metadata, from -unauthenticated.seed %d on: version %d, was %d", *firstSeed, now, version)
+			if now := inspect.Store(b).Image().Version(); now != version {
+				t.Fatalf("unauthenticated clients have changed the metadata, from -unauthenticated.seed %d on: version %d, was %d", first, now, version)
 			}
 		})
 	}

@@ -8,9 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -20,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -44,7 +44,7 @@ var withoutLargeResponse = []int16{
 }
 
 func TestUnreadResponsesOfEveryAPIStayWithinTheBudget(t *testing.T) {
-	b := brokertest.Start(t, authorizerOption, "super.users=User:ANONYMOUS;User:admin;User:other admin", "group.initial.rebalance.delay.ms=0",
+	b := brokertest.Start(t, fixture.AuthorizerOption, "super.users=User:ANONYMOUS;User:admin;User:other admin", "group.initial.rebalance.delay.ms=0",
 		"socket.request.max.bytes=1000000", fmt.Sprint("queued.max.request.bytes=", 4*unreadBudget))
 	ofState := storeLargeState(t, b)
 	for _, api := range inspect.Broker(b).ServedAPIs() {
@@ -70,15 +70,15 @@ func TestUnreadResponsesOfEveryAPIStayWithinTheBudget(t *testing.T) {
 func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Request) bool {
 	const connections = 16
 	sockets, size := inspect.Broker(b).Sockets, responseSize(t, b, user, req)
-	frame := new(wire).frame(req)
+	frame := new(fixture.Wire).Frame(req)
 	var ended atomic.Int32 // connections that have a response or are closed
-	var idle []*wire
+	var idle []*fixture.Wire
 	for host := range connections {
 		w := attachFrom(t, b, user, host)
 		idle = append(idle, w)
 		go func() {
-			w.conn.Write(frame)
-			w.conn.Read(make([]byte, 1))
+			w.Conn.Write(frame)
+			w.Conn.Read(make([]byte, 1))
 			ended.Add(1)
 		}()
 	}
@@ -98,7 +98,7 @@ func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Reque
 		t.Errorf("%s: the same principal gets no small response", user)
 	}
 	for _, w := range idle {
-		w.conn.Close()
+		w.Conn.Close()
 	}
 	testkit.Eventually(t, "all response memory to be released", func() bool {
 		return sockets.ResponseUsage() == network.ResponseUsage{LimitBytes: unreadBudget} && sockets.Testing().Converted() == 0
@@ -109,9 +109,9 @@ func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Reque
 // responseSize returns the size of the response to a request, or 0 if the broker closes the connection.
 func responseSize(t *testing.T, b *brokertest.Broker, user string, req kmsg.Request) int {
 	w := attachFrom(t, b, user, 100)
-	defer w.conn.Close()
-	w.send(req)
-	_, body, _ := w.receive()
+	defer w.Conn.Close()
+	w.Send(req)
+	_, body, _ := w.Receive()
 	return len(body)
 }
 
@@ -161,10 +161,10 @@ func withName(element reflect.Value, name string) reflect.Value {
 func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 	const partitions = 24
 	b.CreateTopics(brokertest.Topic{Name: "shop.a", Partitions: partitions})
-	w, fetch := dial(t, b), fetchOfBytes("shop.a", 0, 1<<20)
+	w, fetch := fixture.Dial(t, b), fetchOfBytes("shop.a", 0, 1<<20)
 	produce := &kmsg.ProduceRequest{Version: 7, Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{{Topic: "shop.a"}}}
 	fetch.Topics[0].Partitions = slices.Repeat(fetch.Topics[0].Partitions, partitions)
-	batch := oneRecord(t, "k", strings.Repeat("v", 7000)) // so small that a fetch copies it
+	batch := fixture.OneRecord(t, "k", strings.Repeat("v", 7000)) // so small that a fetch copies it
 	var acls []metadata.ACL
 	for p := range int32(partitions) {
 		fetch.Topics[0].Partitions[p].Partition = p
@@ -173,23 +173,23 @@ func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 		commitWithMetadata(t, b.Brokers(), name, 1, 0)
 		acls = append(acls, metadata.ACL{ResourceType: 3, ResourceName: name, PatternType: 3, Principal: "User:x", Host: "*", Operation: 3, Permission: 3})
 		testkit.Eventually(t, "the transaction coordinator", func() bool {
-			w.call(&kmsg.FindCoordinatorRequest{Version: 1, CoordinatorKey: name, CoordinatorType: 1})
-			resp := w.call(&kmsg.InitProducerIDRequest{TransactionalID: &name, TransactionTimeoutMillis: 60_000})
+			w.Call(&kmsg.FindCoordinatorRequest{Version: 1, CoordinatorKey: name, CoordinatorType: 1})
+			resp := w.Call(&kmsg.InitProducerIDRequest{TransactionalID: &name, TransactionTimeoutMillis: 60_000})
 			return resp.(*kmsg.InitProducerIDResponse).ErrorCode == 0
 		})
 	}
-	w.call(produce)
+	w.Call(produce)
 	commitWithMetadata(t, b.Brokers(), "offsets", partitions, 4000)
-	if errs, err := inspect.Broker(b).Store().CreateACLs(t.Context(), acls); err != nil || errs[0] != nil {
+	if errs, err := inspect.Store(b).CreateACLs(t.Context(), acls); err != nil || errs[0] != nil {
 		t.Fatal(err, errs)
 	}
 
 	commitWithMetadata(t, b.Brokers(), "members", 1, 0) // waits for the coordinator
-	joined := w.call(&kmsg.JoinGroupRequest{Group: "members", SessionTimeoutMillis: 600_000, ProtocolType: "test",
+	joined := w.Call(&kmsg.JoinGroupRequest{Group: "members", SessionTimeoutMillis: 600_000, ProtocolType: "test",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test"}}}).(*kmsg.JoinGroupResponse)
 	sync := &kmsg.SyncGroupRequest{Group: "members", Generation: joined.Generation, MemberID: joined.MemberID,
 		GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: joined.MemberID, MemberAssignment: make([]byte, 100_000)}}}
-	w.call(sync)
+	w.Call(sync)
 	sync.GroupAssignment = nil
 
 	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: "members", Members: make([]kmsg.LeaveGroupRequestMember, 1)}
@@ -201,7 +201,7 @@ func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 			Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "user", Name: new(fmt.Sprintf("%0200d", n))}},
 			Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: 1000}}})
 	}
-	w.call(quotas)
+	w.Call(quotas)
 	for _, list := range []any{&leave.Members, &users.Users, &deletion.Topics} {
 		extendList(reflect.ValueOf(list).Elem(), 400, 200)
 	}
@@ -210,7 +210,7 @@ func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 	commitWithMetadata(t, b.Brokers(), "joining", 1, 0)
 	join := &kmsg.JoinGroupRequest{Group: "joining", SessionTimeoutMillis: 600_000, ProtocolType: "test",
 		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test", Metadata: make([]byte, 100_000)}}}
-	join.MemberID = w.call(join).(*kmsg.JoinGroupResponse).MemberID
+	join.MemberID = w.Call(join).(*kmsg.JoinGroupResponse).MemberID
 
 	return []kmsg.Request{
 		join, leave, users, deletion, kmsg.NewPtrDescribeClientQuotasRequest(),

@@ -25,7 +25,7 @@ const module = "github.com/barnabas-broker/barnabas/"
 var floors = [][]string{
 	{"cmd", "deploy", "tests"},
 	{"internal/cli"},
-	{"brokertest", "internal/testkit"},
+	{"brokertest", "internal/testkit", "broker/internal/fixture"},
 	{"internal/node"},
 	{"internal/client"},
 	{"internal/schema"},

@@ -91,17 +91,21 @@ func followsApache(sequence int) bool { return (*firstSeed+uint64(sequence))%3 =
 // With unequal subscriptions, Apache's uniform assignor gives other results for another order of the members. No assignment
 // is as good as all of those in both moves and balance, so the second table is only printed.
 func TestPartitionsAreAssignedAsWellAsByApache(t *testing.T) {
+	compareGroupAssignors(t, *sequenceCount)
+}
+
+func compareGroupAssignors(t *testing.T, sequences int) {
 	for _, assignor := range slices.Sorted(maps.Keys(groupAssignors)) {
-		t.Run(assignor, func(t *testing.T) { comparePartitions(t, assignor) })
+		t.Run(assignor, func(t *testing.T) { comparePartitions(t, assignor, sequences) })
 	}
 }
 
-func comparePartitions(t *testing.T, assignor string) {
+func comparePartitions(t *testing.T, assignor string, sequences int) {
 	java := startApache(t, quickStart...)
 	sameOrder, otherOrder, proven := tally{}, tally{}, map[string]int{}
 	var names []string
 	var models []*randomGroup
-	eachSequence(func(name string, r *rand.Rand) {
+	eachSequence(sequences, func(name string, r *rand.Rand) {
 		names, models = append(names, assignor+" "+name), append(models, newRandomGroup(r))
 	})
 	for step := range stepsPerSequence {
@@ -182,11 +186,15 @@ func splitTasks(response [][]int32) (active, standby [][]int32) {
 // For the order of a hash map, a worse step needs the proof that no placement is as good as Apache's in all orders, unless Apache
 // pays with uneven threads. Restores and standbys come after these figures, so they must be as good in the sum of all steps.
 func TestTasksAreAssignedAsWellAsByApache(t *testing.T) {
+	compareTasks(t, *sequenceCount)
+}
+
+func compareTasks(t *testing.T, sequences int) {
 	java, sameOrder, otherOrder, alike := startApache(t, quickStart...), tally{}, tally{}, tally{}
 	proven, unproven := 0, 0
 	var names []string
 	var models []*randomApplication
-	eachSequence(func(name string, r *rand.Rand) {
+	eachSequence(sequences, func(name string, r *rand.Rand) {
 		names, models = append(names, name), append(models, newRandomApplication(r))
 	})
 	for step := range stepsPerSequence {

@@ -7,8 +7,12 @@ import (
 )
 
 func TestRandomGroupsGetEvenAndStableAssignments(t *testing.T) {
+	checkRandomGroups(t, *sequenceCount)
+}
+
+func checkRandomGroups(t *testing.T, sequences int) {
 	for assignor, assign := range groupAssignors {
-		eachSequence(func(name string, r *rand.Rand) {
+		eachSequence(sequences, func(name string, r *rand.Rand) {
 			name = assignor + " " + name
 			model := newRandomGroup(r)
 			for range stepsPerSequence {
@@ -66,8 +70,12 @@ func mostLocal(g *Group, p pool, loads []int, rackCount int) int {
 }
 
 func TestRacksCostNoBalanceAndLeaveNoBetterChoice(t *testing.T) {
+	checkRandomRacks(t, *sequenceCount)
+}
+
+func checkRandomRacks(t *testing.T, sequences int) {
 	const rackCount = 5 // no member is in the last
-	eachSequence(func(name string, r *rand.Rand) {
+	eachSequence(sequences, func(name string, r *rand.Rand) {
 		model, replicas := newRandomGroup(r), 1+r.IntN(3)
 		for range stepsPerSequence {
 			g := model.step()
@@ -126,7 +134,11 @@ func TestPartitionsThatAreNotReadyAreNotShared(t *testing.T) {
 }
 
 func TestRandomApplicationsGetEvenAndStableAssignments(t *testing.T) {
-	eachSequence(func(name string, r *rand.Rand) {
+	checkRandomApplications(t, *sequenceCount)
+}
+
+func checkRandomApplications(t *testing.T, sequences int) {
+	eachSequence(sequences, func(name string, r *rand.Rand) {
 		model := newRandomApplication(r)
 		for range stepsPerSequence {
 			app := model.step()

@@ -16,9 +16,9 @@ var (
 
 const stepsPerSequence = 25
 
-// eachSequence calls run for each random sequence. The name is for messages.
-func eachSequence(run func(name string, r *rand.Rand)) {
-	for seed := *firstSeed; seed < *firstSeed+uint64(*sequenceCount); seed++ {
+// eachSequence calls run for count random sequences. The name is for messages.
+func eachSequence(count int, run func(name string, r *rand.Rand)) {
+	for seed := *firstSeed; seed < *firstSeed+uint64(count); seed++ {
 		run(fmt.Sprintf("-assign.seed %d", seed), rand.New(rand.NewPCG(seed, 0)))
 	}
 }
