@@ -174,7 +174,7 @@ func (b *clusterBench) deleteTopic(ctx context.Context, name string, partitions 
 		return err
 	}
 	return testkit.Poll(ctx, fmt.Sprint("the deletion of ", partitions, " partitions"), func() bool {
-		left, _ := filepath.Glob(filepath.Join(b.dir, "broker-*", "data", name+"-*"))
+		left, _ := filepath.Glob(filepath.Join(b.dir, "node-*", "data", name+"-*"))
 		return len(left) == 0
 	}, clusterWait...)
 }

@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit"
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // changeScenarios change a cluster that has -fill GB on each broker. They run only if -only names them, each on a new cluster.
@@ -117,16 +117,12 @@ func (b *clusterBench) grow(ctx context.Context) error {
 		return err
 	}
 	defer load.stop()
-	ports, err := peers.FreePorts(1)
-	if err != nil {
-		return err
-	}
 	const id = clusterSize + 1
-	fourth, err := b.start(id, ports[0], peers.BrokerNode(id, ports[0], b.brokers[0].Options.Config["controller.quorum.voters"]))
-	b.brokers = append(b.brokers, fourth)
+	fourth, err := b.cluster.AddBroker()
 	if err != nil {
 		return err
 	}
+	b.brokers = append(b.brokers, fourth.Broker)
 	cluster := func(args ...string) error {
 		out, err := exec.CommandContext(ctx, program,
 			slices.Concat([]string{"cluster"}, args, []string{"--wait", "3m", "--bootstrap-server", b.brokers[0].Addr})...).CombinedOutput()
@@ -202,9 +198,11 @@ func (b *clusterBench) refill(ctx context.Context) error {
 	}
 
 	// The start formats the directory of Apache's broker first. The time counts from the broker's own process on.
-	if b.brokers[victim], err = b.cache.StartBroker(b.kind, emptied.Options); err != nil {
+	node := b.cluster.Nodes()[victim]
+	if err := node.Replace(node.Kind, false); err != nil {
 		return err
 	}
+	b.brokers[victim] = node.Broker
 	during, err := load.during(func() error {
 		return b.waitForAll(ctx, "the emptied broker to be in sync", func(p *kmsg.MetadataResponseTopicPartition) bool { return slices.Contains(p.ISR, id) })
 	})

@@ -14,14 +14,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/internal/testkit"
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
-	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // clusterSize is how many brokers a cluster has. Each is a controller too.
@@ -47,19 +49,18 @@ type clusterBench struct {
 	rate      string            // --rate of `barnabas cluster balance`; "" for none
 	settings  map[string]string // of all brokers, from -set
 
-	// configure, if not nil, returns the roles and listeners of a node, which is counted from 1. The free ports are one of
-	// each node for clients, then one of each for controllers, and then a third one of each.
-	configure func(id int, ports []int) map[string]string
+	// configure, if not nil, changes the settings of a node, which has one spare port.
+	configure func(n *cluster.Node, config map[string]string)
 
 	onZooKeeper bool // the metadata is there
-	zookeeper   *peers.ZooKeeper
 
 	forApplications bool   // the brokers check retention at their default interval, and a single one also listens with TLS
 	tlsAddr         string // of that listener
 	authority       []byte // certificate in PEM that has signed that of the listener
 
-	brokers  []*peers.Broker
-	floors   []*exec.Cmd // the processes, if they are what is measured
+	cluster  *cluster.Cluster // nil for floors
+	brokers  []*peers.Broker  // the measured processes
+	floors   []*exec.Cmd      // the processes, if they are what is measured
 	metadata *kgo.Client
 	admin    *kadm.Client // of metadata
 	topics   int
@@ -92,40 +93,20 @@ func (b *clusterBench) open(ctx context.Context) error {
 	if isFloor(b.kind) {
 		return b.openFloors()
 	}
-	ports, err := peers.FreePorts(3 * b.size)
-	if err != nil {
+	options := cluster.Options{Dir: b.dir, Kinds: []peers.Kind{programOf(b.kind)}, Brokers: b.size, Voters: min(b.size, clusterSize),
+		ZooKeeper: b.onZooKeeper, SparePorts: 1, Configure: b.configureNode, Log: os.Stderr}
+	if b.kind == otherBarnabas {
+		options.Program = b.other
+	}
+	var err error
+	if b.cluster, err = cluster.New(options); err != nil {
 		return err
 	}
-	if b.onZooKeeper {
-		if b.zookeeper, err = b.cache.StartZooKeeper(b.dir); err != nil {
-			return err
-		}
-	}
-	b.brokers = make([]*peers.Broker, b.size)
-	errs := make([]error, b.size)
-	var wg sync.WaitGroup
-	for i := range b.brokers {
-		config := peers.CombinedNode(i+1, ports[:2*b.size])
-		if b.configure != nil {
-			config = b.configure(i+1, ports)
-		}
-		if b.size == 1 {
-			if err := b.addTLSListener(config, ports[2]); err != nil {
-				return err
-			}
-		}
-		if b.onZooKeeper {
-			config = map[string]string{"zookeeper.connect": b.zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000",
-				"broker.id": strconv.Itoa(i + 1), "node.id": strconv.Itoa(i + 1)}
-			if !b.kind.IsApache() {
-				config["barnabas.admin.listener"] = ""
-			}
-		}
-		wg.Go(func() { b.brokers[i], errs[i] = b.start(i+1, ports[i], config) })
-	}
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
+	if err := b.cluster.StartAll(); err != nil {
 		return err
+	}
+	for _, n := range b.cluster.Nodes() {
+		b.brokers = append(b.brokers, n.Broker)
 	}
 	if b.metadata, err = b.client(); err != nil {
 		return err
@@ -153,17 +134,26 @@ func (b *clusterBench) addTLSListener(config map[string]string, port int) error 
 	config["advertised.listeners"] += ",SSL://" + b.tlsAddr
 	config["listener.security.protocol.map"] += ",SSL:SSL"
 	config["ssl.keystore.type"], config["ssl.keystore.location"] = "PEM", path
-	if err := os.MkdirAll(b.dir, 0o755); err != nil {
-		return err
-	}
 	return os.WriteFile(path, pair.Joined(), 0o600)
 }
 
 // encryptedBarnabas encrypts all topics. Only -applications, -cluster and -tiering know it.
 const encryptedBarnabas peers.Kind = "barnabas-encrypted"
 
-// start starts a broker, with the settings that all have added to config.
-func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Broker, error) {
+// configureNode adds the settings of the benchmark.
+func (b *clusterBench) configureNode(n *cluster.Node, options *peers.BrokerOptions) error {
+	config := options.Config
+	if !b.onZooKeeper {
+		delete(config, "barnabas.admin.listener") // its default is measured
+	}
+	if b.configure != nil {
+		b.configure(n, config)
+	}
+	if b.size == 1 && !b.onZooKeeper {
+		if err := b.addTLSListener(config, n.SparePorts[0]); err != nil {
+			return err
+		}
+	}
 	config["offsets.topic.replication.factor"] = strconv.Itoa(b.replicationFactor())
 	config["log.segment.bytes"] = strconv.Itoa(segmentBytes)
 	if !b.forApplications {
@@ -180,11 +170,7 @@ func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Bro
 		config["barnabas.encryption.key.command"] = "echo " + base64.StdEncoding.EncodeToString(make([]byte, 32))
 	}
 	maps.Copy(config, b.settings)
-	options := peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", id)), Port: port, Config: config}
-	if b.kind == otherBarnabas {
-		options.Program = b.other
-	}
-	return b.cache.StartBroker(programOf(b.kind), options)
+	return nil
 }
 
 func (b *clusterBench) client(options ...kgo.Opt) (*kgo.Client, error) {
@@ -203,15 +189,8 @@ func (b *clusterBench) close() {
 	if b.admin != nil {
 		b.admin.Close()
 	}
-	var wg sync.WaitGroup
-	for _, broker := range b.brokers {
-		if broker != nil && broker.Process != nil {
-			wg.Go(func() { broker.Kill(); broker.Close() })
-		}
-	}
-	wg.Wait()
-	if b.zookeeper != nil {
-		b.zookeeper.Close()
+	if b.cluster != nil {
+		b.cluster.Close()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/longlink"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
@@ -126,7 +127,7 @@ func measureDistance(cache *peers.Cache, o options, t *table, round int, roundTr
 		fmt.Fprintf(os.Stderr, "round %d: three of %s, %v apart\n", round+1, kind, roundTrip)
 		b := o.newCluster(cache, kind, round, t)
 		b.forApplications = true
-		b.configure = func(id int, ports []int) map[string]string { return farNode(kind, id, ports, farHost) }
+		b.configure = func(n *cluster.Node, config map[string]string) { configureFarNode(kind, n, config, farHost) }
 		if kind.IsApache() {
 			b.run(context.Background(), slices.Insert(slices.Clone(scenarios), 0, warmUp))
 		} else {
@@ -136,10 +137,9 @@ func measureDistance(cache *peers.Cache, o options, t *table, round int, roundTr
 	return nil
 }
 
-// farNode returns the configuration of a node that clients reach over loopback, and the other nodes at farHost.
-func farNode(kind peers.Kind, id int, ports []int, farHost string) map[string]string {
-	config := peers.CombinedNode(id, ports[:2*clusterSize])
-	near, controller, far := ports[id-1], ports[clusterSize+id-1], ports[2*clusterSize+id-1]
+// configureFarNode has clients reach a node over loopback, and the other nodes at farHost.
+func configureFarNode(kind peers.Kind, n *cluster.Node, config map[string]string, farHost string) {
+	near, controller, far := n.Port, n.ControllerPort, n.SparePorts[0]
 	config["controller.quorum.voters"] = strings.ReplaceAll(config["controller.quorum.voters"], "127.0.0.1", farHost)
 	config["listeners"] = fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,FAR://:%d,CONTROLLER://:%d", near, far, controller)
 	config["advertised.listeners"] += fmt.Sprintf(",FAR://%s:%d", farHost, far)
@@ -152,7 +152,6 @@ func farNode(kind peers.Kind, id int, ports []int, farHost string) map[string]st
 	if !kind.IsApache() {
 		config["barnabas.cluster.secret"] = "the secret of the cluster of a benchmark"
 	}
-	return config
 }
 
 // startLink runs holdLink in another process, and returns the address that leads through the link. In this process, packets

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"os"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
 
@@ -39,7 +39,7 @@ func runScale(cache *peers.Cache, o options, t *table) {
 			}
 			fmt.Fprintf(os.Stderr, "round %d: %d brokers of %s\n", round+1, o.nodes, kind)
 			b := &scaleBench{clusterBench: o.newCluster(cache, kind, round, t), partitions: o.partitions, round: round + 1, adminAddrs: map[int]string{}}
-			b.size, b.forApplications, b.configure = o.nodes, true, b.nodeConfig
+			b.size, b.forApplications, b.configure = o.nodes, true, b.addAdminListener
 			b.settings = map[string]string{"auto.leader.rebalance.enable": "true"} // the default, whose checks are part of the cost
 			maps.Copy(b.settings, o.settings)
 			if !kind.IsApache() {
@@ -50,17 +50,11 @@ func runScale(cache *peers.Cache, o options, t *table) {
 	}
 }
 
-func (b *scaleBench) nodeConfig(id int, ports []int) map[string]string {
-	combinedPorts := slices.Concat(ports[:clusterSize], ports[b.size:b.size+clusterSize])
-	config := peers.CombinedNode(min(id, clusterSize), combinedPorts)
-	if id > clusterSize {
-		config = peers.BrokerNode(id, ports[id-1], config["controller.quorum.voters"])
-	}
+func (b *scaleBench) addAdminListener(n *cluster.Node, config map[string]string) {
 	if !b.kind.IsApache() {
-		b.adminAddrs[id] = fmt.Sprint("127.0.0.1:", ports[2*b.size+id-1])
-		config["barnabas.admin.listener"] = b.adminAddrs[id]
+		b.adminAddrs[int(n.ID)] = n.SpareAddress(0)
+		config["barnabas.admin.listener"] = n.SpareAddress(0)
 	}
-	return config
 }
 
 func (b *scaleBench) measurePhases(ctx context.Context) error {

@@ -57,7 +57,7 @@ func (b *clusterBench) replaceController(ctx context.Context) error {
 	if _, _, err := write(); err != nil {
 		return err
 	}
-	ensemble, _, err := zk.Connect([]string{b.zookeeper.Addr}, 10*time.Second, zk.WithLogInfo(false))
+	ensemble, _, err := zk.Connect([]string{b.cluster.ZooKeeperAddress()}, 10*time.Second, zk.WithLogInfo(false))
 	if err != nil {
 		return err
 	}

@@ -1,67 +1,121 @@
-package main
+//go:build peers
+
+package faults
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-// settingsOf returns the settings of each run of a scenario.
-func settingsOf(t *testing.T, name string, later ...string) (all []*settings) {
-	t.Helper()
-	runs, err := expandScenario(name, later)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range runs {
-		s, _, err := parseFlags(args)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		all = append(all, s)
-	}
-	return all
+var (
+	crashes         = []string{"kill", "tear"}
+	kills           = []string{"kill", "killTwo", "freeze"}
+	zooKeeperFaults = []string{"kill", "killTwo", "freeze", "stop", "pause", "deposeController", "cutOff", "loseZooKeeper"}
+
+	leaderLoad = []string{"records", "probes"}
+	tieredLoad = []string{"records", "compacted", "offsets", "transactions"}
+
+	amongApache = []peers.Kind{peers.Barnabas, peers.Apache44, peers.Apache44}
+)
+
+// sampleScenarios are those that CI runs.
+var sampleScenarios = []scenario{
+	{name: "cluster", only: kills, length: length{count: 2}},
+	{name: "leader-acks", only: []string{"stop"}, leaderAcks: true, ledgers: leaderLoad, length: length{count: 2}},
+	// With min.insync.replicas=2, the last replica in sync loses its power during a restart of the other.
+	{name: "last-replica", only: []string{"cutLastReplica"}, length: length{count: 1}},
+	// It has no transactions, because its partitions have no leader while the one broker stops. Apache Kafka 4.4.0 then ends a
+	// transaction without writing its markers; see findings/kafka/kafka-abort-without-leader.sh.
+	{name: "kraft", Options: cluster.Options{Brokers: 1, Controllers: 1, ControllerKind: peers.Apache44},
+		replace: true, once: true, rate: 20, ledgers: []string{"input", "records", "members", "shares"}},
+	{name: "upgrade", upgradeFrom: peers.EarlierRevision},
+	{name: "crash", Options: cluster.Options{Brokers: 1, Disks: 2},
+		only: crashes, rate: 1000, calm: 1500 * time.Millisecond, length: length{count: 4}},
+	{name: "encryption", Options: cluster.Options{Encrypted: true}, only: []string{"rotateKeys"}, length: length{count: 1}},
+	{name: "tiering", Options: cluster.Options{Encrypted: true, Tiering: 400 * time.Millisecond},
+		only: []string{"killAll", "newDisk"}, calm: time.Nanosecond, producers: 2, ledgers: tieredLoad, length: length{each: true}},
 }
 
-func TestScenariosNameFlagsAndFaultsThatExist(t *testing.T) {
-	for _, scenario := range scenarios {
-		for _, s := range settingsOf(t, scenario.name) {
-			if _, err := s.chooseFaults(); err != nil {
-				t.Errorf("%s: %v", scenario.name, err)
-			}
-		}
-		for _, r := range scenario.runs {
-			for _, word := range strings.Fields(r.flags) {
-				if name, isFlag := strings.CutPrefix(word, "-"); isFlag && slices.Contains(lengthFlags, name) {
-					t.Errorf("%s: %s belongs in the length of the run", scenario.name, word)
-				}
-			}
+// clusterScenarios have only our own nodes, and need no root.
+var clusterScenarios = []scenario{
+	{name: "default"},
+	{name: "crash", Options: cluster.Options{Brokers: 1, Disks: 2},
+		only: crashes, rate: 1000, calm: 1500 * time.Millisecond, length: length{count: 50}},
+	{name: "cluster", only: kills},
+	{name: "controllers", Options: cluster.Options{Controllers: 3}, only: []string{"killController"}, length: length{count: 5}},
+	{name: "next-level", nextLevel: true},
+	// A fifth of the transactions is aborted, and producers crash.
+	{name: "transactions", only: kills, calm: 20 * time.Second, ledgers: []string{"transactions"}, producers: 24,
+		length: length{transactions: 200_000}},
+	// Kafka Streams with exactly_once_v2 and groups that copy in transactions are killed at random.
+	{name: "exactly-once", only: kills, calm: 20 * time.Second, ledgers: []string{"input", "copies", "counts"},
+		length: length{duration: 30 * time.Minute}},
+}
+
+// soakScenario has faults of all kinds, also of networks and disks.
+var soakScenario = scenario{name: "soak", Options: cluster.Options{Machines: true, Disks: 2}, length: length{duration: 2 * time.Hour}}
+
+// storageScenarios have the same faults with encrypted topics: no record may be in clear on any disk.
+var storageScenarios = []scenario{
+	{name: "encryption", Options: cluster.Options{Machines: true, Disks: 2, Encrypted: true}, length: length{each: true}},
+	{name: "tiering", Options: cluster.Options{Machines: true, Disks: 2, Encrypted: true, Tiering: 3 * time.Second},
+		waitTimeout: 30 * time.Minute, producers: 2, ledgers: tieredLoad, length: length{duration: time.Hour}},
+}
+
+var zooKeeperScenarios = []scenario{
+	{name: "faults", Options: cluster.Options{ZooKeeper: true}, victim: "turn", only: zooKeeperFaults, length: length{count: 20}},
+	{name: "faults-leader-acks", Options: cluster.Options{ZooKeeper: true},
+		victim: "turn", only: []string{"cutOff"}, leaderAcks: true, ledgers: leaderLoad, length: length{count: 9}},
+	{name: "soak", Options: cluster.Options{ZooKeeper: true, Kinds: []peers.Kind{peers.Barnabas, peers.Apache39OverZK, peers.Apache39OverZK}},
+		victim: "turn", only: zooKeeperFaults, length: length{duration: time.Hour}},
+	{name: "replace", Options: cluster.Options{ZooKeeper: true}, replace: true},
+}
+
+// kraftScenarios have controllers of Apache Kafka.
+var kraftScenarios = []scenario{
+	{name: "faults", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache44, Kinds: amongApache},
+		only: []string{"kill", "killTwo", "freeze", "stop", "killController"}, length: length{count: 20}},
+	{name: "soak", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache44, Kinds: amongApache, Machines: true},
+		only: []string{"kill", "killTwo", "freeze", "stop", "killController", "freezeController", "isolateController",
+			"partControllers", "isolate", "partPair", "fullDisk"},
+		rate: 10, producers: 2, waitTimeout: 10 * time.Minute, length: length{duration: time.Hour}},
+
+	// The load is light, because six nodes and two instances of Kafka Streams share one machine: where its processors are used
+	// up, producers wait for those. Apache Kafka 3.9 has none of the newer kinds of groups.
+	{name: "replace-4.4.0", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache44}, replace: true, maxWait: time.Second,
+		rate: 3, calm: 10 * time.Second, ledgers: []string{"input", "records", "copy", "counts", "members", "shares"}, protocol: "streams"},
+	{name: "replace-3.9.2", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache39}, replace: true, maxWait: time.Second,
+		rate: 3, calm: 10 * time.Second, ledgers: []string{"input", "records", "copy", "counts"}},
+
+	{name: "controllers-4.4.0-static", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache44}, move: true},
+	{name: "controllers-4.4.0-dynamic", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache44, DynamicQuorum: true}, move: true},
+	{name: "controllers-3.9.2-static", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache39}, move: true},
+	{name: "controllers-3.9.2-dynamic", Options: cluster.Options{Controllers: 3, ControllerKind: peers.Apache39, DynamicQuorum: true}, move: true},
+}
+
+func TestFaultsSample(t *testing.T) { runScenarios(t, sampleScenarios) }
+
+func TestScenariosNameFaultsThatExist(t *testing.T) {
+	all := slices.Concat(sampleScenarios, clusterScenarios, storageScenarios, zooKeeperScenarios, kraftScenarios)
+	for _, s := range append(all, soakScenario) {
+		s.complete()
+		if _, err := s.chooseFaults(); err != nil {
+			t.Errorf("%s: %v", s.name, err)
 		}
 	}
 }
 
-func TestLaterFlagsOverrideScenario(t *testing.T) {
-	s := settingsOf(t, "soak", "-disks", "3")[0]
-	if !s.Machines || s.Disks != 3 || s.duration != 2*time.Hour {
-		t.Errorf("soak -disks 3: machines %t, %d disks, for %v", s.Machines, s.Disks, s.duration)
-	}
-	s = settingsOf(t, "soak", "-n", "3")[0]
-	if s.count != 3 || s.duration != 0 {
-		t.Errorf("soak -n 3: %d faults, for %v", s.count, s.duration)
-	}
-	for _, s := range settingsOf(t, "cluster-short", "-seed", "7") {
-		if s.seed != 7 {
-			t.Errorf("cluster-short -seed 7: a run has seed %d", s.seed)
-		}
-	}
-}
-
-func TestUnknownScenarioIsRejected(t *testing.T) {
-	if _, err := expandScenario("sock", nil); err == nil {
-		t.Error("an unknown scenario is accepted")
-	}
-	if _, _, err := parseFlags([]string{"-n", "3", "soak"}); err == nil {
-		t.Error("a scenario after the flags is ignored")
+func TestLengthFlagReplacesLengthOfScenario(t *testing.T) {
+	given := *countFlag
+	t.Cleanup(func() { *countFlag = given })
+	*countFlag = 3
+	s := soakScenario
+	s.applyFlags()
+	if s.count != 3 || s.duration != *durationFlag || !s.Machines {
+		t.Errorf("soak with -n 3: %+v", s)
 	}
 }

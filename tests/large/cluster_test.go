@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
 
@@ -22,12 +23,12 @@ const (
 	waitTimeout = 10 * time.Minute
 )
 
-// cluster is three processes that are brokers and controllers, and a fourth that is the source of their mirror.
-type cluster struct {
+// fixture is three processes that are brokers and controllers, and a fourth that is the source of their mirror.
+type fixture struct {
 	size
 	dir     string // commands run in it, and their output is kept there
 	program string
-	brokers []*peers.Broker
+	brokers []*cluster.Node
 
 	console  string // URL, of broker 1
 	registry string // URL, of broker 1
@@ -44,47 +45,32 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func startCluster(t *testing.T, s size) *cluster {
-	cache, err := peers.OpenCache(nil)
-	must(t, err)
-	c := &cluster{size: s, dir: t.TempDir()}
-	c.program, err = cache.Barnabas()
-	must(t, err)
-	ports, release, err := peers.HoldPorts(5*brokerCount + 1)
-	must(t, err)
-	t.Cleanup(release)
+func startCluster(t *testing.T, s size) *fixture {
+	c := &fixture{size: s, dir: t.TempDir()}
+	nodes := cluster.NewForTest(t, cluster.Options{Dir: c.dir, Brokers: brokerCount, SparePorts: sparePorts, Configure: c.configure})
+	c.program = nodes.Program
 	c.mustRun(t, "key", "create", "cluster.key")
 	c.mustRun(t, "key", "create", "audit.key")
 	must(t, os.Mkdir(c.path("bucket"), 0o700))
 	must(t, os.Mkdir(c.path("source-bucket"), 0o700))
 
-	start := func(name string, port int, config map[string]string) *peers.Broker {
-		options := peers.BrokerOptions{Dir: c.path(name), Port: port, Config: config, Program: c.program}
-		b, err := cache.StartBroker(peers.Barnabas, options)
-		must(t, err)
-		t.Cleanup(func() {
-			b.Kill()
-			b.Close()
-		})
-		return b
-	}
-	c.sourceRegistry = fmt.Sprint("http://127.0.0.1:", ports[5*brokerCount])
-	source := start("source", 0, map[string]string{"barnabas.admin.listener": "", "auto.create.topics.enable": "false",
-		"barnabas.encryption.key.file": c.path("cluster.key"),
-		"barnabas.remote.storage.url":  "file://" + c.path("source-bucket"),
-		"barnabas.http.listeners":      strings.Replace(c.sourceRegistry, "http", "HTTP", 1)})
-	c.sourceAddress = source.Addr
+	registry := peers.HoldAddress(t)
+	source := cluster.NewForTest(t, cluster.Options{Dir: c.path("source"), Brokers: 1, Standalone: true, Program: c.program,
+		Config: map[string]string{
+			"auto.create.topics.enable":    "false",
+			"barnabas.encryption.key.file": c.path("cluster.key"),
+			"barnabas.remote.storage.url":  "file://" + c.path("source-bucket"),
+			"barnabas.http.listeners":      "HTTP://" + registry,
+		}})
+	must(t, source.StartAll())
+	c.sourceAddress, c.sourceRegistry = source.Addresses()[0], "http://"+registry
 
-	// A node may listen for clients only when it has a quorum. So the first port that StartBroker waits for is the controller's.
-	for id := 1; id <= brokerCount; id++ {
-		config := c.brokerConfig(id, ports)
-		b := start(fmt.Sprint("broker-", id), ports[brokerCount+id-1], config)
-		b.Addr = fmt.Sprint("127.0.0.1:", ports[id-1])
-		c.brokers = append(c.brokers, b)
-	}
-	c.console = fmt.Sprint("http://127.0.0.1:", ports[2*brokerCount])
-	c.registry = fmt.Sprint("http://127.0.0.1:", ports[3*brokerCount])
-	c.admin = fmt.Sprint("127.0.0.1:", ports[4*brokerCount])
+	must(t, nodes.StartAll())
+	c.brokers = nodes.Nodes()
+	first := c.brokers[0]
+	c.console = "http://" + first.SpareAddress(consolePort)
+	c.registry = "http://" + first.SpareAddress(registryPort)
+	c.admin = first.SpareAddress(adminPort)
 	c.write(t, "client.properties", "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+plainLogin+";\n")
 	c.write(t, "plain.properties", "security.protocol=PLAINTEXT\n")
 	return c
@@ -93,23 +79,29 @@ func startCluster(t *testing.T, s size) *cluster {
 const plainLogin = `org.apache.kafka.common.security.plain.PlainLoginModule required username="` + adminUser +
 	`" password="` + password + `"`
 
-// brokerConfig returns the settings of a node. ports has five runs with one port for each node: for clients, controllers, the
-// console, the schema registry and administration.
-func (c *cluster) brokerConfig(id int, ports []int) map[string]string {
-	address := func(run int) string { return fmt.Sprint("127.0.0.1:", ports[run*brokerCount+id-1]) }
-	config := peers.CombinedNode(id, ports[:2*brokerCount])
+// The spare ports of each node.
+const (
+	consolePort = iota
+	registryPort
+	adminPort
+	sparePorts
+)
+
+// configure adds the settings of a node.
+func (c *fixture) configure(n *cluster.Node, options *peers.BrokerOptions) error {
+	id, config := int(n.ID), options.Config
 	maps.Copy(config, map[string]string{
-		"listeners":                                    "CLIENTS://" + address(0) + ",CONTROLLER://" + address(1),
-		"advertised.listeners":                         "CLIENTS://" + address(0),
+		"listeners":                                    "CLIENTS://" + n.Address(n.Port) + ",CONTROLLER://" + n.Address(n.ControllerPort),
+		"advertised.listeners":                         "CLIENTS://" + n.Address(n.Port),
 		"listener.security.protocol.map":               "CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"inter.broker.listener.name":                   "CLIENTS",
 		"sasl.enabled.mechanisms":                      "PLAIN",
 		"sasl.mechanism.inter.broker.protocol":         "PLAIN",
 		"listener.name.clients.plain.sasl.jaas.config": fmt.Sprintf("%s user_%s=%q;", plainLogin, adminUser, password),
 
-		"barnabas.console.listener": "HTTP://" + address(2),
-		"barnabas.http.listeners":   "HTTP://" + address(3),
-		"barnabas.admin.listener":   address(4),
+		"barnabas.console.listener": "HTTP://" + n.SpareAddress(consolePort),
+		"barnabas.http.listeners":   "HTTP://" + n.SpareAddress(registryPort),
+		"barnabas.admin.listener":   n.SpareAddress(adminPort),
 
 		"barnabas.cluster.secret":      "a-secret-for-the-nodes-of-this-test",
 		"authorizer.class.name":        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -134,29 +126,29 @@ func (c *cluster) brokerConfig(id int, ports []int) map[string]string {
 	})
 	// The test waits for each of these tasks once.
 	interval := "300"
-	if *full {
+	if c.isFull {
 		interval = "15000"
 	}
 	for _, key := range []string{"remote.log.manager.task.interval.ms", "log.retention.check.interval.ms",
 		"barnabas.remote.storage.checkpoint.interval.ms", "barnabas.console.history.interval.ms"} {
 		config[key] = interval
 	}
-	return config
+	return nil
 }
 
-func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
+func (c *fixture) path(name string) string { return filepath.Join(c.dir, name) }
 
-func (c *cluster) dataDir(id int, name string) string {
-	return c.path(fmt.Sprintf("broker-%d/%s", id, name))
+func (c *fixture) dataDir(id int, name string) string {
+	return c.path(fmt.Sprintf("node-%d/%s", id, name))
 }
 
-func (c *cluster) write(t *testing.T, name, content string) {
+func (c *fixture) write(t *testing.T, name, content string) {
 	t.Helper()
 	must(t, os.WriteFile(c.path(name), []byte(content), 0o600))
 }
 
 // environment returns the variables with which a command finds the cluster and logs in.
-func (c *cluster) environment() []string {
+func (c *fixture) environment() []string {
 	if len(c.brokers) == 0 {
 		return nil
 	}
@@ -164,7 +156,7 @@ func (c *cluster) environment() []string {
 }
 
 // cpuTime returns what the brokers have used together. A broker that has ended is reported by checkBrokers.
-func (c *cluster) cpuTime() (sum time.Duration) {
+func (c *fixture) cpuTime() (sum time.Duration) {
 	for _, b := range c.brokers {
 		used, _ := procfs.Read(b.Pid)
 		sum += used.CPU
@@ -173,7 +165,7 @@ func (c *cluster) cpuTime() (sum time.Duration) {
 }
 
 // checkBrokers fails if a broker has ended, has logged an error, or has ever had too much memory.
-func (c *cluster) checkBrokers(t *testing.T) {
+func (c *fixture) checkBrokers(t *testing.T) {
 	t.Helper()
 	for i, b := range c.brokers {
 		logged, err := os.ReadFile(b.LogPath)
@@ -198,10 +190,10 @@ func (c *cluster) checkBrokers(t *testing.T) {
 }
 
 // waitWhileRunning waits until try returns nil. It fails the test at once if a broker exits.
-func (c *cluster) waitWhileRunning(t *testing.T, what string, try func() error) {
+func (c *fixture) waitWhileRunning(t *testing.T, what string, try func() error) {
 	t.Helper()
 	pause := 100 * time.Millisecond
-	if *full {
+	if c.isFull {
 		pause = 5 * time.Second // a check of the full cluster is costly
 	}
 	testkit.Eventually(t, what, func() error {
@@ -217,7 +209,7 @@ func (c *cluster) waitWhileRunning(t *testing.T, what string, try func() error) 
 			default:
 			}
 		}
-		if *full {
+		if c.isFull {
 			t.Logf("waiting for %s: %.300v", what, err)
 		}
 		return fmt.Errorf("%.2000s", err.Error())

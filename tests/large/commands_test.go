@@ -33,7 +33,7 @@ func excusedCommands() map[string]string {
 }
 
 // writeInputs writes the files that commands take.
-func (c *cluster) writeInputs(t *testing.T) {
+func (c *fixture) writeInputs(t *testing.T) {
 	type topic struct {
 		Topic string `json:"topic"`
 	}
@@ -62,12 +62,12 @@ func (c *cluster) writeInputs(t *testing.T) {
 	c.write(t, "order.avsc", fmt.Sprintf(avroSchema, 0))
 }
 
-func (c *cluster) readingCommands() []commandLine {
+func (c *fixture) readingCommands() []commandLine {
 	return slices.Concat(c.topicCommands(), c.groupCommands(), c.clusterCommands(), c.mirrorCommands(), c.securityCommands(),
 		c.dataCommands(), c.kafkaToolCommands())
 }
 
-func (c *cluster) topicCommands() []commandLine {
+func (c *fixture) topicCommands() []commandLine {
 	topics := c.topics.names()
 	return []commandLine{
 		command("topic list", each(c.topics, 1), each(c.mirrored, 1), each(c.failed, 1),
@@ -97,7 +97,7 @@ func (c *cluster) topicCommands() []commandLine {
 	}
 }
 
-func (c *cluster) groupCommands() []commandLine {
+func (c *fixture) groupCommands() []commandLine {
 	groups := c.groups.names()
 	everyOffset := times(c.topics.prefix, c.offsets())
 	return []commandLine{
@@ -112,7 +112,7 @@ func (c *cluster) groupCommands() []commandLine {
 	}
 }
 
-func (c *cluster) clusterCommands() []commandLine {
+func (c *fixture) clusterCommands() []commandLine {
 	everyPartition := each(c.topics, c.partitionsEach)
 	onEveryBroker := has(`(?s)( %[1]d +%[1]d\n.*){%d}`, c.allPartitions(), brokerCount) // replicas, and those in sync
 	hasReplicas := has("__consumer_offsets-0 and %d more", c.allPartitions()-1)
@@ -146,7 +146,7 @@ func (c *cluster) clusterCommands() []commandLine {
 	}
 }
 
-func (c *cluster) mirrorCommands() []commandLine {
+func (c *fixture) mirrorCommands() []commandLine {
 	return []commandLine{
 		command("mirror list", has(mirrorName)),
 		command("mirror undo "+mirrorName, each(c.failed, 1)),
@@ -160,7 +160,7 @@ func (c *cluster) mirrorCommands() []commandLine {
 	}
 }
 
-func (c *cluster) securityCommands() []commandLine {
+func (c *fixture) securityCommands() []commandLine {
 	users := c.principals.first(c.users)
 	everyACL := each(c.principals, aclsEach)
 	const auditLogs = "audit-1.log audit-2.log audit-3.log"
@@ -178,7 +178,7 @@ func (c *cluster) securityCommands() []commandLine {
 		command("remote take-over", has("owns the store already")),
 		command("remote leave", has("topics are tiered")).isRejected(),
 		command("remote accept-loss", has("no records of these topics")).with(c.topics.names()...),
-		command("remote move broker-1/server.properties moved.properties", has("would copy")),
+		command("remote move node-1/server.properties moved.properties", has("would copy")),
 		command("key status", lines(3+brokerCount)),
 		command("key rotate --topic", has("would use a new key")).with(c.topics.name(1)),
 		command("security report", all(c.principals, c.topics)).hasFindings(),
@@ -189,7 +189,7 @@ func (c *cluster) securityCommands() []commandLine {
 	}
 }
 
-func (c *cluster) dataCommands() []commandLine {
+func (c *fixture) dataCommands() []commandLine {
 	pattern := c.topics.prefix + "*"
 	return []commandLine{
 		command("export", all(c.topics, c.principals, c.groups, c.subjects)),
@@ -205,21 +205,21 @@ func (c *cluster) dataCommands() []commandLine {
 }
 
 // restoreCommand lists the newest checkpoint in the object store.
-func (c *cluster) restoreCommand() commandLine {
-	return command("cluster restore broker-1/server.properties", each(c.topics, 1), has(`ACLs \(%d\)`, c.acls()),
+func (c *fixture) restoreCommand() commandLine {
+	return command("cluster restore node-1/server.properties", each(c.topics, 1), has(`ACLs \(%d\)`, c.acls()),
 		has("a restore overwrites nothing")).isRejected()
 }
 
-func (c *cluster) nodeCommands() []commandLine {
+func (c *fixture) nodeCommands() []commandLine {
 	return []commandLine{
-		command("health broker-1/server.properties", has("^ready")),
-		command("doctor broker-1/server.properties", has("agree with those of 2 other brokers")),
-		command("debug bundle broker-1/server.properties --log broker-1/broker.log -f bundle.tar.gz", without("could not collect")),
+		command("health node-1/server.properties", has("^ready")),
+		command("doctor node-1/server.properties", has("agree with those of 2 other brokers")),
+		command("debug bundle node-1/server.properties --log node-1/broker.log -f bundle.tar.gz", without("could not collect")),
 		c.restoreCommand(),
 	}
 }
 
-func (c *cluster) kafkaToolCommands() []commandLine {
+func (c *fixture) kafkaToolCommands() []commandLine {
 	users := c.principals.first(c.users)
 	everyPartition := each(c.topics, c.partitionsEach)
 	records := recordsEach * c.partitions()
@@ -256,7 +256,7 @@ func (c *cluster) kafkaToolCommands() []commandLine {
 }
 
 // changingCommands call the methods that change the cluster. They leave it with the same topics, and without the mirror.
-func (c *cluster) changingCommands() []commandLine {
+func (c *fixture) changingCommands() []commandLine {
 	mirrored, failed := c.mirrored.prefix+"*", c.failed.prefix+"*"
 	const execute = " --execute --wait 10m"
 	return []commandLine{
@@ -280,13 +280,13 @@ func (c *cluster) changingCommands() []commandLine {
 }
 
 // commandsWithBrokerDown runs after broker 3 has stopped.
-func (c *cluster) commandsWithBrokerDown() []commandLine {
+func (c *fixture) commandsWithBrokerDown() []commandLine {
 	return []commandLine{
 		command("cluster status", has("%d partitions have a replica that is not in sync", c.allPartitions())),
 		command("cluster status -o json", has(`"underReplicated": %d,`, c.allPartitions())),
 		command("cluster can-restart 2", has("cannot")).hasFindings(),
 		command("topic describe --under-replicated", all(c.topics, c.mirrored, c.failed)),
 		command("kafka-topics.sh --describe --under-replicated-partitions", lines(c.allPartitions())),
-		command("cluster recover broker-3/a", has("%d partitions: node 3", c.allPartitions())),
+		command("cluster recover node-3/a", has("%d partitions: node 3", c.allPartitions())),
 	}
 }

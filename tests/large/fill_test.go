@@ -26,7 +26,7 @@ const (
 	avroSchema  = `{"type":"record","name":"Order%d","fields":[{"name":"customer","type":"string"}]}`
 )
 
-func (c *cluster) fill(t *testing.T) {
+func (c *fixture) fill(t *testing.T) {
 	client := c.connect(t)
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
@@ -54,7 +54,7 @@ func newClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (c *cluster) connect(t *testing.T, options ...kgo.Opt) *kgo.Client {
+func (c *fixture) connect(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	login := kgo.SASL(plain.Auth{User: adminUser, Pass: password}.AsMechanism())
 	return newClient(t, c.brokers[0].Addr, append(options, login)...)
 }
@@ -75,7 +75,7 @@ func inParallel(t *testing.T, count int, do func(n int) error) {
 	must(t, errors.Join(errs...))
 }
 
-func (c *cluster) waitForBrokers(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
+func (c *fixture) waitForBrokers(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	c.waitForOutput(t, command("cluster brokers", lines(1+brokerCount)))
 	c.waitForOutput(t, command("key status"))
 }
@@ -89,7 +89,7 @@ func createTopics(t *testing.T, admin *kadm.Client, partitions int, config map[s
 	}
 }
 
-func (c *cluster) createTopics(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
+func (c *fixture) createTopics(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	c.mustRun(t, "config", "set", "cluster",
 		"barnabas.tenant.rules=orders- min.replicas=2 max.partitions=20000 max.stored.bytes=1TB,"+groupRule)
 	names := c.topics.names()
@@ -117,11 +117,11 @@ func produce(t *testing.T, client *kgo.Client, topics []string, partitions int) 
 	}
 }
 
-func (c *cluster) produceRecords(t *testing.T, client *kgo.Client, _ *kadm.Client) {
+func (c *fixture) produceRecords(t *testing.T, client *kgo.Client, _ *kadm.Client) {
 	produce(t, client, c.topics.names(), c.partitionsEach)
 }
 
-func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
+func (c *fixture) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	client := newClient(t, c.sourceAddress)
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
@@ -134,7 +134,7 @@ func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 		return c.commit(t, admin, c.mirroredGroups.name(n), c.mirrored.name(n%c.mirrored.count))
 	})
 	refresh := "300ms"
-	if *full {
+	if c.isFull {
 		refresh = "15s"
 	}
 	c.mustRun(t, "mirror", "create", mirrorName, c.mirrored.prefix+"*", c.failed.prefix+"*", "--from", c.sourceAddress,
@@ -150,7 +150,7 @@ func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	createTopics(t, admin, 1, nil, c.failed.names()...)
 }
 
-func (c *cluster) commitOffsets(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
+func (c *fixture) commitOffsets(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	inParallel(t, c.groups.count, func(n int) error {
 		if n == 0 {
 			return c.commit(t, admin, c.groups.name(n), c.topics.names()...)
@@ -160,7 +160,7 @@ func (c *cluster) commitOffsets(t *testing.T, _ *kgo.Client, admin *kadm.Client)
 }
 
 // commit gives a group a lag of 1 in each partition of the topics.
-func (c *cluster) commit(t *testing.T, admin *kadm.Client, group string, topics ...string) error {
+func (c *fixture) commit(t *testing.T, admin *kadm.Client, group string, topics ...string) error {
 	// One commit is one batch, which has at most 1 MB.
 	for part := range slices.Chunk(topics, 100) {
 		offsets := kadm.Offsets{}
@@ -176,7 +176,7 @@ func (c *cluster) commit(t *testing.T, admin *kadm.Client, group string, topics 
 	return nil
 }
 
-func (c *cluster) joinGroup(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
+func (c *fixture) joinGroup(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	assigned := make(chan struct{})
 	isAssigned := sync.OnceFunc(func() { close(assigned) })
 	member := c.connect(t, kgo.ConsumerGroup(liveGroup), kgo.ConsumeTopics(c.topics.names()...), kgo.DisableAutoCommit(),
@@ -194,7 +194,7 @@ func (c *cluster) joinGroup(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	}
 }
 
-func (c *cluster) createACLs(t *testing.T, client *kgo.Client, _ *kadm.Client) {
+func (c *fixture) createACLs(t *testing.T, client *kgo.Client, _ *kadm.Client) {
 	var all []kmsg.CreateACLsRequestCreation
 	for n := range c.groups.count {
 		allow := func(operation kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) {
@@ -218,7 +218,7 @@ func (c *cluster) createACLs(t *testing.T, client *kgo.Client, _ *kadm.Client) {
 	}
 }
 
-func (c *cluster) createUsers(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
+func (c *fixture) createUsers(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	var users []kadm.UpsertSCRAM
 	var quotas []kadm.AlterClientQuotaEntry
 	for _, name := range c.principals.first(c.users).names() {
@@ -242,7 +242,7 @@ func (c *cluster) createUsers(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 }
 
 // registerSchemas gives the cluster its subjects. The source gets the same with the same ids, and more.
-func (c *cluster) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
+func (c *fixture) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	register := func(subjects []string, options ...sr.ClientOpt) {
 		registry, err := sr.NewClient(options...)
 		must(t, err)
@@ -259,7 +259,7 @@ func (c *cluster) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 
 // waitForTasks waits until the brokers have noticed the failed topics, have moved records to the object store, have written a
 // checkpoint with all topics there, and have all replicas in sync.
-func (c *cluster) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
+func (c *fixture) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	tiered := c.topics.names()[c.topics.count-c.tiered:]
 	c.waitWhileRunning(t, "tiered topics", func() error {
 		local, err := admin.ListLocalLogStartOffsets(t.Context(), tiered...)

@@ -2,7 +2,7 @@
 // page of the console. The output must be complete, and no process may take more than 1 GB.
 //
 // The tests walk the command tree, the table of methods and the console's routes. A new entry in one of these fails them until it
-// has a line here, or a reason why it needs none. Without -full the same lines run against a small cluster.
+// has a line here, or a reason why it needs none. The first tier runs the same lines against a small cluster.
 package large
 
 import (
@@ -16,10 +16,7 @@ import (
 	"testing"
 )
 
-var (
-	full = flag.Bool("full", false, "1,000 topics, 10,000 partitions, 5,000 groups and 20,000 ACLs")
-	hold = flag.Bool("hold", false, "keep the cluster and all output after the tests, until an interrupt")
-)
+var hold = flag.Bool("hold", false, "keep the cluster and all output after the tests, until an interrupt")
 
 const (
 	// maxResidentBytes bounds the peak resident memory of each broker and of each command.
@@ -56,8 +53,9 @@ func (f family) first(count int) family { return family{f.prefix, min(count, f.c
 
 // size says what a cluster has.
 type size struct {
-	partitionsEach    int // of each of topics and mirrored
-	offsetsPartitions int // of __consumer_offsets
+	isFull            bool // checks and periodic tasks are costly, and so are rarer
+	partitionsEach    int  // of each of topics and mirrored
+	offsetsPartitions int  // of __consumer_offsets
 
 	topics     family // with three replicas; the second is encrypted
 	tiered     int    // so many topics at the end keep their first record in the object store
@@ -72,19 +70,11 @@ type size struct {
 	unmirrored     family // topics and subjects that only the source has
 }
 
-func chooseSize() size {
-	if *full {
-		return size{partitionsEach: 10, offsetsPartitions: 50, topics: family{"orders-", 1000}, tiered: 100,
-			groups: family{"readers-", 5000}, principals: family{"service-", 5000}, users: 500, subjects: family{"events-", 1000},
-			mirrored: family{"copied-", 100}, mirroredGroups: family{"moved-", 500}, failed: family{"replaced-", 100},
-			unmirrored: family{"spare-", 200}}
-	}
-	// The groups fill more than one page of the console.
-	return size{partitionsEach: 2, offsetsPartitions: 3, topics: family{"orders-", 6}, tiered: 1,
-		groups: family{"readers-", 54}, principals: family{"service-", 54}, users: 3, subjects: family{"events-", 3},
-		mirrored: family{"copied-", 2}, mirroredGroups: family{"moved-", 2}, failed: family{"replaced-", 2},
-		unmirrored: family{"spare-", 2}}
-}
+// smallSize has enough groups to fill more than one page of the console.
+var smallSize = size{partitionsEach: 2, offsetsPartitions: 3, topics: family{"orders-", 6}, tiered: 1,
+	groups: family{"readers-", 54}, principals: family{"service-", 54}, users: 3, subjects: family{"events-", 3},
+	mirrored: family{"copied-", 2}, mirroredGroups: family{"moved-", 2}, failed: family{"replaced-", 2},
+	unmirrored: family{"spare-", 2}}
 
 // allTopics and allPartitions count the whole cluster, with __consumer_offsets and _schemas.
 func (s size) allTopics() int { return s.topics.count + s.mirrored.count + s.failed.count + 2 }
@@ -103,7 +93,11 @@ func (s size) offsets() int { return s.partitions() + (s.groups.count-1)*s.parti
 
 func TestToolOutputIsComplete(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, chooseSize())
+	testToolOutput(t, smallSize)
+}
+
+func testToolOutput(t *testing.T, s size) {
+	c := startCluster(t, s)
 	if *hold {
 		defer c.waitForInterrupt()
 	}
@@ -129,7 +123,7 @@ func TestToolOutputIsComplete(t *testing.T) {
 	c.checkBrokers(t)
 }
 
-func (c *cluster) waitForInterrupt() {
+func (c *fixture) waitForInterrupt() {
 	fmt.Printf("Process %d holds the cluster. Its files and the output are in %s.\nexport %s\nConsole: %s\n",
 		os.Getpid(), c.dir, strings.Join(c.environment(), " "), c.console)
 	interrupt := make(chan os.Signal, 1)

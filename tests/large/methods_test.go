@@ -68,7 +68,7 @@ func mirrorStep(m adminapi.Method[mirrorapi.Topics, mirrorapi.Report], topics fa
 }
 
 // calls has the methods that change nothing.
-func (c *cluster) calls() []call {
+func (c *fixture) calls() []call {
 	none, mirror := adminapi.None{}, mirrorapi.Name{Mirror: mirrorName}
 	const ledPartition = `"highWatermark"`
 	mirroredPartitions := c.mirrored.count * c.partitionsEach
@@ -100,7 +100,7 @@ func (c *cluster) calls() []call {
 	}
 }
 
-func (c *cluster) callMethods(t *testing.T) {
+func (c *fixture) callMethods(t *testing.T) {
 	client := c.connect(t, adminapi.ClientOption())
 	for _, call := range c.calls() {
 		t.Run(call.method.Name, func(t *testing.T) {
@@ -124,7 +124,7 @@ func (c *cluster) callMethods(t *testing.T) {
 
 // checkMethodsWereCalled fails for each method that is not in calls, and that no command has called either. The audit logs
 // show what the commands have called.
-func (c *cluster) checkMethodsWereCalled(t *testing.T) {
+func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 	var audited []byte
 	for id := 1; id <= brokerCount; id++ {
 		entries, err := os.ReadFile(c.path(fmt.Sprintf("audit-%d.log", id)))

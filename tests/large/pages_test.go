@@ -58,11 +58,11 @@ func fact(name string, value int) check {
 	return has(`<dt>%s</dt><dd>(<a [^>]*>)?%s<`, name, number(value))
 }
 
-func (c *cluster) visits() []visit {
+func (c *fixture) visits() []visit {
 	return slices.Concat(c.topicVisits(), c.groupVisits(), c.clusterVisits(), c.securityVisits())
 }
 
-func (c *cluster) topicVisits() []visit {
+func (c *fixture) topicVisits() []visit {
 	topic, tiered := "/topics/"+c.topics.name(0), "/topics/"+c.topics.name(c.topics.count-1)
 	records := recordsEach * c.partitionsEach
 	everyTopicOnce := []check{all(c.topics, c.mirrored, c.failed), times(">Records</a>", c.allTopics()-1),
@@ -90,7 +90,7 @@ func (c *cluster) topicVisits() []visit {
 	}
 }
 
-func (c *cluster) groupVisits() []visit {
+func (c *fixture) groupVisits() []visit {
 	widest := c.groups.name(0)
 	groups := c.allGroups()
 	const lastGroups = 55
@@ -107,7 +107,7 @@ func (c *cluster) groupVisits() []visit {
 	}
 }
 
-func (c *cluster) clusterVisits() []visit {
+func (c *fixture) clusterVisits() []visit {
 	return []visit{
 		get("/", all(c.failed), fact("Topics", c.allTopics()-1), fact("Partitions", c.allPartitions()),
 			fact("Groups", c.allGroups())),
@@ -121,7 +121,7 @@ func (c *cluster) clusterVisits() []visit {
 	}
 }
 
-func (c *cluster) securityVisits() []visit {
+func (c *fixture) securityVisits() []visit {
 	user, users := c.principals.name(0), c.principals.first(c.users)
 	const deleteLink = "Delete this ACL"
 	firstACLs := []check{all(users), times(deleteLink, min(c.acls(), aclsOnPage))}
@@ -145,7 +145,7 @@ func (c *cluster) securityVisits() []visit {
 	}
 }
 
-func (c *cluster) visitsWithBrokerDown() []visit {
+func (c *fixture) visitsWithBrokerDown() []visit {
 	return []visit{
 		get("/", times("<h2>Broker 3 ", 1), fact("Partitions", c.allPartitions())),
 		get("/topics?only=trouble", all(c.topics, c.mirrored, c.failed)),
@@ -206,7 +206,7 @@ func (b *browser) loadAll(t *testing.T, address string, form url.Values) (pages 
 	}
 }
 
-func (c *cluster) loadPages(t *testing.T, visits []visit) {
+func (c *fixture) loadPages(t *testing.T, visits []visit) {
 	jar, err := cookiejar.New(nil)
 	must(t, err)
 	b := &browser{client: http.Client{Jar: jar, Timeout: waitTimeout}}
@@ -232,7 +232,7 @@ func TestEveryPageIsTestedOrExcused(t *testing.T) {
 		routes.Handle(pattern, http.NotFoundHandler())
 	}
 	var tested []string
-	for _, v := range (&cluster{size: chooseSize()}).visits() {
+	for _, v := range (&fixture{size: smallSize}).visits() {
 		request, err := http.NewRequest(v.method(), v.path, nil)
 		must(t, err)
 		_, pattern := routes.Handler(request)

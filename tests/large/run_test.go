@@ -110,7 +110,7 @@ type result struct {
 	peakBytes int64
 }
 
-func (c *cluster) run(t *testing.T, args ...string) result {
+func (c *fixture) run(t *testing.T, args ...string) result {
 	t.Helper()
 	if _, takesTimeout := findCommand(commandTree(), args); takesTimeout {
 		args = append(slices.Clone(args), "--timeout", waitTimeout.String())
@@ -143,19 +143,19 @@ func (l commandLine) judge(got result) error {
 	return nil
 }
 
-func (c *cluster) mustRun(t *testing.T, args ...string) {
+func (c *fixture) mustRun(t *testing.T, args ...string) {
 	t.Helper()
 	must(t, commandLine{}.judge(c.run(t, args...)))
 }
 
 // waitForOutput runs a command until it prints what it must.
-func (c *cluster) waitForOutput(t *testing.T, l commandLine) {
+func (c *fixture) waitForOutput(t *testing.T, l commandLine) {
 	t.Helper()
 	c.waitWhileRunning(t, l.line, func() error { return l.judge(c.run(t, l.args()...)) })
 }
 
 // keep saves the output for a person who looks at a held cluster.
-func (c *cluster) keep(t *testing.T, output []byte) {
+func (c *fixture) keep(t *testing.T, output []byte) {
 	if *hold {
 		must(t, os.MkdirAll(c.path("output"), 0o700))
 		_, name, _ := strings.Cut(t.Name(), "/")
@@ -164,7 +164,7 @@ func (c *cluster) keep(t *testing.T, output []byte) {
 }
 
 // runCommands runs the commands in order, because some read the files of earlier ones.
-func (c *cluster) runCommands(t *testing.T, commands []commandLine) {
+func (c *fixture) runCommands(t *testing.T, commands []commandLine) {
 	for _, l := range commands {
 		t.Run(l.line, func(t *testing.T) {
 			began, before := time.Now(), c.cpuTime()
@@ -183,7 +183,7 @@ func (c *cluster) runCommands(t *testing.T, commands []commandLine) {
 func TestEveryCommandIsTestedOrExcused(t *testing.T) {
 	tree := commandTree()
 	var tested []string
-	c := &cluster{size: chooseSize()}
+	c := &fixture{size: smallSize}
 	for _, l := range slices.Concat(c.readingCommands(), c.nodeCommands(), c.changingCommands(), c.commandsWithBrokerDown()) {
 		name, _ := findCommand(tree, l.args())
 		tested = append(tested, name)

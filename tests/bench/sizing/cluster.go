@@ -5,18 +5,18 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -24,15 +24,13 @@ const (
 	waitTimeout = 15 * time.Minute
 )
 
-// cluster is three nodes. The measured one coordinates all groups and gets all connections.
-type cluster struct {
-	brokers      [nodes]*peers.Broker
-	releasePorts func()
-	client       *kgo.Client
-	trust        *tls.Config
+// fixture is three nodes. The measured one coordinates all groups and gets all connections.
+type fixture struct {
+	cluster *cluster.Cluster
+	client  *kgo.Client
+	trust   *tls.Config
 
-	measured   *peers.Broker
-	measuredID int32
+	measured   *cluster.Node
 	admin      string // its administration port
 	tlsAddress string // its listener with TLS
 
@@ -40,53 +38,40 @@ type cluster struct {
 	batchBytes int64 // written to connectionsTopic
 }
 
-func (c *cluster) start(ctx context.Context, dir string) error {
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		return err
-	}
-	program, err := cache.Barnabas()
-	if err != nil {
-		return err
-	}
+func (c *fixture) start(ctx context.Context, dir string) (err error) {
 	keyStore := filepath.Join(dir, "broker.pem")
 	if c.trust, err = writeKeyStore(keyStore); err != nil {
 		return err
 	}
-	var ports []int // for clients, controllers, clients with TLS, and administration
-	if ports, c.releasePorts, err = peers.HoldPorts(4 * nodes); err != nil {
-		return err
-	}
-	address := func(kind, node int) string { return fmt.Sprint("127.0.0.1:", ports[kind*nodes+node]) }
-	var errs [nodes]error
-	var wg sync.WaitGroup
-	for i := range nodes {
-		config := peers.CombinedNode(i+1, ports[:2*nodes])
-		config["listeners"] += ",SSL://" + address(2, i)
-		config["advertised.listeners"] += ",SSL://" + address(2, i)
+	const tlsPort, adminPort = 0, 1 // among the spare ports
+	configure := func(n *cluster.Node, options *peers.BrokerOptions) error {
+		config := options.Config
+		config["listeners"] += ",SSL://" + n.SpareAddress(tlsPort)
+		config["advertised.listeners"] += ",SSL://" + n.SpareAddress(tlsPort)
 		config["listener.security.protocol.map"] += ",SSL:SSL"
 		maps.Copy(config, map[string]string{
-			"ssl.keystore.type": "PEM", "ssl.keystore.location": keyStore, "barnabas.admin.listener": address(3, i),
+			"ssl.keystore.type": "PEM", "ssl.keystore.location": keyStore, "barnabas.admin.listener": n.SpareAddress(adminPort),
 			"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "3", "auto.leader.rebalance.enable": "false",
 			// The members send no heartbeats, and a busy machine must not move the coordinator.
 			"group.consumer.session.timeout.ms": "3600000", "group.consumer.max.session.timeout.ms": "3600000", "broker.session.timeout.ms": "120000",
 		})
-		options := peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint(i+1)), Program: program, Port: ports[i], Config: config}
-		wg.Go(func() { c.brokers[i], errs[i] = cache.StartBroker(peers.Barnabas, options) })
+		return nil
 	}
-	wg.Wait()
-	if err := errors.Join(errs[:]...); err != nil {
+	if c.cluster, err = cluster.New(cluster.Options{Dir: dir, Brokers: nodes, SparePorts: 2, Configure: configure}); err != nil {
 		return err
 	}
-	if c.client, err = kgo.NewClient(kgo.SeedBrokers(address(0, 0)), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
+	if err := c.cluster.StartAll(); err != nil {
+		return err
+	}
+	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.cluster.Addresses()[0]), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
 		return err
 	}
 	return testkit.Poll(ctx, "the group coordinator", func() error {
 		found := kadm.NewClient(c.client).FindGroupCoordinators(ctx, groupName(0))[groupName(0)]
 		if found.Err == nil && found.NodeID > 0 {
-			i := int(found.NodeID) - 1
-			c.measured, c.measuredID = c.brokers[i], found.NodeID
-			c.tlsAddress, c.admin = address(2, i), address(3, i)
+			n := c.cluster.Nodes()[found.NodeID-1]
+			c.measured = n
+			c.tlsAddress, c.admin = n.SpareAddress(tlsPort), n.SpareAddress(adminPort)
 			return nil
 		}
 		return errors.Join(errors.New("no broker is the coordinator"), found.Err)
@@ -108,20 +93,14 @@ func writeKeyStore(path string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}, os.WriteFile(path, pair.Joined(), 0o600)
 }
 
-func (c *cluster) close() {
+func (c *fixture) close() {
 	if c.client != nil {
 		c.client.Close()
 	}
-	for _, b := range c.brokers {
-		if b != nil {
-			b.Kill()
-			b.Close()
-		}
+	if c.cluster != nil {
+		c.cluster.Close()
 	}
 	for _, conn := range c.held {
 		conn.Close()
-	}
-	if c.releasePorts != nil {
-		c.releasePorts()
 	}
 }

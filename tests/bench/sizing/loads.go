@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
 // connectionsTopic has one replica, on the measured broker. Connections write to its first partition, and wait at the second.
@@ -30,7 +31,7 @@ func topicsOfGroup(group int) (names []string) {
 }
 
 // addPartitions creates partitions with three replicas. An idempotent producer writes to each, with acks=all.
-func (c *cluster) addPartitions(ctx context.Context) error {
+func (c *fixture) addPartitions(ctx context.Context) error {
 	var names []string
 	for i := range topics {
 		names = append(names, topicName(i))
@@ -46,7 +47,7 @@ func (c *cluster) addPartitions(ctx context.Context) error {
 			return err
 		}
 	}
-	onMeasured := []int32{c.measuredID}
+	onMeasured := []int32{c.measured.ID}
 	response, err := (&kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{{
 		Topic: connectionsTopic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: onMeasured}, {Partition: 1, Replicas: onMeasured}},
@@ -58,7 +59,7 @@ func (c *cluster) addPartitions(ctx context.Context) error {
 }
 
 // writeToAll writes a record to each partition of addPartitions.
-func (c *cluster) writeToAll(ctx context.Context) error {
+func (c *fixture) writeToAll(ctx context.Context) error {
 	var records []*kgo.Record
 	for i := range topics {
 		for p := range int32(partitionsEach) {
@@ -69,14 +70,14 @@ func (c *cluster) writeToAll(ctx context.Context) error {
 }
 
 // addGroups creates the groups, each by one committed offset.
-func (c *cluster) addGroups(ctx context.Context) error { return c.commit(ctx, 1, 1) }
+func (c *fixture) addGroups(ctx context.Context) error { return c.commit(ctx, 1, 1) }
 
-func (c *cluster) addOffsets(ctx context.Context) error {
+func (c *fixture) addOffsets(ctx context.Context) error {
 	return c.commit(ctx, topicsPerGroup, partitionsEach)
 }
 
 // commit lets each group commit in the first partitions of its first topics.
-func (c *cluster) commit(ctx context.Context, topicCount int, partitionCount int32) error {
+func (c *fixture) commit(ctx context.Context, topicCount int, partitionCount int32) error {
 	for group := range groups {
 		var offsets kadm.Offsets
 		for _, topic := range topicsOfGroup(group)[:topicCount] {
@@ -92,7 +93,7 @@ func (c *cluster) commit(ctx context.Context, topicCount int, partitionCount int
 }
 
 // addMembers lets members of the consumer protocol (KIP-848) join the groups.
-func (c *cluster) addMembers(context.Context) error {
+func (c *fixture) addMembers(context.Context) error {
 	conn, err := peers.Dial(c.measured.Addr, "consumer-of-a-service")
 	if err != nil {
 		return err
@@ -113,7 +114,7 @@ func (c *cluster) addMembers(context.Context) error {
 }
 
 // addConnections opens connections. Each writes a batch of 16 KB, reads one, and then waits in a fetch, as a consumer does.
-func (c *cluster) addConnections(withTLS bool) error {
+func (c *fixture) addConnections(withTLS bool) error {
 	address := c.measured.Addr
 	if withTLS {
 		address = c.tlsAddress

@@ -48,7 +48,7 @@ func run() error {
 	defer os.RemoveAll(dir)
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	c := &cluster{}
+	c := &fixture{}
 	defer c.close()
 	if err := c.start(ctx, dir); err != nil {
 		return err
@@ -94,7 +94,7 @@ func run() error {
 }
 
 // printDiskUse prints what an almost empty replica takes of the disk, and what a large one takes beside its batches.
-func printDiskUse(c *cluster) error {
+func printDiskUse(c *fixture) error {
 	small, inodes, smallErr := diskUse(filepath.Join(c.measured.DataDir, topicName(0)+"-0"))
 	large, _, largeErr := diskUse(filepath.Join(c.measured.DataDir, connectionsTopic+"-0"))
 	if err := errors.Join(smallErr, largeErr); err != nil {

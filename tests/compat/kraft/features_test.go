@@ -17,7 +17,7 @@ var oldestRelease = []string{"--release-version", "3.9-IV0"}
 
 // upgradeFeatures raises all features to the highest levels of Apache Kafka while both brokers run, and a transaction is
 // open. Our broker takes the command, and serves the newer kinds of groups from then on.
-func (c *cluster) upgradeFeatures() {
+func (c *mixedCluster) upgradeFeatures() {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), 3*time.Minute)
 	defer cancel()
@@ -34,7 +34,7 @@ func (c *cluster) upgradeFeatures() {
 		for p, leader := range []string{"ours", "Apache Kafka"} {
 			value := when + " the upgrade, at " + leader
 			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: int32(p), Value: []byte(value)}).FirstErr(); err != nil {
-				c.Fatalf("%s: %v\n%s", value, err, c.Logs())
+				c.Fatalf("%s: %v", value, err)
 			}
 			c.Sent[value] = true
 		}
@@ -45,7 +45,7 @@ func (c *cluster) upgradeFeatures() {
 		c.Helper()
 		response, err := c.Client.Broker(broker).RetriableRequest(ctx, r)
 		if err != nil {
-			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
+			c.Fatalf("%T: %v", r, err)
 		}
 		return response
 	}
@@ -71,7 +71,7 @@ func (c *cluster) upgradeFeatures() {
 		}
 	}
 	if updated := ask(2, update).(*kmsg.UpdateFeaturesResponse); updated.ErrorCode != 0 {
-		c.Fatalf("upgrade to %v: %+v\n%s", want, updated, c.Logs())
+		c.Fatalf("upgrade to %v: %+v", want, updated)
 	}
 	for _, broker := range []int{1, 2} {
 		c.WaitUntil("both brokers to have the new levels", func() bool {
@@ -90,6 +90,6 @@ func (c *cluster) upgradeFeatures() {
 
 	produce("after")
 	if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
-		c.Fatal(err, c.Logs())
+		c.Fatal(err)
 	}
 }

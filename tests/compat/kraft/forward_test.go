@@ -24,7 +24,7 @@ import (
 
 // addLogins gives our broker, from its next start, a listener at which alice logs in. She is a super user at this broker
 // only. It returns the address of the listener.
-func (c *cluster) addLogins() string {
+func (c *mixedCluster) addLogins() string {
 	c.Helper()
 	ports, err := peers.FreePorts(1)
 	if err != nil {
@@ -51,7 +51,7 @@ super.users=User:node;User:ANONYMOUS;User:alice
 }
 
 // requester returns a function that sends requests to one address.
-func (c *cluster) requester(address string, login ...sasl.Mechanism) func(kmsg.Request) kmsg.Response {
+func (c *mixedCluster) requester(address string, login ...sasl.Mechanism) func(kmsg.Request) kmsg.Response {
 	c.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(login...), kgo.RequestTimeoutOverhead(2*time.Minute)) // a retry could create a second token
 	if err != nil {
@@ -62,7 +62,7 @@ func (c *cluster) requester(address string, login ...sasl.Mechanism) func(kmsg.R
 		c.Helper()
 		response, err := client.SeedBrokers()[0].RetriableRequest(c.Context(), r)
 		if err != nil {
-			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
+			c.Fatalf("%T: %v", r, err)
 		}
 		return response
 	}
@@ -71,7 +71,7 @@ func (c *cluster) requester(address string, login ...sasl.Mechanism) func(kmsg.R
 var errorCodes = regexp.MustCompile(`"ErrorCode":(-?[1-9]\d*)`)
 
 // expect checks the first error code anywhere in a response.
-func (c *cluster) expect(response kmsg.Response, want protocol.ErrorCode) {
+func (c *mixedCluster) expect(response kmsg.Response, want protocol.ErrorCode) {
 	c.Helper()
 	text, err := json.Marshal(response)
 	got := "0"
@@ -85,7 +85,7 @@ func (c *cluster) expect(response kmsg.Response, want protocol.ErrorCode) {
 
 // checkForwarding sends commands that our broker allows, and the controller does not. In a cluster of Apache Kafka the
 // controller alone decides on them, so none may pass with the permissions of the broker.
-func (c *cluster) checkForwarding(address string) {
+func (c *mixedCluster) checkForwarding(address string) {
 	c.Helper()
 	ask := c.requester(address, plain.Auth{User: "alice", Pass: "alice-secret"}.AsMechanism())
 	const timeout = 30_000
@@ -146,7 +146,7 @@ func (c *cluster) checkForwarding(address string) {
 }
 
 // checkTokens creates, uses, renews and removes a delegation token at our broker.
-func (c *cluster) checkTokens(address string, ask func(kmsg.Request) kmsg.Response) {
+func (c *mixedCluster) checkTokens(address string, ask func(kmsg.Request) kmsg.Response) {
 	c.Helper()
 	token := ask(&kmsg.CreateDelegationTokenRequest{}).(*kmsg.CreateDelegationTokenResponse)
 	if token.ErrorCode != 0 || token.PrincipalName != "alice" || token.ExpiryTimestamp <= token.IssueTimestamp {

@@ -16,7 +16,7 @@ import (
 
 // checkMigrateCommands runs `barnabas migrate` against both brokers. The cluster is healthy, but node 1 is a controller too, and
 // the topics need both of their replicas.
-func (c *cluster) checkMigrateCommands() {
+func (c *mixedCluster) checkMigrateCommands() {
 	c.Helper()
 	release := peers.Kind(*apache).Version()[:3]
 	for _, tt := range []struct {

@@ -7,12 +7,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -24,68 +23,37 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-// cluster has broker 1 of Apache Kafka, which is the only controller too, and the others of ours.
-type cluster struct {
-	*mixed.Cluster
+// mixedCluster has broker 1 of Apache Kafka, which is the only controller too, and the others of ours.
+type mixedCluster struct {
+	*mixed.Checker
 	committed map[string]int64 // newest offset of each group
 }
 
 // startBoth starts a cluster with a number of brokers of ours. All nodes have the common settings. Format has more arguments of
 // kafka-storage format.
-func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]string, format ...string) *cluster {
+func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]string, format ...string) *mixedCluster {
 	t.Helper()
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
+	settings := map[string]string{"offsets.topic.replication.factor": "2",
+		"transaction.state.log.replication.factor": "2", "transaction.state.log.min.isr": "2",
+		"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000",
+		// The controller rejects a broker that starts again until the session before has expired.
+		"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
+	maps.Copy(settings, shareSettings)
+	maps.Copy(settings, common)
+	kinds := append([]peers.Kind{apache}, slices.Repeat([]peers.Kind{peers.Barnabas}, ours)...)
+	nodes := cluster.NewForTest(t, cluster.Options{Kinds: kinds, Brokers: len(kinds), Voters: 1, Config: settings, JVM: mixed.JVM,
+		Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.Format = format
+			return nil
+		}})
+	if err := nodes.StartAll(); err != nil {
 		t.Fatal(err)
 	}
-	ports, err := peers.FreePorts(2 + ours)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, dir := &cluster{mixed.New(t), map[string]int64{}}, t.TempDir()
-	var mu sync.Mutex
-	var starting sync.WaitGroup
-	start := func(id int, kind peers.Kind, port int, config map[string]string) {
-		settings := map[string]string{"offsets.topic.replication.factor": "2", "transaction.state.log.replication.factor": "2", "transaction.state.log.min.isr": "2",
-			"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000",
-			// The controller rejects a broker that starts again until the session before has expired.
-			"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
-		if !kind.IsApache() {
-			settings["barnabas.admin.listener"] = ""
-		}
-		maps.Copy(settings, shareSettings)
-		maps.Copy(settings, config)
-		maps.Copy(settings, common)
-		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Port: port, Config: settings, Format: format,
-			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		t.Cleanup(func() { broker.Close() })
-		mu.Lock()
-		defer mu.Unlock()
-		c.Brokers[int32(id)] = broker
-	}
-	starting.Go(func() { start(1, apache, ports[0], peers.CombinedNode(1, ports[:2])) })
-	for i := range ours { // they wait for the controller
-		starting.Go(func() {
-			start(2+i, peers.Barnabas, ports[2+i], peers.BrokerNode(2+i, ports[2+i], fmt.Sprintf("1@127.0.0.1:%d", ports[1])))
-		})
-	}
-	starting.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
-	var addresses []string
-	for id := int32(1); int(id) <= 1+ours; id++ {
-		addresses = append(addresses, c.Brokers[id].Addr)
-	}
-	c.Connect(addresses...)
-	return c
+	return &mixedCluster{Checker: mixed.NewChecker(t, nodes), committed: map[string]int64{}}
 }
 
 // protect returns settings with which the controller listener has TLS, and takes only nodes that log in by a password. An
@@ -141,13 +109,13 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.administrate()
 
 	if err := c.Brokers[2].Stop(time.Minute); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1)
 	c.checkGroups(c.Brokers[1].Addr)
 	logins := c.addLogins()
 	if err := c.Brokers[2].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1, 2)
 	c.elect("orders", 0, 2)
@@ -159,7 +127,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.Brokers[2].Kill()
 	c.WaitForLeader("orders", 0, func(id int32) bool { return id == 1 })
 	if err := c.Brokers[2].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1, 2)
 	c.Produce("orders", 2, "after a crash")
@@ -172,7 +140,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 }
 
 // elect waits until the preferred leader of a partition leads.
-func (c *cluster) elect(topic string, partition, leader int32) {
+func (c *mixedCluster) elect(topic string, partition, leader int32) {
 	c.Helper()
 	c.WaitUntil(fmt.Sprintf("broker %d to lead partition %d", leader, partition), func() bool {
 		var s kadm.TopicsSet
@@ -188,7 +156,7 @@ func (c *cluster) elect(topic string, partition, leader int32) {
 const groupCount = 8
 
 // commitAndTransact commits offsets of some groups, and sends records in transactions.
-func (c *cluster) commitAndTransact(what string) {
+func (c *mixedCluster) commitAndTransact(what string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Minute)
 	defer cancel()
@@ -212,21 +180,21 @@ func (c *cluster) commitAndTransact(what string) {
 			for p := range int32(2) {
 				value := fmt.Sprintf("transaction %d %s, partition %d, commit %v", i, what, p, commit)
 				if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: p, Value: []byte(value)}).FirstErr(); err != nil {
-					c.Fatalf("%s: %v\n%s", value, err, c.Logs())
+					c.Fatalf("%s: %v", value, err)
 				}
 				if commit {
 					c.Sent[value] = true
 				}
 			}
 			if err := producer.EndTransaction(ctx, commit); err != nil {
-				c.Fatalf("transaction %d: %v\n%s", i, err, c.Logs())
+				c.Fatalf("transaction %d: %v", i, err)
 			}
 		}
 	}
 }
 
 // checkGroups compares the offsets of all groups.
-func (c *cluster) checkGroups(address string) {
+func (c *mixedCluster) checkGroups(address string) {
 	c.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	if err != nil {
@@ -252,7 +220,7 @@ func (c *cluster) checkGroups(address string) {
 
 // administrate sends the commands of an administrator to our broker alone, which sends them on to the controller. Each can be
 // read there when the response arrives.
-func (c *cluster) administrate() {
+func (c *mixedCluster) administrate() {
 	c.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[2].Addr))
 	if err != nil {
@@ -263,7 +231,7 @@ func (c *cluster) administrate() {
 		c.Helper()
 		response, err := client.Broker(2).Request(c.Context(), r)
 		if err != nil {
-			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
+			c.Fatalf("%T: %v", r, err)
 		}
 		return response
 	}
@@ -271,7 +239,7 @@ func (c *cluster) administrate() {
 		create := kmsg.NewPtrCreateTopicsRequest()
 		create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "short.lived", NumPartitions: 2, ReplicationFactor: 2}}
 		if made := ask(create).(*kmsg.CreateTopicsResponse).Topics[0]; made.ErrorCode != 0 {
-			c.Fatalf("round %d: create: %+v\n%s", round, made, c.Logs())
+			c.Fatalf("round %d: create: %+v", round, made)
 		}
 		alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		value := fmt.Sprint(60_000 + round)

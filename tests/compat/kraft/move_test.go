@@ -4,11 +4,9 @@ package kraft_test
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,50 +16,27 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // Barnabas replaces the controller of a dynamic quorum, whose listener has TLS, passwords and an authorizer. Brokers 1 and 2 run
 // all the time and keep their leaderships. Broker 3 is down during the move.
 func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
+	settings := protect(t)
+	maps.Copy(settings, map[string]string{"broker.session.timeout.ms": "120000", "broker.heartbeat.interval.ms": "200",
+		"auto.leader.rebalance.enable": "false"})
+	nodes := cluster.NewForTest(t, cluster.Options{Brokers: 3, Controllers: 1, ControllerKind: peers.Kind(*apache), DynamicQuorum: true,
+		Config: settings, JVM: peers.ToolJVM, Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.Format = []string{"--standalone"}
+			return nil
+		}})
+	if err := nodes.StartInOrder(); err != nil {
 		t.Fatal(err)
 	}
-	ports, err := peers.FreePorts(4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const controller = 4
-	c, dir, common := &cluster{mixed.New(t), map[string]int64{}}, t.TempDir(), protect(t)
-	maps.Copy(common, map[string]string{"controller.quorum.bootstrap.servers": fmt.Sprint("127.0.0.1:", ports[controller-1]),
-		"broker.session.timeout.ms": "120000", "broker.heartbeat.interval.ms": "200", "auto.leader.rebalance.enable": "false"})
-	start := func(id int, kind peers.Kind) *peers.Broker {
-		t.Helper()
-		o := peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("node-", id)), Port: ports[id-1], Config: peers.BrokerNode(id, ports[id-1], ""),
-			Unset: []string{"controller.quorum.voters"}, JVM: peers.ToolJVM}
-		if id == controller {
-			o.Config, o.Unset, o.Format, o.Import = peers.ControllerNode(id, o.Port, ""), append(o.Unset, "advertised.listeners"), []string{"--standalone"}, true
-		}
-		delete(o.Config, "controller.quorum.voters")
-		maps.Copy(o.Config, common)
-		if !kind.IsApache() {
-			o.Config["barnabas.admin.listener"] = ""
-		}
-		node, err := cache.StartBroker(kind, o)
-		if err != nil {
-			t.Fatal(err, c.Logs())
-		}
-		t.Cleanup(func() { node.Kill(); node.Close() })
-		return node
-	}
-	old := start(controller, peers.Kind(*apache))
-	for id := 1; id <= 3; id++ {
-		c.Brokers[int32(id)] = start(id, peers.Barnabas)
-	}
-	c.Connect(c.Brokers[1].Addr, c.Brokers[2].Addr, c.Brokers[3].Addr)
+	c := &mixedCluster{Checker: mixed.NewChecker(t, nodes), committed: map[string]int64{}}
 	c.CreateTopic("orders", []int32{1, 2, 3}, []int32{2, 1, 3})
-	if err := c.Brokers[3].Close(); err != nil {
+	if err := c.Brokers[3].Stop(time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1, 2)
@@ -74,25 +49,23 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	}
 	defer open.Close()
 	if err := open.BeginTransaction(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	if err := open.ProduceSync(t.Context(), kgo.StringRecord("across the move")).FirstErr(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	before := c.describeLeaders("orders", 2)
 
-	old.Kill()
-	old.Close()
+	controller := nodes.ControllerNodes()[0]
+	controller.Kill()
 	c.Produce("orders", 2, "without a controller")
-	program, err := cache.Barnabas()
-	if err != nil {
-		t.Fatal(err)
-	}
 	c.WaitUntil("cluster status to show that there is no controller", func() bool {
-		out, err := exec.Command(program, "cluster", "status", "--bootstrap-server", c.Brokers[1].Addr).CombinedOutput()
+		out, err := exec.Command(c.Cluster.Program, "cluster", "status", "--bootstrap-server", c.Brokers[1].Addr).CombinedOutput()
 		return err == nil && strings.Contains(string(out), "the metadata quorum has no leader")
 	})
-	start(controller, peers.Barnabas)
+	if err := nodes.StartAs(peers.Barnabas, controller); err != nil {
+		t.Fatal(err)
+	}
 	for id := int32(1); id <= 2; id++ {
 		c.WaitUntil(fmt.Sprintf("broker %d to move", id), func() bool { return strings.Contains(c.log(id), "the metadata has moved") })
 	}
@@ -100,18 +73,20 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 		t.Errorf("the leaders were %sand are %s", before, after)
 	}
 	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.Sent["across the move"] = true
 	c.administrate()
 	c.checkGroups(c.Brokers[2].Addr)
 
-	c.Brokers[3] = start(3, peers.Barnabas)
+	if err := c.Brokers[3].Start(); err != nil {
+		t.Fatal(err)
+	}
 	c.WaitForISR("orders", 2, 1, 2, 3)
-	c.checkMirror(cache, program)
+	c.checkMirror()
 	c.Brokers[2].Kill()
 	if err := c.Brokers[2].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForLeader("orders", 1, func(id int32) bool { return id != 2 })
 	c.WaitForISR("orders", 2, 1, 2, 3)
@@ -124,17 +99,13 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 
 // checkMirror mirrors a topic into brokers that were started under Apache Kafka's controllers. They have the capabilities of the
 // store that serves now.
-func (c *cluster) checkMirror(cache *peers.Cache, program string) {
-	source, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: c.TempDir()})
-	if err != nil {
-		c.Fatal(err)
-	}
-	defer source.Close()
+func (c *mixedCluster) checkMirror() {
+	source := cluster.Start(c.T, cluster.Options{Brokers: 1, Standalone: true, Program: c.Cluster.Program}).Nodes()[0]
 	run := func(address string, args ...string) {
 		c.Helper()
-		out, err := exec.Command(program, append(args, "--bootstrap-server", address)...).CombinedOutput()
+		out, err := exec.Command(c.Cluster.Program, append(args, "--bootstrap-server", address)...).CombinedOutput()
 		if err != nil {
-			c.Fatalf("%v: %v\n%s%s", args, err, out, c.Logs())
+			c.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
 	run(source.Addr, "topic", "create", "mirrored")
@@ -144,7 +115,7 @@ func (c *cluster) checkMirror(cache *peers.Cache, program string) {
 }
 
 // describeLeaders returns the leader and the leader epoch of the first count partitions of a topic.
-func (c *cluster) describeLeaders(topic string, count int32) (text string) {
+func (c *mixedCluster) describeLeaders(topic string, count int32) (text string) {
 	for n := range count {
 		c.WaitUntil("the partition to be described", func() bool {
 			p, ok := c.Partition(topic, n)
@@ -158,7 +129,7 @@ func (c *cluster) describeLeaders(topic string, count int32) (text string) {
 }
 
 // log returns the log of a broker.
-func (c *cluster) log(id int32) string {
+func (c *mixedCluster) log(id int32) string {
 	text, err := os.ReadFile(c.Brokers[id].LogPath)
 	if err != nil {
 		c.Fatal(err)

@@ -17,7 +17,7 @@ var shareSettings = map[string]string{"share.coordinator.state.topic.num.partiti
 
 // shareStates has a share group read partitions that our broker leads. Apache Kafka keeps the states of about half of them.
 // Each partition has its own start offset, so a state that is taken for that of another partition shows.
-func (c *cluster) shareStates() {
+func (c *mixedCluster) shareStates() {
 	c.Helper()
 	const group, topics, partitions, records = "workers", 6, 2, 12
 	ctx, cancel := context.WithTimeout(c.Context(), 3*time.Minute)
@@ -49,7 +49,7 @@ func (c *cluster) shareStates() {
 		describe.Groups[0].Topics = append(describe.Groups[0].Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name, Partitions: []int32{0, 1}})
 	}
 	if err := producer.ProduceSync(ctx, written...).FirstErr(); err != nil {
-		c.Fatal(err, c.Logs())
+		c.Fatal(err)
 	}
 	c.WaitUntil("the start offsets to be set", func() bool {
 		resp, err := set.RequestWith(ctx, c.Client)
@@ -100,7 +100,7 @@ func (c *cluster) shareStates() {
 			seen[fmt.Sprint(r.Topic, "/", r.Partition, "/", r.Offset)] = true
 		})
 		if ctx.Err() != nil {
-			c.Fatalf("%d of %d records are delivered\n%s", len(seen), unread, c.Logs())
+			c.Fatalf("%d of %d records are delivered", len(seen), unread)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -76,10 +77,8 @@ func startBroker(t *testing.T) *partition {
 	keyFile := filepath.Join(t.TempDir(), "key")
 	_, err = keys.CreateFile(keyFile)
 	check(t, err)
-	config["barnabas.encryption.key.file"], config["barnabas.admin.listener"] = keyFile, ""
-	broker, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: t.TempDir(), Config: config})
-	check(t, err)
-	t.Cleanup(func() { broker.Close() })
+	config["barnabas.encryption.key.file"] = keyFile
+	broker := cluster.Start(t, cluster.Options{Brokers: 1, Standalone: true, Config: config}).Nodes()[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
 	return &partition{ctx: ctx, cache: cache, addr: broker.Addr, aborted: map[int64]bool{}}

@@ -5,7 +5,6 @@ package zookeeper_test
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // The last broker of an ISR comes back with an empty disk. It does not start until another replica leads, or the operator
@@ -28,7 +28,7 @@ func TestLastReplicaInSyncDoesNotStartOnAnEmptyDisk(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
-			t.Fatal(err, c.Logs())
+			t.Fatal(err)
 		}
 	}
 	one, two := c.Brokers[1], c.Brokers[2]
@@ -37,10 +37,7 @@ func TestLastReplicaInSyncDoesNotStartOnAnEmptyDisk(t *testing.T) {
 	one.Kill()
 	startOnEmptyDisk(t, one)
 	must(two.Start())
-	cache, err := peers.OpenCache(io.Discard)
-	must(err)
-	program, err := cache.Barnabas()
-	must(err)
+	program := c.Cluster.Program
 	testkit.Eventually(t, "the election of broker 2", func() bool {
 		_ = exec.Command(program, "cluster", "elect", "orders", "--unclean", "--execute", "-b", two.Addr).Run() // it fails until there is a controller
 		p, ok := c.Partition("orders", 0)
@@ -65,7 +62,7 @@ func TestLastReplicaInSyncDoesNotStartWithOneEmptyDisk(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
-			t.Fatal(err, c.Logs())
+			t.Fatal(err)
 		}
 	}
 	one, two := c.Brokers[1], c.Brokers[2]
@@ -87,7 +84,7 @@ func TestLastReplicaInSyncDoesNotStartWithOneEmptyDisk(t *testing.T) {
 }
 
 // startOnEmptyDisk empties a broker's DataDir, and expects its start to fail. It returns the command that the log names.
-func startOnEmptyDisk(t *testing.T, b *peers.Broker) string {
+func startOnEmptyDisk(t *testing.T, b *cluster.Node) string {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(b.DataDir), os.WriteFile(b.LogPath, nil, 0o600)); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,64 +23,52 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // Two brokers with certificates for ZooKeeper and for each other, and passwords for clients, are set up as the guides for Apache Kafka
 // say. Ours take their place on the same files and data.
 func TestEncryptedClusterOfTwoBrokersIsTakenOver(t *testing.T) {
 	tools.Need(t, "java", "mvn", "openssl")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
 	const password = storePassword
 	ca, trust, keystore := newJavaStores(t, dir)
 
-	zookeeper, err := cache.StartZooKeeperWith(dir, map[string]string{
+	zooKeeperConfig := map[string]string{
 		"authProvider.x509":     "org.apache.zookeeper.server.auth.X509AuthenticationProvider",
 		"ssl.keyStore.location": keystore("zookeeper"), "ssl.keyStore.password": password, "ssl.trustStore.location": trust, "ssl.trustStore.password": password,
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
-	defer zookeeper.Close()
-
-	ports, err := peers.FreePorts(4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	options := make([]peers.BrokerOptions, 2)
-	var seeds []string
-	for i := range options {
-		id := fmt.Sprint(i + 1)
-		store := keystore("broker-" + id)
-		seeds = append(seeds, fmt.Sprintf("127.0.0.1:%d", ports[2+i]))
+	stores := []string{keystore("broker-1"), keystore("broker-2")}
+	configure := func(n *cluster.Node, o *peers.BrokerOptions) error {
+		store := stores[n.ID-1]
 		properties := []string{"-Dzookeeper.client.secure=true", "-Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
 			"-Dzookeeper.ssl.keyStore.location=" + store, "-Dzookeeper.ssl.keyStore.password=" + password,
 			"-Dzookeeper.ssl.trustStore.location=" + trust, "-Dzookeeper.ssl.trustStore.password=" + password}
-		options[i] = peers.BrokerOptions{Dir: filepath.Join(dir, "broker-"+id), Port: ports[i], JVM: slices.Concat(peers.ToolJVM, properties),
-			Env: []string{"KAFKA_OPTS=" + strings.Join(properties, " ")}, Unset: []string{"advertised.listeners", "node.id"},
-			Config: map[string]string{
-				"broker.id": id, "zookeeper.connect": zookeeper.Addr, "zookeeper.session.timeout.ms": "6000",
-				"zookeeper.connection.timeout.ms": "60000", "default.replication.factor": "2", "offsets.topic.replication.factor": "2",
-				"listeners":                      fmt.Sprintf("SSL://127.0.0.1:%d,SASL_SSL://%s", ports[i], seeds[i]),
-				"security.inter.broker.protocol": "SSL", "ssl.client.auth": "required", "sasl.enabled.mechanisms": "PLAIN",
-				"ssl.keystore.location": store, "ssl.keystore.password": password, "ssl.key.password": password,
-				"ssl.truststore.location": trust, "ssl.truststore.password": password,
-				"listener.name.sasl_ssl.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="alice-secret";`,
-			}}
+		o.JVM = slices.Concat(peers.ToolJVM, properties)
+		o.Env = []string{"KAFKA_OPTS=" + strings.Join(properties, " ")}
+		o.Unset = []string{"advertised.listeners", "node.id"}
+		o.Config = map[string]string{
+			"broker.id": fmt.Sprint(n.ID), "zookeeper.connect": o.Config["zookeeper.connect"], "zookeeper.session.timeout.ms": "6000",
+			"zookeeper.connection.timeout.ms": "60000", "default.replication.factor": "2", "offsets.topic.replication.factor": "2",
+			"listeners":                      fmt.Sprintf("SSL://127.0.0.1:%d,SASL_SSL://%s", n.Port, n.SpareAddress(0)),
+			"security.inter.broker.protocol": "SSL", "ssl.client.auth": "required", "sasl.enabled.mechanisms": "PLAIN",
+			"ssl.keystore.location": store, "ssl.keystore.password": password, "ssl.key.password": password,
+			"ssl.truststore.location": trust, "ssl.truststore.password": password,
+			"listener.name.sasl_ssl.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="alice-secret";`,
+		}
+		return nil
 	}
-	brokers := make([]*peers.Broker, 2)
+	nodes := cluster.NewForTest(t, cluster.Options{Dir: dir, Brokers: 2, ZooKeeper: true, ZooKeeperConfig: zooKeeperConfig,
+		SparePorts: 1, Configure: configure})
+	brokers := nodes.Nodes()
+	seeds := []string{brokers[0].SpareAddress(0), brokers[1].SpareAddress(0)}
 	start := func(kind peers.Kind) (files string) {
 		t.Helper()
-		for i := range brokers {
-			if brokers[i], err = cache.StartBroker(kind, options[i]); err != nil {
-				log, _ := os.ReadFile(filepath.Join(options[i].Dir, "broker.log"))
-				t.Fatalf("%s %d: %v\n%s", kind, i+1, err, log)
+		for _, n := range brokers {
+			if err := nodes.StartAs(kind, n); err != nil {
+				t.Fatal(err)
 			}
-			t.Cleanup(func() { brokers[i].Close() })
-			file, err := os.ReadFile(filepath.Join(options[i].Dir, "server.properties"))
+			file, err := os.ReadFile(filepath.Join(n.Dir, "server.properties"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -5,65 +5,37 @@ package zookeeper_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // The command barnabas migrate moves a cluster of Apache Kafka on ZooKeeper to Barnabas on ZooKeeper, one broker at a time, and
 // then off ZooKeeper. All records and all metadata are there at the end.
 func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
+	nodes := cluster.NewForTest(t, cluster.Options{Kinds: []peers.Kind{peers.Apache39OverZK}, Brokers: 2, ZooKeeper: true, ZooKeeperRoot: "/kafka",
+		JVM: mixed.JVM, Configure: configureForMigration})
+	if err := nodes.StartInOrder(); err != nil {
 		t.Fatal(err)
 	}
-	program, err := cache.Barnabas()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	zookeeper, err := cache.StartZooKeeper(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer zookeeper.Close()
-	ports, err := peers.FreePorts(4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &mixedCluster{mixed.New(t), zookeeper}
-	m := &migration{t: t, c: c, cache: cache, program: program, dir: dir, ports: ports, zooKeeperAddr: zookeeper.Addr}
-
-	m.start(1, peers.Apache39OverZK, true)
-	m.start(2, peers.Apache39OverZK, true)
-	addresses := []string{c.Brokers[1].Addr, c.Brokers[2].Addr}
-	mixed.WaitForBrokers(t, 2, addresses)
-	c.Client, err = kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RecordDeliveryTimeout(2*time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Client.Close()
-	c.Admin = kadm.NewClient(c.Client)
+	c := mixed.NewChecker(t, nodes)
+	m := &migration{t: t, c: c}
 	m.createMetadata()
 	c.Produce("orders", 4, "to Apache Kafka")
 	offsets := []oldOffset{{"orders", 3, 42, ""}}
-	if response := c.responseText(1, commitRequest("readers", offsets)); response != "orders-3: error 0" {
+	if response := responseText(c, 1, commitRequest("readers", offsets)); response != "orders-3: error 0" {
 		t.Fatal(response)
 	}
 	if out, err := m.migrate("copy", m.properties(1)); err == nil || !strings.Contains(out, "stop all brokers first") {
@@ -87,7 +59,7 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	}
 	read := ""
 	for id := range c.Brokers { // one of them is the coordinator; clients of that time do not look it up
-		read += c.responseText(id, fetchRequest("readers", offsets)) + "\n"
+		read += responseText(c, id, fetchRequest("readers", offsets)) + "\n"
 	}
 	if !strings.Contains(read, "orders-3: offset 42,") {
 		t.Errorf("the offset of an old client is not there:\n%s", read)
@@ -99,56 +71,37 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 
 // migration is the state that the phases of TestMigrationAwayFromZooKeeper share.
 type migration struct {
-	t             *testing.T
-	c             *mixedCluster
-	cache         *peers.Cache
-	program       string // the path of barnabas
-	dir           string
-	ports         []int
-	zooKeeperAddr string
-	mu            sync.Mutex // guards c.Brokers
+	t *testing.T
+	c *mixed.Checker
 }
 
 func (m *migration) properties(id int32) string {
-	return filepath.Join(m.dir, fmt.Sprint("broker-", id), "server.properties")
+	return filepath.Join(m.c.Brokers[id].Dir, "server.properties")
 }
 
 // copyPath returns the file into which barnabas migrate copy writes the metadata for broker 2.
 func (m *migration) copyPath() string {
-	return filepath.Join(m.dir, "broker-2", "data", "copy-of-zookeeper")
+	return filepath.Join(m.c.Brokers[2].Dir, "data", "copy-of-zookeeper")
 }
 
-func (m *migration) launch(id int32, kind peers.Kind, overZooKeeper bool) error {
-	t, c := m.t, m.c
-	config := map[string]string{"offsets.topic.replication.factor": "2", "auto.leader.rebalance.enable": "false", "super.users": "User:ANONYMOUS",
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-	if overZooKeeper {
-		maps.Copy(config, map[string]string{"zookeeper.connect": m.zooKeeperAddr + "/kafka",
-			"zookeeper.session.timeout.ms": "6000", "zookeeper.connection.timeout.ms": "60000",
-			"broker.id": fmt.Sprint(id), "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "password.encoder.secret": "secret"})
-	} else {
-		maps.Copy(config, peers.CombinedNode(int(id), m.ports))
+func configureForMigration(n *cluster.Node, o *peers.BrokerOptions) error {
+	maps.Copy(o.Config, map[string]string{"offsets.topic.replication.factor": "2", "auto.leader.rebalance.enable": "false",
+		"super.users": "User:ANONYMOUS", "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"})
+	if o.Config["zookeeper.connect"] != "" {
+		maps.Copy(o.Config, map[string]string{"zookeeper.session.timeout.ms": "6000",
+			"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "password.encoder.secret": "secret"})
 	}
-	if !kind.IsApache() {
-		config["barnabas.admin.listener"], config["node.id"] = "", fmt.Sprint(id)
+	if n.Kind.IsApache() {
+		delete(o.Config, "node.id") // as in the files of old clusters
 	}
-	broker, err := m.cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(m.dir, fmt.Sprint("broker-", id)), Port: m.ports[id-1], Config: config,
-		JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
-	if err != nil {
-		return err
-	}
-	t.Cleanup(func() { broker.Close() })
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c.Brokers[id] = broker
 	return nil
 }
 
-func (m *migration) start(id int32, kind peers.Kind, overZooKeeper bool) {
-	t := m.t
+func (m *migration) start(id int32, kind peers.Kind) {
+	t, c := m.t, m.c
 	t.Helper()
-	if err := m.launch(id, kind, overZooKeeper); err != nil {
-		t.Error(err)
+	if err := c.Cluster.StartAs(kind, c.Brokers[id]); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -156,12 +109,12 @@ func (m *migration) stop(id int32) {
 	t, c := m.t, m.c
 	t.Helper()
 	if err := c.Brokers[id].Stop(time.Minute); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 }
 
 func (m *migration) migrate(args ...string) (string, error) {
-	out, err := exec.Command(m.program, append([]string{"migrate"}, args...)...).CombinedOutput()
+	out, err := exec.Command(m.c.Cluster.Program, append([]string{"migrate"}, args...)...).CombinedOutput()
 	return string(out), err
 }
 
@@ -217,13 +170,13 @@ func (m *migration) replaceBrokers() {
 		if plan, err := m.migrate("plan", m.properties(1)); err == nil || !strings.Contains(plan, "Wait: ") {
 			t.Fatalf("without broker %d there is a next step:\n%s", id, plan)
 		}
-		m.start(id, peers.Barnabas, true)
+		m.start(id, peers.Barnabas)
 		c.Produce("orders", 4, fmt.Sprint("after broker ", id))
 		if id == 2 { // and back, and on
 			for _, kind := range []peers.Kind{peers.Apache39OverZK, peers.Barnabas} {
 				m.waitForNextStep()
 				m.stop(id)
-				m.start(id, kind, true)
+				m.start(id, kind)
 				c.Produce("orders", 4, fmt.Sprint("again ", kind))
 			}
 		}
@@ -259,7 +212,7 @@ func (m *migration) copyAndCancel() []byte {
 		if out, err := m.migrate("cancel", m.properties(id)); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		m.start(id, peers.Barnabas, true)
+		m.start(id, peers.Barnabas)
 	}
 	c.Produce("orders", 4, "on ZooKeeper again")
 	c.WaitForISR("orders", 4, 1, 2)
@@ -279,7 +232,7 @@ func (m *migration) leaveZooKeeper(staleCopy []byte) string {
 		text, err = m.migrate("copy", m.properties(2))
 		return err == nil
 	})
-	zooKeeperProperties := filepath.Join(m.dir, "zookeeper.properties")
+	zooKeeperProperties := filepath.Join(c.Cluster.Dir, "zookeeper.properties")
 	if out, err := exec.Command("cp", m.properties(2), zooKeeperProperties).CombinedOutput(); err != nil {
 		t.Fatal(err, out)
 	}
@@ -291,19 +244,15 @@ func (m *migration) leaveZooKeeper(staleCopy []byte) string {
 	if err := os.WriteFile(m.copyPath(), staleCopy, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.launch(2, peers.Barnabas, false); err == nil || !strings.Contains(err.Error(), "is older than the data") {
+	c.Cluster.LeaveZooKeeper()
+	if err := c.Cluster.StartAs(peers.Barnabas, c.Brokers[2]); err == nil || !strings.Contains(err.Error(), "is older than the data") {
 		t.Fatalf("a broker starts with an old copy: %v", err)
 	}
 	if err := os.WriteFile(m.copyPath(), current, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var wg sync.WaitGroup
-	for _, id := range []int32{1, 2} {
-		wg.Go(func() { m.start(id, peers.Barnabas, false) })
-	}
-	wg.Wait()
-	if t.Failed() {
-		t.Fatal(text, c.Logs())
+	if err := c.Cluster.StartAs(peers.Barnabas, c.Cluster.Nodes()...); err != nil {
+		t.Fatal(err, text)
 	}
 	return zooKeeperProperties
 }

@@ -4,9 +4,7 @@ package zookeeper_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -22,51 +20,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-// mixedCluster is brokers of both kinds on one ZooKeeper.
-type mixedCluster struct {
-	*mixed.Cluster
-	zookeeper *peers.ZooKeeper
-}
-
-// startCluster starts the brokers in the order of their ids.
-func startCluster(t *testing.T, config map[string]string, kinds ...peers.Kind) *mixedCluster {
+// startCluster starts brokers on one ZooKeeper, in the order of their ids.
+func startCluster(t *testing.T, config map[string]string, kinds ...peers.Kind) *mixed.Checker {
 	t.Helper()
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
+	settings := map[string]string{"zookeeper.session.timeout.ms": "6000", "offsets.topic.replication.factor": fmt.Sprint(min(3, len(kinds))),
+		"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000"}
+	maps.Copy(settings, config)
+	nodes := cluster.NewForTest(t, cluster.Options{Kinds: kinds, Brokers: len(kinds), ZooKeeper: true, ZooKeeperRoot: "/kafka",
+		Config: settings, JVM: mixed.JVM})
+	if err := nodes.StartInOrder(); err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	zookeeper, err := cache.StartZooKeeper(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(zookeeper.Close)
-	c := &mixedCluster{mixed.New(t), zookeeper}
-	var addresses []string
-	for i, kind := range kinds {
-		id := int32(i + 1)
-		settings := map[string]string{"zookeeper.connect": zookeeper.Addr + "/kafka", "zookeeper.session.timeout.ms": "6000",
-			"zookeeper.connection.timeout.ms": "60000", "broker.id": fmt.Sprint(id),
-			"node.id": fmt.Sprint(id), "offsets.topic.replication.factor": fmt.Sprint(min(3, len(kinds))),
-			"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000"}
-		if !kind.IsApache() {
-			settings["barnabas.admin.listener"] = ""
-		}
-		maps.Copy(settings, config)
-		broker, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), Config: settings,
-			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { broker.Close() })
-		c.Brokers[id] = broker
-		addresses = append(addresses, broker.Addr)
-	}
-	c.Connect(addresses...)
-	return c
+	return mixed.NewChecker(t, nodes)
 }
 
 // A Barnabas serves among Apache's brokers, whose controller directs it: it leads and follows, its partitions move
@@ -86,7 +55,7 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 		err := c.Client.ProduceSync(context.Background(), &kgo.Record{Topic: "temporary", Value: []byte("v")},
 			&kgo.Record{Topic: "temporary", Partition: 1, Value: []byte("v")}).FirstErr()
 		if err != nil {
-			t.Fatal(err, c.Logs())
+			t.Fatal(err)
 		}
 		c.Client.PurgeTopicsFromClient("temporary")
 		if _, err := c.Admin.DeleteTopics(context.Background(), "temporary"); err != nil {
@@ -102,7 +71,7 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 	c.WaitForLeader("orders", 0, func(id int32) bool { return id != 2 })
 	c.Produce("orders", 3, "without ours")
 	if err := c.Brokers[2].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 3, 1, 2, 3)
 
@@ -110,13 +79,13 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 	c.WaitForLeader("orders", 1, func(id int32) bool { return id != 1 })
 	c.Produce("orders", 3, "without the controller")
 	if err := c.Brokers[1].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 3, 1, 2, 3)
 	c.CheckRecords("orders")
 
 	if err := c.Brokers[2].Stop(time.Minute); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 3, 1, 3)
 	c.Produce("orders", 3, "after ours stopped")
@@ -134,87 +103,16 @@ func TestBrokerUnderTheControllerOfKafka28(t *testing.T) {
 	c.Produce("orders", 2, "at first")
 	c.Brokers[2].Kill()
 	if err := c.Brokers[2].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1, 2)
 	c.Produce("orders", 2, "together again")
 	c.CheckRecords("orders")
 	if err := c.Brokers[2].Stop(time.Minute); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.WaitForISR("orders", 2, 1)
 	c.CheckRecords("orders")
-}
-
-var long = flag.Bool("long", false, "run tests that take minutes too")
-
-// After an upgrade of Apache Kafka an old inter.broker.protocol.version may stay set. Topics then have no ids, until it is raised.
-func TestBrokerAmongTopicsWithoutIDs(t *testing.T) {
-	if !*long {
-		t.Skip("-long is not set")
-	}
-	c := startCluster(t, map[string]string{"inter.broker.protocol.version": "2.7"}, peers.Apache39OverZK, peers.Barnabas, peers.Apache39OverZK)
-	topics := []string{"orders", "bills"}
-	sent := map[string]map[string]bool{"orders": {}, "bills": {}}
-	produce := func(what string) {
-		t.Helper()
-		for _, topic := range topics {
-			c.Sent = sent[topic]
-			c.Produce(topic, 2, what)
-		}
-	}
-	check := func(what string) {
-		t.Helper()
-		produce(what)
-		for _, topic := range topics {
-			c.Sent = sent[topic]
-			c.CheckRecords(topic)
-		}
-	}
-	for _, topic := range topics {
-		c.CreateTopic(topic, []int32{2, 1, 3}, []int32{1, 2, 3})
-	}
-	check("at first")
-	for _, id := range []int32{3, 2} { // ours lets a follower in again, and is let in
-		c.Brokers[id].Kill()
-		for _, topic := range topics {
-			c.WaitForLeader(topic, 0, func(leader int32) bool { return leader != id })
-		}
-		produce(fmt.Sprint("without ", id))
-		if err := c.Brokers[id].Start(); err != nil {
-			t.Fatal(err, c.Logs())
-		}
-		for _, topic := range topics {
-			c.WaitForISR(topic, 2, 1, 2, 3)
-		}
-	}
-	check("together again")
-
-	for _, id := range []int32{3, 1} {
-		if err := c.Brokers[id].Stop(time.Minute); err != nil {
-			t.Fatal(err, c.Logs())
-		}
-		path := filepath.Join(c.Brokers[id].Options.Dir, "server.properties")
-		properties, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		raised := strings.Replace(string(properties), "inter.broker.protocol.version=2.7", "inter.broker.protocol.version=3.9", 1)
-		if err := os.WriteFile(path, []byte(raised), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Brokers[id].Start(); err != nil {
-			t.Fatal(err, c.Logs())
-		}
-		for _, topic := range topics {
-			c.WaitForISR(topic, 2, 1, 2, 3)
-		}
-	}
-	check("with ids")
-	log, err := os.ReadFile(c.Brokers[2].LogPath)
-	if err != nil || strings.Contains(string(log), " ERROR ") {
-		t.Errorf("the log of ours has errors, %v:\n%s", err, log)
-	}
 }
 
 // Three Barnabas brokers on one ZooKeeper choose a controller among themselves, and another when it dies.
@@ -228,14 +126,14 @@ func TestBrokersOfOursOnZooKeeper(t *testing.T) {
 		c.WaitForLeader("orders", id-1, func(leader int32) bool { return leader != id })
 		c.Produce("orders", 3, fmt.Sprint("without ", id))
 		if err := c.Brokers[id].Start(); err != nil {
-			t.Fatal(err, c.Logs())
+			t.Fatal(err)
 		}
 		c.WaitForISR("orders", 3, 1, 2, 3)
 	}
 	c.CheckRecords("orders")
 	for id := int32(1); id <= 2; id++ {
 		if err := c.Brokers[id].Stop(time.Minute); err != nil {
-			t.Fatal(err, c.Logs())
+			t.Fatal(err)
 		}
 		if id == 1 {
 			c.Produce("orders", 3, "after a stop")
@@ -257,19 +155,19 @@ func TestZooKeeperAway(t *testing.T) {
 	c := startCluster(t, map[string]string{"zookeeper.session.timeout.ms": "4000"}, peers.Barnabas, peers.Barnabas, peers.Barnabas)
 	c.CreateTopic("orders", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	c.Produce("orders", 3, "at first")
-	c.zookeeper.Kill()
+	c.Cluster.KillZooKeeper()
 	for began := time.Now(); time.Since(began) < 10*time.Second; {
 		c.Produce("orders", 3, fmt.Sprint("without ZooKeeper, after ", time.Since(began)))
 		time.Sleep(500 * time.Millisecond)
 	}
 	if err := c.Brokers[3].Stop(time.Minute); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
-	if err := c.zookeeper.Start(); err != nil {
+	if err := c.Cluster.StartZooKeeper(); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Brokers[3].Start(); err != nil {
-		t.Fatal(err, c.Logs())
+		t.Fatal(err)
 	}
 	c.CreateTopic("later", []int32{1, 2, 3})
 	c.WaitForISR("orders", 3, 1, 2, 3)
@@ -310,7 +208,7 @@ func TestPausedLeaderAcknowledgesNothing(t *testing.T) {
 	response := kmsg.NewPtrProduceResponse()
 	response.SetVersion(7)
 	if err := conn.Receive(response); err == nil && response.Topics[0].Partitions[0].ErrorCode == 0 {
-		t.Errorf("a leader that has been replaced has acknowledged a record\n%s", c.Logs())
+		t.Error("a leader that has been replaced has acknowledged a record")
 	}
 	c.WaitForISR("orders", 1, 1, 2, 3)
 	c.Produce("orders", 1, "together again")
@@ -338,12 +236,12 @@ func TestTransactionsWithKafka28(t *testing.T) {
 		for p := range int32(2) {
 			value := fmt.Sprintf("transaction %d, partition %d", i, p)
 			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Partition: p, Value: []byte(value)}).FirstErr(); err != nil {
-				t.Fatalf("%s: %v\n%s", value, err, c.Logs())
+				t.Fatalf("%s: %v", value, err)
 			}
 			c.Sent[value] = true
 		}
 		if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
-			t.Fatalf("transaction %d: %v\n%s", i, err, c.Logs())
+			t.Fatalf("transaction %d: %v", i, err)
 		}
 	}
 	c.CheckRecords("orders")

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
 )
 
 // oldOffset is an offset as clients of 2015 commit it.
@@ -43,7 +44,7 @@ func fetchRequest(group string, offsets []oldOffset) *kmsg.OffsetFetchRequest {
 }
 
 // responseText formats a broker's response to a request of version 0. Topics and partitions are sorted: the order is that of a hash map.
-func (c *mixedCluster) responseText(broker int32, request kmsg.Request) string {
+func responseText(c *mixed.Checker, broker int32, request kmsg.Request) string {
 	c.Helper()
 	conn, err := peers.Dial(c.Brokers[broker].Addr, "kafka-python")
 	if err != nil {
@@ -52,7 +53,7 @@ func (c *mixedCluster) responseText(broker int32, request kmsg.Request) string {
 	defer conn.Close()
 	response := request.ResponseKind()
 	if err := conn.Call(request, response); err != nil {
-		c.Fatalf("broker %d does not respond to %T: %v\n%s", broker, request, err, c.Logs())
+		c.Fatalf("broker %d does not respond to %T: %v", broker, request, err)
 	}
 	var lines []string
 	switch r := response.(type) {
@@ -90,8 +91,8 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	}
 	for broker := range c.Brokers {
 		c.WaitUntil("the ACLs to be in force", func() bool {
-			return strings.Contains(c.responseText(broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
-				strings.Contains(c.responseText(broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
+			return strings.Contains(responseText(c, broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
+				strings.Contains(responseText(c, broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
 		})
 	}
 	tests := []struct {
@@ -116,8 +117,8 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 			if len(group) > 2 && group != "closed" {
 				group += []string{"", "-of-apache", "-of-ours"}[writer]
 			}
-			committed := c.responseText(writer, commitRequest(group, tt.offsets))
-			again := c.responseText(3-writer, commitRequest(group, tt.offsets))
+			committed := responseText(c, writer, commitRequest(group, tt.offsets))
+			again := responseText(c, 3-writer, commitRequest(group, tt.offsets))
 			// We differ on purpose: a group must be the name of one znode, so that its offsets count in the budget.
 			if slices.Contains([]string{"a/b", "..", ""}, tt.group) {
 				if writer == 2 && committed != "orders-0: error 24" {
@@ -130,8 +131,8 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	}
 	for writer, offset := range map[int32]int64{1: 10, 2: 20} {
 		one := []oldOffset{{"orders", 0, offset, ""}}
-		c.responseText(writer, commitRequest("shared", one))
-		if read := c.responseText(3-writer, fetchRequest("shared", one)); read != fmt.Sprintf(`orders-0: offset %d, "", error 0`, offset) {
+		responseText(c, writer, commitRequest("shared", one))
+		if read := responseText(c, 3-writer, fetchRequest("shared", one)); read != fmt.Sprintf(`orders-0: offset %d, "", error 0`, offset) {
 			t.Errorf("broker %d has committed %d, and broker %d reads %s", writer, offset, 3-writer, read)
 		}
 	}
@@ -141,7 +142,7 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	}{"a group without offsets", "nobody", []oldOffset{{"orders", 0, 0, ""}, {"secret", 0, 0, ""}}}) {
 		for _, suffix := range []string{"", "-of-apache", "-of-ours"} {
 			request := fetchRequest(tt.group+suffix, tt.offsets)
-			if apache, ours := c.responseText(1, request), c.responseText(2, request); apache != ours {
+			if apache, ours := responseText(c, 1, request), responseText(c, 2, request); apache != ours {
 				t.Errorf("%s: fetch response of Apache Kafka\n%s\nand ours\n%s", tt.name, apache, ours)
 			}
 		}

@@ -60,15 +60,15 @@ func TestBrokersStartAfterAllWereKilled(t *testing.T) {
 		select {
 		case err := <-started:
 			if err != nil {
-				t.Fatalf("%v\n%s", err, c.Logs())
+				t.Fatal(err)
 			}
 		case <-time.After(time.Minute):
-			t.Fatalf("a broker does not start\n%s", c.Logs())
+			t.Fatal("a broker does not start")
 		}
 	}
 	for id := range 6 {
 		if err := commit(id); err != nil {
-			t.Fatalf("%v\n%s", err, c.Logs())
+			t.Fatal(err)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // Passwords among the dynamic settings of a broker are encrypted in ZooKeeper. Apache Kafka and ours take each other's place with the same data
@@ -127,34 +128,18 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 func TestControllerUsesItsChangedPassword(t *testing.T) {
 	t.Parallel()
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	zookeeper, err := cache.StartZooKeeper(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer zookeeper.Close()
 	const key = "listener.name.plaintext.plain.sasl.jaas.config"
 	login := func(password string) string {
 		return strings.ReplaceAll(`org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="PASSWORD" user_node="PASSWORD";`,
 			"PASSWORD", password)
 	}
-	var brokers []*peers.Broker
-	var addresses []string
-	for _, id := range []string{"1", "2"} { // the first is the controller
-		broker, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: filepath.Join(dir, id), Config: map[string]string{
-			"zookeeper.connect": zookeeper.Addr + "/kafka", "broker.id": id, "node.id": id, "barnabas.admin.listener": "", "password.encoder.secret": "secret",
-			"listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN",
-			"sasl.mechanism.inter.broker.protocol": "PLAIN", key: login("at-first")}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer broker.Close()
-		brokers, addresses = append(brokers, broker), append(addresses, broker.Addr)
+	nodes := cluster.NewForTest(t, cluster.Options{Brokers: 2, ZooKeeper: true, ZooKeeperRoot: "/kafka", Config: map[string]string{
+		"listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN",
+		"sasl.mechanism.inter.broker.protocol": "PLAIN", key: login("at-first"), "password.encoder.secret": "secret"}})
+	if err := nodes.StartInOrder(); err != nil {
+		t.Fatal(err)
 	}
+	brokers, addresses := nodes.Nodes(), nodes.Addresses()
 	// connect returns a client that logs in with the password, once that is valid at both brokers and they know each other.
 	connect := func(password string) *kadm.Client {
 		t.Helper()

@@ -259,7 +259,7 @@ func (c *checker) checkCommands(text string) {
 		}
 	}
 	for _, m := range scenario.FindAllStringSubmatch(text, -1) {
-		c.need(strings.Contains(c.text["tests/faults/scenarios.go"], `"`+m[1]+`"`), "scenario", m[1])
+		c.need(strings.Contains(c.text["tests/faults/scenarios_test.go"], `"`+m[1]+`"`), "scenario", m[1])
 	}
 	for _, m := range ourCommand.FindAllStringSubmatch(text, -1) {
 		command, rest := "barnabas", strings.Fields(m[1])[1:]

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // powerCut is the kind of the cases in which the broker's machine loses power.

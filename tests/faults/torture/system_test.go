@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // systemCase is a broker on whole files whose system lacks or fails something for a while.

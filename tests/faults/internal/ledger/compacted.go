@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const compacted = "compacted"
@@ -47,7 +47,7 @@ func (l *Compacted) Start() (err error) {
 		return err
 	}
 	var ctx context.Context
-	ctx, l.stop = context.WithCancel(context.Background())
+	ctx, l.stop = context.WithCancel(l.c.Context())
 	for partition := range int32(partitionCount) {
 		l.newest[partition] = map[uint32]placed{}
 		l.writing.Go(func() {

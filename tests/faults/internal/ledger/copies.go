@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -45,8 +45,8 @@ func (l *Copies) Start() error {
 	if err := l.input.c.CreateTopic(l.topic(), partitionCount, nil); err != nil {
 		return err
 	}
-	l.copying, l.stopCopying = context.WithCancel(context.Background())
-	l.calm, l.endCrashes = context.WithCancel(context.Background())
+	l.copying, l.stopCopying = context.WithCancel(l.input.c.Context())
+	l.calm, l.endCrashes = context.WithCancel(l.input.c.Context())
 	if l.input.c.Planned {
 		l.endCrashes()
 	}

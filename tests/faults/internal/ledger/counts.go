@@ -59,8 +59,8 @@ func (l *Counts) Start() error {
 	if err := l.input.c.CreateTopic(counts, partitionCount, nil); err != nil {
 		return err
 	}
-	l.running, l.stop = context.WithCancel(context.Background())
-	l.calm, l.endKills = context.WithCancel(context.Background())
+	l.running, l.stop = context.WithCancel(l.input.c.Context())
+	l.calm, l.endKills = context.WithCancel(l.input.c.Context())
 	if l.input.c.Planned {
 		l.endKills()
 		if err := l.watch(); err != nil {

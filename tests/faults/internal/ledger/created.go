@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const createdPrefix = "created-"
@@ -34,7 +34,7 @@ func NewCreated(c *cluster.Cluster) *Created { return &Created{c: c} }
 // Start implements [Ledger].
 func (l *Created) Start() error {
 	var ctx context.Context
-	ctx, l.stop = context.WithCancel(context.Background())
+	ctx, l.stop = context.WithCancel(l.c.Context())
 	l.done.Go(func() {
 		seeds := l.c.Addresses()
 		for n := 0; ctx.Err() == nil; n++ {

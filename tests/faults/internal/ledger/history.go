@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -67,7 +67,7 @@ func (l *History) Start() (err error) {
 		return err
 	}
 	var ctx context.Context
-	ctx, l.stop = context.WithCancel(context.Background())
+	ctx, l.stop = context.WithCancel(l.c.Context())
 	l.began = time.Now().Truncate(time.Millisecond)
 	l.running.Go(func() { l.produce(ctx) })
 	for _, step := range []func(context.Context) error{l.readSample, l.deleteTopic} {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -47,7 +47,7 @@ func (in *Input) Start() (err error) {
 		return err
 	}
 	var ctx context.Context
-	ctx, in.stop = context.WithCancel(context.Background())
+	ctx, in.stop = context.WithCancel(in.c.Context())
 	in.writing.Go(func() {
 		ticker := time.NewTicker(time.Second / time.Duration(in.rate))
 		defer ticker.Stop()

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const membersGroup = "members"
@@ -56,7 +56,7 @@ func (l *Members) Start() error {
 	if err := configureGroup(l.input.c, membersGroup, "consumer.session.timeout.ms", "45000"); err != nil {
 		return err
 	}
-	l.crowd.start(membersGroup, l.member)
+	l.crowd.start(l.input.c.Context(), membersGroup, l.member)
 	return nil
 }
 
@@ -226,9 +226,8 @@ type crowd struct {
 }
 
 // start runs members. The function member returns when its context has ended and it has left the group.
-func (c *crowd) start(group string, member func(ctx context.Context, name string)) {
-	var ctx context.Context
-	ctx, c.cancel = context.WithCancel(context.Background())
+func (c *crowd) start(ctx context.Context, group string, member func(ctx context.Context, name string)) {
+	ctx, c.cancel = context.WithCancel(ctx)
 	c.running.Go(func() { member(ctx, group+"-0") })
 	c.running.Go(func() {
 		for n := 1; ctx.Err() == nil; n++ {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const committedGroup = "committed"
@@ -34,7 +34,7 @@ func (l *Offsets) Start() error {
 		return err
 	}
 	var ctx context.Context
-	ctx, l.stop = context.WithCancel(context.Background())
+	ctx, l.stop = context.WithCancel(l.c.Context())
 	l.done.Go(func() {
 		for next := int64(1); ctx.Err() == nil; next++ {
 			var offsets kadm.Offsets

@@ -14,7 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -53,7 +53,7 @@ func (l *Probes) Start() error {
 		return err
 	}
 	var ctx context.Context
-	ctx, l.stop = context.WithCancel(context.Background())
+	ctx, l.stop = context.WithCancel(l.c.Context())
 	for partition := range partitionCount {
 		p := &probe{partition: int32(partition), seeds: l.c.Addresses(), silent: map[string]time.Time{}}
 		l.done.Go(func() { p.run(ctx, func() { l.note(partition) }) })
@@ -84,7 +84,7 @@ func (l *Probes) ResetGap() time.Duration {
 func (l *Probes) Check() error {
 	longest := l.ResetGap()
 	l.longest = append(l.longest, longest)
-	fmt.Printf("   the longest time for which a partition was not served: %v\n", longest.Round(time.Millisecond))
+	l.c.Logf("   the longest time for which a partition was not served: %v", longest.Round(time.Millisecond))
 	return nil
 }
 

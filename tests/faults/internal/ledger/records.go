@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -85,8 +85,8 @@ func NewRecords(c *cluster.Cluster, rate int, onlyLeaderAcks bool, random *rand.
 	} else if len(c.Nodes()) == 1 {
 		l.topics = append(l.topics, byLeader)
 	}
-	l.producing, l.stopProducing = context.WithCancel(context.Background())
-	l.reading, l.stopReading = context.WithCancel(context.Background())
+	l.producing, l.stopProducing = context.WithCancel(c.Context())
+	l.reading, l.stopReading = context.WithCancel(c.Context())
 	return l
 }
 

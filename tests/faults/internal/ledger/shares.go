@@ -52,7 +52,7 @@ func (l *Shares) Start() error {
 	if err := configureGroup(l.input.c, sharesGroup, "share.auto.offset.reset", "earliest"); err != nil {
 		return err
 	}
-	l.crowd.start(sharesGroup, l.member)
+	l.crowd.start(l.input.c.Context(), sharesGroup, l.member)
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/barnabas-broker/barnabas/tests/faults/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const (
@@ -73,14 +73,14 @@ func (l *Transactions) Start() error {
 	if err := l.c.CreateTopic(transactional, partitionCount, nil); err != nil {
 		return err
 	}
-	l.reading, l.stopReading = context.WithCancel(context.Background())
+	l.reading, l.stopReading = context.WithCancel(l.c.Context())
 	l.reader.Go(func() {
 		if err := l.read(l.reading, func() bool { return l.finished.Load() && l.lastSeen() }); err != nil {
 			l.c.Fail(fmt.Errorf("the last transactions cannot be read: %w", err))
 		}
 	})
 	var producing context.Context
-	producing, l.stopProducing = context.WithCancel(context.Background())
+	producing, l.stopProducing = context.WithCancel(l.c.Context())
 	for producer := range l.producers {
 		own := rand.New(rand.NewSource(l.random.Int63()))
 		l.running.Go(func() { l.produce(producing, producer, own) })

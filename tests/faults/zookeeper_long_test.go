@@ -1,0 +1,7 @@
+//go:build long
+
+package faults
+
+import "testing"
+
+func TestZooKeeperFaults(t *testing.T) { runScenarios(t, zooKeeperScenarios) }
