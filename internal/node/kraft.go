@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
@@ -197,5 +198,5 @@ func lockOutApache(dir string) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(quorumStatePath(dir), content, true)
+	return privatefile.Replace(quorumStatePath(dir), content, privatefile.Options{})
 }

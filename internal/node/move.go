@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
@@ -74,7 +75,7 @@ func (f followedPosition) write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return replaceFile(filepath.Join(dir, followedName), []byte(f.line()), true)
+	return privatefile.Replace(filepath.Join(dir, followedName), []byte(f.line()), privatefile.Options{})
 }
 
 // awaitsControllerMigration reports whether this node is a broker that comes from Apache Kafka's controllers, and has not yet accepted the

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 )
 
 // pepperName is the name of a file next to the metadata store. For a SCRAM user that does not exist, the broker sends a fake
@@ -33,7 +33,7 @@ func loadOrCreatePepper(dir string, durable bool) (auth.Secret, error) {
 	}
 	b := make([]byte, sha512.Size)
 	rand.Read(b)
-	if err := replaceFile(path, b, durable); err != nil {
+	if err := privatefile.Replace(path, b, privatefile.Options{NoSync: !durable}); err != nil {
 		return auth.Secret{}, fmt.Errorf("make %s: %w", path, err)
 	}
 	return auth.NewSecret(string(b)), nil
@@ -47,26 +47,4 @@ func pepperDir(storeDir, firstDataDir string) string {
 		return firstDataDir
 	}
 	return storeDir
-}
-
-// replaceFile replaces a file with one that only its owner can read. A crash leaves the old file or the new one, if durable
-// is true.
-func replaceFile(path string, content []byte, durable bool) error {
-	half := path + ".tmp"
-	os.Remove(half) // left by a killed process; if this fails, OpenFile below reports it
-	f, err := os.OpenFile(half, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err == nil && durable {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(half, path)
-	}
-	if err == nil && durable {
-		err = log.OS{}.SyncDir(filepath.Dir(path))
-	}
-	return err
 }

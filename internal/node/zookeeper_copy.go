@@ -13,7 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -179,7 +179,11 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 	body = metadata.AppendRecords(body, records)
 	data := binary.BigEndian.AppendUint32([]byte(zooKeeperSnapshotMagic), crc32.Checksum(body, castagnoli))
 	path = ZooKeeperSnapshotPath(c)
-	if err := writeDurably(path, append(data, body...)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return "", err
+	}
+	// The file contains passwords. The command runs as the broker's user, which therefore owns it.
+	if err := privatefile.Replace(path, append(data, body...), privatefile.Options{}); err != nil {
 		return "", err
 	}
 	back, err := readZooKeeperSnapshot([]string{filepath.Dir(path)})
@@ -190,29 +194,6 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 		return "", fmt.Errorf("%s cannot be read back: %w", path, err)
 	}
 	return path, nil
-}
-
-// writeDurably replaces a file. The file contains passwords, so only its owner may read it. The command runs as the broker's
-// user, which therefore owns the file.
-func writeDurably(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return platform.SyncDir(filepath.Dir(path))
 }
 
 // RemoveZooKeeperSnapshot undoes [WriteZooKeeperSnapshot], unless the broker has already started from the snapshot.

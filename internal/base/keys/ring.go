@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 )
 
 // Ring is a list of keys, newest first.
@@ -85,10 +85,10 @@ func readFile(path string) (ring Ring, text []byte, err error) {
 // CreateFile writes a new key to a file that only its owner can read, and syncs it. It fails if the file exists.
 func CreateFile(path string) (Key, error) {
 	k := New()
-	if err := writeNewFile(path, k.line(), nil); err != nil {
+	if err := privatefile.Create(path, k.line()); err != nil {
 		return Key{}, err
 	}
-	return k, platform.SyncDir(filepath.Dir(path))
+	return k, nil
 }
 
 // AddToFile puts a new key before those of a file, which keeps its owner and its mode. A crash leaves the old file or the
@@ -111,38 +111,12 @@ func AddToFile(path string) (Key, error) {
 	if len(text) > maxRingBytes {
 		return Key{}, fmt.Errorf("%s is full: remove keys that are no longer needed", path)
 	}
-	next := path + "." + k.String()
-	if err := writeNewFile(next, text, info); err != nil {
+	if err := privatefile.Replace(path, text, privatefile.Options{Like: info, Concurrent: true}); err != nil {
 		return Key{}, err
 	}
-	if err := os.Rename(next, path); err != nil {
-		return Key{}, errors.Join(err, os.Remove(next))
-	}
-	return k, platform.SyncDir(filepath.Dir(path))
+	return k, nil
 }
 
 func (k Key) line() []byte {
 	return fmt.Appendf(nil, "%s # key %s, created %s\n", base64.StdEncoding.EncodeToString(k.Bytes()), k, time.Now().UTC().Format(time.DateOnly))
-}
-
-// writeNewFile creates and syncs a file. It gets the owner and the mode of like, unless that is nil.
-func writeNewFile(path string, text []byte, like os.FileInfo) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil && like != nil {
-		err = platform.ChownLike(f, like)
-		if err == nil {
-			err = f.Chmod(like.Mode().Perm())
-		}
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		os.Remove(path)
-	}
-	return err
 }
