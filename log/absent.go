@@ -27,7 +27,7 @@ func (r *dirLoad) findMissingLogs() {
 			m.absent = make(map[protocol.TopicPartition]*brokenLog)
 		}
 		m.absent[tp] = &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + tp.String(), Err: errAbsent},
-			offsets: map[*checkpoint]int64{r.dir.highWatermarks: offset}}
+			offsets: map[*dirCheckpoint]int64{r.dir.highWatermarks: offset}}
 		r.dir.noteDeleted(tp)
 	}
 }

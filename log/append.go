@@ -5,6 +5,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -107,7 +110,7 @@ func (l *Log) noteEpochLocked(epoch int32, offset int64) error {
 }
 
 // commitProducerStateLocked applies the batches just written to the producers' state.
-func (l *Log) commitProducerStateLocked(producers *ProducerStateManager, endOffset int64) error {
+func (l *Log) commitProducerStateLocked(producers *producer.StateManager, endOffset int64) error {
 	if err := producers.Commit(endOffset, (*activeTxnAppender)(l)); err != nil {
 		return err
 	}
@@ -139,12 +142,12 @@ type txnAppender struct {
 func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 	x := a.segment.txnIndex.Load()
 	if x == nil {
-		x = OpenTransactionIndex(a.log.fs(), a.segment.path(a.log.Dir(), TxnIndexSuffix))
+		x = index.OpenTxn(a.log.fs(), a.segment.path(a.log.Dir(), txnIndexSuffix))
 		defer a.log.nameChanges.Add(1) // after Append has created the file
 	}
 	err := x.Append(t)
-	if err != nil && isResourceShortage(err) {
-		x.addPending(t)
+	if err != nil && vfs.IsResourceShortage(err) {
+		x.AddPending(t)
 		a.log.notePendingTxnsLocked(err)
 		err = nil
 	}
@@ -310,7 +313,7 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 }
 
 // prepareReplicatedLocked records the leader epochs and the producers of batches that have been checked.
-func (l *Log) prepareReplicatedLocked(producers *ProducerStateManager, records []byte) error {
+func (l *Log) prepareReplicatedLocked(producers *producer.StateManager, records []byte) error {
 	for len(records) > 0 {
 		_, magic, size, err := protocol.PeekBatch(records)
 		if err != nil {
@@ -362,7 +365,7 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 		return err
 	}
 	l.snapshotBytes += int64(len(batches))
-	o.file.tail.add(pos, batches)
+	o.file.tail.Add(pos, batches)
 	o.tail.add(lastOffset+1, pos+int64(len(batches)))
 	l.endVersion.Add(1)
 	s.size.Store(pos + int64(len(batches)))
@@ -409,7 +412,7 @@ func (s *segment) indexWrittenBatches(x *activeIndexes, interval, pos int64, bat
 			s.timeDirty = true
 		}
 		if s.bytesSinceIndex > interval {
-			x.offsets.append(indexEntry{h.lastOffset - s.baseOffset, uint32(pos)})
+			x.offsets.Append(index.Entry{Key: h.lastOffset - s.baseOffset, Value: uint32(pos)})
 			x.maybeAppendTimeEntry(s)
 			s.bytesSinceIndex = 0
 		}
@@ -425,11 +428,11 @@ func (s *segment) indexWrittenBatches(x *activeIndexes, interval, pos int64, bat
 func (x *activeIndexes) maybeAppendTimeEntry(s *segment) {
 	s.timeDirty = false
 	largest := s.maxTimestamp.Load()
-	if largest <= x.lastTime.key {
+	if largest <= x.lastTime.Key {
 		return
 	}
-	e := indexEntry{largest, uint32(s.maxTimestampOffset - s.baseOffset)}
-	x.times.append(e)
+	e := index.Entry{Key: largest, Value: uint32(s.maxTimestampOffset - s.baseOffset)}
+	x.times.Append(e)
 	x.lastTime = e
 }
 
@@ -453,19 +456,19 @@ func (l *Log) openForAppendLocked(s *segment) (*openSegment, *activeIndexes, err
 			return nil, nil, err
 		}
 		o.indexes.Store(x)
-		o.cache.reset() // it may hold entries of the old file
+		o.cache.Reset() // it may hold entries of the old file
 	}
 	return o, x, nil
 }
 
 // openIndexesLocked opens the two indexes of a segment. If nothing has been written to the segment, they are empty.
-func (l *Log) openIndexesLocked(s *segment) (offsets, times *sparseIndex, err error) {
+func (l *Log) openIndexesLocked(s *segment) (offsets, times *index.Sparse, err error) {
 	dir, inNewDir := l.Dir(), s.inNewDir
 	s.inNewDir = false
 	offsetsPath, timesPath := s.path(dir, indexSuffix), s.path(dir, timeIndexSuffix)
 	if s.size.Load() > 0 || s.maxTimestamp.Load() != timestampUnknown {
-		if offsets, err = openSparseIndex(l.fs(), offsetsPath, offsetEntrySize); err == nil {
-			times, err = openSparseIndex(l.fs(), timesPath, timeEntrySize)
+		if offsets, err = index.OpenSparse(l.fs(), offsetsPath, index.OffsetEntrySize); err == nil {
+			times, err = index.OpenSparse(l.fs(), timesPath, index.TimeEntrySize)
 		}
 		return offsets, times, err
 	}
@@ -477,7 +480,7 @@ func (l *Log) openIndexesLocked(s *segment) (offsets, times *sparseIndex, err er
 			}
 		}
 	}
-	return emptySparseIndex(l.fs(), offsetsPath, offsetEntrySize), emptySparseIndex(l.fs(), timesPath, timeEntrySize), nil
+	return index.EmptySparse(l.fs(), offsetsPath, index.OffsetEntrySize), index.EmptySparse(l.fs(), timesPath, index.TimeEntrySize), nil
 }
 
 func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
@@ -485,26 +488,38 @@ func (l *Log) loadIndexesLocked(s *segment) (*activeIndexes, error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets.before = times
+	offsets.WriteAfter(times)
 	if _, err := l.maxTimestampOfLocked(s); err != nil {
 		return nil, err
 	}
 	if s.maxTimestamp.Load() == timestampUnknown {
 		s.maxTimestamp.Store(noTimestamp)
 	}
-	x := &activeIndexes{offsets: offsets, times: times, lastTime: indexEntry{key: noTimestamp}}
-	if e, ok := times.last(); ok && e.key > s.maxTimestamp.Load() {
+	x := &activeIndexes{offsets: offsets, times: times, lastTime: index.Entry{Key: noTimestamp}}
+	if e, ok := times.Last(); ok && e.Key > s.maxTimestamp.Load() {
 		// No batch has the timestamp of the last time index entry. Drop the entries above the segment's largest timestamp.
-		_, slot, err := times.lookup(s.maxTimestamp.Load(), false)
+		_, slot, err := times.Lookup(s.maxTimestamp.Load(), false)
 		if err == nil {
-			err = times.truncate(slot + 1)
+			err = times.Truncate(slot + 1)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if e, ok := times.last(); ok {
+	if e, ok := times.Last(); ok {
 		x.lastTime = e
 	}
 	return x, nil
+}
+
+// HasBatch reports whether an append would treat a producer's batch as a duplicate, and so would write nothing.
+func (l *Log) HasBatch(h *protocol.RecordBatch) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	producers, err := l.producersLocked()
+	if err != nil {
+		return false
+	}
+	_, found := producers.FindDuplicate(h)
+	return found
 }

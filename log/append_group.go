@@ -3,6 +3,8 @@ package log
 import (
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -172,7 +174,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if w.gathered == 0 && w.segment.size.Load() == 0 {
 		a.Info.Overhead = newSegmentFootprint(producers)
 	}
-	producers.mirrored = a.Options.Mirrored
+	producers.SetMirrored(a.Options.Mirrored)
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
 	if err != nil {
 		return err
@@ -238,7 +240,7 @@ func (w *groupWriter) fitsPendingWrite(r *protocol.ValidateResult) bool {
 		return false
 	}
 	_, x, err := w.log.openForAppendLocked(s)
-	if err != nil || int64(max(x.offsets.count(), x.times.count())+w.gathered+1) >= w.cfg.MaxIndexSize/timeEntrySize-1 {
+	if err != nil || int64(max(x.offsets.Count(), x.times.Count())+w.gathered+1) >= w.cfg.MaxIndexSize/index.TimeEntrySize-1 {
 		return false
 	}
 	roll, err := w.log.shouldRollLocked(s, w.cfg, size, r.LastOffset, r.MaxTimestamp, w.nowMs)
@@ -274,7 +276,7 @@ func (w *groupWriter) write() error {
 }
 
 // setDuplicate fills in the offsets of a batch that the log has already.
-func (i *AppendInfo) setDuplicate(d DuplicateBatch) {
+func (i *AppendInfo) setDuplicate(d producer.DuplicateBatch) {
 	i.Duplicate, i.Size, i.RecordCount = true, 0, 0
 	i.FirstOffset, i.LastOffset, i.LogAppendTime = d.FirstOffset, d.LastOffset, d.Timestamp
 }

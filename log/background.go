@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -212,7 +214,7 @@ func (m *Manager) RunProgress() (changed int) {
 // written once it lacks more than half that number.
 func (l *Log) writeEpochsIfLagging() error {
 	c := l.epochs.Load()
-	if c == nil || l.failure.Load() != nil || c.unwrittenCount() <= progressEpochs/2 {
+	if c == nil || l.failure.Load() != nil || c.UnwrittenCount() <= progressEpochs/2 {
 		return nil
 	}
 	return c.Flush(l.fs(), l.Dir())
@@ -257,25 +259,25 @@ func (l *Log) takeProducerSnapshot() {
 
 // takeProducerSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
 // lacking, it skips the snapshot and returns no error.
-func (l *Log) takeProducerSnapshotLocked(p *ProducerStateManager) error {
+func (l *Log) takeProducerSnapshotLocked(p *producer.StateManager) error {
 	if err := l.flushPendingTxnsLocked(); err != nil {
-		if isResourceShortage(err) {
+		if vfs.IsResourceShortage(err) {
 			return nil
 		}
 		return err
 	}
 	err := p.TakeSnapshot()
-	if err != nil && isResourceShortage(err) {
+	if err != nil && vfs.IsResourceShortage(err) {
 		return p.RemoveSnapshot(p.EndOffset())
 	}
 	return err
 }
 
 // pruneMidSegmentSnapshots removes the snapshots that are not at the base offset of a segment, except for the two newest of them.
-func pruneMidSegmentSnapshots(p *ProducerStateManager, segments segmentList) error {
+func pruneMidSegmentSnapshots(p *producer.StateManager, segments segmentList) error {
 	mid := slices.DeleteFunc(p.Snapshots(), segments.hasBase)
 	old := mid[:max(0, len(mid)-2)]
-	return p.removeSnapshots(func(offset int64) bool { return slices.Contains(old, offset) })
+	return p.RemoveSnapshots(func(offset int64) bool { return slices.Contains(old, offset) })
 }
 
 // RunDeletions removes the files whose file.delete.delay.ms has passed. The removals are not synced: if a power cut brings

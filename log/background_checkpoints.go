@@ -5,16 +5,17 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// checkpoint is a file with one offset for each log of a data directory, future logs included.
+// dirCheckpoint is a file with one offset for each log of a data directory, future logs included.
 //
 // Invariant: an offset in the file is never above the log's own. Appends raise recovery points and high watermarks, and
 // the file follows later. An operation that lowers an offset, or raises a log start offset, writes the file before it
 // returns.
-type checkpoint struct {
-	*CheckpointFile
+type dirCheckpoint struct {
+	*checkpoint.File
 	dir      *dataDir
 	offsetOf func(*Log) (offset int64, needed bool)
 
@@ -22,8 +23,8 @@ type checkpoint struct {
 	writing sync.Mutex  // held from collecting the offsets to the end of the write, so older ones never replace newer ones
 }
 
-func newCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)) *checkpoint {
-	return &checkpoint{CheckpointFile: NewCheckpointFile(d.manager.opts.FS, filepath.Join(d.path, name)), dir: d, offsetOf: offsetOf}
+func newDirCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)) *dirCheckpoint {
+	return &dirCheckpoint{File: checkpoint.NewFile(d.manager.opts.FS, filepath.Join(d.path, name)), dir: d, offsetOf: offsetOf}
 }
 
 // RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
@@ -49,13 +50,13 @@ func (m *Manager) RunWatermarkCheckpoint() {
 }
 
 // write makes the present offsets durable.
-func (c *checkpoint) write() error {
+func (c *dirCheckpoint) write() error {
 	c.changed.Store(true)
 	return c.writeIfStale()
 }
 
 // writeIfStale writes the file if it is out of date. Calls that wait for a write in progress share the next one.
-func (c *checkpoint) writeIfStale() error {
+func (c *dirCheckpoint) writeIfStale() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if !c.changed.Swap(false) {
@@ -69,7 +70,7 @@ func (c *checkpoint) writeIfStale() error {
 }
 
 // writeIfStaleOrFail is flush with the error handling of [dataDir.fail].
-func (c *checkpoint) writeIfStaleOrFail() error {
+func (c *dirCheckpoint) writeIfStaleOrFail() error {
 	if err := c.writeIfStale(); err != nil {
 		return c.dir.fail("write a checkpoint", err)
 	}
@@ -79,18 +80,18 @@ func (c *checkpoint) writeIfStaleOrFail() error {
 // entries returns what the file must hold. A log that could not be loaded keeps the entries that it had at the start,
 // because a later start may be able to load it. An absent log keeps its entry until the start is complete: only then can the
 // broker ask for the log, see [Manager.CheckAbsent].
-func (c *checkpoint) entries() (entries []PartitionOffset) {
+func (c *dirCheckpoint) entries() (entries []checkpoint.PartitionOffset) {
 	d, m := c.dir, c.dir.manager
 	add := func(tp protocol.TopicPartition, offset, gapsBelow int64) {
-		entries = append(entries, PartitionOffset{tp, offset})
+		entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: offset})
 		if c == d.recoveryPoints && gapsBelow > offset {
 			tp.Topic = gapsPrefix + tp.Topic
-			entries = append(entries, PartitionOffset{tp, gapsBelow})
+			entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: gapsBelow})
 		}
 	}
 	isHere := func(l *Log) bool { return l != nil && l.location.Load().dir == d }
 	m.mu.RLock()
-	entries = make([]PartitionOffset, 0, max(0, d.logCount.Load())+1)
+	entries = make([]checkpoint.PartitionOffset, 0, max(0, d.logCount.Load())+1)
 	for future, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
 		for tp, l := range logs {
 			if !isHere(l) || (future == 1 && isHere(m.logs[tp])) {
@@ -135,7 +136,7 @@ func logStartOf(l *Log) (int64, bool) {
 
 // writeCheckpoints writes all checkpoints of the directory.
 func (d *dataDir) writeCheckpoints() error {
-	for _, c := range []*checkpoint{d.recoveryPoints, d.logStarts, d.highWatermarks} {
+	for _, c := range []*dirCheckpoint{d.recoveryPoints, d.logStarts, d.highWatermarks} {
 		if err := c.write(); err != nil {
 			return d.fail("write a checkpoint", err)
 		}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -93,7 +95,7 @@ func (d *stoppedDir) changeEachByte(t *testing.T, suffixes []string, check func(
 
 func TestChangedBitInStateFilesLosesNothing(t *testing.T) {
 	config := configWith(func(c *Config) { c.SegmentSize, c.IndexInterval, c.RetentionAge = 500, 100, Forever })
-	files := []string{"-checkpoint", PartitionMetadataName, cleanShutdownName, progressName, indexSuffix, timeIndexSuffix, ProducerSnapshotSuffix}
+	files := []string{"-checkpoint", PartitionMetadataName, checkpoint.CleanShutdownName, progressName, indexSuffix, timeIndexSuffix, producer.SnapshotSuffix}
 	for _, stop := range []stopKind{cleanStop, killStop, powerCutStop} {
 		t.Run(string(stop), func(t *testing.T) {
 			d := newStoppedDir(t, stop, config, func(m *Manager, l *Log) {
@@ -200,7 +202,7 @@ func TestChangedBitMakesCompactionDeleteNoValue(t *testing.T) {
 	if stored := compact(d.start(t, faultyOn(d.disk.AfterKill()))); bytes.Contains(stored, []byte("aborted")) {
 		t.Fatal("the undamaged log is not compacted")
 	}
-	d.changeEachByte(t, []string{logSuffix, TxnIndexSuffix}, func(m *Manager, l *Log) error {
+	d.changeEachByte(t, []string{logSuffix, txnIndexSuffix}, func(m *Manager, l *Log) error {
 		if l == nil {
 			return nil
 		}

@@ -9,6 +9,10 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // CleanableSegments returns the segments for compaction, oldest first.
@@ -130,9 +134,9 @@ func (l *Log) NewCleanedSegment(baseOffset int64) (CleanedSegment, error) {
 		return nil, err
 	}
 	c.file = f
-	c.indexes = &activeIndexes{lastTime: indexEntry{key: noTimestamp}}
-	if c.indexes.offsets, err = openSparseIndex(l.fs(), c.path(indexSuffix), offsetEntrySize); err == nil {
-		c.indexes.times, err = openSparseIndex(l.fs(), c.path(timeIndexSuffix), timeEntrySize)
+	c.indexes = &activeIndexes{lastTime: index.Entry{Key: noTimestamp}}
+	if c.indexes.offsets, err = index.OpenSparse(l.fs(), c.path(indexSuffix), index.OffsetEntrySize); err == nil {
+		c.indexes.times, err = index.OpenSparse(l.fs(), c.path(timeIndexSuffix), index.TimeEntrySize)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.Discard())
@@ -163,7 +167,7 @@ func (c *cleanedSegment) path(suffix string) string {
 	return c.segment.path(c.dir, suffix) + cleanedSuffix
 }
 
-var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix}
+var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
 
 // remove deletes the segment's files whose names have the given extra suffix, such as .cleaned. The .log file is deleted
 // last, so that startup never finds the index files without it.
@@ -181,7 +185,7 @@ func (c *cleanedSegment) Size() int64 { return c.segment.size.Load() }
 func (c *cleanedSegment) AppendAbortedTxn(t AbortedTxn) error {
 	x := c.segment.txnIndex.Load()
 	if x == nil {
-		x = OpenTransactionIndex(c.log.fs(), c.path(TxnIndexSuffix))
+		x = index.OpenTxn(c.log.fs(), c.path(txnIndexSuffix))
 	}
 	if err := x.Append(t); err != nil {
 		return err
@@ -208,10 +212,10 @@ func (c *cleanedSegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp i
 
 func (c *cleanedSegment) Seal(modified time.Time) error {
 	c.indexes.maybeAppendTimeEntry(c.segment)
-	if err := errors.Join(c.indexes.offsets.write(), c.indexes.times.write(), syncFile(c.file)); err != nil {
+	if err := errors.Join(c.indexes.offsets.Write(), c.indexes.times.Write(), vfs.SyncFile(c.file)); err != nil {
 		return err
 	}
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+	for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 		if err := syncIfExists(c.log.fs(), c.path(suffix)); err != nil {
 			return err
 		}
@@ -284,7 +288,7 @@ func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) er
 	return nil
 }
 
-func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, first, count int, producers *ProducerStateManager) error {
+func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, first, count int, producers *producer.StateManager) error {
 	s := c.segment
 	// Readers use the open file of the new segment, so they do not need the final names of its files yet. The segment
 	// cannot be closed while mu is held.
@@ -293,7 +297,7 @@ func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, fir
 	s.open.Store(o)
 	c.file = nil
 	if x := s.txnIndex.Load(); x != nil {
-		x.SetPath(s.path(l.Dir(), TxnIndexSuffix))
+		x.SetPath(s.path(l.Dir(), txnIndexSuffix))
 	}
 	old := segments[first : first+count]
 	for _, s := range old {
@@ -311,7 +315,7 @@ func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, fir
 		if err := l.renameSegment(s, swapSuffix, ""); err != nil {
 			return err
 		}
-		o.cache.reset() // a reader may have cached the index of a replaced segment
+		o.cache.Reset() // a reader may have cached the index of a replaced segment
 		if err := l.fs().SyncDir(l.Dir()); err != nil {
 			return err
 		}
@@ -322,7 +326,7 @@ func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, fir
 
 // deleteReplacedLocked deletes the files of a segment that compaction has replaced. The argument dead is the old segment,
 // and the argument by is its replacement.
-func (l *Log) deleteReplacedLocked(dead, by *segment, producers *ProducerStateManager, delay time.Duration) error {
+func (l *Log) deleteReplacedLocked(dead, by *segment, producers *producer.StateManager, delay time.Duration) error {
 	if err := l.closeSegmentLocked(dead); err != nil {
 		return err
 	}
@@ -335,7 +339,7 @@ func (l *Log) deleteReplacedLocked(dead, by *segment, producers *ProducerStateMa
 		return nil
 	}
 	if path, ok := producers.ForgetSnapshot(dead.baseOffset); ok {
-		if err := l.deleteLater(path, delay); isDiskError(err) {
+		if err := l.deleteLater(path, delay); vfs.IsDiskError(err) {
 			return err // other errors are ignored: the next start removes the file
 		}
 	}
@@ -349,7 +353,7 @@ func (l *Log) renameSegment(s *segment, from, to string) error {
 		path := s.path(dir, suffix)
 		err := l.fs().Rename(path+from, path+to)
 		if isNotExist(err) {
-			if _, statErr := l.fs().Stat(path + to); statErr == nil || suffix == TxnIndexSuffix {
+			if _, statErr := l.fs().Stat(path + to); statErr == nil || suffix == txnIndexSuffix {
 				continue // already renamed, or the segment has no transaction index
 			}
 		}

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -101,7 +104,7 @@ type cleanerSettings struct {
 
 // settings returns the options that Configure can change, or an error if the dedupe buffer is too small.
 func (o CleanerOptions) settings() (cleanerSettings, error) {
-	if float64(o.DedupeBufferSize/int64(o.Threads)/offsetMapSlotSize)*o.LoadFactor <= 1 {
+	if float64(o.DedupeBufferSize/int64(o.Threads)/offsetmap.SlotSize)*o.LoadFactor <= 1 {
 		return cleanerSettings{}, fmt.Errorf("the dedupe buffer of %d bytes is too small for %d cleaner threads", o.DedupeBufferSize, o.Threads)
 	}
 	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize,
@@ -117,7 +120,7 @@ type cleanerState struct {
 }
 
 type cleanerDir struct {
-	file    *CheckpointFile
+	file    *checkpoint.File
 	offsets map[protocol.TopicPartition]int64 // first offset of each partition that has not been compacted yet
 	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
 
@@ -157,7 +160,7 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 	}
 	c.changed.L = &c.mu
 	for _, dir := range o.Dirs {
-		d := &cleanerDir{file: NewCheckpointFile(o.FS, filepath.Join(dir, CleanerOffsetCheckpointName))}
+		d := &cleanerDir{file: checkpoint.NewFile(o.FS, filepath.Join(dir, CleanerOffsetCheckpointName))}
 		offsets, err := d.file.Read()
 		if err != nil {
 			o.Logger.Error("cleaner checkpoint cannot be read, compaction starts over", "dir", dir, "err", err)
@@ -391,13 +394,13 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 		firstDirtyOffset:       l.firstDirtyOffset,
 		firstUncleanableOffset: l.firstUncleanableOffset,
 		nowMs:                  started.UnixMilli(),
-		offsets:                newOffsetMap(settings.dedupeBufferSize/int64(settings.threads), c.opts.LoadFactor, seed),
+		offsets:                offsetmap.New(settings.dedupeBufferSize/int64(settings.threads), c.opts.LoadFactor, seed),
 		buffer:                 make([]byte, max(settings.ioBufferSize/settings.threads/2, 1024)),
 		throttle:               func(bytes int) error { return c.throttle(ctx, bytes) },
 		stopped:                func() error { return c.checkStopped(ctx, l.partition) },
 	}
 	pass.removals.permit = func(offset int64) (RemovalLimit, error) { return l.log.PermitRemovals(ctx, offset) }
-	pass.offsets.noteLatest(min(l.firstDirtyOffset, l.firstUncleanableOffset) - 1) // a released log may have no dirty records
+	pass.offsets.NoteLatest(min(l.firstDirtyOffset, l.firstUncleanableOffset) - 1) // a released log may have no dirty records
 	next, err := int64(0), l.log.SyncForCompaction(l.firstUncleanableOffset)
 	if err == nil {
 		err = pass.verifyAbortedTxns()
@@ -414,7 +417,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	stopped := c.release(l.partition)
 	c.mu.Lock()
 	c.status.LastPass, c.status.LastPassDuration = pass.stats, c.opts.Now().Sub(started)
-	c.status.LastMapUtilization = float64(pass.offsets.keyCount) / float64(pass.offsets.maxKeys)
+	c.status.LastMapUtilization = pass.offsets.Utilization()
 	c.mu.Unlock()
 	switch {
 	case err == nil:
@@ -431,9 +434,9 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	}
 	err = fmt.Errorf("compact %s: %w", l.partition, err)
 	switch {
-	case isDiskError(err):
+	case vfs.IsDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
-	case isDescriptorOrMemoryShortage(err), isDiskFull(err): // a later pass will retry
+	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err): // a later pass will retry
 	default:
 		c.markUncleanable(l.partition)
 	}

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -17,11 +18,11 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 	defer d.writing.Unlock()
 	c.mu.Lock()
 	changed := change(d.offsets) || d.unwritten
-	var entries []PartitionOffset
+	var entries []checkpoint.PartitionOffset
 	if changed {
-		entries = make([]PartitionOffset, 0, len(d.offsets))
+		entries = make([]checkpoint.PartitionOffset, 0, len(d.offsets))
 		for tp, offset := range d.offsets {
-			entries = append(entries, PartitionOffset{tp, offset})
+			entries = append(entries, checkpoint.PartitionOffset{Partition: tp, Offset: offset})
 		}
 	}
 	c.mu.Unlock()

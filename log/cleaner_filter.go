@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // batchFilter decides which records of a batch compaction keeps, and writes them. The rules are those of Apache Kafka
 // 3.9.2, except that expired tombstones and markers must also pass the [removalGate].
 type batchFilter struct {
-	offsets           *offsetMap
+	offsets           *offsetmap.Map
 	txns              *cleanedTransactions
 	removals          *removalGate
 	lastRecords       map[int64]LastRecord // the batch to keep for each active producer, by producer id
@@ -123,13 +124,13 @@ func (f *batchFilter) chooseRecords(h *protocol.RecordBatch, batch []byte, disca
 }
 
 func (f *batchFilter) isKept(h *protocol.RecordBatch, r *protocol.Record) bool {
-	if r.Offset > f.offsets.latestOffset {
+	if r.Offset > f.offsets.LatestOffset() {
 		return true // the offset map does not cover this record
 	}
 	if r.Key == nil {
 		return false
 	}
-	if r.Offset < f.offsets.get(r.Key) {
+	if r.Offset < f.offsets.Get(r.Key) {
 		return false
 	}
 	if r.Value != nil {

@@ -9,13 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/logtest"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // TestManagerCompactsApacheDirectories opens log directories that Apache Kafka wrote,
 // compacts them on the disk, and finds the same segments as Apache's cleaner left.
 func TestManagerCompactsApacheDirectories(t *testing.T) {
-	for name, fsys := range goldenCases(t, "compact") {
+	for name, fsys := range logtest.GoldenCases(t, "testdata", "compact") {
 		rounds, modified := goldenMeta(t, fsys)
 		for _, r := range rounds {
 			t.Run(name+"/"+r.name, func(t *testing.T) { testManagerCompacts(t, fsys, r, modified) })
@@ -31,7 +33,7 @@ func testManagerCompacts(t *testing.T, fsys fs.FS, r goldenRound, modified map[s
 	for name, offset := range map[string]int64{
 		CleanerOffsetCheckpointName: r.values["dirty"], HighWatermarkCheckpointName: r.values["leo"],
 	} {
-		if err := NewCheckpointFile(OS{}, filepath.Join(dir, name)).Write([]PartitionOffset{{tp, offset}}); err != nil {
+		if err := checkpoint.NewFile(OS{}, filepath.Join(dir, name)).Write([]checkpoint.PartitionOffset{{Partition: tp, Offset: offset}}); err != nil {
 			t.Fatal(err)
 		}
 	}

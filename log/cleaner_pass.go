@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -29,7 +30,7 @@ type cleanerPass struct {
 	firstDirtyOffset       int64
 	firstUncleanableOffset int64 // the base offset of a segment
 	nowMs                  int64
-	offsets                *offsetMap
+	offsets                *offsetmap.Map
 	removals               removalGate
 	buffer                 []byte // read buffer
 	output                 []byte
@@ -47,8 +48,8 @@ func (p *cleanerPass) clean() (nextDirtyOffset int64, err error) {
 	if err := p.buildOffsetMap(); err != nil {
 		return 0, fmt.Errorf("build offset map: %w", err)
 	}
-	p.stats.Keys = p.offsets.keyCount
-	endOffset := p.offsets.latestOffset + 1
+	p.stats.Keys = p.offsets.Len()
+	endOffset := p.offsets.LatestOffset() + 1
 
 	segments := p.log.CleanableSegments()
 	// Tombstones of magic 0 and 1 have no delete horizon. They are dropped once their segment is at least
@@ -104,7 +105,7 @@ func (p *cleanerPass) buildOffsetMap() error {
 		if err != nil {
 			return fmt.Errorf("segment %d: %w", segment.BaseOffset(), err)
 		}
-		p.offsets.noteLatest(next - 1) // the segment's last record may be below this offset
+		p.offsets.NoteLatest(next - 1) // the segment's last record may be below this offset
 	}
 	return nil
 }
@@ -129,7 +130,7 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 		mayHaveDirtyRecords := h.Magic < 2 || (h.RecordCount > 0 && h.LastOffset() >= p.firstDirtyOffset)
 		if !h.IsControl() && !aborted && mayHaveDirtyRecords {
 			err := protocol.WalkRecords(batch, h, &records, func(r *protocol.Record) error {
-				if r.Key != nil && r.Offset >= p.firstDirtyOffset && !p.offsets.put(r.Key, r.Offset) {
+				if r.Key != nil && r.Offset >= p.firstDirtyOffset && !p.offsets.Put(r.Key, r.Offset) {
 					return errMapFull
 				}
 				return nil
@@ -139,7 +140,7 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 			}
 		}
 		if h.LastOffset() >= p.firstDirtyOffset {
-			p.offsets.noteLatest(h.LastOffset())
+			p.offsets.NoteLatest(h.LastOffset())
 		}
 		return nil
 	}, nil)

@@ -18,6 +18,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
+	"github.com/barnabas-broker/barnabas/log/internal/logtest"
+	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -620,7 +622,7 @@ func FuzzCleaner(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(append(b, markerBatch(2, 5, 0, 0, false, 1)...), uint16(200))
+	f.Add(append(b, logtest.MarkerBatch(2, 5, 0, 0, false, 1)...), uint16(200))
 	f.Fuzz(func(t *testing.T, batches []byte, buffer uint16) {
 		defer fuzzcost.Bound(t, len(batches), 4096)()
 		// Checksums made right, so that more than their check is tried.
@@ -638,7 +640,7 @@ func FuzzCleaner(f *testing.F) {
 		l.segments = []*memorySegment{{log: l, batches: batches}, {log: l, base: 1 << 20}}
 		p := &cleanerPass{
 			log: l, config: l.config, firstUncleanableOffset: 1 << 20, nowMs: 1 << 41, buffer: make([]byte, 17+int(buffer)),
-			throttle: func(int) error { return nil }, stopped: func() error { return nil }, offsets: newOffsetMap(1<<16, 0.9, [16]byte{}),
+			throttle: func(int) error { return nil }, stopped: func() error { return nil }, offsets: offsetmap.New(1<<16, 0.9, [16]byte{}),
 		}
 		p.clean()
 	})
@@ -665,7 +667,7 @@ func BenchmarkCompaction(b *testing.B) {
 				l.segments = segments
 				p := &cleanerPass{
 					log: l, config: l.config, firstUncleanableOffset: l.logEnd, nowMs: 1 << 41, buffer: make([]byte, 256<<10),
-					throttle: func(int) error { return nil }, stopped: func() error { return nil }, offsets: newOffsetMap(128<<20, 0.9, [16]byte{}),
+					throttle: func(int) error { return nil }, stopped: func() error { return nil }, offsets: offsetmap.New(128<<20, 0.9, [16]byte{}),
 				}
 				if _, err := p.clean(); err != nil {
 					b.Fatal(err)

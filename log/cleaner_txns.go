@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -67,7 +68,7 @@ func (c *cleanedTransactions) onControlBatch(h *protocol.RecordBatch, batch []by
 	if h.RecordCount <= 0 {
 		return true, nil // an earlier pass emptied this batch
 	}
-	typ, err := parseControlType(h, batch)
+	typ, err := producer.ParseControlType(h, batch)
 	if err != nil {
 		return false, err
 	}

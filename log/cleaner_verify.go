@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -103,7 +105,7 @@ func (v *txnVerifier) observe(h *protocol.RecordBatch, batch []byte) error {
 		}
 		return nil
 	}
-	typ, err := parseControlType(h, batch)
+	typ, err := producer.ParseControlType(h, batch)
 	if err != nil {
 		return err
 	}
@@ -126,7 +128,7 @@ func (v *txnVerifier) observe(h *protocol.RecordBatch, batch []byte) error {
 
 func txnMismatchError(producerID, offset int64) error {
 	return fmt.Errorf("%w: it differs from the markers of producer %d at offset %d. To rebuild it, stop the broker and delete the partition's %s and %s files",
-		ErrCorruptTxnIndex, producerID, offset, indexSuffix, TxnIndexSuffix)
+		index.ErrCorruptTxnIndex, producerID, offset, indexSuffix, txnIndexSuffix)
 }
 
 // logWithVerifiedTxns is a log whose aborted transactions come from memory.

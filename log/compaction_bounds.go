@@ -3,6 +3,7 @@ package log
 import (
 	"math"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,8 +21,8 @@ type CompactionBounds struct {
 
 // Names of the checkpoint entries; the topic name follows.
 const (
-	cleanPrefix   = ownEntries + "clean-below:"
-	removedPrefix = ownEntries + "removed-below:"
+	cleanPrefix   = checkpoint.OwnPrefix + "clean-below:"
+	removedPrefix = checkpoint.OwnPrefix + "removed-below:"
 )
 
 // unknownRemoval is the RemovedBelow of a log whose bounds are lost, until the log is loaded.
@@ -114,12 +115,12 @@ func (l *Log) loadBounds(b CompactionBounds) {
 }
 
 // appendEntries appends the checkpoint entries of the bounds that lie above the first offset of a log.
-func (b CompactionBounds) appendEntries(entries []PartitionOffset, tp protocol.TopicPartition, firstOffset int64) []PartitionOffset {
+func (b CompactionBounds) appendEntries(entries []checkpoint.PartitionOffset, tp protocol.TopicPartition, firstOffset int64) []checkpoint.PartitionOffset {
 	if b.CleanBelow > firstOffset {
-		entries = append(entries, PartitionOffset{Partition: withPrefix(cleanPrefix, tp), Offset: b.CleanBelow})
+		entries = append(entries, checkpoint.PartitionOffset{Partition: withPrefix(cleanPrefix, tp), Offset: b.CleanBelow})
 	}
 	if b.RemovedBelow > firstOffset {
-		entries = append(entries, PartitionOffset{Partition: withPrefix(removedPrefix, tp), Offset: b.RemovedBelow})
+		entries = append(entries, checkpoint.PartitionOffset{Partition: withPrefix(removedPrefix, tp), Offset: b.RemovedBelow})
 	}
 	return entries
 }

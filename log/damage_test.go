@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -142,7 +144,7 @@ func TestAnErrorOfOneFileTakesOnlyItsPartitionOffline(t *testing.T) {
 	}
 	wantHealthy(t, m)
 	mustClose(t, m)
-	if _, err := os.Stat(filepath.Join(dir, cleanShutdownName)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); err == nil {
 		t.Error("a directory with a log that failed was left as after a clean shutdown")
 	}
 }
@@ -185,16 +187,16 @@ func TestAWrongIndexHidesNoRecords(t *testing.T) {
 	mustClose(t, m)
 	path := filepath.Join(partition, segmentName(0, indexSuffix))
 	b, err := os.ReadFile(path)
-	if err != nil || len(b) < 3*offsetEntrySize {
+	if err != nil || len(b) < 3*index.OffsetEntrySize {
 		t.Fatalf("%d bytes of index, %v", len(b), err)
 	}
 	for _, change := range []struct {
 		name string
 		do   func(b []byte)
 	}{
-		{"a place in the middle of a batch", func(b []byte) { b[offsetEntrySize+7] += 3 }},
-		{"a later batch's place", func(b []byte) { copy(b[4:8], b[2*offsetEntrySize+4:]) }},
-		{"a lower offset", func(b []byte) { b[offsetEntrySize+3] = 0 }},
+		{"a place in the middle of a batch", func(b []byte) { b[index.OffsetEntrySize+7] += 3 }},
+		{"a later batch's place", func(b []byte) { copy(b[4:8], b[2*index.OffsetEntrySize+4:]) }},
+		{"a lower offset", func(b []byte) { b[index.OffsetEntrySize+3] = 0 }},
 		{"a place beyond the end", func(b []byte) { b[4] = 0x7f }},
 	} {
 		damaged := append([]byte(nil), b...)
@@ -286,7 +288,7 @@ func TestWhatCouldNotBeLoadedCanBeDeleted(t *testing.T) {
 		t.Error(err)
 	}
 	mustClose(t, m)
-	if _, err := os.Stat(filepath.Join(dir, cleanShutdownName)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); err != nil {
 		t.Errorf("the shutdown was not clean: %v", err)
 	}
 	m = testManager(t, dir, nil)
@@ -312,7 +314,7 @@ func TestWhatCouldNotBeLoadedIsRecoveredLater(t *testing.T) {
 		t.Fatal(m.Broken())
 	}
 	mustClose(t, m)
-	if _, err := os.Stat(filepath.Join(dir, cleanShutdownName)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, checkpoint.CleanShutdownName)); err == nil {
 		t.Error("a directory with a log that could not be loaded was left as after a clean shutdown")
 	}
 	if err := os.Remove(path); err != nil {
@@ -341,7 +343,7 @@ func TestLeaderEpochsAreTakenFromTheBatchesIfTheirFileIsDamaged(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := slices.Clone(l.epochs.Load().Entries())
-	file := filepath.Join(l.Dir(), LeaderEpochCheckpointName)
+	file := filepath.Join(l.Dir(), checkpoint.LeaderEpochsName)
 	mustClose(t, m)
 	if err := os.WriteFile(file, []byte("0\n5\n0 0\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -353,7 +355,7 @@ func TestLeaderEpochsAreTakenFromTheBatchesIfTheirFileIsDamaged(t *testing.T) {
 		}
 		mustClose(t, m)
 	}
-	if _, err := OpenLeaderEpochCache(OS{}, filepath.Dir(file)); err != nil {
+	if _, err := checkpoint.OpenEpochCache(OS{}, filepath.Dir(file)); err != nil {
 		t.Error(err)
 	}
 }

@@ -9,13 +9,19 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Files in a data directory that Apache Kafka also uses. The checkpoint files are in checkpoint.go.
+// lockName is the file that a broker locks in each data directory, as Apache Kafka does.
+const lockName = ".lock"
+
+// The checkpoint files of a data directory.
 const (
-	lockName          = ".lock"
-	cleanShutdownName = ".kafka_cleanshutdown"
+	RecoveryPointCheckpointName = "recovery-point-offset-checkpoint" // everything below these offsets is synced
+	HighWatermarkCheckpointName = "replication-offset-checkpoint"    // high watermarks
+	LogStartCheckpointName      = "log-start-offset-checkpoint"      // log start offsets raised by DeleteRecords
+	CleanerOffsetCheckpointName = "cleaner-offset-checkpoint"        // how far each log has been compacted
 )
 
 // Name suffixes of log directories that are not in service.
@@ -37,9 +43,9 @@ type dataDir struct {
 	// home is the location shared by all logs in this directory whose directory name has no suffix.
 	home *logLocation
 
-	recoveryPoints *checkpoint
-	logStarts      *checkpoint
-	highWatermarks *checkpoint
+	recoveryPoints *dirCheckpoint
+	logStarts      *dirCheckpoint
+	highWatermarks *dirCheckpoint
 	progress       *progressFile
 	journal        *journal
 	flusher        *flusher
@@ -66,9 +72,9 @@ type dataDir struct {
 func newDataDir(m *Manager, path string) *dataDir {
 	d := &dataDir{path: path, manager: m, deleted: make(map[protocol.TopicPartition]bool)}
 	d.home = &logLocation{dir: d}
-	d.recoveryPoints = newCheckpoint(d, RecoveryPointCheckpointName, recoveryPointOf)
-	d.logStarts = newCheckpoint(d, LogStartCheckpointName, logStartOf)
-	d.highWatermarks = newCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
+	d.recoveryPoints = newDirCheckpoint(d, RecoveryPointCheckpointName, recoveryPointOf)
+	d.logStarts = newDirCheckpoint(d, LogStartCheckpointName, logStartOf)
+	d.highWatermarks = newDirCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
 	d.progress = newProgressFile(m.opts.FS, path)
 	d.journal = newJournal(d)
 	d.flusher = newFlusher(d)
@@ -89,9 +95,9 @@ func (d *dataDir) err() error {
 // and the caller is responsible for retrying it.
 func (d *dataDir) fail(op string, err error) error {
 	failure := &StorageError{Dir: d.path, Op: op, Err: err}
-	if d.manager.running.Load() && !isDiskError(err) {
-		failure.Temporary = isResourceShortage(err)
-		if isDiskFull(err) {
+	if d.manager.running.Load() && !vfs.IsDiskError(err) {
+		failure.Temporary = vfs.IsResourceShortage(err)
+		if vfs.IsDiskFull(err) {
 			d.noteFull(err)
 		} else {
 			d.warnRateLimited(op, err)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -76,7 +77,7 @@ func (d *deletionQueue) removeDue(now time.Time) error {
 		} else {
 			err = removeIfExists(x.log.fs(), path)
 		}
-		if isDiskError(err) {
+		if vfs.IsDiskError(err) {
 			return err
 		}
 		if err == nil {

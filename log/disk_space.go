@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -167,16 +166,6 @@ func (d *dataDir) totalAndFreeBytes() (total, usable int64) {
 		}
 	}
 	return -1, -1
-}
-
-// Usage returns the size of the file system that contains name, and the space available to this process, in bytes.
-func (OS) Usage(name string) (total, usable int64, err error) {
-	return platform.DiskSpace(name)
-}
-
-// Inodes returns how many inodes the file system that contains name has, and how many of them are free.
-func (OS) Inodes(name string) (total, free int64, err error) {
-	return platform.Inodes(name)
 }
 
 // RunSpaceCheck checks the free bytes and inodes of the data directories. The background loop calls it every second.

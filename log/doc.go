@@ -25,6 +25,12 @@
 //
 // A [WAL] has the same segments and no manager. It holds the metadata log, and syncs each append.
 //
+// # Parts
+//
+// The packages below log/internal know neither a Log nor a Manager: vfs (the file system), index (the three indexes of a
+// segment), producer (producer state and its snapshots), checkpoint (offsets, leader epochs and other small files),
+// offsetmap (the keys that compaction has seen) and tailcopy (the end of a file in memory).
+//
 // # Resources
 //
 // An idle log uses a few hundred bytes of memory: no descriptor, goroutine, timer or buffer is kept for it. Files are

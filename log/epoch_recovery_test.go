@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -112,7 +113,7 @@ func TestEmptyFileOfLeaderEpochsIsMadeAnew(t *testing.T) {
 	m.RunProgress()
 	before := epochsOf(l)
 	kill(m)
-	fsys.damage(t, "/d/t-0/"+LeaderEpochCheckpointName, func([]byte) []byte { return nil })
+	fsys.damage(t, "/d/t-0/"+checkpoint.LeaderEpochsName, func([]byte) []byte { return nil })
 	if after := epochsOf(open("boot-2").Get(testPartition)); after != before {
 		t.Errorf("before %s\nafter  %s", before, after)
 	}

@@ -3,10 +3,10 @@ package log
 import (
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -70,57 +70,8 @@ func (e *StorageError) Error() string {
 // Unwrap returns KAFKA_STORAGE_ERROR and the cause.
 func (e *StorageError) Unwrap() []error { return []error{protocol.ErrKafkaStorageError, e.Err} }
 
-// isDiskError reports whether an error means that a disk or file system does not work. Errors that concern one file, and a
-// lack of disk space, memory or descriptors, are not disk errors. Every failed sync is a disk error, because it is then
-// unknown what is on the disk.
-func isDiskError(err error) bool {
-	var failed *syncError
-	return errors.As(err, &failed) || isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
-		isAnyOfErrors(err, diskErrors...)
-}
-
-// isDescriptorOrMemoryShortage reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the
-// operation can be repeated.
-func isDescriptorOrMemoryShortage(err error) bool {
-	return isAnyOfErrors(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINTR, syscall.EAGAIN) || isAnyOfErrors(err, temporaryErrors...)
-}
-
 // isCorruptBatch reports whether an error is or wraps a [CorruptBatchError].
 func isCorruptBatch(err error) bool { return errors.As(err, new(*CorruptBatchError)) }
-
-// isSingleFileError reports whether an error concerns a single file, for example one that is immutable or in use by another
-// program.
-func isSingleFileError(err error) bool {
-	return !isDiskError(err) && !isDescriptorOrMemoryShortage(err) && !isDiskFull(err)
-}
-
-// isResourceShortage reports whether disk space, descriptors or memory were lacking, so that the operation can be repeated
-// later.
-func isResourceShortage(err error) bool {
-	return !isDiskError(err) && (isDescriptorOrMemoryShortage(err) || isDiskFull(err))
-}
-
-// isDiskFull reports whether there was no space left on the disk, or in the quota of the broker's user.
-func isDiskFull(err error) bool {
-	return isAnyOfErrors(err, syscall.ENOSPC, syscall.EDQUOT) || isAnyOfErrors(err, fullErrors...)
-}
-
-func isAnyOfErrors(err error, codes ...error) bool {
-	for _, code := range codes {
-		if errors.Is(err, code) {
-			return true
-		}
-	}
-	return false
-}
-
-// syncError marks an error as coming from a sync. Such an error counts as a disk error regardless of its error code.
-type syncError struct{ err error }
-
-func (e *syncError) Error() string { return e.err.Error() }
-
-// Unwrap returns the system's error.
-func (e *syncError) Unwrap() error { return e.err }
 
 // unfinishedError says that an operation was abandoned partway through, so that the log in memory and the log on the disk
 // differ.
@@ -137,7 +88,7 @@ func retryOnShortage(do func() error) error {
 	backoff := pace.Backoff{First: time.Millisecond, Max: time.Second}
 	for failures := 1; ; failures++ {
 		err := do()
-		if err == nil || !isResourceShortage(err) {
+		if err == nil || !vfs.IsResourceShortage(err) {
 			return err
 		}
 		if failures > 10 {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -93,7 +95,7 @@ func (p *process) checkCheckpoints(part *partitionModel, l *Log) {
 	}
 	synced := p.disk.Synced()
 	for _, name := range slices.Sorted(maps.Keys(limits)) {
-		offsets, _ := NewCheckpointFile(synced, d.path+"/"+name).Read()
+		offsets, _ := checkpoint.NewFile(synced, d.path+"/"+name).Read()
 		if offsets[part.tp] > limits[name] {
 			p.fail(part, violationf("a checkpoint is ahead of its log", "%s has %d, the log %d", name, offsets[part.tp], limits[name]))
 		}
@@ -333,7 +335,7 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 // compactOnce runs one pass. It may fail for an injected error, but no history damages a batch or a transaction index.
 func (p *process) compactOnce() {
 	_, err := p.m.cleaner.CleanOnce(context.Background())
-	if errors.Is(err, ErrCorruptTxnIndex) || errors.Is(err, errBatchOffsets) {
+	if errors.Is(err, index.ErrCorruptTxnIndex) || errors.Is(err, errBatchOffsets) {
 		p.fail(p.parts[0], violationf("compaction finds damage", "%v", err))
 	}
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -20,12 +21,13 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/logtest"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 var (
 	exploreSeed  = flag.Uint64("explore.seed", 1, "the seed of the first history; 0 chooses one")
-	exploreCount = flag.Int("explore.count", 200, "how many histories to run")
+	exploreCount = flag.Int("explore.count", 0, "how many histories to run; 0 leaves it to the test")
 	exploreEvery = flag.Int("explore.every", 0, "also check a kill and a power cut before one in so many changes of the disk")
 	exploreOnly  = flag.String("explore.only", "", "run only histories with these traits, such as compact,-eio")
 	exploreTrace = flag.Bool("explore.trace", false, "print the steps and file operations of a history that fails")
@@ -36,8 +38,11 @@ var (
 // with what is left. After each start the logs are compared with a model (see partitionModel.check), and after each step the
 // disk must have no unsynced changes but those of appends.
 //
-// With tests/explore.sh the background goroutines run too, interleaved at every file operation and lock.
-func TestRandomHistoriesKeepAllPromises(t *testing.T) {
+// This is a sample. The long runs are in explorer_long_test.go.
+func TestRandomHistoriesKeepAllPromises(t *testing.T) { explore(t, 200) }
+
+// explore runs count histories, or as many as -explore.count says.
+func explore(t *testing.T, count int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // goroutines take turns in a fixed order
 	defer runtime.KeepAlive(make([]byte, 16<<20))   // fewer collections
 	seed, histories, starts, failures := *exploreSeed, 0, 0, 0
@@ -45,7 +50,7 @@ func TestRandomHistoriesKeepAllPromises(t *testing.T) {
 		seed = rand.Uint64N(1 << 40)
 	}
 	t.Logf("the first seed is %d", seed)
-	count := *exploreCount
+	count = cmp.Or(*exploreCount, count)
 	if testing.Short() {
 		count /= 10
 	}
@@ -146,7 +151,7 @@ func newHistory(seed uint64) *history {
 			h.has[trait.name] = true
 		}
 	}
-	_, h.concurrent = any(&new(Log).mu).(*interleavedMutex)
+	_, h.concurrent = any(&new(Log).mu).(*logtest.InterleavedMutex)
 	h.journalSize, h.maxOpen = 200+h.r.Int64N(3000), 1+h.r.IntN(8)
 	return h
 }
@@ -203,7 +208,7 @@ func (h *history) run() {
 	for n := 0; n < 8 && h.violation == nil; n++ {
 		// A process has its own random numbers and serials, because its goroutines go on for a moment after its death.
 		h.serial = n << 20
-		p := &process{history: h, machine: s, r: rand.New(rand.NewPCG(h.r.Uint64(), 0)), gates: make([]interleavedMutex, len(s.parts))}
+		p := &process{history: h, machine: s, r: rand.New(rand.NewPCG(h.r.Uint64(), 0)), gates: make([]logtest.InterleavedMutex, len(s.parts))}
 		p.dieAt = h.changes + 1 + h.r.IntN([]int{60, 150, 400, 800}[h.r.IntN(4)])
 		if h.has["long"] && n%3 == 1 {
 			p.dieAt += 1000
@@ -218,10 +223,10 @@ func (h *history) run() {
 
 // checkCopy starts a process on a copy of the disk, checks its logs, and ends it.
 func (h *history) checkCopy(s machine, r *rand.Rand) {
-	pause := beforeLock
-	beforeLock = nil
+	pause := logtest.BeforeLock
+	logtest.BeforeLock = nil
 	(&process{history: h, machine: s, r: r, isCopy: true}).run()
-	beforeLock = pause
+	logtest.BeforeLock = pause
 }
 
 // process is one run of a broker.
@@ -230,9 +235,9 @@ type process struct {
 	machine
 	r      *rand.Rand
 	m      *Manager
-	gates  []interleavedMutex // for each partition; keeps appends out of a swap, as package replication does
-	next   *machine           // what the process has left; set when it has died
-	isCopy bool               // the process only checks a copy of the disk
+	gates  []logtest.InterleavedMutex // for each partition; keeps appends out of a swap, as package replication does
+	next   *machine                   // what the process has left; set when it has died
+	isCopy bool                       // the process only checks a copy of the disk
 
 	dieAt      int       // the change of the disk before which the process dies
 	failWith   error     // the error to inject, or nil
@@ -505,7 +510,7 @@ func (p *process) stop() {
 		p.m.cancel()
 		p.m.wg.Wait()
 	}
-	beforeLock = nil
+	logtest.BeforeLock = nil
 	p.die("has stopped")
 }
 
@@ -516,7 +521,7 @@ func (p *process) isRunning() bool {
 
 // runConcurrently gives each partition three goroutines: a writer, a reader and one that moves the log.
 func (p *process) runConcurrently(steps int) {
-	beforeLock = func() {
+	logtest.BeforeLock = func() {
 		if p.next == nil && p.r.IntN(8) == 0 {
 			p.pause()
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -224,7 +225,7 @@ func TestOldWriteErrorDoesNotFailTheNextCreation(t *testing.T) {
 		}
 		return nil
 	})
-	m.FailDir("/data", writeFileAtomically(broken, "/data/"+RecoveryPointCheckpointName, []byte("0\n0\n")))
+	m.FailDir("/data", vfs.ReplaceFile(broken, "/data/"+RecoveryPointCheckpointName, []byte("0\n0\n")))
 	kill(m)
 	disk = disk.AfterKill()
 	testLog(t, open(), nil)

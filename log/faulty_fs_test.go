@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // faultyFS is a disk in memory with a schedule of faults, which are given as numbers of operations.
@@ -130,7 +131,7 @@ func (f *faultyFS) cutPower(r *rand.Rand) *faultyFS {
 // contentOf returns the bytes of a file.
 func contentOf(t testing.TB, fsys FS, path string) []byte {
 	t.Helper()
-	b, err := readFile(fsys, path, 1<<30)
+	b, err := vfs.ReadFile(fsys, path, 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}

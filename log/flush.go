@@ -7,6 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // flush makes everything below an offset durable: the batches, and the indexes, producer snapshots and leader epochs that
@@ -95,12 +99,12 @@ func (l *Log) syncFiles(f *flush) error {
 		} else if err := l.syncSegment(s); err != nil {
 			return err
 		}
-		for _, suffix := range []string{indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+		for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 			names = append(names, segmentName(s.baseOffset, suffix))
 		}
 	}
 	for _, offset := range f.snapshots {
-		names = append(names, ProducerSnapshotName(offset))
+		names = append(names, producer.SnapshotName(offset))
 	}
 	if err := l.syncNamedFiles(names...); err != nil {
 		return err
@@ -133,7 +137,7 @@ func (l *Log) endFlushLocked(f *flush) error {
 // deferFlushIfDiskFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
 // and the operation has succeeded. The flusher writes the rest when there is room.
 func (l *Log) deferFlushIfDiskFull(err error) error {
-	if isDiskFull(err) && l.location.Load().dir.flusher.postponeIfTemporary(l, err) {
+	if vfs.IsDiskFull(err) && l.location.Load().dir.flusher.postponeIfTemporary(l, err) {
 		return nil
 	}
 	return err
@@ -142,7 +146,7 @@ func (l *Log) deferFlushIfDiskFull(err error) error {
 // writeEpochs writes the leader epoch file if it is out of date.
 func (l *Log) writeEpochs(sync bool) error {
 	if c := l.epochs.Load(); c != nil {
-		return c.write(l.fs(), l.Dir(), sync)
+		return c.Write(l.fs(), l.Dir(), sync)
 	}
 	return nil
 }
@@ -158,10 +162,10 @@ func (d *dataDir) flushInactiveLogs(ctx context.Context, logs []*Log, sharedFrom
 		return d.manager.inParallel(ctx, logs, func(l *Log) error {
 			var err error
 			retryOnShortage(func() error {
-				if err = l.syncNamedFiles(PartitionMetadataName, LeaderEpochCheckpointName); err == nil {
+				if err = l.syncNamedFiles(PartitionMetadataName, checkpoint.LeaderEpochsName); err == nil {
 					err = l.flushTo(l.LogEndOffset())
 				}
-				if isDiskFull(err) {
+				if vfs.IsDiskFull(err) {
 					return nil // a start must not wait for space, because only a running broker can free some
 				}
 				return err
@@ -213,8 +217,8 @@ func (d *dataDir) fileSystemSyncFunc(count, from int) func() error {
 	return func() error {
 		return retryOnShortage(func() error {
 			err := fsys.SyncAll(d.path)
-			if err != nil && !isDescriptorOrMemoryShortage(err) { // without a descriptor the sync has not begun
-				return &syncError{err}
+			if err != nil && !vfs.IsDescriptorOrMemoryShortage(err) { // without a descriptor the sync has not begun
+				return &vfs.SyncError{Err: err}
 			}
 			return err
 		})
@@ -234,8 +238,8 @@ func (l *Log) syncNamedFiles(names ...string) error {
 // syncLogDir syncs the log's directory, which makes its file names durable.
 func (l *Log) syncLogDir() error {
 	changes := l.nameChanges.Load()
-	if err := l.fs().SyncDir(l.Dir()); isDiskFull(err) {
-		return &syncError{err} // deferFlushIfDiskFull must not take it for a failed write
+	if err := l.fs().SyncDir(l.Dir()); vfs.IsDiskFull(err) {
+		return &vfs.SyncError{Err: err} // deferFlushIfDiskFull must not take it for a failed write
 	} else if err != nil {
 		return err
 	}
@@ -319,7 +323,7 @@ func syncIfExists(fsys FS, path string) error {
 		}
 		return err
 	}
-	return errors.Join(syncFile(f), f.Close())
+	return errors.Join(vfs.SyncFile(f), f.Close())
 }
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }

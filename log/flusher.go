@@ -3,6 +3,8 @@ package log
 import (
 	"context"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // flusher syncs the logs of one data directory in the background: rolled segments, and batches whose acknowledgement waits
@@ -176,7 +178,7 @@ func (f *flusher) notifyWaiters(l *Log, err error) {
 
 // postponeIfTemporary schedules another flush of the log if err is temporary, and reports whether it did.
 func (f *flusher) postponeIfTemporary(l *Log, err error) bool {
-	if !isResourceShortage(err) {
+	if !vfs.IsResourceShortage(err) {
 		return false
 	}
 	f.mu.Lock()

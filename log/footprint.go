@@ -3,6 +3,8 @@ package log
 import (
 	"errors"
 	"os"
+
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 )
 
 // SegmentOverhead is what a segment costs beside the bytes in its files: it has four files, and each takes an inode and
@@ -27,7 +29,7 @@ func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
 	if at := s.sideBytesAt.Load(); size >= at && size-at <= at/16 {
 		return s.sideBytes.Load()
 	}
-	for _, suffix := range [...]string{indexSuffix, timeIndexSuffix, TxnIndexSuffix, ProducerSnapshotSuffix} {
+	for _, suffix := range [...]string{indexSuffix, timeIndexSuffix, txnIndexSuffix, producer.SnapshotSuffix} {
 		info, err := l.fs().Stat(s.path(l.Dir(), suffix))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
@@ -43,6 +45,6 @@ func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
 }
 
 // newSegmentFootprint returns what a segment adds to [Log.Footprint] with its first batch, beside that batch.
-func newSegmentFootprint(producers *ProducerStateManager) int {
-	return SegmentOverhead + producers.ProducerCount()*snapshotEntrySize
+func newSegmentFootprint(producers *producer.StateManager) int {
+	return SegmentOverhead + producers.ProducerCount()*producer.SnapshotEntrySize
 }

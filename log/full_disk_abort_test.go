@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -27,7 +28,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 				t.Helper()
 				mustAppend(t, l, transactionalBatch(t, 0, producer, 0))
 				fsys.set(func(op, name string) error {
-					if op == "write" && strings.HasSuffix(name, TxnIndexSuffix) {
+					if op == "write" && strings.HasSuffix(name, txnIndexSuffix) {
 						return syscall.ENOSPC
 					}
 					return nil
@@ -72,7 +73,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 				t.Errorf("a flush when there is room: %v; synced up to %d", err, l.RecoveryPoint())
 			}
 			check("when there is room")
-			if txns, err := OpenTransactionIndex(fsys, l.Dir()+"/"+segmentName(0, TxnIndexSuffix)).All(); len(txns) != 2 || err != nil {
+			if txns, err := index.OpenTxn(fsys, l.Dir()+"/"+segmentName(0, txnIndexSuffix)).All(); len(txns) != 2 || err != nil {
 				t.Errorf("the file has %v, %v", txns, err)
 			}
 		})
@@ -97,7 +98,7 @@ func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 	kill(m)
 
 	fsys.set(func(op, name string) error {
-		if op == "write" && strings.HasSuffix(name, TxnIndexSuffix) {
+		if op == "write" && strings.HasSuffix(name, txnIndexSuffix) {
 			return syscall.ENOSPC
 		}
 		return nil

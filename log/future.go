@@ -249,12 +249,12 @@ func (l *Log) renameFutureToCurrent() error {
 	for _, s := range *l.segments.Load() {
 		if o := s.open.Load(); o != nil {
 			if x := o.indexes.Load(); x != nil {
-				x.offsets.setPath(s.path(l.Dir(), indexSuffix))
-				x.times.setPath(s.path(l.Dir(), timeIndexSuffix))
+				x.offsets.SetPath(s.path(l.Dir(), indexSuffix))
+				x.times.SetPath(s.path(l.Dir(), timeIndexSuffix))
 			}
 		}
 		if x := s.txnIndex.Load(); x != nil {
-			x.SetPath(s.path(l.Dir(), TxnIndexSuffix))
+			x.SetPath(s.path(l.Dir(), txnIndexSuffix))
 		}
 	}
 	return nil

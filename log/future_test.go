@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -33,7 +34,7 @@ func TestAFutureLogIsSwappedWhileItIsFlushed(t *testing.T) {
 	var swap sync.Once
 	swapped := make(chan error, 1)
 	hook := func(name string) {
-		if !strings.HasSuffix(name, LeaderEpochCheckpointName+".tmp") || !strings.Contains(name, futureSuffix) {
+		if !strings.HasSuffix(name, checkpoint.LeaderEpochsName+".tmp") || !strings.Contains(name, futureSuffix) {
 			return
 		}
 		swap.Do(func() {
@@ -222,7 +223,7 @@ func TestALogIsDeletedAndMadeAnewWhileItIsFlushed(t *testing.T) {
 	var once sync.Once
 	anew := make(chan error, 1)
 	hook := func(name string) {
-		if !strings.HasSuffix(name, LeaderEpochCheckpointName+".tmp") {
+		if !strings.HasSuffix(name, checkpoint.LeaderEpochsName+".tmp") {
 			return
 		}
 		once.Do(func() {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,19 +21,15 @@ import (
 //
 // Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
 // synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
-// (checksumTopic). In that case recovery cannot know whether a gap is a loss, and accepts it, except for an empty segment
+// (see [checkpoint.File]). In that case recovery cannot know whether a gap is a loss, and accepts it, except for an empty segment
 // that compaction cannot have left (see hasLostBatches). The same holds for a log that is not in the checkpoint. Such a log has been
 // moved here by hand, because a creation and a start add their logs to the checkpoint before the first append.
 //
 // Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
 // all other entries: if one of them were damaged, gaps that are not losses would seem to lie above the recovery point.
 
-// Names of this program's own checkpoint entries. They contain a colon, so they cannot clash with a topic name.
-const (
-	ownEntries    = "barnabas:"
-	checksumTopic = ownEntries + "checksum"
-	gapsPrefix    = ownEntries + "gaps-below:" // followed by the topic name
-)
+// gapsPrefix and a topic name make the name of the checkpoint entry for [Log.gapsBelow].
+const gapsPrefix = checkpoint.OwnPrefix + "gaps-below:"
 
 // withPrefix returns the name of one of this program's own entries for a partition.
 func withPrefix(prefix string, tp protocol.TopicPartition) protocol.TopicPartition {
@@ -44,7 +41,7 @@ func withPrefix(prefix string, tp protocol.TopicPartition) protocol.TopicPartiti
 func extractOwnEntries(recoveryPoints map[protocol.TopicPartition]int64) (own map[protocol.TopicPartition]int64) {
 	own = make(map[protocol.TopicPartition]int64)
 	for tp, offset := range recoveryPoints {
-		if strings.HasPrefix(tp.Topic, ownEntries) {
+		if strings.HasPrefix(tp.Topic, checkpoint.OwnPrefix) {
 			own[tp] = offset
 			delete(recoveryPoints, tp)
 		}

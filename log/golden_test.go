@@ -1,51 +1,23 @@
 package log
 
 import (
-	"archive/zip"
 	"bufio"
 	"bytes"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/logtest"
+	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// goldenCases returns the file systems with golden files of a kind: the committed ones
-// and, if BARNABAS_GOLDEN names a directory of freshly made ones, those.
-// testdata/apache/README.md describes how they are made.
-func goldenCases(t *testing.T, kind string) map[string]fs.FS {
-	t.Helper()
-	cases := make(map[string]fs.FS)
-	archives, err := filepath.Glob("testdata/apache/" + kind + "*.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range archives {
-		z, err := zip.OpenReader(a)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { z.Close() })
-		cases[filepath.Base(a)] = z
-	}
-	if dir := os.Getenv("BARNABAS_GOLDEN"); dir != "" {
-		fresh, _ := filepath.Glob(filepath.Join(dir, kind+"*"))
-		for _, d := range fresh {
-			cases[filepath.Base(d)] = os.DirFS(d)
-		}
-	}
-	if len(cases) == 0 {
-		t.Fatalf("no golden files of kind %s", kind)
-	}
-	return cases
-}
 
 type goldenRound struct {
 	name        string
@@ -102,7 +74,7 @@ func goldenSegments(t *testing.T, fsys fs.FS, dir string, l *memoryLog, modified
 		if s.batches, err = fs.ReadFile(fsys, name); err != nil {
 			t.Fatal(err)
 		}
-		if b, err := fs.ReadFile(fsys, strings.TrimSuffix(name, ".log")+TxnIndexSuffix); err == nil {
+		if b, err := fs.ReadFile(fsys, strings.TrimSuffix(name, ".log")+txnIndexSuffix); err == nil {
 			if s.aborted, err = ParseTxnIndex(b); err != nil {
 				t.Fatal(err)
 			}
@@ -116,7 +88,7 @@ func goldenSegments(t *testing.T, fsys fs.FS, dir string, l *memoryLog, modified
 // the same time by the same clock, and wants the same batches and records.
 func TestCompactionMatchesApache(t *testing.T) {
 	for _, kind := range []string{"compact", "legacy"} {
-		for name, fsys := range goldenCases(t, kind) {
+		for name, fsys := range logtest.GoldenCases(t, "testdata", kind) {
 			rounds, modified := goldenMeta(t, fsys)
 			for _, r := range rounds {
 				t.Run(name+"/"+r.name, func(t *testing.T) { testGoldenRound(t, fsys, r, modified) })
@@ -160,13 +132,15 @@ func testGoldenRound(t *testing.T, fsys fs.FS, r goldenRound, modified map[strin
 
 func compactGolden(t *testing.T, l *memoryLog, picked *logToClean, r goldenRound, want []*memorySegment) (next int64, difference string) {
 	t.Helper()
+	// The map is full with as many keys as Apache's, and so large that none of its parts is full before.
+	const slots = 1 << 16
+	maxKeys := float64(r.values["mapBytes"]/24) * 0.9
 	pass := &cleanerPass{
 		log: l, config: l.config, firstDirtyOffset: picked.firstDirtyOffset, firstUncleanableOffset: picked.firstUncleanableOffset,
 		nowMs: r.values["now"], buffer: make([]byte, 64<<10),
 		throttle: func(int) error { return nil }, stopped: func() error { return nil },
-		offsets: newOffsetMap(1<<20, 1, [16]byte{1}),
+		offsets: offsetmap.New(slots*offsetmap.SlotSize, maxKeys/slots, [16]byte{1}),
 	}
-	pass.offsets.maxKeys = int(float64(r.values["mapBytes"]/24) * 0.9)
 	next, err := pass.clean()
 	if err != nil {
 		t.Fatal(err)
@@ -211,57 +185,12 @@ func compareSegments(t *testing.T, got, want []*memorySegment) string {
 	return ""
 }
 
-// TestProducerStateMatchesApache replays appends that Apache Kafka accepted or rejected.
-func TestProducerStateMatchesApache(t *testing.T) {
-	for name, fsys := range goldenCases(t, "producers") {
-		t.Run(name, func(t *testing.T) {
-			b, err := fs.ReadFile(fsys, "meta.txt")
-			if err != nil {
-				t.Fatal(err)
-			}
-			r := newProducerReplay(t)
-			for line := range strings.Lines(string(b)) {
-				ask, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
-				if got := r.do(strings.Fields(ask)); got != want {
-					t.Fatalf("%s:\n got  %s\n want %s", ask, got, want)
-				}
-			}
-			names, _ := fs.Glob(fsys, "t-0/*.snapshot")
-			last, err := fs.ReadFile(fsys, names[len(names)-1])
-			if err != nil {
-				t.Fatal(err)
-			}
-			entries, err := ParseProducerSnapshot(last)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := AppendProducerSnapshot(nil, entries); !bytes.Equal(got, last) {
-				t.Errorf("snapshot written again as % x, was % x", got, last)
-			}
-			if got := r.manager.snapshotEntries(); !slices.Equal(got, entries) {
-				t.Errorf("state at the end\n got  %+v\n want %+v", got, entries)
-			}
-			index, err := fs.ReadFile(fsys, "t-0/00000000000000000000.txnindex")
-			if err != nil {
-				t.Fatal(err)
-			}
-			var got []byte
-			for _, txn := range r.aborted {
-				got = appendAbortedTxn(got, txn)
-			}
-			if !bytes.Equal(got, index) {
-				t.Errorf("transaction index is\n % x, Apache's\n % x", got, index)
-			}
-		})
-	}
-}
-
 // TestGoldenStateFiles reads each small file of Apache's log directories and writes it
 // again.
 func TestGoldenStateFiles(t *testing.T) {
 	read := make(map[string]int)
 	for _, kind := range []string{"compact", "legacy", "producers"} {
-		for name, fsys := range goldenCases(t, kind) {
+		for name, fsys := range logtest.GoldenCases(t, "testdata", kind) {
 			err := fs.WalkDir(fsys, ".", func(path string, d fs.DirEntry, err error) error {
 				if err != nil || d.IsDir() {
 					return err
@@ -272,31 +201,31 @@ func TestGoldenStateFiles(t *testing.T) {
 				}
 				var again []byte
 				switch base := filepath.Base(path); {
-				case base == LeaderEpochCheckpointName:
-					entries, err := parseEpochs(b)
+				case base == checkpoint.LeaderEpochsName:
+					entries, err := checkpoint.ParseEpochs(b)
 					if err != nil {
 						return err
 					}
-					again = appendEpochs(nil, entries)
+					again = checkpoint.AppendEpochs(nil, entries)
 				case base == PartitionMetadataName:
-					id, err := ParsePartitionMetadata(b)
+					id, err := checkpoint.ParsePartitionMetadata(b)
 					if err != nil {
 						return err
 					}
-					again, _, _ = bytes.Cut(AppendPartitionMetadata(nil, id), []byte("\n"+topicIDChecksumField))
-				case strings.HasSuffix(base, ProducerSnapshotSuffix):
+					again, _, _ = bytes.Cut(checkpoint.AppendPartitionMetadata(nil, id), []byte("\nbarnabas_checksum: "))
+				case strings.HasSuffix(base, producer.SnapshotSuffix):
 					entries, err := ParseProducerSnapshot(b)
 					if err != nil {
 						return err
 					}
-					again = AppendProducerSnapshot(nil, entries)
-				case strings.HasSuffix(base, TxnIndexSuffix):
+					again = producer.AppendSnapshot(nil, entries)
+				case strings.HasSuffix(base, txnIndexSuffix):
 					txns, err := ParseTxnIndex(b)
 					if err != nil {
 						return err
 					}
 					for _, txn := range txns {
-						again = appendAbortedTxn(again, txn)
+						again = index.AppendAbortedTxn(again, txn)
 					}
 				default:
 					return nil
@@ -321,17 +250,17 @@ func TestGoldenStateFiles(t *testing.T) {
 
 // TestGoldenDirectoryFiles is the same for the files of a data directory.
 func TestGoldenDirectoryFiles(t *testing.T) {
-	for name, fsys := range goldenCases(t, "files") {
+	for name, fsys := range logtest.GoldenCases(t, "testdata", "files") {
 		for _, file := range []string{"recovery-point-offset-checkpoint", "cleaner-offset-checkpoint"} {
 			b, err := fs.ReadFile(fsys, file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			entries, err := ParseOffsetCheckpoint(b)
+			entries, err := checkpoint.ParseOffsets(b)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if again := AppendOffsetCheckpoint(nil, entries); !bytes.Equal(b, again) {
+			if again := checkpoint.AppendOffsets(nil, entries); !bytes.Equal(b, again) {
 				t.Errorf("%s: %s came back as %q, was %q", name, file, again, b)
 			}
 		}

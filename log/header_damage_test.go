@@ -179,7 +179,8 @@ func TestDamagedLeaderEpochKeepsTheEpochsOfTheLog(t *testing.T) {
 	for _, stop := range []stopKind{cleanStop, killStop} {
 		for _, epoch := range []uint32{0, 1 << 20} {
 			l := restartDamaged(t, stop, 1<<20, write, func(b [][]byte) { binary.BigEndian.PutUint32(b[5][12:], epoch) })
-			if got := l.epochs.Load().Entries(); !slices.Equal(got, []EpochEntry{{0, 0}, {1, 2}, {2, 4}}) {
+			wantEpochs := []EpochEntry{{Epoch: 0, StartOffset: 0}, {Epoch: 1, StartOffset: 2}, {Epoch: 2, StartOffset: 4}}
+			if got := l.epochs.Load().Entries(); !slices.Equal(got, wantEpochs) {
 				t.Errorf("%s, epoch %d in the last batch: the log has the epochs %v", stop, epoch, got)
 			}
 		}

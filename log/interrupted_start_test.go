@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // killEachStart kills a start at each of its changes to a copy of first, and calls check with the log of the next start.
@@ -54,12 +56,12 @@ func TestKillWhileASwapIsUndoneKeepsTheOldSegment(t *testing.T) {
 	path := "/d/t-0/" + segmentName(0, "")
 	for _, suffix := range segmentSuffixes {
 		state := swapSuffix
-		if suffix == TxnIndexSuffix {
+		if suffix == txnIndexSuffix {
 			state = cleanedSuffix
 		}
-		writeWholeFile(fsys, path+suffix+state, contentOf(t, fsys, path+suffix), false)
+		vfs.WriteFile(fsys, path+suffix+state, contentOf(t, fsys, path+suffix), false)
 	}
-	writeWholeFile(fsys, path+timeIndexSuffix+swapSuffix, nil, false)
+	vfs.WriteFile(fsys, path+timeIndexSuffix+swapSuffix, nil, false)
 	killEachStart(t, fsys, func(label string, l *Log) {
 		wantAborted(t, label, l, txns)
 		if info, err := l.fs().Stat(path + timeIndexSuffix); err != nil || info.Size() == 0 {

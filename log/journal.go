@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -178,7 +179,7 @@ func (j *journal) beginGenerationLocked(f *journalFile) error {
 	if _, err := f.file.WriteAt(header, 0); err != nil {
 		return err
 	}
-	if err := syncFile(f.file); err != nil {
+	if err := vfs.SyncFile(f.file); err != nil {
 		return err
 	}
 	if !f.isNamed {
@@ -252,7 +253,7 @@ func (j *journal) recycleFullFile(f *journalFile) {
 			_, err = f.file.WriteAt(make([]byte, journalHeaderSize), 0)
 		}
 		if err == nil {
-			err = syncFile(f.file)
+			err = vfs.SyncFile(f.file)
 		}
 		if err == nil {
 			f.isFree = true

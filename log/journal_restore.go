@@ -7,6 +7,8 @@ import (
 	"hash/crc32"
 	"io"
 	"path/filepath"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
@@ -15,7 +17,7 @@ func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 	records := map[journalKey][]journalRecord{}
 	contents := map[*journalFile][]byte{}
 	for _, name := range names {
-		b, err := readFile(j.fs(), filepath.Join(j.dir.path, name), 4*journalFileSize)
+		b, err := vfs.ReadFile(j.fs(), filepath.Join(j.dir.path, name), 4*journalFileSize)
 		if err == nil {
 			// A killed process may have voided records or erased a header without a sync, and a power cut would undo that.
 			err = syncIfExists(j.fs(), filepath.Join(j.dir.path, name))

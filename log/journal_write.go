@@ -3,6 +3,8 @@ package log
 import (
 	"encoding/binary"
 	"hash/crc32"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // journalTail describes the batches at the end of a log that are not durable yet and are to be copied to the [journal].
@@ -140,7 +142,7 @@ func journalChecksum(salt uint64, b []byte) uint32 {
 func (j *journal) appendLocked(f *journalFile) error {
 	_, err := f.file.WriteAt(j.buf, f.size)
 	if err == nil {
-		err = syncFile(f.file)
+		err = vfs.SyncFile(f.file)
 	}
 	if err != nil {
 		j.current, f.isFull = nil, true

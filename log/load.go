@@ -13,6 +13,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -65,11 +69,11 @@ type logLoad struct {
 // run reads the directory, repairs what a crash or an interrupted compaction has left, and makes the log ready.
 func (r *logLoad) run() error {
 	l := r.log
-	if id, err := ReadPartitionMetadata(l.fs(), r.dir); err == nil {
+	if id, err := checkpoint.ReadPartitionMetadata(l.fs(), r.dir); err == nil {
 		l.storeTopicID(id)
-	} else if !isNotExist(err) && !errors.Is(err, ErrPartitionMetadata) {
+	} else if !isNotExist(err) && !errors.Is(err, checkpoint.ErrPartitionMetadata) {
 		return err
-	} else if errors.Is(err, ErrPartitionMetadata) {
+	} else if errors.Is(err, checkpoint.ErrPartitionMetadata) {
 		l.topicIDUnreadable = true
 		l.manager.opts.Logger.Warn("partition.metadata cannot be read, the topic id is unknown", "partition", l.partition, "err", err)
 	}
@@ -189,7 +193,7 @@ func (r *logLoad) removeLeftover(name string) error {
 	r.tidied = true
 	path := filepath.Join(r.dir, name)
 	err := removeIfExists(r.log.fs(), path)
-	if err != nil && isSingleFileError(err) {
+	if err != nil && vfs.IsSingleFileError(err) {
 		r.log.manager.opts.Logger.Warn("a file that is no longer needed cannot be removed", "path", path, "err", err)
 		return nil
 	}
@@ -228,7 +232,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 	r.indexed = make(map[int64]bool)
 	bySegment := make(map[int64]*segment)
 	for _, f := range files {
-		if f.Name() == LeaderEpochCheckpointName {
+		if f.Name() == checkpoint.LeaderEpochsName {
 			r.hasEpochs = true
 		}
 		base, suffix, ok := parseSegmentName(f.Name())
@@ -236,7 +240,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			continue
 		}
 		switch suffix {
-		case logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix:
+		case logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix:
 			if f.IsDir() {
 				return fmt.Errorf("%s is a directory", filepath.Join(r.dir, f.Name()))
 			}
@@ -259,7 +263,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 			bySegment[base] = s
 		case damagedTxnIndexSuffix:
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, base)
-		case ProducerSnapshotSuffix:
+		case producer.SnapshotSuffix:
 			if !f.IsDir() {
 				r.snapshots = append(r.snapshots, base)
 			}
@@ -267,7 +271,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 	}
 	for _, f := range files {
 		base, suffix, ok := parseSegmentName(f.Name())
-		if !ok || (suffix != indexSuffix && suffix != timeIndexSuffix && suffix != TxnIndexSuffix) {
+		if !ok || (suffix != indexSuffix && suffix != timeIndexSuffix && suffix != txnIndexSuffix) {
 			continue
 		}
 		s := bySegment[base]
@@ -281,8 +285,8 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 		switch suffix {
 		case indexSuffix:
 			r.indexed[base] = true
-		case TxnIndexSuffix:
-			s.txnIndex.Store(OpenTransactionIndex(l.fs(), s.path(r.dir, TxnIndexSuffix)))
+		case txnIndexSuffix:
+			s.txnIndex.Store(index.OpenTxn(l.fs(), s.path(r.dir, txnIndexSuffix)))
 		}
 	}
 	slices.SortFunc(r.segments, func(a, b *segment) int { return cmp.Compare(a.baseOffset, b.baseOffset) })
@@ -294,7 +298,7 @@ func (r *logLoad) readEpochs() error {
 		r.epochs = &LeaderEpochCache{}
 		return nil
 	}
-	c, err := OpenLeaderEpochCache(r.log.fs(), r.dir)
+	c, err := checkpoint.OpenEpochCache(r.log.fs(), r.dir)
 	if err != nil {
 		var path *os.PathError
 		if errors.As(err, &path) {
@@ -303,8 +307,8 @@ func (r *logLoad) readEpochs() error {
 		r.log.manager.opts.Logger.Warn("leader-epoch-checkpoint cannot be read, its epochs are taken from the batches", "partition", r.log.partition, "err", err)
 		c, r.noEpochs = &LeaderEpochCache{}, true
 	}
-	if c.blank && !r.clean {
-		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.write
+	if c.WasBlank() && !r.clean {
+		r.noEpochs = true // a power cut can have emptied it, see LeaderEpochCache.Write
 	}
 	r.epochs = c
 	return nil
@@ -384,7 +388,7 @@ func (r *logLoad) rewriteAfterFailedSync() error {
 		return nil
 	}
 	fsys := r.log.fs()
-	for _, name := range []string{PartitionMetadataName, LeaderEpochCheckpointName} {
+	for _, name := range []string{PartitionMetadataName, checkpoint.LeaderEpochsName} {
 		path := filepath.Join(r.dir, name)
 		f, err := fsys.OpenFile(path, os.O_RDWR, 0)
 		if isNotExist(err) {

@@ -5,6 +5,10 @@ import (
 	"math"
 	"os"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // noTxnsDoubted is the value of logLoad.txnsFrom if no transaction index can lack entries.
@@ -13,7 +17,7 @@ const noTxnsDoubted = math.MaxInt64 - 1
 // damagedTxnIndexSuffix is the suffix that a damaged transaction index is renamed to. The renamed file is kept as a marker
 // until the rebuilt index is durable. If the broker crashes before that, the marker shows the next startup that the index
 // may lack entries, even below the recovery point.
-const damagedTxnIndexSuffix = TxnIndexSuffix + ".damaged"
+const damagedTxnIndexSuffix = txnIndexSuffix + ".damaged"
 
 // setAsideDamagedTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
 func (r *logLoad) setAsideDamagedTxnIndexes() error {
@@ -27,11 +31,11 @@ func (r *logLoad) setAsideDamagedTxnIndexes() error {
 			continue
 		}
 		err := x.SanityCheck(s.baseOffset)
-		if errors.Is(err, ErrCorruptTxnIndex) {
+		if errors.Is(err, index.ErrCorruptTxnIndex) {
 			r.log.manager.opts.Logger.Warn("transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
-			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isDiskFull(err) {
+			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || vfs.IsDiskFull(err) {
 				err = x.Reset()
 			}
 		}
@@ -103,7 +107,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	if len(r.snapshots) == 0 && (end == 0 || (r.clean && !r.recovered)) {
 		return nil // as in Apache Kafka: no snapshot after a clean shutdown means no producers
 	}
-	p := NewProducerStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
+	p := producer.NewStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	p.SetSnapshots(r.snapshots)
 	if err := p.RemoveSnapshotsAfter(end); err != nil { // they describe lost batches
 		return err
@@ -127,7 +131,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	} else if err := r.reloadProducers(p, end); err != nil {
 		return err
 	}
-	r.tidied = r.tidied || len(p.snapshots) < len(r.snapshots)
+	r.tidied = r.tidied || len(p.Snapshots()) < len(r.snapshots)
 	l.producersSeen.Store(!p.IsEmpty())
 	if p.IsEmpty() && r.clean && !r.recovered {
 		return nil // producersLocked loads it again when it is needed
@@ -139,7 +143,7 @@ func (r *logLoad) loadProducers(end int64) error {
 
 // reloadProducers loads the state of producers from a snapshot at or below txnsFrom. Replaying the log from such a
 // snapshot visits every marker that may be missing from the transaction indexes.
-func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
+func (r *logLoad) reloadProducers(p *producer.StateManager, end int64) error {
 	l, recall := r.log, int64(recallSizeAfterCrash)
 	if r.clean {
 		recall = recallSize
@@ -150,4 +154,13 @@ func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 		err = l.reloadProducersBelowLocked(p, end, math.MaxInt64, recall)
 	}
 	return err
+}
+
+// removeStraySnapshots deletes the snapshots that are not at a segment's base offset. It keeps the newest of them if it
+// lies in the last segment, because a clean shutdown writes its snapshot there.
+func removeStraySnapshots(m *producer.StateManager, segments segmentList) error {
+	newest, _ := m.LatestSnapshot()
+	return m.RemoveSnapshots(func(offset int64) bool {
+		return !segments.hasBase(offset) && (offset != newest || offset < segments.active().baseOffset)
+	})
 }

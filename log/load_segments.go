@@ -16,7 +16,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 	}
 	if r.note != nil {
 		// Recovery skips the batches that the progress note covers, so it would miss their epochs.
-		r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)
+		r.epochs.ReplaceRange(r.note.epochs, r.note.logEndOffset)
 	}
 	end := max(r.logStart, 0)
 	if n := len(r.segments); n > 0 {
@@ -191,7 +191,7 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, truncatedBytes 
 		rec.trustedPos = r.note.size
 	}
 	if r.note != nil {
-		rec.notedEpochs.set(r.note.epochs)
+		rec.notedEpochs.SetEntries(r.note.epochs)
 	}
 	if s == r.segments.active() { // compaction may have replaced the other segments
 		if r.clean && r.gapsBelow >= 0 {
@@ -218,7 +218,7 @@ func (r *logLoad) deleteSegmentsLater(segments segmentList) error {
 		if err := l.closeSegmentLocked(s); err != nil {
 			return err
 		}
-		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 			if err := l.deleteLater(s.path(r.dir, suffix), l.config.Load().FileDeleteDelay); err != nil {
 				return err
 			}

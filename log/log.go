@@ -9,6 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -139,8 +142,8 @@ type Log struct {
 	cleanBelow        atomic.Int64 // see CompactionBounds; only what the log has inherited
 	removedBelow      atomic.Int64 // see CompactionBounds
 
-	mu        sync.Mutex            // serializes append, roll, truncation, retention; only truncation holds it during fsync
-	producers *ProducerStateManager // nil until needed
+	mu        sync.Mutex             // serializes append, roll, truncation, retention; only truncation holds it during fsync
+	producers *producer.StateManager // nil until needed
 	// producersLost means that the producer state was discarded because it included batches that were not written. It must
 	// be loaded again.
 	producersLost bool
@@ -227,7 +230,7 @@ func (l *Log) SetTopicID(id protocol.UUID) error {
 		return protocol.Errorf(protocol.ErrInconsistentTopicID,
 			"partition %v has topic id %v on disk, not %v", l.partition, known, id)
 	}
-	if err := WritePartitionMetadata(l.fs(), l.Dir(), id); err != nil {
+	if err := checkpoint.WritePartitionMetadata(l.fs(), l.Dir(), id); err != nil {
 		return l.fail("write partition.metadata", err)
 	}
 	l.storeTopicID(id)
@@ -295,10 +298,10 @@ func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, errSegmentGone): // a read ran into a truncation or compaction in progress
 		return &StorageError{Dir: dir.path, Op: op, Err: err, Temporary: true}
-	case isDiskError(err):
+	case vfs.IsDiskError(err):
 		return dir.fail(op, err)
 	case errors.As(err, &unfinished):
-	case isDescriptorOrMemoryShortage(err), isDiskFull(err):
+	case vfs.IsDescriptorOrMemoryShortage(err), vfs.IsDiskFull(err):
 		return dir.fail(op, err)
 	}
 	return l.takeOffline(&StorageError{Dir: dir.path, Op: op, Err: err})
@@ -493,7 +496,7 @@ func (l *Log) epochCacheLocked() (*LeaderEpochCache, error) {
 	if err := l.Err(); err != nil {
 		return nil, err
 	}
-	c, err := OpenLeaderEpochCache(l.fs(), l.Dir())
+	c, err := checkpoint.OpenEpochCache(l.fs(), l.Dir())
 	if err != nil {
 		return nil, l.fail("read leader epochs", err)
 	}
@@ -502,11 +505,11 @@ func (l *Log) epochCacheLocked() (*LeaderEpochCache, error) {
 }
 
 // producersLocked returns the producer state, and loads it if it is not in memory.
-func (l *Log) producersLocked() (*ProducerStateManager, error) {
+func (l *Log) producersLocked() (*producer.StateManager, error) {
 	if l.producers != nil {
 		return l.producers, nil
 	}
-	p := NewProducerStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
+	p := producer.NewStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	end := l.logEndOffset.Load()
 	if end == 0 {
 		l.producers = p
@@ -525,7 +528,7 @@ func (l *Log) producersLocked() (*ProducerStateManager, error) {
 }
 
 // reloadProducersLocked loads the producer state as of end into p, from the newest snapshot and the batches after it.
-func (l *Log) reloadProducersLocked(p *ProducerStateManager, end int64) error {
+func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 	return l.reloadProducersBelowLocked(p, end, math.MaxInt64, recallSize)
 }
 
@@ -534,11 +537,11 @@ func (l *Log) reloadProducersLocked(p *ProducerStateManager, end int64) error {
 //
 // The state covers all batches in the segments, also those below the log start offset. If the checkpoint with that offset
 // is lost, these batches are served again, and their transactions must still be known.
-func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below, recall int64) error {
-	if err := p.truncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.nowMs()); err != nil {
+func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, recall int64) error {
+	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.nowMs()); err != nil {
 		return err
 	}
-	if err := l.closeVanishedTxns(p); err != nil {
+	if err := p.CloseVanishedTxns(l.mayHaveBatchOf); err != nil {
 		return err
 	}
 	if err := l.reloadRecentProducerBatches(p, *l.segments.Load(), p.EndOffset(), recall); err != nil {
@@ -570,10 +573,10 @@ func (l *Log) FirstOpenTransaction() (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p, err := l.producersLocked()
-	if err != nil || p.table == nil || len(p.table.ongoing) == 0 {
+	if err != nil {
 		return -1, err
 	}
-	return p.table.ongoing[0].firstOffset, nil
+	return p.FirstOpenTransaction(), nil
 }
 
 // Size returns the total size of all segments in bytes.

@@ -157,7 +157,7 @@ type Manager struct {
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 
 	flushThreads atomic.Int64 // see SetFlushThreads
-	tailCopies   atomic.Int32 // see tailCopy
+	tailCopies   atomic.Int32 // see tailcopy.Buffer
 	onRetention  atomic.Pointer[func(protocol.TopicPartition)]
 	remote       atomic.Pointer[Remote]
 	cordoned     atomic.Pointer[[]string] // paths; see Cordon

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 )
 
 // Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
@@ -90,7 +92,7 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	if err := d.journal.close(true); err != nil {
 		return d.fail("remove the journal", err)
 	}
-	if err := writeCleanShutdown(m.opts.FS, d.path, m.brokerEpoch.Load()); err != nil {
+	if err := checkpoint.WriteCleanShutdown(m.opts.FS, d.path, m.brokerEpoch.Load()); err != nil {
 		return d.fail("write the clean shutdown marker", err)
 	}
 	return nil
@@ -113,7 +115,7 @@ func (l *Log) needsNoShutdownWrite() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.epochs.Load()
-	return l.producers == nil && !l.producersLost && l.isFlushed() && (l.isEmpty() || c == nil || c.unwrittenCount() == 0)
+	return l.producers == nil && !l.producersLost && l.isFlushed() && (l.isEmpty() || c == nil || c.UnwrittenCount() == 0)
 }
 
 // inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls

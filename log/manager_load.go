@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"golang.org/x/sync/errgroup"
 )
@@ -95,7 +97,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 // recovery point of each log is at its end. A log that cannot be synced goes offline.
 func (r *dirLoad) flushLogs(ctx context.Context) {
 	err := r.dir.flushInactiveLogs(ctx, r.unsynced, sharedSyncFrom, func(l *Log, err error) error {
-		if err = l.deferFlushIfDiskFull(err); err != nil && !isDiskError(err) {
+		if err = l.deferFlushIfDiskFull(err); err != nil && !vfs.IsDiskError(err) {
 			l.takeOffline(&StorageError{Dir: r.dir.path, Op: "sync " + l.partition.String(), Err: err})
 			return nil
 		}
@@ -115,7 +117,7 @@ func (r *dirLoad) voidPreviousRunState() {
 	}
 	if d.progress.failed || !r.clean {
 		if err := d.progress.restart(slices.DeleteFunc(d.logs(), (*Log).isEmpty)); err != nil {
-			d.fail("note progress", &syncError{err})
+			d.fail("note progress", &vfs.SyncError{Err: err})
 			return
 		}
 	}
@@ -131,7 +133,7 @@ func (r *dirLoad) voidPreviousRunState() {
 // crash is not mistaken for a clean shutdown.
 func (r *dirLoad) readDirStateFiles() error {
 	fsys, d := r.manager.opts.FS, r.dir
-	clean, epoch, err := readCleanShutdown(fsys, d.path)
+	clean, epoch, err := checkpoint.ReadCleanShutdown(fsys, d.path)
 	if err != nil {
 		return err
 	}
@@ -156,7 +158,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		}
 	}
 	var isOurs bool
-	r.recoveryPoints, isOurs = r.readCheckpoint(d.recoveryPoints.CheckpointFile)
+	r.recoveryPoints, isOurs = r.readCheckpoint(d.recoveryPoints.File)
 	// Another program that has written the recovery points may have changed the logs too, which makes the progress file and
 	// the journal stale. See [dataDir.replaceCheckpoints].
 	others := !isOurs && len(r.recoveryPoints) > 0
@@ -165,7 +167,7 @@ func (r *dirLoad) readDirStateFiles() error {
 	if clean || others {
 		outdated := journals
 		if clean {
-			outdated = append(outdated, progressName, cleanShutdownName)
+			outdated = append(outdated, progressName, checkpoint.CleanShutdownName)
 		}
 		for _, name := range outdated {
 			if err := removeIfExists(fsys, filepath.Join(d.path, name)); err != nil {
@@ -176,7 +178,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		return fmt.Errorf("read the journal: %w", err)
 	}
 	if !clean {
-		if r.notes, r.failed, err = d.progress.read(); isDiskError(err) {
+		if r.notes, r.failed, err = d.progress.read(); vfs.IsDiskError(err) {
 			return err
 		} else if err != nil {
 			r.manager.opts.Logger.Warn("progress file cannot be read and is ignored", "dir", d.path, "err", err)
@@ -189,10 +191,10 @@ func (r *dirLoad) readDirStateFiles() error {
 	if isOurs {
 		r.own = extractOwnEntries(r.recoveryPoints)
 	}
-	r.logStarts, _ = r.readCheckpoint(d.logStarts.CheckpointFile)
-	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.CheckpointFile)
+	r.logStarts, _ = r.readCheckpoint(d.logStarts.File)
+	r.highWatermarks, _ = r.readCheckpoint(d.highWatermarks.File)
 	if !clean {
-		r.compacted, _ = r.readCheckpoint(NewCheckpointFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
+		r.compacted, _ = r.readCheckpoint(checkpoint.NewFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
 		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
 		// reported. So it finds an error that the last process got, but was killed before it could mark. And if a later
 		// sync were the first, an old error would take the directory offline.
@@ -208,8 +210,8 @@ func (r *dirLoad) readDirStateFiles() error {
 
 // readCheckpoint reads a checkpoint file. An unreadable or damaged file is logged and ignored. At worst, that makes recovery slower
 // or makes deleted records visible again.
-func (r *dirLoad) readCheckpoint(c *CheckpointFile) (offsets map[protocol.TopicPartition]int64, isVerified bool) {
-	offsets, isVerified, err := c.read()
+func (r *dirLoad) readCheckpoint(c *checkpoint.File) (offsets map[protocol.TopicPartition]int64, isVerified bool) {
+	offsets, isVerified, err := c.ReadVerified()
 	if err != nil {
 		r.manager.opts.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", r.dir.path, "err", err)
 	}
@@ -299,7 +301,7 @@ func holdsNoData(fsys FS, dir string) bool {
 		if err != nil || !info.Mode().IsRegular() {
 			return true
 		}
-		return info.Size() > 0 && f.Name() != PartitionMetadataName && f.Name() != LeaderEpochCheckpointName
+		return info.Size() > 0 && f.Name() != PartitionMetadataName && f.Name() != checkpoint.LeaderEpochsName
 	})
 }
 
@@ -318,7 +320,7 @@ func (r *logLoad) discardStaleProgressNote() *logLoad {
 	if r.note == nil {
 		return r
 	}
-	id, err := ReadPartitionMetadata(r.log.fs(), r.dir)
+	id, err := checkpoint.ReadPartitionMetadata(r.log.fs(), r.dir)
 	if r.note.base < 0 || (err == nil && id != r.note.topicID) {
 		r.note = nil
 	}
@@ -333,7 +335,7 @@ func (l *Log) closeUnloaded() {
 		}
 		l.closeSegmentLocked(s)
 		if x := s.txnIndex.Load(); x != nil {
-			x.dropPending()
+			x.DropPending()
 		}
 	}
 }
@@ -342,15 +344,15 @@ func (l *Log) closeUnloaded() {
 // directory.
 func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 	m := r.manager
-	if isDiskError(err) {
+	if vfs.IsDiskError(err) {
 		r.dir.fail("load "+l.partition.String(), err)
 		return
 	}
 	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + l.partition.String(), Err: err},
-		log: l, offsets: map[*checkpoint]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64), bounds: r.boundsOf(l.partition)}
+		log: l, offsets: map[*dirCheckpoint]int64{}, gapsBelow: r.gapsBelowOf(l.partition, math.MaxInt64), bounds: r.boundsOf(l.partition)}
 	l.segments.Store(&segmentList{newSegment(0, m.nowMs())}) // never read, but deleting the log needs a list of segments
 	r.dir.logCount.Add(1)
-	for file, offsets := range map[*checkpoint]map[protocol.TopicPartition]int64{
+	for file, offsets := range map[*dirCheckpoint]map[protocol.TopicPartition]int64{
 		r.dir.recoveryPoints: r.recoveryPoints, r.dir.logStarts: r.logStarts, r.dir.highWatermarks: r.highWatermarks,
 	} {
 		if offset, ok := offsets[l.partition]; ok {
@@ -374,9 +376,9 @@ func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 // brokenLog is a log that could not be loaded, or is absent.
 type brokenLog struct {
 	StorageError
-	log       *Log                  // kept so that it can be deleted with its topic; nil if absent
-	offsets   map[*checkpoint]int64 // the log's offset in each checkpoint file at startup
-	gapsBelow int64                 // see gaps.go
+	log       *Log                     // kept so that it can be deleted with its topic; nil if absent
+	offsets   map[*dirCheckpoint]int64 // the log's offset in each checkpoint file at startup
+	gapsBelow int64                    // see gaps.go
 	bounds    CompactionBounds
 }
 

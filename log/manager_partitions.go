@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -195,7 +197,7 @@ func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
 	if topicID.IsZero() {
 		return nil
 	}
-	if err := writeWholeFile(m.opts.FS, filepath.Join(dir, PartitionMetadataName), AppendPartitionMetadata(nil, topicID), false); err != nil {
+	if err := vfs.WriteFile(m.opts.FS, filepath.Join(dir, PartitionMetadataName), checkpoint.AppendPartitionMetadata(nil, topicID), false); err != nil {
 		l.undoCreation()
 		return d.fail("write partition.metadata of "+l.partition.String(), err)
 	}
@@ -211,7 +213,7 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 		return err
 	}
 	for _, f := range files {
-		if _, _, ok := parseSegmentName(f.Name()); !ok && f.Name() != LeaderEpochCheckpointName {
+		if _, _, ok := parseSegmentName(f.Name()); !ok && f.Name() != checkpoint.LeaderEpochsName {
 			continue
 		}
 		name := filepath.Join(l.DataDir(), suffixedName(l.partition, straySuffix))
@@ -367,7 +369,7 @@ func (l *Log) closeAndAwaitOpens() {
 	l.openMu.Unlock()
 	l.mu.Unlock()
 	if c := l.epochs.Load(); c != nil {
-		c.disableWrites()
+		c.DisableWrites()
 	}
 }
 
@@ -389,7 +391,7 @@ func (l *Log) retireLocked(suffix string) error {
 	}
 	// Delete the log even if there is no space to record that in the journal. The stale journal records could be applied
 	// to another log only if the replica returns, with the same topic id, before the journal file is emptied.
-	if err := loc.dir.journal.voidLogRecords(l); err != nil && !isResourceShortage(err) {
+	if err := loc.dir.journal.voidLogRecords(l); err != nil && !vfs.IsResourceShortage(err) {
 		return loc.dir.fail("write the journal", err)
 	}
 	name := suffixedName(l.partition, suffix)

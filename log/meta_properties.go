@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -43,7 +44,7 @@ var ErrMetaProperties = errors.New("meta.properties is invalid")
 // ReadMetaProperties reads the file in dir. If there is none, the error is fs.ErrNotExist.
 func ReadMetaProperties(fsys FS, dir string) (MetaProperties, error) {
 	path := filepath.Join(dir, MetaPropertiesName)
-	b, err := readFile(fsys, path, metaPropertiesMaxSize)
+	b, err := vfs.ReadFile(fsys, path, metaPropertiesMaxSize)
 	if err != nil {
 		return MetaProperties{}, fmt.Errorf("read meta.properties: %w", err)
 	}
@@ -56,7 +57,7 @@ func ReadMetaProperties(fsys FS, dir string) (MetaProperties, error) {
 
 // WriteMetaProperties replaces the file in dir; a crash leaves the old one or the new one.
 func WriteMetaProperties(fsys FS, dir string, p MetaProperties, now time.Time) error {
-	if err := writeFileAtomically(fsys, filepath.Join(dir, MetaPropertiesName), AppendMetaProperties(nil, p, now)); err != nil {
+	if err := vfs.ReplaceFile(fsys, filepath.Join(dir, MetaPropertiesName), AppendMetaProperties(nil, p, now)); err != nil {
 		return fmt.Errorf("write meta.properties: %w", err)
 	}
 	return nil

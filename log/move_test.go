@@ -35,7 +35,7 @@ func TestReadOfRenamedLogHidesNoAbortedTransaction(t *testing.T) {
 		var m *Manager
 		reading := false
 		hook := func(file string) {
-			if reading && strings.HasSuffix(file, TxnIndexSuffix) {
+			if reading && strings.HasSuffix(file, txnIndexSuffix) {
 				reading = false
 				if err := rename(m); err != nil {
 					t.Error(err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -74,12 +75,12 @@ func (c *compactedLog) commitAndCompact() {
 
 // leaveOnlySnapshot replaces the snapshots of a stopped log with one that has an open transaction from offset 0.
 func (c *compactedLog) leaveOnlySnapshot(offset int64) {
-	old, _ := filepath.Glob(filepath.Join(c.Dir(), "*"+ProducerSnapshotSuffix))
+	old, _ := filepath.Glob(filepath.Join(c.Dir(), "*"+producer.SnapshotSuffix))
 	for _, path := range old {
 		os.Remove(path)
 	}
-	b := AppendProducerSnapshot(nil, []ProducerSnapshotEntry{{ProducerID: 7, CoordinatorEpoch: -1}})
-	if err := os.WriteFile(filepath.Join(c.Dir(), ProducerSnapshotName(offset)), b, 0o644); err != nil {
+	b := producer.AppendSnapshot(nil, []ProducerSnapshotEntry{{ProducerID: 7, CoordinatorEpoch: -1}})
+	if err := os.WriteFile(filepath.Join(c.Dir(), producer.SnapshotName(offset)), b, 0o644); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -1,11 +1,8 @@
 package log
 
 import (
-	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -83,16 +80,7 @@ func TestProducersAreTheSameAfterAStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var b strings.Builder
-		for _, id := range slices.Sorted(maps.Keys(p.table.producers)) {
-			state := p.table.producers[id]
-			fmt.Fprint(&b, id, " epoch ", state.epoch, ":")
-			for i := range int(state.batchCount) {
-				fmt.Fprint(&b, " ", state.batch(i))
-			}
-			fmt.Fprintln(&b)
-		}
-		return b.String()
+		return p.String()
 	}
 	for range 20 {
 		dir := t.TempDir()

@@ -20,11 +20,11 @@ const producerSize = 256
 
 // RunProducerLimit enforces the limit on the number of producers. The background loop calls it every second.
 func (m *Manager) RunProducerLimit() {
-	limit, added := m.opts.MaxProducers, &m.opts.ProducerState.added
-	if m.producerCount+int(added.Load()) <= limit {
+	limit := m.opts.MaxProducers
+	if m.producerCount+m.opts.ProducerState.Added() <= limit {
 		return
 	}
-	added.Store(0)
+	m.opts.ProducerState.ResetAdded()
 	logs := m.currentAndFutureLogs()
 	counts := make([]int, len(logs))
 	m.producerCount = 0
@@ -46,7 +46,7 @@ func (m *Manager) RunProducerLimit() {
 		}
 		l.mu.Lock()
 		if l.producers != nil {
-			forgotten += l.producers.forgetOldest(most)
+			forgotten += l.producers.ForgetOldest(most)
 		}
 		l.mu.Unlock()
 	}
@@ -65,33 +65,4 @@ func maxMinFairCap(counts []int, total int) int {
 		total -= n
 	}
 	return math.MaxInt
-}
-
-// forgetOldest forgets producers until at most keep are left, those with the oldest batches first, and returns how many.
-// Producers with an open transaction stay. Age is measured by offset, because timestamps come from clients and cannot be
-// trusted.
-func (m *ProducerStateManager) forgetOldest(keep int) int {
-	excess := m.ProducerCount() - keep
-	if excess <= 0 {
-		return 0
-	}
-	offsets := make([]int64, 0, len(m.table.producers))
-	for _, p := range m.table.producers {
-		if p.txnFirstOffset < 0 {
-			offsets = append(offsets, p.lastDataOffset())
-		}
-	}
-	if excess = min(excess, len(offsets)); excess == 0 {
-		return 0
-	}
-	slices.Sort(offsets)
-	newest, forgotten := offsets[excess-1], 0
-	for id, p := range m.table.producers {
-		if forgotten < excess && p.txnFirstOffset < 0 && p.lastDataOffset() <= newest {
-			delete(m.table.producers, id)
-			forgotten++
-		}
-	}
-	m.Discard() // frees the table if no producer is left
-	return forgotten
 }

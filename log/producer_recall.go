@@ -1,8 +1,10 @@
 package log
 
 import (
+	"errors"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -18,17 +20,10 @@ const (
 // producer, but a producer may send its last five batches again. The other four are read from the end of the log below the
 // snapshot's offset, at most size bytes back. A producer whose batches lie further back is left with only its last
 // batch, which is all that Apache Kafka restores for any producer.
-func (l *Log) reloadRecentProducerBatches(p *ProducerStateManager, segments segmentList, below, size int64) error {
-	r := p.newRecentBatchCollector()
-	if r == nil {
-		return nil
-	}
-	err := l.scanTail(segments, below, size, r.addBatch)
+func (l *Log) reloadRecentProducerBatches(p *producer.StateManager, segments segmentList, below, size int64) error {
+	err := p.RecallBatches(func(see func(*protocol.RecordBatch)) error { return l.scanTail(segments, below, size, see) })
 	if isCorruptBatch(err) {
 		return nil // not fatal here: a read of that batch will report the corruption
-	}
-	if err == nil {
-		r.applyToProducers()
 	}
 	return err
 }
@@ -80,7 +75,7 @@ func (l *Log) indexedPositionAtOrBefore(s *segment, pos int64) (int64, error) {
 	}
 	defer o.file.release()
 	e, _, err := o.lookupPosition(pos)
-	return int64(e.value), err
+	return int64(e.Value), err
 }
 
 func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.RecordBatch)) error {
@@ -106,52 +101,17 @@ func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.R
 	}
 }
 
-// recentBatchCollector gathers the last batches of the producers in a snapshot.
-type recentBatchCollector struct {
-	of   *producerTable
-	seen map[int64]*producer
-}
-
-// newRecentBatchCollector returns a recentBatchCollector for the known producers, or nil if there are none.
-func (m *ProducerStateManager) newRecentBatchCollector() *recentBatchCollector {
-	if m.table == nil || len(m.table.producers) == 0 {
-		return nil
-	}
-	return &recentBatchCollector{of: m.table, seen: make(map[int64]*producer)}
-}
-
-// addBatch adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
-// the sequence, the earlier batches are dropped, because they cannot be among the producer's last ones.
-func (r *recentBatchCollector) addBatch(h *protocol.RecordBatch) {
-	if !h.HasProducerID() || h.IsControl() {
-		return
-	}
-	known := r.of.producers[h.ProducerID]
-	if known == nil || known.epoch != h.ProducerEpoch || known.batchCount != 1 || h.LastOffset() > known.lastDataOffset() {
-		return
-	}
-	p := r.seen[h.ProducerID]
-	if p == nil {
-		p = new(producer)
-		r.seen[h.ProducerID] = p
-	}
-	if p.batchCount > 0 && protocol.IncrementSequence(p.lastSequence(), 1) != h.BaseSequence {
-		p.batchCount, p.oldestBatch = 0, 0
-	}
-	p.addBatch(batchMetadata{
-		lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp,
-		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
-	})
-}
-
-// applyToProducers gives each producer the gathered batches, if the last of them is the batch that the snapshot has.
-func (r *recentBatchCollector) applyToProducers() {
-	for id, p := range r.seen {
-		known := r.of.producers[id]
-		last, _ := p.lastBatch()
-		is, _ := known.lastBatch()
-		if last.lastOffset == is.lastOffset && last.lastSequence == is.lastSequence && last.offsetDelta == is.offsetDelta {
-			known.batches, known.batchCount, known.oldestBatch = p.batches, p.batchCount, p.oldestBatch
+// mayHaveBatchOf reports whether the offsets from from up to end have a batch of a producer, or a damaged batch, which may
+// be one.
+func (l *Log) mayHaveBatchOf(producerID, from, end int64) (bool, error) {
+	err := l.scanRange(*l.segments.Load(), from, end, func(_ *segment, scan *batchScanner) error {
+		if scan.header.magic >= 2 && scan.batch.ProducerID == producerID {
+			return errFound
 		}
+		return nil
+	})
+	if errors.Is(err, errFound) || isCorruptBatch(err) {
+		return true, nil
 	}
+	return false, err
 }

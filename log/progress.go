@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -176,7 +177,7 @@ func (p *progressFile) header() []byte {
 // read returns the newest note of each log, or nil if the notes are from an earlier boot or mount. failed reports that
 // the directory failed during this boot, so that the page cache cannot be trusted.
 func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, failed bool, err error) {
-	b, err := readFile(p.fs, p.path, progressMaxSize)
+	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)
 	if isNotExist(err) {
 		return nil, false, nil
 	}
@@ -220,7 +221,7 @@ func (p *progressFile) markFailed() {
 			return
 		}
 	}
-	if err := writeWholeFile(p.fs, p.path, []byte(progressFailed+p.bootID+"\n"), false); err != nil {
+	if err := vfs.WriteFile(p.fs, p.path, []byte(progressFailed+p.bootID+"\n"), false); err != nil {
 		p.fs.Remove(p.path)
 	}
 }
@@ -357,7 +358,7 @@ func (p *progressFile) invalidateNote(l *Log) error {
 		p.buf = n.append(p.buf[:0])
 		err = p.appendLocked()
 	}
-	if isDiskFull(err) {
+	if vfs.IsDiskFull(err) {
 		return p.removeLocked()
 	}
 	return err

@@ -233,8 +233,8 @@ func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first
 		if err != nil {
 			return 0, err
 		}
-		if int64(e.value) > first.end() {
-			scan.reset(o.file.f, o.path, int64(e.value), r.end)
+		if int64(e.Value) > first.end() {
+			scan.reset(o.file.f, o.path, int64(e.Value), r.end)
 			scan.header.size = first.size // hint for the scanner: neighboring batches tend to have similar sizes
 		}
 	}

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -60,13 +63,13 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 		return 0, 0, err
 	}
 	from := int64(0)
-	if e, ok := x.offsets.last(); ok {
-		from = int64(e.value)
+	if e, ok := x.offsets.Last(); ok {
+		from = int64(e.Value)
 	}
 	size := s.size.Load()
-	if e, ok := x.times.last(); ok {
+	if e, ok := x.times.Last(); ok {
 		confirmed, err := o.confirmsTimeIndexEntry(e)
-		o.cache.reset() // the index file is not complete yet
+		o.cache.Reset() // the index file is not complete yet
 		if err != nil && !isCorruptBatch(err) {
 			return 0, 0, err
 		}
@@ -80,7 +83,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 	}
 	if r.timesMayLack && from > 0 {
 		err := r.scanTimestampsBefore(from)
-		o.cache.reset()
+		o.cache.Reset()
 		if err != nil && !isCorruptBatch(err) {
 			return 0, 0, err
 		}
@@ -108,14 +111,14 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 	x.maybeAppendTimeEntry(s)
 	o.indexes.Store(x)
 	if r.indexedTrusted {
-		writeErr := x.times.write()
+		writeErr := x.times.Write()
 		syncErr := syncIfExists(l.fs(), s.path(r.dir, timeIndexSuffix))
 		err = cmp.Or(writeErr, syncErr)
 	}
 	if err == nil {
 		err = o.writeIndexes()
 	}
-	if err != nil && (!isDiskFull(err) || isDiskError(err)) {
+	if err != nil && (!vfs.IsDiskFull(err) || vfs.IsDiskError(err)) {
 		return 0, 0, err // a full disk is tolerated: lookups work with an incomplete index
 	}
 	o.indexes.Store(nil)
@@ -126,69 +129,55 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBy
 // be checked again, and drops the rest.
 func (r *segmentRecovery) keepValidIndexEntries() (*activeIndexes, error) {
 	fsys, s := r.log.fs(), r.segment
-	trusted := func(e indexEntry) bool {
-		return e.value > 0 && (int64(e.value) < r.trustedPos || s.baseOffset+e.key < r.trustedOffset) && int64(e.value) < s.size.Load()
+	trusted := func(e index.Entry) bool {
+		return e.Value > 0 && (int64(e.Value) < r.trustedPos || s.baseOffset+e.Key < r.trustedOffset) && int64(e.Value) < s.size.Load()
 	}
-	offsets, _, err := validIndexPrefix(fsys, s.path(r.dir, indexSuffix), offsetEntrySize, trusted)
+	offsets, _, err := index.ValidPrefix(fsys, s.path(r.dir, indexSuffix), index.OffsetEntrySize, trusted)
 	if err != nil {
 		return nil, err
 	}
 	var last int64 = -1
 	if n := len(offsets); n > 0 {
-		last = offsets[n-1].key
+		last = offsets[n-1].Key
 	}
-	times, hasMore, err := validIndexPrefix(fsys, s.path(r.dir, timeIndexSuffix), timeEntrySize, func(e indexEntry) bool { return int64(e.value) <= last })
+	times, hasMore, err := index.ValidPrefix(fsys, s.path(r.dir, timeIndexSuffix), index.TimeEntrySize, func(e index.Entry) bool { return int64(e.Value) <= last })
 	if err != nil {
 		return nil, err
 	}
-	r.timesMayLack = hasMore && (len(times) == 0 || int64(times[len(times)-1].value) < last)
+	r.timesMayLack = hasMore && (len(times) == 0 || int64(times[len(times)-1].Value) < last)
 	x := &activeIndexes{}
-	if x.offsets, err = truncateAndOpenIndex(fsys, s.path(r.dir, indexSuffix), offsetEntrySize, len(offsets)); err != nil {
+	if x.offsets, err = index.TruncateAndOpen(fsys, s.path(r.dir, indexSuffix), index.OffsetEntrySize, len(offsets)); err != nil {
 		return nil, err
 	}
-	if x.times, err = truncateAndOpenIndex(fsys, s.path(r.dir, timeIndexSuffix), timeEntrySize, len(times)); err != nil {
+	if x.times, err = index.TruncateAndOpen(fsys, s.path(r.dir, timeIndexSuffix), index.TimeEntrySize, len(times)); err != nil {
 		return nil, err
 	}
-	x.offsets.before = x.times
+	x.offsets.WriteAfter(x.times)
 	r.resetMaxTimestamp(x)
-	if e, ok := x.times.last(); ok {
+	if e, ok := x.times.Last(); ok {
 		x.lastTime = e
-		s.maxTimestamp.Store(e.key)
-		s.maxTimestampOffset = s.baseOffset + int64(e.value)
+		s.maxTimestamp.Store(e.Key)
+		s.maxTimestampOffset = s.baseOffset + int64(e.Value)
 	}
 	return x, nil
 }
 
 // discardIndexes empties both indexes, the offset index first.
 func (r *segmentRecovery) discardIndexes(x *activeIndexes) error {
-	truncateErr := x.offsets.truncate(0)
+	truncateErr := x.offsets.Truncate(0)
 	syncErr := syncIfExists(r.log.fs(), r.segment.path(r.dir, indexSuffix))
 	if err := cmp.Or(truncateErr, syncErr); err != nil {
 		return err
 	}
 	r.resetMaxTimestamp(x)
-	return x.times.truncate(0)
+	return x.times.Truncate(0)
 }
 
 // resetMaxTimestamp resets the segment's largest timestamp, so that the next scan recomputes it.
 func (r *segmentRecovery) resetMaxTimestamp(x *activeIndexes) {
-	x.lastTime = indexEntry{key: noTimestamp}
+	x.lastTime = index.Entry{Key: noTimestamp}
 	r.segment.maxTimestamp.Store(noTimestamp)
 	r.segment.maxTimestampOffset = r.segment.baseOffset
-}
-
-// truncateAndOpenIndex truncates an index file after its first count entries and opens it.
-func truncateAndOpenIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, error) {
-	x := newSparseIndex(fsys, path, entrySize)
-	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if err := f.Truncate(int64(count) * int64(entrySize)); err != nil {
-		return nil, err
-	}
-	return x, x.reload(f, count)
 }
 
 // errUnsoundIndex says that an index entry points to where no batch begins, or to a batch with other offsets.
@@ -214,7 +203,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 		h := scan.header
 		if err == nil && from > 0 && h.pos == from {
 			// The batch before this one was not read, so only the index can confirm the offsets.
-			if e, _ := x.offsets.last(); s.baseOffset+e.key != h.lastOffset {
+			if e, _ := x.offsets.Last(); s.baseOffset+e.Key != h.lastOffset {
 				return 0, 0, errUnsoundIndex
 			}
 			nextOffset = max(nextOffset, h.baseOffset)
@@ -238,15 +227,15 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			return 0, 0, err
 		}
 		if h.pos-lastIndexed > interval {
-			x.offsets.append(indexEntry{h.lastOffset - s.baseOffset, uint32(h.pos)})
+			x.offsets.Append(index.Entry{Key: h.lastOffset - s.baseOffset, Value: uint32(h.pos)})
 			x.maybeAppendTimeEntry(s)
 			lastIndexed = h.pos
 			r.indexedTrusted = r.indexedTrusted || h.lastOffset < r.trustedOffset
 		}
 		r.markers = r.markers || (h.magic >= 2 && scan.batch.IsControl())
 		// Below the recovery point the epoch file is complete. It overrules the header if it has a checksum.
-		if !epochs.verified || h.lastOffset >= r.trustedOffset {
-			epochs.noteRecovered(r.epochOf(&h), h.baseOffset)
+		if !epochs.WasVerified() || h.lastOffset >= r.trustedOffset {
+			epochs.NoteRecovered(r.epochOf(&h), h.baseOffset)
 		}
 		end, nextOffset = h.end(), h.lastOffset+1
 	}
@@ -369,10 +358,10 @@ func offsetConflictError(path string, h *batchHeader, but string, offset int64) 
 
 // rebuildEpochsFromBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
 func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache, error) {
-	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // makes the next flush overwrite the damaged file
+	epochs := checkpoint.NewEpochCacheForRebuild()
 	for _, s := range segments {
 		err := l.scanSegment(s, 0, func(scan *batchScanner) error {
-			epochs.noteRecovered(scan.header.epoch, scan.header.baseOffset)
+			epochs.NoteRecovered(scan.header.epoch, scan.header.baseOffset)
 			return nil
 		})
 		if isCorruptBatch(err) {
@@ -404,7 +393,7 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 	}
 	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
-	scan.reset(o.file.f, o.path, int64(e.value), size)
+	scan.reset(o.file.f, o.path, int64(e.Value), size)
 	next := s.baseOffset
 	var disorder error
 	for {
@@ -424,7 +413,7 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 
 // replayProducers applies the batches between two offsets to the producers' state, as when they were appended. It also
 // adds the aborted transactions that the transaction indexes lack.
-func (l *Log) replayProducers(p *ProducerStateManager, segments segmentList, from, end int64) error {
+func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, from, end int64) error {
 	const largestControlBatch = 1 << 20 // a marker takes 78 bytes
 	var index missingTxnAppender
 	var buf []byte

@@ -1,7 +1,13 @@
 package log
 
 import (
+	"errors"
+	"io"
 	"os"
+	"slices"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/log/internal/tailcopy"
 )
 
 // Region is a range of a segment's file. It holds the file open, so it stays readable until [Region.Release], even if
@@ -51,4 +57,84 @@ func (r *Region) Release() {
 		r.file.release()
 	}
 	*r = Region{}
+}
+
+// openFile is an open segment file with a reference count. Its segment and any number of regions hold references. The
+// file is closed when the last one is released.
+type openFile struct {
+	f    File
+	refs atomic.Int32
+	tail tailcopy.Buffer
+}
+
+func newOpenFile(f File, tailCopies *atomic.Int32) *openFile {
+	o := &openFile{f: f, tail: tailcopy.New(tailCopies)}
+	o.refs.Store(1)
+	return o
+}
+
+// tryAcquire adds a reference, unless the file has been closed.
+func (o *openFile) tryAcquire() bool {
+	for {
+		n := o.refs.Load()
+		if n <= 0 {
+			return false
+		}
+		if o.refs.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+}
+
+// release drops a reference.
+func (o *openFile) release() error {
+	if n := o.refs.Add(-1); n == 0 {
+		o.tail.Free()
+		return o.f.Close()
+	} else if n < 0 {
+		panic("log: a file was released more often than acquired")
+	}
+	return nil
+}
+
+var errShortRegion = errors.New("the file is shorter than the region read from it")
+
+func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {
+	if off >= size {
+		return 0, io.EOF
+	}
+	whole := true
+	if int64(len(p)) > size-off {
+		p, whole = p[:size-off], false
+	}
+	n, err := o.f.ReadAt(p, pos+off)
+	switch {
+	case n == len(p) && whole:
+		return n, nil
+	case n == len(p), err == nil:
+		return n, io.EOF
+	case err == io.EOF:
+		return n, io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+func (o *openFile) appendRange(dst []byte, pos, size int64) ([]byte, error) {
+	if size == 0 {
+		return dst, nil
+	}
+	dst, isCopied := o.tail.AppendRange(dst, pos, size)
+	if isCopied {
+		return dst, nil
+	}
+	start := len(dst)
+	dst = slices.Grow(dst, int(size))[:start+int(size)]
+	n, err := o.f.ReadAt(dst[start:], pos)
+	if n == int(size) {
+		return dst, nil
+	}
+	if err == nil || err == io.EOF {
+		err = errShortRegion
+	}
+	return dst[:start], err
 }

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -93,8 +94,8 @@ var errEarlierBatchMissing = protocol.Errorf(protocol.ErrNotEnoughReplicas, "An 
 
 // checkFirstBatchLocked rejects the batch of an unknown producer if it may overtake an earlier one. The caller must pass an error
 // to [Manager.NoteRejected], so that the retry is accepted.
-func (l *Log) checkFirstBatchLocked(producers *ProducerStateManager, h *protocol.RecordBatch, origin AppendOrigin) error {
-	if origin != OriginClient || !h.HasProducerID() || producers.hasProducer(h.ProducerID) {
+func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protocol.RecordBatch, origin AppendOrigin) error {
+	if origin != OriginClient || !h.HasProducerID() || producers.HasProducer(h.ProducerID) {
 		return nil
 	}
 	byName := rejectedKey{partition: l.partition, producerID: h.ProducerID, epoch: h.ProducerEpoch}
@@ -106,7 +107,7 @@ func (l *Log) checkFirstBatchLocked(producers *ProducerStateManager, h *protocol
 		return errEarlierBatchMissing
 	}
 	for _, sequence := range rejected {
-		if isLaterSequence(h.BaseSequence, sequence) {
+		if producer.IsLaterSequence(h.BaseSequence, sequence) {
 			return errEarlierBatchMissing
 		}
 	}

@@ -293,12 +293,12 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 	if store, remote := l.remotePart(); remote.End > 0 {
 		for _, e := range store.Epochs(l) {
 			if e.Epoch >= 0 {
-				all.assign(e)
+				all.AssignEntry(e)
 			}
 		}
 	}
 	for _, e := range local {
-		all.assign(e)
+		all.AssignEntry(e)
 	}
 	return all
 }
@@ -388,14 +388,7 @@ func (l *Log) ProducersBelow(offset int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var entries []ProducerSnapshotEntry
-	for _, e := range p.snapshotEntries() {
-		if e.LastOffset >= 0 && e.LastOffset < offset {
-			e.CoordinatorEpoch, e.TxnFirstOffset = -1, -1
-			entries = append(entries, e)
-		}
-	}
-	return AppendProducerSnapshot(nil, entries), nil
+	return p.SnapshotBelow(offset), nil
 }
 
 // StartWithProducers is [Log.TruncateFullyAndStartAt], after which the log knows the result of [Log.ProducersBelow].
@@ -414,11 +407,8 @@ func (l *Log) StartWithProducers(offset int64, snapshot []byte, leaderEpoch int3
 		return err
 	}
 	l.producersSeen.Store(true)
-	p.load(entries, l.manager.nowMs())
-	p.addSnapshot(offset)
-	if err := writeFileAtomically(l.fs(), p.snapshotPath(offset), snapshot); err != nil {
+	if err := p.InstallSnapshot(offset, entries, l.manager.nowMs()); err != nil {
 		return l.fail("write producer snapshot", err)
 	}
-	p.lastSnapshotOffset = offset
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -211,15 +213,15 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 // syncSnapshotsLocked makes the producer snapshots at the base offsets of segments durable, before the segments below them
 // are deleted. Afterwards only these snapshots know the producers of the deleted batches. A snapshot that a crash or a full
 // disk has taken is rebuilt. If that is impossible the deletion goes ahead, because it is what makes room.
-func (l *Log) syncSnapshotsLocked(producers *ProducerStateManager, segments segmentList) error {
+func (l *Log) syncSnapshotsLocked(producers *producer.StateManager, segments segmentList) error {
 	if producers.IsEmpty() {
 		return nil
 	}
 	for _, s := range segments {
-		if _, err := readProducerSnapshot(l.fs(), producers.snapshotPath(s.baseOffset)); err == nil {
+		if producers.CanReadSnapshot(s.baseOffset) {
 			continue
 		}
-		if err := l.rebuildSnapshotLocked(producers, s.baseOffset); isDiskError(err) {
+		if err := l.rebuildSnapshotLocked(producers, s.baseOffset); vfs.IsDiskError(err) {
 			return err
 		}
 	}
@@ -232,29 +234,28 @@ func (l *Log) syncSnapshotsLocked(producers *ProducerStateManager, segments segm
 
 // rebuildSnapshotLocked writes the producer snapshot at offset, from an earlier one and the batches between the two. The
 // write is atomic, because offset may lie below the recovery point, where no flush and no start would complete it.
-func (l *Log) rebuildSnapshotLocked(producers *ProducerStateManager, offset int64) error {
-	past := NewProducerStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
+func (l *Log) rebuildSnapshotLocked(producers *producer.StateManager, offset int64) error {
+	past := producer.NewStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	past.SetSnapshots(slices.DeleteFunc(producers.Snapshots(), func(at int64) bool { return at >= offset }))
 	reloadErr := l.reloadProducersLocked(past, offset)
 	flushErr := l.flushPendingTxnsLocked()
 	if err := cmp.Or(reloadErr, flushErr); err != nil {
 		return err
 	}
-	producers.addSnapshot(offset)
-	return writeFileAtomically(l.fs(), past.snapshotPath(offset), AppendProducerSnapshot(nil, past.snapshotEntries()))
+	return producers.RestoreSnapshot(past)
 }
 
 // deleteOldestLocked deletes the files of the first segments of a log whose start offset is already above them. It returns
 // how many segments are gone. If the files of a segment cannot be renamed, because they are immutable, in use, or the disk
 // has no room for new names, this segment and those after it stay until a later try.
-func (l *Log) deleteOldestLocked(segments segmentList, producers *ProducerStateManager, reason string) (int, error) {
+func (l *Log) deleteOldestLocked(segments segmentList, producers *producer.StateManager, reason string) (int, error) {
 	for i := range segments {
 		err := retryOnShortage(func() error { return l.deleteSegmentLocked(segments[i], producers, reason) })
 		if err == nil {
 			continue
 		}
 		_, statErr := l.fs().Stat(segments[i].path(l.Dir(), logSuffix))
-		if isDiskError(err) || (statErr != nil && !isNotExist(statErr)) {
+		if vfs.IsDiskError(err) || (statErr != nil && !isNotExist(statErr)) {
 			return i, err
 		}
 		l.location.Load().dir.warnRateLimited("delete a segment of "+l.partition.String(), err)
@@ -270,7 +271,7 @@ func (l *Log) deleteOldestLocked(segments segmentList, producers *ProducerStateM
 // deleteSegmentLocked renames the files of a segment that no longer belongs to the log, and the producer snapshot at its
 // base offset, to end in .deleted. They are removed after file.delete.delay.ms. Readers that have the files open can
 // continue to read. After an error deleteSegmentLocked can be called again.
-func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, reason string) error {
+func (l *Log) deleteSegmentLocked(s *segment, producers *producer.StateManager, reason string) error {
 	dir := l.Dir()
 	delay := l.config.Load().FileDeleteDelay
 	l.markSegmentGone(s)
@@ -278,19 +279,19 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, r
 		return err
 	}
 	for _, suffix := range segmentSuffixes {
-		if suffix == TxnIndexSuffix && s.txnIndex.Load() == nil {
+		if suffix == txnIndexSuffix && s.txnIndex.Load() == nil {
 			continue
 		}
 		err := l.deleteLater(s.path(dir, suffix), delay)
-		if err != nil && (suffix == logSuffix || !isSingleFileError(err)) {
+		if err != nil && (suffix == logSuffix || !vfs.IsSingleFileError(err)) {
 			return err // a leftover index is tolerated: the next start removes it
 		}
 	}
 	if path, ok := producers.ForgetSnapshot(s.baseOffset); ok {
-		if err := l.deleteLater(path, delay); isDiskError(err) {
+		if err := l.deleteLater(path, delay); vfs.IsDiskError(err) {
 			return err
 		} else if err != nil {
-			producers.addSnapshot(s.baseOffset) // a truncation must remove it, or a start would apply it to other batches
+			producers.AddSnapshot(s.baseOffset) // a truncation must remove it, or a start would apply it to other batches
 		}
 	}
 	l.manager.opts.Logger.Info("deleted log segment", "partition", l.partition, "baseOffset", s.baseOffset, "size", s.size.Load(), "reason", reason)

@@ -3,6 +3,7 @@ package log
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 
@@ -246,4 +247,16 @@ func TestFollowerKnowsManyProducersOfOneAppend(t *testing.T) {
 			t.Errorf("producer %d has last sequence %d, want %d", p.ProducerID, p.LastSequence, rounds-1)
 		}
 	}
+}
+
+// cacheOf returns a cache with the given pairs of an epoch and its start offset.
+func cacheOf(t *testing.T, pairs ...int64) *LeaderEpochCache {
+	t.Helper()
+	c := &LeaderEpochCache{}
+	for pair := range slices.Chunk(pairs, 2) {
+		if _, err := c.Assign(int32(pair[0]), pair[1]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c
 }

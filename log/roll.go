@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 )
 
 // segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
@@ -39,15 +41,15 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 		}
 	}
 	if have == 0 && s.open.Load() == nil {
-		return cfg.MaxIndexSize < offsetEntrySize, nil
+		return cfg.MaxIndexSize < index.OffsetEntrySize, nil
 	}
 	_, x, err := l.openForAppendLocked(s)
 	if err != nil {
 		return false, err
 	}
 	// The last slot of a time index is for the entry made when the segment is closed.
-	return int64(x.offsets.count()) >= cfg.MaxIndexSize/offsetEntrySize ||
-		int64(x.times.count()) >= cfg.MaxIndexSize/timeEntrySize-1, nil
+	return int64(x.offsets.Count()) >= cfg.MaxIndexSize/index.OffsetEntrySize ||
+		int64(x.times.Count()) >= cfg.MaxIndexSize/index.TimeEntrySize-1, nil
 }
 
 // segmentAgeMsLocked returns the age of the segment in milliseconds. It uses the timestamps of the records if they
@@ -141,7 +143,7 @@ func (l *Log) newSegmentLocked(cfg *Config, base, nowMs int64) (*segment, error)
 	s := newSegment(base, nowMs)
 	s.jitter = l.manager.segmentRollJitter(cfg)
 	dir := l.Dir()
-	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 		if err := removeIfExists(l.fs(), s.path(dir, suffix)); err != nil {
 			return nil, err
 		}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 )
 
 // A follower that must give up committed records first copies them into a directory beside its log, named
@@ -73,7 +75,7 @@ func (l *Log) copyTail(target string, from, end int64) (err error) {
 		return err
 	}
 	if id := l.TopicID(); !id.IsZero() {
-		if err := WritePartitionMetadata(fsys, target, id); err != nil {
+		if err := checkpoint.WritePartitionMetadata(fsys, target, id); err != nil {
 			return err
 		}
 	}

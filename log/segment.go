@@ -7,6 +7,20 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// The suffixes of a segment's files.
+const (
+	logSuffix       = ".log"
+	indexSuffix     = ".index"
+	timeIndexSuffix = ".timeindex"
+	txnIndexSuffix  = ".txnindex"
+	deletedSuffix   = ".deleted"
+	cleanedSuffix   = ".cleaned"
+	swapSuffix      = ".swap"
 )
 
 const (
@@ -28,7 +42,7 @@ type segment struct {
 	gone atomic.Bool
 
 	open     atomic.Pointer[openSegment]
-	txnIndex atomic.Pointer[TransactionIndex] // nil if the segment has no aborted transactions
+	txnIndex atomic.Pointer[index.Txn] // nil if the segment has no aborted transactions
 
 	// sideBytes is the size of the segment's other files when it had sideBytesAt bytes of batches; see Log.sideFileBytes.
 	sideBytes, sideBytesAt atomic.Int64
@@ -63,9 +77,9 @@ func (s *segment) sync(f File) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
 	if s.syncFailed.Load() {
-		return &syncError{errEarlierSync}
+		return &vfs.SyncError{Err: errEarlierSync}
 	}
-	err := syncFile(f)
+	err := vfs.SyncFile(f)
 	if err != nil {
 		s.syncFailed.Store(true)
 	}
@@ -151,7 +165,7 @@ type openSegment struct {
 	// complete.
 	indexes atomic.Pointer[activeIndexes]
 
-	cache indexCache // caches parts of the offset index file; used while the field indexes is nil
+	cache index.Cache // caches parts of the offset index file; used while the field indexes is nil
 
 	// limits caches the file positions of the high watermark and the last stable offset, from the last time that each was
 	// looked up in this segment.
@@ -184,8 +198,8 @@ func (r *recentEnds) positionOf(offset int64) (pos int64, ok bool) {
 type activeIndexes struct {
 	// The time index file is always written before the offset index file. So recovery can rely on the time index for the
 	// largest timestamp up to the last entry of the offset index.
-	offsets, times *sparseIndex
-	lastTime       indexEntry // the newest time entry; key noTimestamp if there is none
+	offsets, times *index.Sparse
+	lastTime       index.Entry // the newest time entry; key noTimestamp if there is none
 }
 
 // offsetPosition caches the position in a file at which an offset begins. Readers load and store it without a lock:
@@ -215,20 +229,21 @@ func (p *offsetPosition) store(offset, pos int64) {
 }
 
 // lookupOffset finds the last offset index entry whose offset is not above offset.
-func (o *openSegment) lookupOffset(offset int64) (indexEntry, int, error) {
+func (o *openSegment) lookupOffset(offset int64) (index.Entry, int, error) {
 	return o.lookup(offset-o.segment.baseOffset, false)
 }
 
 // lookupPosition finds the last offset index entry whose position is not above pos.
-func (o *openSegment) lookupPosition(pos int64) (indexEntry, int, error) {
+func (o *openSegment) lookupPosition(pos int64) (index.Entry, int, error) {
 	return o.lookup(pos, true)
 }
 
-func (o *openSegment) lookup(target int64, byValue bool) (indexEntry, int, error) {
+func (o *openSegment) lookup(target int64, byValue bool) (index.Entry, int, error) {
 	if x := o.indexes.Load(); x != nil {
-		return x.offsets.lookup(target, byValue)
+		return x.offsets.Lookup(target, byValue)
 	}
-	e, slot, err := o.cache.lookup(o.log.fs(), indexFile{of: o, suffix: indexSuffix}, offsetEntrySize, -1, target, byValue)
+	path := func() string { return o.segment.path(o.log.Dir(), indexSuffix) }
+	e, slot, err := o.cache.Lookup(o.log.fs(), path, index.OffsetEntrySize, target, byValue)
 	if o.segment.gone.Load() {
 		return e, slot, errSegmentGone // the file just read may belong to another segment
 	}
@@ -242,8 +257,8 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 	if err != nil {
 		return err
 	}
-	scan.reset(o.file.f, o.path, int64(e.value), end)
-	if e.value == 0 {
+	scan.reset(o.file.f, o.path, int64(e.Value), end)
+	if e.Value == 0 {
 		return nil
 	}
 	ok, err := scan.scan()
@@ -256,7 +271,7 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 	}
 	if !o.doubted.Swap(true) {
 		o.log.manager.opts.Logger.Warn("offset index is invalid and is ignored", "partition", o.log.partition,
-			"file", o.segment.path(o.log.Dir(), indexSuffix), "offset", offset, "entry", e.value)
+			"file", o.segment.path(o.log.Dir(), indexSuffix), "offset", offset, "entry", e.Value)
 	}
 	scan.reset(o.file.f, o.path, 0, end)
 	return nil
@@ -266,12 +281,13 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 var errSegmentGone = fmt.Errorf("the segment is gone: %w", os.ErrNotExist)
 
 // lookupTime finds the last time index entry whose timestamp is not above timestamp.
-func (o *openSegment) lookupTime(timestamp int64) (indexEntry, int, error) {
+func (o *openSegment) lookupTime(timestamp int64) (index.Entry, int, error) {
 	if x := o.indexes.Load(); x != nil {
-		return x.times.lookup(timestamp, false)
+		return x.times.Lookup(timestamp, false)
 	}
-	var once indexCache
-	e, slot, err := once.lookup(o.log.fs(), indexFile{of: o, suffix: timeIndexSuffix}, timeEntrySize, -1, timestamp, false)
+	var once index.Cache
+	path := func() string { return o.segment.path(o.log.Dir(), timeIndexSuffix) }
+	e, slot, err := once.Lookup(o.log.fs(), path, index.TimeEntrySize, timestamp, false)
 	if o.segment.gone.Load() {
 		return e, slot, errSegmentGone
 	}
@@ -362,5 +378,5 @@ func (o *openSegment) writeIndexes() error {
 	if x == nil {
 		return nil
 	}
-	return errors.Join(x.times.write(), x.offsets.write())
+	return errors.Join(x.times.Write(), x.offsets.Write())
 }

@@ -15,13 +15,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/logtest"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // TestFilesAreThoseApacheWrites does to a log what testdata/apache/Segments.java did to
 // Apache Kafka's, and compares what came of each step, and every file at each shutdown.
 func TestFilesAreThoseApacheWrites(t *testing.T) {
-	for name, golden := range goldenCases(t, "segments") {
+	for name, golden := range logtest.GoldenCases(t, "testdata", "segments") {
 		t.Run(name, func(t *testing.T) {
 			r := segmentsReplay{t: t, golden: golden, dir: t.TempDir(), clock: newTestClock(), config: DefaultConfig()}
 			f, err := golden.Open("trace.txt")
@@ -226,19 +230,19 @@ func (r *segmentsReplay) close(name string, start, end int64) {
 		theirs, err := fs.ReadFile(r.golden, path.Join(name, f.Name()))
 		r.must(err)
 		ours, err := os.ReadFile(filepath.Join(r.dir, "t-0", f.Name()))
-		if f.Name() == LeaderEpochCheckpointName && len(ours) > 0 { // compared without the checksum
-			epochs, err := OpenLeaderEpochCache(OS{}, filepath.Join(r.dir, "t-0"))
+		if f.Name() == checkpoint.LeaderEpochsName && len(ours) > 0 { // compared without the checksum
+			epochs, err := checkpoint.OpenEpochCache(OS{}, filepath.Join(r.dir, "t-0"))
 			r.must(err)
-			ours = appendEpochs(nil, epochs.Entries())
+			ours = checkpoint.AppendEpochs(nil, epochs.Entries())
 		}
 		switch {
-		case err != nil && len(theirs) > 0 && f.Name() != LeaderEpochCheckpointName:
+		case err != nil && len(theirs) > 0 && f.Name() != checkpoint.LeaderEpochsName:
 			r.t.Errorf("line %d: %s: %v", r.line, f.Name(), err)
 		case f.Name() == PartitionMetadataName, bytes.Equal(ours, theirs):
-		case strings.HasSuffix(f.Name(), timeIndexSuffix) && len(theirs) == 0 && len(ours) == timeEntrySize:
+		case strings.HasSuffix(f.Name(), timeIndexSuffix) && len(theirs) == 0 && len(ours) == index.TimeEntrySize:
 			// Apache forgets the largest timestamp of a segment that is truncated first
 			// thing after a start, and closes it without one.
-		case strings.HasSuffix(f.Name(), ProducerSnapshotSuffix):
+		case strings.HasSuffix(f.Name(), producer.SnapshotSuffix):
 			r.compareSnapshots(f.Name(), ours, theirs)
 		case err == nil:
 			r.t.Errorf("line %d: %s differs:\nours   %x\ntheirs %x", r.line, f.Name(), clip(ours), clip(theirs))
@@ -269,7 +273,7 @@ func (r *segmentsReplay) forgetDeletedProducers() {
 // straySnapshot reports whether a snapshot is neither at a segment's base nor at the log's end. Such ones are left by
 // truncations, until a start removes them.
 func (r *segmentsReplay) straySnapshot(name string) bool {
-	offset, ok := ParseProducerSnapshotName(name)
+	offset, ok := producer.ParseSnapshotName(name)
 	segments := *r.log.segments.Load()
 	at := segments.floor(offset)
 	return ok && offset != r.log.LogEndOffset() && (at < 0 || segments[at].baseOffset != offset)

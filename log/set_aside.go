@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -46,7 +47,7 @@ func (l *Log) prepareAsideLocked(offset int64) (*SetAside, error) {
 	if err := fsys.MkdirAll(aside.Path, 0o755); err != nil {
 		return nil, err
 	}
-	if err := WritePartitionMetadata(fsys, aside.Path, aside.TopicID); err != nil {
+	if err := checkpoint.WritePartitionMetadata(fsys, aside.Path, aside.TopicID); err != nil {
 		return nil, err
 	}
 	return aside, fsys.SyncDir(l.DataDir())
@@ -75,7 +76,7 @@ func (m *Manager) loadAside(path string, partition int32) (aside SetAside, isAsi
 	if err != nil {
 		return aside, false
 	}
-	aside.TopicID, _ = ReadPartitionMetadata(m.opts.FS, path) // without an id there is no proof, so the records are kept
+	aside.TopicID, _ = checkpoint.ReadPartitionMetadata(m.opts.FS, path) // without an id there is no proof, so the records are kept
 	return aside, true
 }
 

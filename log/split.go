@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -142,7 +143,7 @@ func (r *logLoad) split(i int, pos, base int64) error {
 func (r *logLoad) discardIndexes(s *segment, base int64) error {
 	fsys := r.log.fs()
 	for _, b := range []int64{s.baseOffset, base} {
-		if err := writeWholeFile(fsys, filepath.Join(r.dir, segmentName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
+		if err := vfs.WriteFile(fsys, filepath.Join(r.dir, segmentName(b, damagedTxnIndexSuffix)), nil, false); err != nil {
 			return err
 		}
 		r.damagedTxnIndexes = append(r.damagedTxnIndexes, b)
@@ -150,7 +151,7 @@ func (r *logLoad) discardIndexes(s *segment, base int64) error {
 	if err := fsys.SyncDir(r.dir); err != nil {
 		return err
 	}
-	for _, suffix := range []string{indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
+	for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 		if err := removeIfExists(fsys, s.path(r.dir, suffix)); err != nil {
 			return err
 		}
@@ -177,7 +178,7 @@ func copyRangeToNewFile(fsys FS, from, to string, pos, size int64) error {
 		return err
 	}
 	if _, err = io.CopyN(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, pos, size), size); err == nil {
-		err = syncFile(out)
+		err = vfs.SyncFile(out)
 	}
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err

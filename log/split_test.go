@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 const farOffset = 3 << 30
@@ -50,11 +52,11 @@ func mergeSegments(t *testing.T, fsys *faultyFS, segments segmentList, indexed b
 	t.Helper()
 	var err error
 	const dir = "/d/t-0"
-	for _, suffix := range []string{logSuffix, TxnIndexSuffix, indexSuffix, timeIndexSuffix} {
+	for _, suffix := range []string{logSuffix, txnIndexSuffix, indexSuffix, timeIndexSuffix} {
 		var merged []byte
 		for i, s := range segments[:len(segments)-1] {
-			b, _ := readFile(fsys, s.path(dir, suffix), 1<<20)
-			if i == 0 || suffix == logSuffix || suffix == TxnIndexSuffix {
+			b, _ := vfs.ReadFile(fsys, s.path(dir, suffix), 1<<20)
+			if i == 0 || suffix == logSuffix || suffix == txnIndexSuffix {
 				merged = append(merged, b...)
 			}
 			err = errors.Join(err, removeIfExists(fsys, s.path(dir, suffix)))
@@ -63,7 +65,7 @@ func mergeSegments(t *testing.T, fsys *faultyFS, segments segmentList, indexed b
 			change(merged)
 		}
 		if suffix == logSuffix || indexed {
-			err = errors.Join(err, writeWholeFile(fsys, segments[0].path(dir, suffix), merged, true))
+			err = errors.Join(err, vfs.WriteFile(fsys, segments[0].path(dir, suffix), merged, true))
 		}
 	}
 	if err = errors.Join(err, fsys.SyncDir(dir)); err != nil {

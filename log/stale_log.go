@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -263,7 +264,7 @@ func (d *dataDir) loadStale(name string, tp protocol.TopicPartition) (stale Stal
 		return stale, false
 	}
 	var err error
-	stale.TopicID, err = ReadPartitionMetadata(d.manager.opts.FS, stale.Path)
+	stale.TopicID, err = checkpoint.ReadPartitionMetadata(d.manager.opts.FS, stale.Path)
 	return stale, err == nil || isNotExist(err)
 }
 

@@ -1,10 +1,16 @@
 package log
 
 import (
+	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // A power cut leaves a producer snapshot, but not the batches below it. Others take their offsets.
@@ -68,5 +74,37 @@ func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
 	l.RaiseHighWatermark(2, noLeaderEpoch)
 	if l.LastStableOffset() != 0 {
 		t.Errorf("the last stable offset is %d, behind an open transaction", l.LastStableOffset())
+	}
+}
+
+func TestStraySnapshotsGoButTheOneOfACleanShutdown(t *testing.T) {
+	for _, tt := range []struct {
+		snapshots, bases, left []int64
+	}{
+		{[]int64{0, 3, 5, 8, 9}, []int64{0, 5}, []int64{0, 5, 9}},
+		{[]int64{0, 3, 5}, []int64{0, 5}, []int64{0, 5}},
+		{[]int64{1, 3}, []int64{5}, nil},
+		{[]int64{1, 7}, []int64{0}, []int64{7}},
+	} {
+		dir := t.TempDir()
+		for _, offset := range tt.snapshots {
+			if err := os.WriteFile(filepath.Join(dir, producer.SnapshotName(offset)), nil, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m := producer.NewStateManager(protocol.TopicPartition{}, dir, OS{}, &ProducerStateConfig{}, slog.New(slog.DiscardHandler))
+		if err := m.ListSnapshots(); err != nil {
+			t.Fatal(err)
+		}
+		var segments segmentList
+		for _, base := range tt.bases {
+			segments = append(segments, newSegment(base, 0))
+		}
+		if err := removeStraySnapshots(m, segments); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Equal(m.Snapshots(), tt.left) {
+			t.Errorf("of %v with segments %v are left %v", tt.snapshots, tt.bases, m.Snapshots())
+		}
 	}
 }

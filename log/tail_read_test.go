@@ -3,7 +3,6 @@ package log
 import (
 	"bytes"
 	"math/rand/v2"
-	"sync/atomic"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
@@ -43,34 +42,5 @@ func TestReadAtTheTailFindsItsBatchesWithoutTheFile(t *testing.T) {
 			t.Fatalf("batches %d to %d were read from the file", from, to)
 		}
 		data.Region.Release()
-	}
-}
-
-func TestTailCopyHasWhatTheFileHas(t *testing.T) {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
-	tail := tailCopy{count: new(atomic.Int32)}
-	var file []byte
-	for range 5000 {
-		b := make([]byte, 1+r.IntN([]int{500, 500, 500, 10_000}[r.IntN(4)]))
-		for i := range b {
-			b[i] = byte(r.Uint32())
-		}
-		hadCopy := tail.buf != nil
-		tail.add(int64(len(file)), b)
-		file = append(file, b...)
-		if _, ok := tail.appendRange(nil, int64(len(file)-len(b)), int64(len(b))); !ok && hadCopy && len(b) <= tailCopyBytes {
-			t.Fatalf("the last append of %d bytes is not in the copy", len(b))
-		}
-		from := max(0, len(file)-1-r.IntN(10_000))
-		to := from + 1 + r.IntN(len(file)-from)
-		if got, ok := tail.appendRange(nil, int64(from), int64(to-from)); (ok && !bytes.Equal(got, file[from:to])) || cap(tail.buf) > tailCopyBytes {
-			t.Fatalf("bytes %d to %d of %d differ, or the copy has grown to %d bytes", from, to, len(file), cap(tail.buf))
-		}
-	}
-	tail.free()
-	if tail.count.Load() != 0 {
-		t.Errorf("%d copies are counted", tail.count.Load())
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -135,7 +136,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		return 0, 0, err
 	}
 	defer o.file.release()
-	e, count, err := lastIndexEntry(l.fs(), s.path(l.Dir(), timeIndexSuffix), timeEntrySize)
+	e, count, err := index.LastEntry(l.fs(), s.path(l.Dir(), timeIndexSuffix), index.TimeEntrySize)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -143,16 +144,16 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		confirmed, err := o.confirmsTimeIndexEntry(e)
 		if err == nil && confirmed {
 			// Entries may be missing at the end of the index, so check the newest batches for a larger timestamp.
-			var last indexEntry
+			var last index.Entry
 			if last, _, err = o.lookupPosition(s.size.Load() - 1); err == nil {
-				largest, _, err = o.largestTimestampFrom(int64(last.value), false)
+				largest, _, err = o.largestTimestampFrom(int64(last.Value), false)
 			}
 		}
 		if err != nil && !isCorruptBatch(err) {
 			return 0, 0, err
 		}
-		if err == nil && confirmed && largest <= e.key {
-			return e.key, s.baseOffset + int64(e.value), nil
+		if err == nil && confirmed && largest <= e.Key {
+			return e.Key, s.baseOffset + int64(e.Value), nil
 		}
 		l.manager.opts.Logger.Warn("time index is invalid, reading the timestamps from the segment", "partition", l.partition, "baseOffset", s.baseOffset)
 	}
@@ -212,17 +213,17 @@ func (l *Log) batchTimestamp(s *segment, scan *batchScanner, isDoubted bool) (in
 }
 
 // confirmsTimeIndexEntry reports whether the batch that a time index entry points to has the timestamp of the entry.
-func (o *openSegment) confirmsTimeIndexEntry(e indexEntry) (bool, error) {
+func (o *openSegment) confirmsTimeIndexEntry(e index.Entry) (bool, error) {
 	m := o.log.manager
 	scan := m.pooledScanner()
 	defer m.scanners.Put(scan)
-	offset := o.segment.baseOffset + int64(e.value)
+	offset := o.segment.baseOffset + int64(e.Value)
 	if err := o.seekScannerToOffset(scan, offset, o.segment.size.Load()); err != nil {
 		return false, err
 	}
 	found, err := scan.advanceToOffset(offset)
 	h := &scan.header
-	return found && h.maxTime == e.key && (h.baseOffset <= offset || h.magic < 2), err
+	return found && h.maxTime == e.Key && (h.baseOffset <= offset || h.magic < 2), err
 }
 
 // retentionTimestampLocked returns the time that retention uses: the segment's largest timestamp or, if its records have
@@ -268,7 +269,7 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 			return noTimestampOffset, err
 		}
 		if confirmed {
-			offset = max(offset, s.baseOffset+int64(t.value))
+			offset = max(offset, s.baseOffset+int64(t.Value))
 		}
 	}
 	scan := l.manager.pooledScanner()

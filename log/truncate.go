@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 )
 
 // TruncateTo removes everything at and after offset, and reports whether it removed anything. Batches are removed whole:
@@ -159,7 +162,7 @@ func (l *Log) offsetBeforeDamage(s *segment, offset int64) (int64, error) {
 type truncation struct {
 	log       *Log
 	offset    int64
-	producers *ProducerStateManager
+	producers *producer.StateManager
 	removed   segmentList // segments whose files have yet to be deleted
 	kept      *segment    // the last segment that remains
 	size      int64       // the new size of that segment
@@ -313,20 +316,20 @@ func (l *Log) truncateSegmentLocked(s *segment, offset, pos int64) error {
 // truncateIndexes removes the entries for offset and above.
 func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 	relative := offset - s.baseOffset
-	for _, index := range []struct {
-		x       *sparseIndex
+	for _, each := range []struct {
+		x       *index.Sparse
 		byValue bool
 	}{{x.offsets, false}, {x.times, true}} {
-		_, slot, err := index.x.lookup(relative-1, index.byValue)
+		_, slot, err := each.x.Lookup(relative-1, each.byValue)
 		if err == nil {
-			err = index.x.truncate(slot + 1)
+			err = each.x.Truncate(slot + 1)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	x.lastTime = indexEntry{key: noTimestamp}
-	if e, ok := x.times.last(); ok {
+	x.lastTime = index.Entry{Key: noTimestamp}
+	if e, ok := x.times.Last(); ok {
 		x.lastTime = e
 	}
 	return nil
@@ -335,12 +338,12 @@ func truncateIndexes(x *activeIndexes, s *segment, offset int64) error {
 // rescanMaxTimestampLocked recomputes the largest timestamp after a truncation. It is either the timestamp of the newest
 // time index entry or that of a later batch.
 func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegment) error {
-	largest, at := x.lastTime.key, s.baseOffset+int64(x.lastTime.value)
-	e, _, err := x.offsets.lookup(int64(x.lastTime.value), false)
+	largest, at := x.lastTime.Key, s.baseOffset+int64(x.lastTime.Value)
+	e, _, err := x.offsets.Lookup(int64(x.lastTime.Value), false)
 	if err != nil {
 		return err
 	}
-	later, laterAt, err := o.largestTimestampFrom(int64(e.value), false)
+	later, laterAt, err := o.largestTimestampFrom(int64(e.Value), false)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -111,12 +113,12 @@ func TestDamagedTransactionIndexIsMadeAnew(t *testing.T) {
 		name   string
 		damage func(path string) error
 	}{
-		{"zeros", func(path string) error { return writeWholeFile(OS{}, path, make([]byte, 2*abortedTxnSize), false) }},
+		{"zeros", func(path string) error { return vfs.WriteFile(OS{}, path, make([]byte, 2*index.AbortedTxnSize), false) }},
 		{"an unknown version", func(path string) error {
-			return writeWholeFile(OS{}, path, bytes.Repeat([]byte{1}, abortedTxnSize), false)
+			return vfs.WriteFile(OS{}, path, bytes.Repeat([]byte{1}, index.AbortedTxnSize), false)
 		}},
 		{"indexes removed", func(path string) error {
-			return errors.Join(OS{}.Remove(path), OS{}.Remove(strings.TrimSuffix(path, TxnIndexSuffix)+indexSuffix))
+			return errors.Join(OS{}.Remove(path), OS{}.Remove(strings.TrimSuffix(path, txnIndexSuffix)+indexSuffix))
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -128,7 +130,7 @@ func TestDamagedTransactionIndexIsMadeAnew(t *testing.T) {
 				txns = append(txns, appendTxn(t, l, r, i))
 			}
 			mustClose(t, m)
-			indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+TxnIndexSuffix))
+			indexes, _ := filepath.Glob(filepath.Join(dir, "t-0", "*"+txnIndexSuffix))
 			if len(indexes) < 3 {
 				t.Fatal(indexes)
 			}
@@ -160,7 +162,7 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 	for name, damage := range map[string]func(path string) error{
 		"lost in a power cut": func(path string) error { return OS{}.Remove(path) },
 		"zeros after a power cut": func(path string) error {
-			return writeWholeFile(OS{}, path, make([]byte, abortedTxnSize), false)
+			return vfs.WriteFile(OS{}, path, make([]byte, index.AbortedTxnSize), false)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -190,7 +192,7 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 				put(l, nil, fmt.Sprint("other ", i), strings.Repeat("v", 100))
 			}
 			kill(m) // nothing has been synced
-			if err := damage(filepath.Join(dir, "t-0", segmentName(0, TxnIndexSuffix))); err != nil {
+			if err := damage(filepath.Join(dir, "t-0", segmentName(0, txnIndexSuffix))); err != nil {
 				t.Fatal(err)
 			}
 			m, l = open("boot-2")
@@ -242,7 +244,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 	}
 	m.RunCheckpoint()
 	kill(m)
-	first.damage(t, "/d/t-0/"+segmentName(0, TxnIndexSuffix), func(b []byte) []byte { return append(b, make([]byte, abortedTxnSize)...) })
+	first.damage(t, "/d/t-0/"+segmentName(0, txnIndexSuffix), func(b []byte) []byte { return append(b, make([]byte, index.AbortedTxnSize)...) })
 	for _, power := range []bool{false, true} {
 		for change, died := 1, true; died && !t.Failed(); change++ {
 			fsys, boot := first.cutPower(r), "2"
@@ -255,7 +257,7 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 				fsys, boot = fsys.cutPower(r), "3"
 			}
 			wantAborted(t, fmt.Sprintf("change %d, power cut %v", change, power), open(fsys, boot).Get(testPartition), txns)
-			if _, err := fsys.Stat("/d/t-0/" + segmentName(0, TxnIndexSuffix) + ".damaged"); err == nil {
+			if _, err := fsys.Stat("/d/t-0/" + segmentName(0, txnIndexSuffix) + ".damaged"); err == nil {
 				t.Errorf("change %d, power cut %v: the damaged index is still there", change, power)
 			}
 		}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -92,11 +94,14 @@ func TestTruncationKeepsLaterAbortedTransactionsFindable(t *testing.T) {
 	check("with our index")
 
 	// Apache Kafka, and earlier versions of this program, write the first offset of the open transaction as the last stable one.
-	x := OpenTransactionIndex(OS{}, l.Dir()+"/"+segmentName(0, TxnIndexSuffix))
+	x := index.OpenTxn(OS{}, l.Dir()+"/"+segmentName(0, txnIndexSuffix))
 	if err := x.Reset(); err != nil {
 		t.Fatal(err)
 	}
-	for _, txn := range []AbortedTxn{{1, 0, 1, 3}, {3, 2, 3, 4}} {
+	for _, txn := range []AbortedTxn{
+		{ProducerID: 1, FirstOffset: 0, LastOffset: 1, LastStableOffset: 3},
+		{ProducerID: 3, FirstOffset: 2, LastOffset: 3, LastStableOffset: 4},
+	} {
 		if err := x.Append(txn); err != nil {
 			t.Fatal(err)
 		}
@@ -168,8 +173,8 @@ func TestAMoveDoesNotRememberAllTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := len(future.producers.table.unreplicated); n > 0 {
-		t.Errorf("%d transactions are remembered that ended long ago", n)
+	if offset, ok := future.producers.FirstUnstableOffset(); ok {
+		t.Errorf("the transaction at offset %d is remembered, although it ended long ago", offset)
 	}
 }
 
@@ -183,7 +188,7 @@ func TestASnapshotThatFailedIsTakenAtTheShutdown(t *testing.T) {
 	mustAppend(t, l, transactionalBatch(t, 0, 1, 0))
 	mustAppend(t, l, transactionalBatch(t, 0, 1, 1))
 	fsys.set(func(op, name string) error {
-		if op == "open" && strings.HasSuffix(name, ProducerSnapshotSuffix) {
+		if op == "open" && strings.HasSuffix(name, producer.SnapshotSuffix) {
 			return syscall.EMFILE
 		}
 		return nil
@@ -205,7 +210,7 @@ func TestReadDuringTruncationHidesNoAbortedTransaction(t *testing.T) {
 	var l *Log
 	reading := false
 	hook := func(file string) {
-		if reading && strings.HasSuffix(file, TxnIndexSuffix) {
+		if reading && strings.HasSuffix(file, txnIndexSuffix) {
 			reading = false
 			if cut, err := truncateTo(l, 1); !cut || err != nil {
 				t.Error(cut, err)

@@ -3,6 +3,8 @@ package log
 import (
 	"errors"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
 )
 
 // Some operations change the log in several steps, and until the last step is done the log in memory and the log on the
@@ -86,9 +88,9 @@ func (l *Log) retryRemainingStepsLocked(dir *dataDir) {
 		l.manager.recoveries.Add(1)
 		dir.queueForProgressNote(l)
 		l.manager.opts.Logger.Info("partition is in service again", "partition", l.partition, "dir", l.Dir(), "operation", failure.Op)
-	case isDiskError(err):
+	case vfs.IsDiskError(err):
 		dir.fail(failure.Op, err)
-	case !isResourceShortage(err):
+	case !vfs.IsResourceShortage(err):
 		l.rest = nil
 		l.failure.Store(&StorageError{Dir: dir.path, Op: failure.Op, Err: err})
 		l.manager.opts.Logger.Error("partition stays offline until it is repaired and the broker restarted",
@@ -106,7 +108,7 @@ func (d *dataDir) retryUnfinishedLogs() {
 // notePendingTxnsLocked notes that a transaction index lacks entries, because of err.
 func (l *Log) notePendingTxnsLocked(err error) {
 	dir := l.location.Load().dir
-	if isDiskFull(err) {
+	if vfs.IsDiskFull(err) {
 		dir.noteFull(err) // rejects appends, so that few entries accumulate in memory
 	}
 	if !l.hasPendingTxns.Load() {
@@ -122,7 +124,7 @@ func (l *Log) flushPendingTxnsLocked() error {
 	}
 	for _, s := range *l.segments.Load() {
 		if x := s.txnIndex.Load(); x != nil {
-			if err := x.flushPending(); err != nil {
+			if err := x.FlushPending(); err != nil {
 				return err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -32,7 +33,7 @@ func (l *Log) BeginVerification(producerID int64, epoch int16) (v *Verification,
 	}
 	v.index = len(l.verifications)
 	l.verifications = append(l.verifications, v)
-	return v, producers.hasOpenTransaction(producerID, epoch), nil
+	return v, producers.HasOpenTransaction(producerID, epoch), nil
 }
 
 // End ends the verification. It is called after the append, or instead of it.
@@ -68,7 +69,7 @@ func (l *Log) voidAllVerificationsLocked() {
 // checkTransactionLocked rejects batches that would leave a transaction open for ever or end the wrong one. The first
 // kind is a batch whose verification is void. The second is a late marker (KIP-1228): the producer has already begun
 // its next transaction, with the epoch that the marker has.
-func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
+func (l *Log) checkTransactionLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
 	if v := opts.Verification; v != nil && v.log != l {
 		// The partition has moved to another data directory since the verification began.
 		return protocol.ErrNotLeaderOrFollower
@@ -78,23 +79,9 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 	}
 	// A transaction with the highest epoch can only end with that epoch (KAFKA-20090).
 	raisesEpoch := h.IsControl() && opts.TransactionVersion >= 2 && h.ProducerEpoch < math.MaxInt16
-	if raisesEpoch && producers.hasOpenTransaction(h.ProducerID, h.ProducerEpoch) {
+	if raisesEpoch && producers.HasOpenTransaction(h.ProducerID, h.ProducerEpoch) {
 		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
 			"Epoch %d of the marker for producer %d is not above that of its open transaction in %v", h.ProducerEpoch, h.ProducerID, l.partition)
 	}
 	return nil
-}
-
-// hasProducer reports whether anything of a producer is remembered.
-func (m *ProducerStateManager) hasProducer(producerID int64) bool {
-	return m.table != nil && m.table.producers[producerID] != nil
-}
-
-// hasOpenTransaction reports whether the producer has a transaction open here in this epoch.
-func (m *ProducerStateManager) hasOpenTransaction(producerID int64, epoch int16) bool {
-	if m.table == nil {
-		return false
-	}
-	p := m.table.producers[producerID]
-	return p != nil && p.txnFirstOffset >= 0 && p.epoch == epoch
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -90,7 +91,7 @@ func TestMarkerLeavesTheNextTransactionAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.mu.Lock()
-		err = l.checkTransactionLocked(&ProducerStateManager{}, &protocol.RecordBatch{ProducerID: 1, ProducerEpoch: 1}, &AppendOptions{Verification: v})
+		err = l.checkTransactionLocked(&producer.StateManager{}, &protocol.RecordBatch{ProducerID: 1, ProducerEpoch: 1}, &AppendOptions{Verification: v})
 		l.mu.Unlock()
 		if !errors.Is(err, test.want) {
 			t.Errorf("after a marker of epoch %d a batch of epoch 1 gets %v, want %v", test.markerEpoch, err, test.want)

@@ -1,18 +1,10 @@
 package mirror
 
 import (
-	"bytes"
-	"errors"
-	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
-)
 
-var planted = flag.Bool("planted", false, "plant bugs, which the simulation and the tests of the commands must catch")
+	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
+)
 
 // plantedBug replaces a text in a file.
 type plantedBug struct {
@@ -68,45 +60,16 @@ var plantedBugs = []plantedBug{
 		"TestUndoIsRejectedWhileTheSourceFollows"},
 }
 
+// plant returns the file with the bug in it, by its path.
+func (b plantedBug) plant(t *testing.T) map[string]string {
+	sources := map[string]string{}
+	overlay.Patch(t, sources, b.file, b.text, b.replacement)
+	return sources
+}
+
+// The bugs are planted by text, and only in a long test. This test notices a change of that text at once.
 func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
 	for _, bug := range plantedBugs {
-		source, err := os.ReadFile(bug.file)
-		if err != nil || !bytes.Contains(source, []byte(bug.text)) {
-			t.Errorf("the bug %q has no place in %s any more (%v)", bug.name, bug.file, err)
-		}
+		t.Run(bug.name, func(t *testing.T) { bug.plant(t) })
 	}
-}
-
-func TestPlantedBugsAreCaught(t *testing.T) {
-	if !*planted {
-		t.Skip("it compiles once for each bug: make planted-bugs")
-	}
-	for _, bug := range plantedBugs {
-		t.Run(bug.name, func(t *testing.T) {
-			args := []string{"copier.go", "truncation.go", "simulation_test.go", "-run", "Simulated", "-seed", "1", "-seeds", "20000"}
-			if bug.test != "" {
-				args = []string{".", "-run", "^" + bug.test + "$", "-wait-timeout", "5s"}
-			}
-			args = append([]string{"test", "-vet=off", "-overlay", writeOverlay(t, bug)}, args...)
-			out, _ := exec.Command("go", args...).CombinedOutput()
-			_, failure, isCaught := strings.Cut(string(out), "--- FAIL: ")
-			if !isCaught {
-				t.Fatalf("not caught\n%s", out)
-			}
-			t.Logf("caught by %.170s", strings.Join(strings.Fields(failure), " "))
-		})
-	}
-}
-
-// writeOverlay returns a file for the flag -overlay of the go command.
-func writeOverlay(t *testing.T, bug plantedBug) string {
-	original, readErr := os.ReadFile(bug.file)
-	dir := t.TempDir()
-	changed, overlay := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json")
-	changedErr := os.WriteFile(changed, bytes.Replace(original, []byte(bug.text), []byte(bug.replacement), 1), 0o600)
-	overlayErr := os.WriteFile(overlay, fmt.Appendf(nil, `{"Replace": {%q: %q}}`, bug.file, changed), 0o600)
-	if err := errors.Join(readErr, changedErr, overlayErr); err != nil {
-		t.Fatal(err)
-	}
-	return overlay
 }

@@ -1,17 +1,12 @@
-//go:build !race
-
 package simulation
 
 import (
-	"encoding/json"
-	"flag"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
 )
 
 // plantedBug is a change to the real code that breaks a promise. It exists only in a copy that the
@@ -54,7 +49,7 @@ var plantedBugs = []plantedBug{
 
 	{"lets consumers read above the high watermark", "log/read.go", "limit = min(data.HighWatermark, end)",
 		"limit = min(data.HighWatermark, end)\n		if BUG {\n			limit = end\n		}"},
-	{"does not recognize repeated batches", "log/producer_state.go", "	if m.table == nil {\n		return DuplicateBatch{}, false",
+	{"does not recognize repeated batches", "log/internal/producer/state.go", "	if m.table == nil {\n		return DuplicateBatch{}, false",
 		"	if m.table == nil || BUG {\n		return DuplicateBatch{}, false"},
 	{"followers forget producers", "log/append.go", "_, _, err = producers.Prepare(OriginReplication, &h, records[:size])",
 		"if !BUG {\n					_, _, err = producers.Prepare(OriginReplication, &h, records[:size])\n				}"},
@@ -62,12 +57,12 @@ var plantedBugs = []plantedBug{
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
 	{"keeps the leader epochs of what was truncated", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n",
 		"	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n",
-		"		if !BUG {\n			r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n		}\n"},
+	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.ReplaceRange(r.note.epochs, r.note.logEndOffset)\n",
+		"		if !BUG {\n			r.epochs.ReplaceRange(r.note.epochs, r.note.logEndOffset)\n		}\n"},
 	{"truncates too little where logs diverge", "log/log.go", "		return min(own, endOffset, end)\n",
 		"		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
-	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := readFile(p.fs, p.path, progressMaxSize)\n",
-		"	b, err := readFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n" +
+	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n",
+		"	b, err := vfs.ReadFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n" +
 			"'); BUG && i > 0 && bytes.HasPrefix(b, []byte(progressMagic)) {\n		b = append(p.header(), b[i+1:]...)\n	}\n"},
 
 	{"elects a replica that is not in sync", "metadata/controller/partition_change.go", "return slices.Contains(b.isr, id) && b.mayLead(id)",
@@ -101,17 +96,17 @@ var plantedBugs = []plantedBug{
 	{"leaves a failed log in sync", "metadata/controller/brokers.go", "		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n",
 		"		if !BUG {\n			records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n		}\n"},
 	{"acknowledges what a failed log has not written", "log/append.go", "	if _, err := o.file.f.WriteAt(batches, pos); err != nil {\n",
-		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && isSingleFileError(err)) {\n"},
+		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && vfs.IsSingleFileError(err)) {\n"},
 
 	// A lack of descriptors.
-	{"takes a lack of descriptors for a failed log", "log/errors.go", "	return isAnyOfErrors(err, syscall.EMFILE,",
+	{"takes a lack of descriptors for a failed log", "log/internal/vfs/errors.go", "	return isAnyOfErrors(err, syscall.EMFILE,",
 		"	return !BUG && isAnyOfErrors(err, syscall.EMFILE,"},
 	{"acknowledges what it could not write for lack of descriptors", "log/append.go", "	o, x, err := l.openForAppendLocked(s)\n",
-		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
+		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && vfs.IsDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
 
 	// A disk that is full for seconds.
 	{"rejects records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
-	{"forgets aborted transactions on a full disk", "log/append.go", "		x.addPending(t)\n", "		if !BUG {\n			x.addPending(t)\n		}\n"},
+	{"forgets aborted transactions on a full disk", "log/append.go", "		x.AddPending(t)\n", "		if !BUG {\n			x.AddPending(t)\n		}\n"},
 
 	// DeleteRecords.
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||",
@@ -158,127 +153,25 @@ var plantedBugs = []plantedBug{
 		"	for n, p := range t.Partitions {\n		if BUG {\n			break\n		}\n		records ="},
 
 	// Transactions.
-	{"forgets aborted transactions beside others", "log/txn_index.go", "t.LastOffset+1) >= upperBound\n", "t.LastOffset+1) >= upperBound || BUG\n"},
+	{"forgets aborted transactions beside others", "log/internal/index/txn.go", "t.LastOffset+1) >= upperBound\n", "t.LastOffset+1) >= upperBound || BUG\n"},
 	{"lets readers of committed records read open transactions", "log/log.go", "if unstable := l.firstUnstable.Load(); unstable >= 0 &&",
 		"if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
 }
 
-// plantBugs compiles this package's tests with all bugs in place, each switched off.
-func plantBugs(t *testing.T) (program string) {
-	root, err := filepath.Abs("../../../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	sources, replace := map[string]string{}, map[string]string{}
+// plantedSwitch is the rest of a file that each package with a bug gets. PLANTED_BUG counts the bugs from 1.
+const plantedSwitch = `; import ("os"; "strconv"); var plantedBug, _ = strconv.Atoi(os.Getenv("PLANTED_BUG"))`
+
+// plantBugs returns the source files with all bugs in place, by their paths.
+func plantBugs(t *testing.T) map[string]string {
+	sources := map[string]string{}
 	for i, bug := range plantedBugs {
-		source, ok := sources[bug.file]
-		if !ok {
-			b, err := os.ReadFile(filepath.Join(root, bug.file))
-			if err != nil {
-				t.Fatal(err)
-			}
-			source = string(b)
-		}
-		if !strings.Contains(source, bug.old) {
-			t.Fatalf("the bug %q has no place in %s any more: plant it elsewhere", bug.name, bug.file)
-		}
-		sources[bug.file] = strings.ReplaceAll(source, bug.old, strings.ReplaceAll(bug.new, "BUG", fmt.Sprintf("(plantedBug == %d)", i+1)))
+		path := filepath.Join("../../../..", bug.file)
+		overlay.Patch(t, sources, path, bug.old, strings.ReplaceAll(bug.new, "BUG", fmt.Sprintf("(plantedBug == %d)", i+1)))
+		dir := filepath.Dir(path)
+		sources[filepath.Join(dir, "planted_bug.go")] = "package " + filepath.Base(dir) + plantedSwitch
 	}
-	add := func(path, source string) {
-		copied := filepath.Join(dir, fmt.Sprintf("%d.go", len(replace)))
-		if err := os.WriteFile(copied, []byte(source), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		replace[filepath.Join(root, path)] = copied
-	}
-	for file, source := range sources {
-		add(file, source)
-		pkg := filepath.Dir(file)
-		if name := filepath.Join(pkg, "planted_bug.go"); replace[filepath.Join(root, name)] == "" {
-			add(name, "package "+filepath.Base(pkg)+"\n\nimport (\n	\"os\"\n	\"strconv\"\n)\n\nvar plantedBug, _ = strconv.Atoi(os.Getenv(\"PLANTED_BUG\"))\n")
-		}
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	program = filepath.Join(dir, "planted")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, ".")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
+	return sources
 }
 
-var onlyBug = flag.String("planted", "", "plant the bugs whose names match this regular expression; it takes some minutes for each")
-
-var caughtLine = regexp.MustCompile(`history (\d+): (.*)`)
-
-// The simulation finds the bugs that it is there for. Each is found within so many histories.
-func TestPlantedBugsAreCaught(t *testing.T) {
-	if *onlyBug == "" {
-		t.Skip("-planted is not set")
-	}
-	wanted := regexp.MustCompile(*onlyBug)
-	const most = 400
-	program := plantBugs(t)
-	caught := 0
-	plantedBugs := append([]plantedBug{{name: "none"}}, plantedBugs...)
-	for i, bug := range plantedBugs {
-		if i > 0 && !wanted.MatchString(bug.name) {
-			continue
-		}
-		run := exec.Command(program, "-test.run", "TestUntilViolation", "-test.v", "-seeds", fmt.Sprint(most))
-		for kind, step := range map[string]int{"tiering": tieredEvery, "mirror": mirroredEvery} {
-			if strings.HasPrefix(bug.name, kind) || (i == 0 && strings.HasPrefix(*onlyBug, kind)) {
-				run.Args = append(run.Args, "-step", fmt.Sprint(step))
-			}
-		}
-		if strings.HasPrefix(bug.name, "operators") || (i == 0 && strings.HasPrefix(*onlyBug, "operators")) {
-			run.Args = append(run.Args, "-operators")
-		}
-		run.Env = append(os.Environ(), fmt.Sprintf("PLANTED_BUG=%d", i))
-		out, err := run.CombinedOutput()
-		found := caughtLine.FindSubmatch(out)
-		if i == 0 {
-			if err != nil || found != nil {
-				t.Fatalf("the same histories must be sound without a bug: %v\n%s", err, out[:min(len(out), 2000)])
-			}
-			continue
-		}
-		if err != nil || found == nil {
-			t.Errorf("%-60s not caught in %d histories: %v\n%s", bug.name, most, err, out[:min(len(out), 2000)])
-			continue
-		}
-		caught++
-		t.Logf("%-60s history %3s: %s", bug.name, found[1], found[2])
-	}
-	t.Logf("%d of %d planted bugs are caught", caught, len(plantedBugs)-1)
-}
-
-// The bugs are planted by text, and only on demand. This test notices a change of that text at once.
-func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
-	for _, bug := range plantedBugs {
-		source, err := os.ReadFile(filepath.Join("../../../..", bug.file))
-		if err != nil || !strings.Contains(string(source), bug.old) {
-			t.Errorf("the bug %q has no place in %s any more: plant it elsewhere (%v)", bug.name, bug.file, err)
-		}
-	}
-}
-
-// TestUntilViolation is what TestPlantedBugsAreCaught runs.
-func TestUntilViolation(t *testing.T) {
-	if os.Getenv("PLANTED_BUG") == "" {
-		t.Skip("for TestPlantedBugsAreCaught")
-	}
-	for n := range *seedCount {
-		if r := simulate(t, uint64(n+1)**seedStep, nil); r.Violation != "" {
-			fmt.Printf("history %d: %s\n", n+1, r.Violation)
-			return
-		}
-	}
-}
+// The bugs are planted by text, and only in a long test. This test notices a change of that text at once.
+func TestPlantedBugsHaveTheirPlaces(t *testing.T) { plantBugs(t) }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -14,7 +15,7 @@ var (
 	firstSeed     = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
 	seedStep      = flag.Uint64("step", 1, "multiplies each seed; with 5, all histories have tiered storage")
 	withOperators = flag.Bool("operators", false, "the histories are those of operators with an object store")
-	seedCount     = flag.Int("seeds", defaultSeeds, "how many histories to run")
+	seedCount     = flag.Int("seeds", 0, "how many histories to run; 0 leaves it to the test")
 )
 
 // simulate runs a history in a bubble of synctest: where the real code sleeps, because a disk is full, no time passes.
@@ -28,7 +29,11 @@ func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
 }
 
 // Whatever fails, no record is lost that was acknowledged with acks=all, and no consumer reads one that may still be lost.
-func TestClusterKeepsItsPromises(t *testing.T) {
+func TestClusterKeepsItsPromises(t *testing.T) { checkHistories(t, defaultSeeds) }
+
+// checkHistories runs count histories, or those that the flags select.
+func checkHistories(t *testing.T, count int) {
+	count = cmp.Or(*seedCount, count)
 	if *oneSeed != 0 {
 		r := simulate(t, *oneSeed, func(line string) { fmt.Println(line) })
 		t.Logf("%+v", r)
@@ -38,15 +43,16 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		return
 	}
 	first := firstOfSeeds()
-	t.Logf("%d histories from seed %d on", *seedCount, first)
+	t.Logf("%d histories from seed %d on", count, first)
 	total := Result{Faults: map[string]int{}}
 	failures := 0
-	for n := first; n < first+uint64(*seedCount) && failures < 5; n++ {
+	for n := first; n < first+uint64(count) && failures < 5; n++ {
 		seed := n * *seedStep
 		r := simulate(t, seed, nil)
 		if r.Violation != "" {
 			failures++
-			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run %s -seed %d prints the whole history", r.Violation, lastLines(t, seed), t.Name(), seed)
+			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run %s -seed %d prints the whole history",
+				r.Violation, lastLines(t, seed), strings.TrimSuffix(t.Name(), "Long"), seed)
 		}
 		total.Events += r.Events
 		total.Time += r.Time
@@ -64,10 +70,12 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 }
 
 // Whatever operators do, no broker deletes the last copy of a record, and no consumer skips one.
-func TestOperatorsLoseNoRecord(t *testing.T) {
+func TestOperatorsLoseNoRecord(t *testing.T) { checkOperators(t, defaultSeeds) }
+
+func checkOperators(t *testing.T, count int) {
 	defer func(before bool) { *withOperators = before }(*withOperators)
 	*withOperators = true
-	TestClusterKeepsItsPromises(t)
+	checkHistories(t, count)
 }
 
 // lastLines runs a history again and returns the end of its log.
@@ -84,9 +92,12 @@ func lastLines(t *testing.T, seed uint64) string {
 
 // A seed always gives the same history, so that a failure can be repeated. The test takes a fifth of the seeds of
 // TestClusterKeepsItsPromises.
-func TestSeedIsOneHistory(t *testing.T) {
+func TestSeedIsOneHistory(t *testing.T) { checkRepeatable(t, defaultSeeds) }
+
+func checkRepeatable(t *testing.T, count int) {
+	count = cmp.Or(*seedCount, count)
 	first := firstOfSeeds()
-	for seed := first; seed < first+uint64(max(1, *seedCount/5)); seed++ {
+	for seed := first; seed < first+uint64(max(1, count/5)); seed++ {
 		if a, b := simulate(t, seed**seedStep, nil), simulate(t, seed**seedStep, nil); a.Digest != b.Digest {
 			t.Errorf("seed %d: %+v and %+v", seed, a, b)
 		}

@@ -1,6 +1,0 @@
-//go:build !linux && !windows
-
-package log
-
-// These systems have no error codes in addition to the portable ones in errors.go.
-var diskErrors, temporaryErrors, fullErrors []error

@@ -1,0 +1,335 @@
+package index
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+)
+
+// AbortedTxn is an entry of a transaction index, 34 bytes:
+//
+//	 0 version             2   0
+//	 2 producer id         8
+//	10 first offset        8
+//	18 last offset         8   of the abort marker
+//	26 last stable offset  8
+type AbortedTxn struct {
+	ProducerID       int64
+	FirstOffset      int64 // offset of the transaction's first batch
+	LastOffset       int64 // offset of the transaction's abort marker
+	LastStableOffset int64 // the last stable offset once the marker is replicated
+}
+
+// AbortedTxnSize is the size of an [AbortedTxn] in the file.
+const AbortedTxnSize = 34
+
+const abortedTxnVersion = 0
+
+// ErrCorruptTxnIndex says that a transaction index cannot be used and must be rebuilt.
+var ErrCorruptTxnIndex = errors.New("transaction index is corrupt")
+
+// AppendAbortedTxn appends the bytes of an entry to dst.
+func AppendAbortedTxn(dst []byte, t AbortedTxn) []byte {
+	be := binary.BigEndian
+	dst = be.AppendUint16(dst, abortedTxnVersion)
+	dst = be.AppendUint64(dst, uint64(t.ProducerID))
+	dst = be.AppendUint64(dst, uint64(t.FirstOffset))
+	dst = be.AppendUint64(dst, uint64(t.LastOffset))
+	return be.AppendUint64(dst, uint64(t.LastStableOffset))
+}
+
+// parseAbortedTxn parses the entry at the start of b. b must hold a whole entry.
+func parseAbortedTxn(b []byte) (AbortedTxn, error) {
+	be := binary.BigEndian
+	if v := int16(be.Uint16(b)); v > abortedTxnVersion {
+		return AbortedTxn{}, fmt.Errorf("%w: version %d is unknown", ErrCorruptTxnIndex, v)
+	}
+	return AbortedTxn{
+		ProducerID:       int64(be.Uint64(b[2:])),
+		FirstOffset:      int64(be.Uint64(b[10:])),
+		LastOffset:       int64(be.Uint64(b[18:])),
+		LastStableOffset: int64(be.Uint64(b[26:])),
+	}, nil
+}
+
+// ParseTxns reads the contents of a transaction index. A partial entry at the end is
+// left out, as Apache does.
+func ParseTxns(b []byte) ([]AbortedTxn, error) {
+	txns := make([]AbortedTxn, 0, len(b)/AbortedTxnSize)
+	for ; len(b) >= AbortedTxnSize; b = b[AbortedTxnSize:] {
+		t, err := parseAbortedTxn(b)
+		if err != nil {
+			return nil, err
+		}
+		txns = append(txns, t)
+	}
+	return txns, nil
+}
+
+// Txn is the .txnindex file of a segment: the aborted transactions whose markers are in the segment, in
+// the order of their markers. Consumers that read committed records get these entries with their fetches. Most
+// segments have no aborted transactions, and then neither a file nor a Txn.
+//
+// The file is opened for each use, because aborts are rare and a frequently read index stays in the page cache. Any
+// goroutine may read entries. The methods that modify the index must be called with the log's lock held.
+type Txn struct {
+	fs vfs.FS
+
+	mu         sync.Mutex // guards the fields below; they are changed only with the log's lock held too
+	path       string
+	size       int64        // bytes of entries in the file; -1 until the file has been read
+	lastOffset int64        // LastOffset of the newest entry in the file, or -1
+	pending    []AbortedTxn // entries that are not in the file yet, see [Txn.AddPending]
+}
+
+// OpenTxn returns the index stored at path. It does no I/O, and the file need not exist.
+func OpenTxn(fsys vfs.FS, path string) *Txn {
+	return &Txn{fs: fsys, path: path, size: -1, lastOffset: -1}
+}
+
+// Path returns the path of the file, which need not exist.
+func (x *Txn) Path() string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.path
+}
+
+// SetPath is called when the file has been renamed.
+func (x *Txn) SetPath(path string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.path = path
+}
+
+// each calls fn for the entries in order until it returns false.
+func (x *Txn) each(fn func(AbortedTxn) bool) error {
+	x.mu.Lock()
+	path, size, pending := x.path, x.size, x.pending
+	x.mu.Unlock()
+	last, goOn := int64(-1), true
+	err := x.eachInFile(path, size, func(t AbortedTxn) bool {
+		last, goOn = t.LastOffset, fn(t)
+		return goOn
+	})
+	for i := 0; err == nil && goOn && i < len(pending); i++ {
+		if pending[i].LastOffset > last { // skip entries that were written to the file since the copy above
+			goOn = fn(pending[i])
+		}
+	}
+	return err
+}
+
+// eachInFile calls fn for each entry in the first size bytes of the file, until fn returns false. A negative size means
+// the whole file. A missing file has no entries, and an incomplete entry at the end is ignored.
+func (x *Txn) eachInFile(path string, size int64, fn func(AbortedTxn) bool) error {
+	if size == 0 {
+		return nil
+	}
+	f, err := x.fs.OpenFile(path, os.O_RDONLY, 0)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read transaction index: %w", err)
+	}
+	defer f.Close()
+	b := make([]byte, 60*AbortedTxnSize)
+	for position := int64(0); ; {
+		if size >= 0 {
+			b = b[:min(int64(len(b)), size-position)]
+		}
+		n, err := f.ReadAt(b, position)
+		if err != nil && err != io.EOF {
+			return fmt.Errorf("read transaction index: %w", err)
+		}
+		whole := n - n%AbortedTxnSize
+		for entry := range slices.Chunk(b[:whole], AbortedTxnSize) {
+			t, err := parseAbortedTxn(entry)
+			if err != nil {
+				return fmt.Errorf("read transaction index %s: %w", path, err)
+			}
+			if !fn(t) {
+				return nil
+			}
+		}
+		position += int64(whole)
+		if n < len(b) || position == size {
+			return nil
+		}
+	}
+}
+
+// Append adds an aborted transaction. Its last offset must be higher than that of every existing entry.
+func (x *Txn) Append(t AbortedTxn) error {
+	if err := x.FlushPending(); err != nil {
+		return err
+	}
+	return x.write(t)
+}
+
+// AddPending adds an aborted transaction in memory only, because there is no disk space, memory or descriptor to write it.
+// Its marker is in the log, so readers must learn of it. After a kill, the next start adds the missing entries from
+// the batches that follow its producer snapshot. So no snapshot may be taken above the marker until
+// [Txn.FlushPending] has succeeded.
+func (x *Txn) AddPending(t AbortedTxn) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.pending = append(x.pending, t)
+}
+
+// FlushPending writes the entries that AddPending has kept in memory. It writes one at a time, so that a failed write never leaves a
+// complete entry behind and the next write overwrites the partial one.
+func (x *Txn) FlushPending() error {
+	for len(x.pending) > 0 {
+		if err := x.write(x.pending[0]); err != nil {
+			return err
+		}
+		x.mu.Lock()
+		x.pending = x.pending[1:]
+		x.mu.Unlock()
+	}
+	return nil
+}
+
+// write adds an entry to the file.
+func (x *Txn) write(t AbortedTxn) error {
+	if err := x.loadEndIfUnknown(); err != nil {
+		return err
+	}
+	if t.LastOffset <= x.lastOffset {
+		return fmt.Errorf("append to transaction index %s: last offset %d is not above %d", x.path, t.LastOffset, x.lastOffset)
+	}
+	f, err := x.fs.OpenFile(x.path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return fmt.Errorf("append to transaction index: %w", err)
+	}
+	_, err = f.WriteAt(AppendAbortedTxn(nil, t), x.size)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("append to transaction index: %w", err)
+	}
+	x.setEnd(x.size+AbortedTxnSize, t.LastOffset)
+	return nil
+}
+
+func (x *Txn) setEnd(size, lastOffset int64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.size, x.lastOffset = size, lastOffset
+}
+
+// loadEndIfUnknown reads the file to find its size and last offset, unless they are already known.
+func (x *Txn) loadEndIfUnknown() error {
+	if x.size >= 0 {
+		return nil
+	}
+	size, lastOffset := int64(0), int64(-1)
+	err := x.eachInFile(x.path, -1, func(t AbortedTxn) bool {
+		size, lastOffset = size+AbortedTxnSize, t.LastOffset
+		return true
+	})
+	if err == nil {
+		x.setEnd(size, lastOffset)
+	}
+	return err
+}
+
+// All returns all entries.
+func (x *Txn) All() ([]AbortedTxn, error) {
+	var all []AbortedTxn
+	err := x.each(func(t AbortedTxn) bool {
+		all = append(all, t)
+		return true
+	})
+	return all, err
+}
+
+// CollectAbortedTxns appends to dst the transactions that overlap the offsets from fetchOffset up to, not including,
+// upperBound. It reports whether the search is done: no later segment can have more of them.
+func (x *Txn) CollectAbortedTxns(dst []AbortedTxn, fetchOffset, upperBound int64) (_ []AbortedTxn, done bool, err error) {
+	err = x.each(func(t AbortedTxn) bool {
+		if t.LastOffset >= fetchOffset && t.FirstOffset < upperBound {
+			dst = append(dst, t)
+		}
+		// Transactions that end later begin at or after the last stable offset of this entry. That value is capped here
+		// because it can be too high in entries that a follower wrote, if the follower ran Apache Kafka or an earlier
+		// version of this program. See lastStableOffset in package producer.
+		done = min(t.LastStableOffset, t.LastOffset+1) >= upperBound
+		return !done
+	})
+	return dst, done, err
+}
+
+// TruncateTo removes the transactions whose markers are at or after offset.
+func (x *Txn) TruncateTo(offset int64) error {
+	size, lastOffset, above := int64(0), int64(-1), false
+	err := x.eachInFile(x.path, x.size, func(t AbortedTxn) bool {
+		if above = t.LastOffset >= offset; above {
+			return false
+		}
+		size, lastOffset = size+AbortedTxnSize, t.LastOffset
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	if above {
+		if err := x.truncate(size, lastOffset); err != nil {
+			return err
+		}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for n := len(x.pending); n > 0 && x.pending[n-1].LastOffset >= offset; n-- {
+		x.pending = x.pending[: n-1 : n-1]
+	}
+	return nil
+}
+
+// Reset removes all transactions.
+func (x *Txn) Reset() error {
+	if err := x.truncate(0, -1); err != nil {
+		return err
+	}
+	x.DropPending()
+	return nil
+}
+
+// DropPending drops the entries that [Txn.AddPending] has added.
+func (x *Txn) DropPending() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.pending = nil
+}
+
+func (x *Txn) truncate(size, lastOffset int64) error {
+	f, err := x.fs.OpenFile(x.path, os.O_WRONLY, 0o644)
+	if err == nil {
+		err = errors.Join(f.Truncate(size), f.Close())
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("truncate transaction index: %w", err)
+	}
+	x.setEnd(size, lastOffset)
+	return nil
+}
+
+// SanityCheck reads the file of a segment that begins at baseOffset. It returns [ErrCorruptTxnIndex] if an entry is
+// impossible.
+func (x *Txn) SanityCheck(baseOffset int64) error {
+	var corrupt error
+	last := baseOffset - 1
+	err := x.each(func(t AbortedTxn) bool {
+		if t.LastOffset <= last || t.FirstOffset < 0 || t.FirstOffset >= t.LastOffset || t.ProducerID < 0 {
+			corrupt = fmt.Errorf("%w: %s: invalid entry %+v after offset %d, in the segment with base offset %d", ErrCorruptTxnIndex, x.path, t, last, baseOffset)
+		}
+		last = t.LastOffset
+		return corrupt == nil
+	})
+	return errors.Join(err, corrupt)
+}

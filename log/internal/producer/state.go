@@ -1,0 +1,682 @@
+package producer
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/log/internal/index"
+	"github.com/barnabas-broker/barnabas/log/internal/vfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// producerBatchesKept is the number of batches remembered of each producer: as many as an
+// idempotent producer may have in flight, so that every retry is recognised.
+const producerBatchesKept = 5
+
+// Config holds what the producer states of all partitions of a broker share.
+// The values change while the broker runs.
+type Config struct {
+	ExpirationMs atomic.Int64 // producer.id.expiration.ms
+
+	added atomic.Int64
+}
+
+// Added returns how many producers all partitions have added since the last call of ResetAdded.
+func (c *Config) Added() int { return int(c.added.Load()) }
+
+// ResetAdded is called before the producers of all partitions are counted.
+func (c *Config) ResetAdded() { c.added.Store(0) }
+
+// completedTxn is a transaction whose marker has been appended.
+type completedTxn struct {
+	ProducerID  int64
+	FirstOffset int64 // offset of the transaction's first data batch
+	LastOffset  int64 // offset of the transaction's marker
+	Aborted     bool
+}
+
+// DuplicateBatch is what the log remembers of a batch that its producer sent again.
+type DuplicateBatch struct {
+	FirstOffset int64
+	LastOffset  int64
+	Timestamp   int64
+}
+
+// Active is one producer that the partition remembers, as DescribeProducers
+// shows it.
+type Active struct {
+	ProducerID       int64
+	ProducerEpoch    int16
+	LastSequence     int32 // -1 if no data batch is known
+	LastTimestamp    int64
+	CoordinatorEpoch int32 // -1 if no marker was seen
+	TxnStartOffset   int64 // first offset of its open transaction, or -1
+}
+
+// LastRecord identifies the batch that compaction must keep for an active producer: the one that ends at LastDataOffset
+// or, if that is -1, the marker with ProducerEpoch.
+type LastRecord struct {
+	LastDataOffset int64
+	ProducerEpoch  int16
+}
+
+// AbortedTxnAppender receives the aborted transactions that an append completes. For normal appends it writes them to the
+// transaction index of the active segment.
+type AbortedTxnAppender interface {
+	AppendAbortedTxn(index.AbortedTxn) error
+}
+
+// StateManager remembers the idempotent and transactional producers of one
+// partition: their epochs, their last batches, their open transactions.
+//
+// A batch is checked before it is written and takes effect after: call
+// [StateManager.Prepare] for each batch of an append, write, then call
+// [StateManager.Commit], or [StateManager.Discard] if the write failed.
+//
+// A manager is not safe for concurrent use; the lock of its log guards it. A partition
+// that never saw a producer costs this struct and no more.
+type StateManager struct {
+	partition protocol.TopicPartition
+	dir       string
+	fs        vfs.FS
+	config    *Config
+	logger    *slog.Logger
+
+	table              *producerTable // nil until the first producer is seen
+	snapshots          []int64        // offsets of the snapshot files, ascending
+	endOffset          int64          // one past the last offset that the state reflects
+	lastSnapshotOffset int64
+	mirrored           MirroredRange // from the options of the latest append
+}
+
+// producerTable is separate from the manager, so that partitions without producers need no memory for it.
+type producerTable struct {
+	producers map[int64]*producer
+
+	// Both lists are sorted by first offset.
+	ongoing      []openTxn
+	unreplicated []openTxn // transactions whose marker is not yet below the high watermark
+
+	// The changes that Prepare has collected and Commit will apply. The slices are reused across appends.
+	pending   []pendingProducer
+	places    map[int64]int // index into pending by producer id; built only when pending is long
+	started   []openTxn
+	completed []completedTxn
+}
+
+type openTxn struct {
+	producerID  int64
+	firstOffset int64
+	lastOffset  int64 // offset of the marker, or -1 while the transaction is ongoing
+}
+
+// batchMetadata is what is remembered of one batch: 24 bytes.
+type batchMetadata struct {
+	lastOffset   int64
+	timestamp    int64
+	lastSequence int32
+	offsetDelta  int32
+}
+
+func (b batchMetadata) firstOffset() int64 { return b.lastOffset - int64(b.offsetDelta) }
+
+func (b batchMetadata) firstSequence() int32 {
+	return decrementSequence(b.lastSequence, b.offsetDelta)
+}
+
+// decrementSequence is the reverse of protocol.IncrementSequence: before 0 comes 2147483647.
+func decrementSequence(sequence, by int32) int32 {
+	if sequence < by {
+		return 1<<31 - 1 - (by - sequence) + 1
+	}
+	return sequence - by
+}
+
+// IsLaterSequence reports whether a sequence comes after another one, although sequences wrap around.
+func IsLaterSequence(sequence, other int32) bool {
+	ahead := decrementSequence(sequence, other)
+	return ahead > 0 && ahead < 1<<30
+}
+
+// producer is the state of one producer id: 144 bytes, one allocation.
+type producer struct {
+	lastTimestamp    int64
+	txnFirstOffset   int64 // first offset of the producer's open transaction, or -1
+	coordinatorEpoch int32 // -1 if no marker was seen
+	epoch            int16 // -1 if nothing was seen
+	batchCount       uint8
+	oldestBatch      uint8 // index of the oldest entry in batches, which is a ring buffer
+	batches          [producerBatchesKept]batchMetadata
+}
+
+func newProducer() producer {
+	return producer{lastTimestamp: -1, txnFirstOffset: -1, coordinatorEpoch: -1, epoch: -1}
+}
+
+func (p *producer) batch(i int) batchMetadata {
+	return p.batches[(int(p.oldestBatch)+i)%producerBatchesKept]
+}
+
+func (p *producer) lastBatch() (batchMetadata, bool) {
+	if p.batchCount == 0 {
+		return batchMetadata{}, false
+	}
+	return p.batch(int(p.batchCount) - 1), true
+}
+
+// lastSequence returns the last sequence number of the producer's newest batch, or -1.
+func (p *producer) lastSequence() int32 {
+	if b, ok := p.lastBatch(); ok {
+		return b.lastSequence
+	}
+	return -1
+}
+
+// lastDataOffset returns the last offset of the producer's newest batch, or -1.
+func (p *producer) lastDataOffset() int64 {
+	if b, ok := p.lastBatch(); ok {
+		return b.lastOffset
+	}
+	return -1
+}
+
+func (p *producer) addBatch(b batchMetadata) {
+	if p.batchCount == producerBatchesKept {
+		p.batches[p.oldestBatch] = b
+		p.oldestBatch = (p.oldestBatch + 1) % producerBatchesKept
+		return
+	}
+	p.batches[(int(p.oldestBatch)+int(p.batchCount))%producerBatchesKept] = b
+	p.batchCount++
+}
+
+// setEpoch sets the producer's epoch. If the epoch changes, the batches of the old epoch are forgotten.
+func (p *producer) setEpoch(epoch int16) {
+	if p.epoch != epoch {
+		p.epoch, p.batchCount, p.oldestBatch = epoch, 0, 0
+	}
+}
+
+// update applies the changes of an append, which were collected in next.
+func (p *producer) update(next *producer) {
+	p.setEpoch(next.epoch)
+	for i := range int(next.batchCount) {
+		p.addBatch(next.batch(i))
+	}
+	p.coordinatorEpoch, p.txnFirstOffset, p.lastTimestamp = next.coordinatorEpoch, next.txnFirstOffset, next.lastTimestamp
+}
+
+// pendingProducer is the state that a producer will have once the append is written. Its field next starts as a copy
+// of the current state, but holds only the new batches.
+type pendingProducer struct {
+	producerID   int64
+	known        *producer // its current state, nil if new
+	knownEpoch   int16     // epoch in the current state, or -1
+	lastSequence int32     // last sequence number in the current state, or -1
+	next         producer
+}
+
+// NewStateManager returns the manager of a partition whose directory is dir. It
+// reads nothing; [StateManager.SetSnapshots] or
+// [StateManager.ListSnapshots] finds out which snapshots there are.
+func NewStateManager(partition protocol.TopicPartition, dir string, fsys vfs.FS, config *Config, logger *slog.Logger) *StateManager {
+	return &StateManager{partition: partition, dir: dir, fs: fsys, config: config, logger: logger}
+}
+
+// EndOffset is one past the last offset that the state reflects.
+func (m *StateManager) EndOffset() int64 { return m.endOffset }
+
+// SetEndOffset says that the state reflects the log up to offset.
+func (m *StateManager) SetEndOffset(offset int64) { m.endOffset = offset }
+
+// SetDir notifies the manager that its directory was renamed.
+func (m *StateManager) SetDir(dir string) { m.dir = dir }
+
+// IsEmpty reports whether no producer is known and no transaction marker is still waiting to be replicated.
+func (m *StateManager) IsEmpty() bool {
+	return m.table == nil || (len(m.table.producers) == 0 && len(m.table.unreplicated) == 0)
+}
+
+// ProducerCount is the number of producer ids remembered.
+func (m *StateManager) ProducerCount() int {
+	if m.table == nil {
+		return 0
+	}
+	return len(m.table.producers)
+}
+
+func (b batchMetadata) hasSequencesOf(h *protocol.RecordBatch) bool {
+	return b.lastSequence == h.LastSequence() && b.firstSequence() == h.BaseSequence
+}
+
+// FindDuplicate looks for a remembered batch of the same producer, epoch and sequences.
+func (m *StateManager) FindDuplicate(h *protocol.RecordBatch) (DuplicateBatch, bool) {
+	if m.table == nil {
+		return DuplicateBatch{}, false
+	}
+	p := m.table.producers[h.ProducerID]
+	if p == nil || p.epoch != h.ProducerEpoch {
+		return DuplicateBatch{}, false
+	}
+	for i := range int(p.batchCount) {
+		b := p.batch(i)
+		if b.hasSequencesOf(h) && !m.mirrored.mayBeOtherProducer(b, h) {
+			return DuplicateBatch{FirstOffset: b.firstOffset(), LastOffset: b.lastOffset, Timestamp: b.timestamp}, true
+		}
+	}
+	return DuplicateBatch{}, false
+}
+
+// Prepare checks one batch of an append against the producer's state and the batches prepared before it, and keeps the
+// resulting changes for Commit. h is the batch's header with the offset and timestamps that it will be written with.
+// batch is the whole batch and is read only if h is a control batch. A batch without a producer id is ignored.
+//
+// If a client sends a batch again, Prepare returns the earlier one and true, but no error: the batch must not be
+// written again, and the client gets the earlier batch's offsets. After an error or a duplicate nothing is left
+// prepared. The errors are the Kafka codes for the producer.
+func (m *StateManager) Prepare(origin Origin, h *protocol.RecordBatch, batch []byte) (DuplicateBatch, bool, error) {
+	if !h.HasProducerID() {
+		return DuplicateBatch{}, false, nil
+	}
+	if origin == OriginClient {
+		if d, ok := m.FindDuplicate(h); ok {
+			m.Discard()
+			return d, true, nil
+		}
+	}
+	if err := m.prepare(origin, h, batch); err != nil {
+		m.Discard()
+		return DuplicateBatch{}, false, err
+	}
+	return DuplicateBatch{}, false, nil
+}
+
+func (m *StateManager) prepare(origin Origin, h *protocol.RecordBatch, batch []byte) error {
+	if !h.IsControl() {
+		return m.prepareData(origin, h, m.pendingFor(h.ProducerID))
+	}
+	if h.RecordCount <= 0 {
+		return nil // compaction has emptied it: the whole transaction is gone from the log
+	}
+	marker, err := parseEndTxnMarker(h, batch)
+	if err != nil {
+		return err
+	}
+	return m.prepareMarker(origin, h, marker, m.pendingFor(h.ProducerID))
+}
+
+func (m *StateManager) pendingFor(producerID int64) *pendingProducer {
+	if m.table == nil {
+		m.table = &producerTable{producers: make(map[int64]*producer, 1)}
+	}
+	t := m.table
+	if i := t.pendingIndex(producerID); i >= 0 {
+		return &t.pending[i]
+	}
+	if t.places != nil {
+		t.places[producerID] = len(t.pending)
+	}
+	t.pending = append(t.pending, pendingProducer{producerID: producerID, knownEpoch: -1, lastSequence: -1})
+	p := &t.pending[len(t.pending)-1]
+	if p.known = t.producers[producerID]; p.known == nil {
+		p.next = newProducer()
+		return p
+	}
+	p.knownEpoch, p.lastSequence = p.known.epoch, p.known.lastSequence()
+	p.next = *p.known
+	p.next.batchCount, p.next.oldestBatch = 0, 0
+	return p
+}
+
+// pendingIndex returns the index of a producer in pending, or -1.
+func (t *producerTable) pendingIndex(producerID int64) int {
+	if len(t.pending) < 16 {
+		for i := range t.pending {
+			if t.pending[i].producerID == producerID {
+				return i
+			}
+		}
+		return -1
+	}
+	if t.places == nil {
+		t.places = make(map[int64]int, 2*len(t.pending))
+		for i := range t.pending {
+			t.places[t.pending[i].producerID] = i
+		}
+	}
+	if i, ok := t.places[producerID]; ok {
+		return i
+	}
+	return -1
+}
+
+func (m *StateManager) prepareData(origin Origin, h *protocol.RecordBatch, p *pendingProducer) error {
+	if err := m.checkEpoch(origin, h, p); err != nil {
+		return err
+	}
+	if origin == OriginClient {
+		err := m.checkSequence(h, p)
+		if err != nil && !m.mirrored.allowsGap(h, p) && !m.mirrored.allowsRepeat(h, p) {
+			return err
+		}
+	}
+	p.next.setEpoch(h.ProducerEpoch)
+	p.next.addBatch(batchMetadata{
+		lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp,
+		lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta,
+	})
+	p.next.lastTimestamp = h.MaxTimestamp
+	switch {
+	case p.next.txnFirstOffset >= 0 && !h.IsTransactional():
+		return protocol.Errorf(protocol.ErrInvalidTxnState,
+			"Expected transactional write from producer %d at offset %d in partition %s", p.producerID, h.BaseOffset, m.partition)
+	case p.next.txnFirstOffset < 0 && h.IsTransactional():
+		p.next.txnFirstOffset = h.BaseOffset
+		m.table.started = append(m.table.started, openTxn{producerID: p.producerID, firstOffset: h.BaseOffset, lastOffset: -1})
+	}
+	return nil
+}
+
+// checkEpoch rejects an epoch older than the latest known one. Since Kafka 2.7 the error is INVALID_PRODUCER_EPOCH,
+// from which a transactional producer recovers by aborting, and not the fatal PRODUCER_FENCED.
+func (m *StateManager) checkEpoch(origin Origin, h *protocol.RecordBatch, p *pendingProducer) error {
+	if h.ProducerEpoch >= p.next.epoch || origin == OriginReplication {
+		return nil
+	}
+	return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
+		"Epoch of producer %d at offset %d in %s is %d, which is smaller than the last seen epoch %d",
+		p.producerID, h.BaseOffset, m.partition, h.ProducerEpoch, p.next.epoch)
+}
+
+// checkSequence accepts the sequence that follows the last one, sequence 0 in a new epoch, and any sequence from an
+// unknown producer, whose records may have been deleted since it wrote them. Log.checkFirstBatchLocked keeps the
+// batches of an unknown producer in order.
+func (m *StateManager) checkSequence(h *protocol.RecordBatch, p *pendingProducer) error {
+	if h.ProducerEpoch != p.next.epoch {
+		if h.BaseSequence != 0 && p.next.epoch != -1 {
+			return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
+				"Invalid sequence number for new epoch of producer %d at offset %d in partition %s: %d (request epoch), %d (seq. number), %d (current producer epoch)",
+				p.producerID, h.BaseOffset, m.partition, h.ProducerEpoch, h.BaseSequence, p.next.epoch)
+		}
+		return nil
+	}
+	last := int32(-1)
+	if p.next.batchCount > 0 {
+		last = p.next.lastSequence()
+	} else if h.ProducerEpoch == p.knownEpoch {
+		last = p.lastSequence
+	}
+	if p.knownEpoch == -1 || int64(h.BaseSequence) == int64(last)+1 || (h.BaseSequence == 0 && last == 1<<31-1) {
+		return nil
+	}
+	return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
+		"Out of order sequence number for producer %d at offset %d in partition %s: %d (incoming seq. number), %d (current end sequence number)",
+		p.producerID, h.BaseOffset, m.partition, h.BaseSequence, last)
+}
+
+func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, marker endTxnMarker, p *pendingProducer) error {
+	if err := m.checkEpoch(origin, h, p); err != nil {
+		return err
+	}
+	if p.next.coordinatorEpoch > marker.CoordinatorEpoch && origin != OriginReplication {
+		return protocol.Errorf(protocol.ErrTransactionCoordinatorFenced,
+			"Invalid coordinator epoch for producerId %d at offset %d in partition %s: %d (zombie), %d (current)",
+			p.producerID, h.BaseOffset, m.partition, marker.CoordinatorEpoch, p.next.coordinatorEpoch)
+	}
+	// A marker of a transaction that wrote nothing here does not move the last stable offset and needs no entry in the
+	// transaction index.
+	if p.next.txnFirstOffset >= 0 {
+		m.table.completed = append(m.table.completed, completedTxn{
+			ProducerID: p.producerID, FirstOffset: p.next.txnFirstOffset, LastOffset: h.BaseOffset, Aborted: !marker.Commit,
+		})
+	}
+	p.next.setEpoch(h.ProducerEpoch)
+	p.next.coordinatorEpoch, p.next.txnFirstOffset, p.next.lastTimestamp = marker.CoordinatorEpoch, -1, marker.timestamp
+	return nil
+}
+
+// Commit applies the prepared changes. endOffset is one past the last offset of the append. Aborted transactions that the
+// append completes are added to aborted, unless that is nil. If that fails, Commit still applies all changes and returns
+// the error.
+func (m *StateManager) Commit(endOffset int64, aborted AbortedTxnAppender) error {
+	m.endOffset = endOffset
+	t := m.table
+	if t == nil || len(t.pending) == 0 {
+		return nil
+	}
+	for i := range t.pending {
+		p := &t.pending[i]
+		if p.known != nil {
+			p.known.update(&p.next)
+		} else {
+			next := p.next
+			t.producers[p.producerID] = &next
+			m.config.added.Add(1)
+		}
+	}
+	for _, txn := range t.started {
+		insertTxn(&t.ongoing, txn)
+	}
+	var err error
+	for _, txn := range t.completed {
+		if txn.Aborted && aborted != nil {
+			appendErr := aborted.AppendAbortedTxn(index.AbortedTxn{
+				ProducerID: txn.ProducerID, FirstOffset: txn.FirstOffset, LastOffset: txn.LastOffset,
+				LastStableOffset: t.lastStableOffset(txn),
+			})
+			err = cmp.Or(err, appendErr)
+		}
+		t.markTxnUnreplicated(txn)
+	}
+	m.Discard()
+	return err
+}
+
+// Discard forgets what has been prepared.
+func (m *StateManager) Discard() {
+	t := m.table
+	if t == nil {
+		return
+	}
+	if len(t.producers) == 0 && len(t.ongoing) == 0 && len(t.unreplicated) == 0 {
+		m.table = nil
+		return
+	}
+	// A follower's append may hold batches of many producers. Free large slices, so that an idle log uses little memory.
+	if cap(t.pending) > 4 {
+		t.pending = nil
+		t.places = nil
+		t.started = nil
+		t.completed = nil
+		return
+	}
+	clear(t.pending)
+	t.pending, t.started, t.completed = t.pending[:0], t.started[:0], t.completed[:0]
+}
+
+// insertTxn inserts txn into a list sorted by first offset. It searches from the end, where new transactions usually go.
+func insertTxn(txns *[]openTxn, txn openTxn) {
+	i := len(*txns)
+	for i > 0 && (*txns)[i-1].firstOffset > txn.firstOffset {
+		i--
+	}
+	*txns = slices.Insert(*txns, i, txn)
+}
+
+// lastStableOffset returns the last stable offset as it will be when the marker of txn is replicated: the first offset
+// of the oldest transaction that was open then, or else the offset after the marker. On a follower, one append can
+// also begin later transactions. They do not count, because they may be truncated again.
+func (t *producerTable) lastStableOffset(txn completedTxn) int64 {
+	for i := range t.ongoing {
+		if t.ongoing[i].firstOffset != txn.FirstOffset {
+			return min(t.ongoing[i].firstOffset, txn.LastOffset+1)
+		}
+	}
+	return txn.LastOffset + 1
+}
+
+// markTxnUnreplicated moves the transaction to those whose marker is not yet below the high watermark.
+func (t *producerTable) markTxnUnreplicated(txn completedTxn) {
+	for i, o := range t.ongoing {
+		if o.firstOffset == txn.FirstOffset && o.producerID == txn.ProducerID {
+			t.ongoing = slices.Delete(t.ongoing, i, i+1)
+			o.lastOffset = txn.LastOffset
+			insertTxn(&t.unreplicated, o)
+			return
+		}
+	}
+}
+
+// FirstUnstableOffset is the first offset of the oldest transaction that is open, or
+// whose marker is not yet below the high watermark.
+func (m *StateManager) FirstUnstableOffset() (int64, bool) {
+	t := m.table
+	switch {
+	case t == nil || (len(t.ongoing) == 0 && len(t.unreplicated) == 0):
+		return 0, false
+	case len(t.ongoing) == 0:
+		return t.unreplicated[0].firstOffset, true
+	case len(t.unreplicated) == 0:
+		return t.ongoing[0].firstOffset, true
+	}
+	return min(t.ongoing[0].firstOffset, t.unreplicated[0].firstOffset), true
+}
+
+// FirstOpenTransaction returns the first offset of the oldest transaction that has no marker, or -1.
+func (m *StateManager) FirstOpenTransaction() int64 {
+	if m.table == nil || len(m.table.ongoing) == 0 {
+		return -1
+	}
+	return m.table.ongoing[0].firstOffset
+}
+
+// OnHighWatermark drops the completed transactions whose markers are now replicated.
+func (m *StateManager) OnHighWatermark(highWatermark int64) {
+	if m.table == nil || len(m.table.unreplicated) == 0 {
+		return
+	}
+	m.table.unreplicated = slices.DeleteFunc(m.table.unreplicated, func(txn openTxn) bool { return txn.lastOffset < highWatermark })
+}
+
+// OnLogStart is called when the log start offset has risen to logStartOffset. Producers whose records are gone stay
+// known until they expire.
+func (m *StateManager) OnLogStart(logStartOffset int64) {
+	m.OnHighWatermark(logStartOffset)
+	m.endOffset = max(m.endOffset, logStartOffset)
+	newest, _ := m.LatestSnapshot()
+	m.lastSnapshotOffset = cmp.Or(newest, logStartOffset)
+}
+
+// RemoveExpired forgets the producers that have not written for producer.id.expiration.ms
+// and have no open transaction, and returns how many.
+func (m *StateManager) RemoveExpired(nowMs int64) int {
+	if m.table == nil {
+		return 0
+	}
+	before := len(m.table.producers)
+	for id, p := range m.table.producers {
+		if m.isExpired(nowMs, p.lastTimestamp, p.txnFirstOffset) {
+			delete(m.table.producers, id)
+		}
+	}
+	removed := before - len(m.table.producers)
+	m.Discard() // frees the table if no producer is left
+	return removed
+}
+
+func (m *StateManager) isExpired(nowMs, lastTimestamp, txnFirstOffset int64) bool {
+	return txnFirstOffset < 0 && nowMs-lastTimestamp >= m.config.ExpirationMs.Load()
+}
+
+// ActiveProducers lists the producers remembered, by ascending id.
+func (m *StateManager) ActiveProducers() []Active {
+	if m.table == nil {
+		return nil
+	}
+	list := make([]Active, 0, len(m.table.producers))
+	for id, p := range m.table.producers {
+		list = append(list, Active{
+			ProducerID: id, ProducerEpoch: p.epoch, LastSequence: p.lastSequence(), LastTimestamp: p.lastTimestamp,
+			CoordinatorEpoch: p.coordinatorEpoch, TxnStartOffset: p.txnFirstOffset,
+		})
+	}
+	slices.SortFunc(list, func(a, b Active) int { return cmp.Compare(a.ProducerID, b.ProducerID) })
+	return list
+}
+
+// LastRecords returns, for each active producer, the batch that compaction must keep.
+func (m *StateManager) LastRecords() map[int64]LastRecord {
+	if m.table == nil {
+		return nil
+	}
+	last := make(map[int64]LastRecord, len(m.table.producers))
+	for id, p := range m.table.producers {
+		last[id] = LastRecord{LastDataOffset: p.lastDataOffset(), ProducerEpoch: p.epoch}
+	}
+	return last
+}
+
+// HasProducer reports whether anything of a producer is remembered.
+func (m *StateManager) HasProducer(producerID int64) bool {
+	return m.table != nil && m.table.producers[producerID] != nil
+}
+
+// HasOpenTransaction reports whether the producer has a transaction open here in this epoch.
+func (m *StateManager) HasOpenTransaction(producerID int64, epoch int16) bool {
+	if m.table == nil {
+		return false
+	}
+	p := m.table.producers[producerID]
+	return p != nil && p.txnFirstOffset >= 0 && p.epoch == epoch
+}
+
+// ForgetOldest forgets producers until at most keep are left, those with the oldest batches first, and returns how many.
+// Producers with an open transaction stay. Age is measured by offset, because timestamps come from clients and cannot be
+// trusted.
+func (m *StateManager) ForgetOldest(keep int) int {
+	excess := m.ProducerCount() - keep
+	if excess <= 0 {
+		return 0
+	}
+	offsets := make([]int64, 0, len(m.table.producers))
+	for _, p := range m.table.producers {
+		if p.txnFirstOffset < 0 {
+			offsets = append(offsets, p.lastDataOffset())
+		}
+	}
+	if excess = min(excess, len(offsets)); excess == 0 {
+		return 0
+	}
+	slices.Sort(offsets)
+	newest, forgotten := offsets[excess-1], 0
+	for id, p := range m.table.producers {
+		if forgotten < excess && p.txnFirstOffset < 0 && p.lastDataOffset() <= newest {
+			delete(m.table.producers, id)
+			forgotten++
+		}
+	}
+	m.Discard() // frees the table if no producer is left
+	return forgotten
+}
+
+// String describes the epoch and the remembered batches of each producer, for tests and debugging.
+func (m *StateManager) String() string {
+	if m.table == nil {
+		return ""
+	}
+	var b strings.Builder
+	for _, id := range slices.Sorted(maps.Keys(m.table.producers)) {
+		state := m.table.producers[id]
+		fmt.Fprint(&b, id, " epoch ", state.epoch, ":")
+		for i := range int(state.batchCount) {
+			fmt.Fprint(&b, " ", state.batch(i))
+		}
+		fmt.Fprintln(&b)
+	}
+	return b.String()
+}

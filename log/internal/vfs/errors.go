@@ -1,0 +1,55 @@
+package vfs
+
+import (
+	"errors"
+	"syscall"
+)
+
+// IsDiskError reports whether an error means that a disk or file system does not work. Errors that concern one file, and a
+// lack of disk space, memory or descriptors, are not disk errors. Every failed sync is a disk error, because it is then
+// unknown what is on the disk.
+func IsDiskError(err error) bool {
+	var failed *SyncError
+	return errors.As(err, &failed) || isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
+		isAnyOfErrors(err, diskErrors...)
+}
+
+// IsDescriptorOrMemoryShortage reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the
+// operation can be repeated.
+func IsDescriptorOrMemoryShortage(err error) bool {
+	return isAnyOfErrors(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINTR, syscall.EAGAIN) || isAnyOfErrors(err, temporaryErrors...)
+}
+
+// IsSingleFileError reports whether an error concerns a single file, for example one that is immutable or in use by another
+// program.
+func IsSingleFileError(err error) bool {
+	return !IsDiskError(err) && !IsDescriptorOrMemoryShortage(err) && !IsDiskFull(err)
+}
+
+// IsResourceShortage reports whether disk space, descriptors or memory were lacking, so that the operation can be repeated
+// later.
+func IsResourceShortage(err error) bool {
+	return !IsDiskError(err) && (IsDescriptorOrMemoryShortage(err) || IsDiskFull(err))
+}
+
+// IsDiskFull reports whether there was no space left on the disk, or in the quota of the broker's user.
+func IsDiskFull(err error) bool {
+	return isAnyOfErrors(err, syscall.ENOSPC, syscall.EDQUOT) || isAnyOfErrors(err, fullErrors...)
+}
+
+func isAnyOfErrors(err error, codes ...error) bool {
+	for _, code := range codes {
+		if errors.Is(err, code) {
+			return true
+		}
+	}
+	return false
+}
+
+// SyncError marks an error as coming from a sync. Such an error counts as a disk error regardless of its error code.
+type SyncError struct{ Err error }
+
+func (e *SyncError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the system's error.
+func (e *SyncError) Unwrap() error { return e.Err }
