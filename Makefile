@@ -1,86 +1,48 @@
-# Everything that can be done with this repository. `make help` lists the main targets, `make help-tests` the others.
-# Both print the text after ## of a target; ##@ begins a group.
+# `make help` lists the targets: it prints the text after ##. CONTRIBUTING.md shows how to run single tests.
 
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 BIN     ?= bin/barnabas
 
-# Tests measure, and tools come before what uses them. Only test-peers sets TWO_AT_ONCE, for targets that need no order.
-ifndef TWO_AT_ONCE
-.NOTPARALLEL:
-endif
+# Everything is compiled with the flags of the release, and so only once. The release has no debug information, so the compiler
+# need not generate it. A larger heap also makes the compiler faster.
+export CGO_ENABLED := 0
+export GOFLAGS := -trimpath -gcflags=all=-dwarf=false -ldflags=-s '-toolexec=env GOGC=400' $(GOFLAGS)
 
-.PHONY: build run cluster test test-peers check clean help help-tests
+# Some tests measure latencies.
+.NOTPARALLEL:
+.PHONY: build run cluster test test-peers test-race test-long lint vulnerabilities tools generate bench \
+	packages image release release-test wheel npm jar manifests clean help
 
 build: ## the one static binary, bin/barnabas
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/barnabas
+	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/barnabas
 
 run: build ## a broker on port 9092 with data in the default directory
 	./$(BIN)
 
-cluster: build ## three brokers on this machine, until interrupted; it says how to use them
+cluster: build ## three brokers on this machine, until interrupted
 	./$(BIN) dev-cluster
 
-test: check go-tests ## checks, and all Go tests that need only Go: no root, no other program
+# Many tests wait more than they compute, so one more package runs than there are cores. make lint runs go vet.
+PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
+TEST     := -vet=off -count=1 -p $(PARALLEL)
 
-# These wait for servers half of the time, so two run at once, the longest first. robustness-short measures latencies, and runs alone.
-SAMPLES := faults-short interop-short deploy-test suites-short conformance-short torture-short diskdiff security-short
+test: ## tier 1: the tests that need only Go, and no root
+	$(GO) test $(TEST) ./...
 
-test-peers: tools race ## the rest of CI: the race detector, Java, Python, Kerberos, images; installs them as root or by sudo
-	$(MAKE) --jobs=2 --output-sync=target --no-print-directory TWO_AT_ONCE=true $(SAMPLES)
-	$(MAKE) --no-print-directory robustness-short
+# Up to three failed tests run once more, and are listed as flaky if they pass then. A data race always fails.
+RERUN := $(CURDIR)/bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 \
+	--rerun-fails-abort-on-data-race --rerun-fails-run-root-test
 
-check: fmt vet vet-others lint ## format, vet, lint
+# The tests in ALONE measure latencies.
+ALONE := tests/faults/robustness
 
-clean: ## removes bin/ and dist/
-	rm -rf bin dist
-
-MAIN := run build cluster test test-peers check unit bench release clean help-tests
-HELP := awk -F ':.*\#\# ' -v main='$(MAIN)'
-
-help:
-	@$(HELP) 'NF == 2 { text[$$1] = $$2 } END { n = split(main, names, " "); for (i = 1; i <= n; i++) printf "make %-11s %s\n", names[i], text[names[i]] }' $(MAKEFILE_LIST)
-
-help-tests: ## all other targets, by group
-	@$(HELP) '/^##@/ { print gap substr($$0, 5); gap = "\n" } /^[a-z]/ && NF == 2 && !index(" " main " ", " " $$1 " ") { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-
-##@ Go code
-.PHONY: tools fmt vet vet-others portable lint vulnerabilities go-tests unit race fuzz
-
-tools: ## installs every program, header and module that tests use (internal/testkit/tools): from Debian's or Ubuntu's packages, as root or by sudo
-	@$(GO) run ./tests/tools/install
-
-fmt: ## fails if a file is not gofmt-clean
-	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
-
-# The build tag "peers" adds the tests that need other programs, and leaves no file out.
-vet: ## go vet
-	$(GO) vet -tags peers ./...
-
-vet-others: ## checks that the program and brokertest compile for macOS and Windows too
-	$(GO) run ./tests/tools/othersystems
-
-portable: ## brokertest with what is written for other systems than Linux, on Linux
-	$(GO) test -tags portable -count=1 ./brokertest
-
-lint: ## staticcheck, at the version that go.mod's tool line names
-	$(GO) tool staticcheck -tags peers ./...
-
-# Not a tool of go.mod: the scanner is no part of the tests, and needs its database. VULNERABILITIES_FLAGS="-db file:///DIR" names a copy.
-GOVULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(VULNERABILITIES_FLAGS)
-
-vulnerabilities: ## govulncheck: known vulnerabilities that the code can reach, also in the shell of the image
-	$(GOVULNCHECK) ./...
-	cd deploy && $(GOVULNCHECK) ./shell
-
-go-tests: ## the tests of make test, each once
-	$(GO) test -vet=off -count=1 ./...
-	cd deploy && $(GO) test -vet=off -count=1 ./...
-	cd deploy/helm && $(GO) test -vet=off -count=1 ./...
-
-unit: ## tests that need only Go, with the invariants on; what has passed and not changed is not run again
-	$(GO) test -tags invariants ./...
+test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
+	tests/tier.sh run peers $(addprefix :!,$(ALONE) deploy zkstore) -- $(RERUN) --packages={} -- $(TEST) -tags peers -timeout 30m
+	cd deploy && $(GO) test $(TEST) -tags peers -timeout 30m ./...
+	cd deploy/helm && $(GO) test $(TEST) -tags peers ./...
+	$(GO) test $(TEST) -tags peers ./$(ALONE)
 
 # hashicorp/raft 1.7.3 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
 # startStopReplication replaces the peer. The old and the new id are equal, so it does no harm. The detector skips that package.
@@ -88,24 +50,40 @@ unit: ## tests that need only Go, with the invariants on; what has passed and no
 # That could miss a change, but zkstore reads everything again after each lost connection.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
-# The detector has nothing to find where one goroutine runs at a time. make test runs these packages, so they may have no tagged tests.
+RACE_PACKAGES := $(addsuffix /...,./acl ./auth ./broker ./log ./metadata ./protocol ./replication ./zkstore ./internal/node/mirror ./internal/node/tiering)
+
 # With -short, the tests of random histories take smaller samples than in make test.
-SEQUENTIAL := protocol/schema metadata/controller internal/schema/avro internal/schema/jsonschema internal/schema/protobuf \
-	tests/docs/references tests/faults/internal/simulation
-RACE_PACKAGES = $(filter-out $(addprefix %/barnabas/,$(SEQUENTIAL)),$(shell $(GO) list -tags peers ./...))
+test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
+	CGO_ENABLED=1 $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers -short -timeout 1h
 
-race: ## tests with the race detector, also those that need other programs. Up to three failed tests run once more, and are listed as unsteady if they pass then; a data race always fails
-	@! grep -l '^//go:build peers' $(addsuffix /*.go,$(SEQUENTIAL))
-	@mkdir -p bin && rm -f bin/unsteady-tests
-	@$(GO) tool gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 --rerun-fails-abort-on-data-race \
-		--rerun-fails-run-root-test --rerun-fails-report bin/unsteady-tests --packages '$(RACE_PACKAGES)' -- $(RACE) -tags peers -short -vet=off -timeout 20m
-	@if [ -s bin/unsteady-tests ]; then echo "unsteady, each is a fault to be found:"; cat bin/unsteady-tests; fi
+test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
+	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0 {}
 
-fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS names families
-	./tests/fuzz.sh $(or $(FUZZTIME),10) $(FUZZFLAGS)
+lint: bin/golangci-lint ## all linters, and a type check for macOS and Windows
+	for module in . deploy deploy/helm; do (cd $$module && $(CURDIR)/bin/golangci-lint run) || exit; done
+	$(GO) run ./tests/tools/othersystems
 
-##@ Parts of a release
-.PHONY: packages image release release-test wheel npm jar manifests deploy-test
+bin/golangci-lint bin/gotestsum: tools/go.mod
+	cd tools && $(GO) build -o ../$@ $$($(GO) list tool | grep '/$(@F)$$')
+
+# The scanner needs its database. VULNERABILITIES_FLAGS="-db file:///DIR" names a copy.
+GOVULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(VULNERABILITIES_FLAGS)
+
+vulnerabilities: ## govulncheck: known vulnerabilities that the code can reach
+	$(GOVULNCHECK) ./...
+	cd deploy && $(GOVULNCHECK) ./shell
+
+tools: ## installs the Debian or Ubuntu packages that tiers 2 and 3 use
+	@$(GO) run ./tests/tools/install
+
+generate: ## the table of settings and the reference pages, from the code
+	$(GO) generate ./internal/config
+	$(GO) run ./internal/config/gendoc
+	$(GO) run ./tests/docs/findings
+	$(GO) test -vet=off ./broker ./internal/cli ./metadata -run Document -update
+
+bench: ## beside Apache Kafka, in 90 minutes; writes the figures into the docs
+	$(GO) run ./tests/bench -publish -rounds 3 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS)
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 	cd deploy && $(GO) run ./packages -version '$(VERSION)' -out ../dist
@@ -146,8 +124,8 @@ jar: ## the test broker as a JUnit 5 extension, in dist/maven/; needs Maven and 
 manifests: ## deploy/kubernetes, rendered from the Helm chart
 	cd deploy/helm && $(GO) run .
 
-deploy-test: ## what these write, run on this machine or decoded by Kubernetes' types
-	cd deploy && $(GO) vet -tags peers ./... && $(GO) test -tags peers -count=1 ./...
-	cd deploy/helm && $(GO) test -tags peers -count=1 ./...
+clean: ## removes bin/ and dist/
+	rm -rf bin dist
 
-include tests/tests.mk
+help:
+	@awk -F ':.*## ' '/^[a-z]/ && NF == 2 { printf "%-16s %s\n", $$1, $$2 }' Makefile

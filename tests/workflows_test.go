@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -19,31 +20,73 @@ func inRoot(name string, args ...string) (string, error) {
 	return string(out), err
 }
 
-func TestNightlyRunsTargetsAndScenariosThatExist(t *testing.T) {
-	read := func(paths ...string) (all string) {
-		for _, path := range paths {
-			content, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			all += string(content)
+// newTieredRepository creates a repository with tier.sh, and with tests of each tier in two modules.
+func newTieredRepository(t *testing.T) (dir string) {
+	script, err := os.ReadFile("tier.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	testFile := func(constraint, name string) *fstest.MapFile {
+		return &fstest.MapFile{Data: []byte("//go:build " + constraint + "\n\npackage p\n\nfunc " + name + "(t *testing.T) {}\n")}
+	}
+	dir = t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"tests/tier.sh":          {Data: script, Mode: 0o755},
+		"go.mod":                 {},
+		"a/quick_test.go":        testFile("!long", "TestQuick"),
+		"a/java_test.go":         testFile("peers", "TestJava"),
+		"a/helper_test.go":       testFile("long", "helper"),
+		"a/new_long_test.go":     testFile("long", "TestNew"),
+		"b/soak_long_test.go":    testFile("linux && long", "TestSoak"),
+		"other/go.mod":           {},
+		"other/c/c_long_test.go": testFile("long && !race", "TestOther"),
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// inRepository runs a script in a new repository of [newTieredRepository].
+func inRepository(t *testing.T, script string) (string, error) {
+	cmd := exec.Command("bash", "-eo", "pipefail", "-c", "git -c init.defaultBranch=main init -q\n"+script)
+	cmd.Dir = newTieredRepository(t)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestNewLongTestEntersNightlyRun(t *testing.T) {
+	var workflow struct {
+		Jobs map[string]struct{ Steps []struct{ Run string } }
+	}
+	content, err := os.ReadFile("../.github/workflows/nightly.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := yaml.Unmarshal(content, &workflow); err != nil {
+		t.Fatal(err)
+	}
+	steps := workflow.Jobs["list"].Steps
+	got, err := inRepository(t, "GITHUB_OUTPUT=output\n"+steps[len(steps)-1].Run+"cat output")
+	want := `jobs=["test-long ONLY=a/new_long_test.go","test-long ONLY=b/soak_long_test.go","test-long ONLY=other/c/c_long_test.go"]` + "\n"
+	if err != nil || got != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestTierRunsOnlyItsTests(t *testing.T) {
+	for arguments, want := range map[string]string{
+		"peers -- printf '[%s]' {}":          "[./a][-run][^(TestJava)$]",
+		"long a b -- printf '[%s]' {}":       "[./a][./b][-run][^(TestNew|TestSoak)$]",
+		"long :!other -- printf '[%s]' x={}": "[x=./a ./b][-run][^(TestNew|TestSoak)$]",
+		"long other -- printf '[%s]' {}":     "[./c][-run][^(TestOther)$]",
+	} {
+		if got, err := inRepository(t, "tests/tier.sh run "+arguments); err != nil || got != want {
+			t.Errorf("%s: got %s, %v; want %s", arguments, got, err, want)
 		}
-		return all
 	}
-	targets, scenarios := read("../Makefile", "tests.mk"), read("faults/scenarios.go")
-	suites := regexp.MustCompile(`(?m)^ {10}- (.*)$`).FindAllStringSubmatch(read("../.github/workflows/nightly.yml"), -1)
-	if len(suites) == 0 {
-		t.Fatal("nightly.yml has no suites")
-	}
-	for _, suite := range suites {
-		for _, word := range strings.Fields(suite[1]) {
-			name, value, isVariable := strings.Cut(word, "=")
-			if !isVariable && !strings.Contains(targets, "\n"+name+":") {
-				t.Errorf("make has no target %s", name)
-			}
-			if name == "SCENARIO" && !strings.Contains(scenarios, `{"`+value+`",`) {
-				t.Errorf("there is no scenario %s", value)
-			}
+	for _, arguments := range []string{"long -- false", "long missing -- true"} {
+		if _, err := inRepository(t, "tests/tier.sh run "+arguments); err == nil {
+			t.Errorf("%s has passed", arguments)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-# The long suites, each on a machine of its own. `make help-tests` and `make scenarios` describe them.
+# The long tests. Each file with the build tag "long" is a job on a machine of its own, so a new test needs no change here.
 name: Nightly
 
 on:
@@ -10,35 +10,34 @@ permissions:
   contents: read
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          jobs=$(tests/tier.sh list long | sed 's/.*/"test-long ONLY=&"/' | paste -sd ,)
+          echo "jobs=[$jobs]" >> "$GITHUB_OUTPUT"
+
   suite:
     name: make ${{ matrix.arguments }}
+    needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 330
+    timeout-minutes: 355
     strategy:
       fail-fast: false
       matrix:
-        arguments:
-          - vulnerabilities
-          - conformance conformance-secured
-          - conformance-cluster conformance-kraft
-          - interop works-with schemas kafkadisk
-          - suites
-          - security security-rotation security-walk flood
-          - fuzz
-          - simulation planted-bugs
-          - explore
-          - torture robustness
-          - soak
-          - upgrade
-          - faults SCENARIO=crash
-          - faults SCENARIO=exactly-once
-          - faults SCENARIO=zookeeper-soak
-          - faults SCENARIO=zookeeper-replace
-          - faults SCENARIO=kraft-soak
-          - faults SCENARIO=kraft-replace
-          - faults SCENARIO=kraft-controllers
-          - machines kubernetes
-          - release release-test VERSION=0.0.0
+        arguments: ${{ fromJSON(needs.list.outputs.jobs) }}
+        include:
+          - arguments: test-race RACE_PACKAGES=./...
+          - arguments: vulnerabilities
+          - arguments: release release-test VERSION=0.0.0
     steps:
       - uses: actions/checkout@v5
         with:
