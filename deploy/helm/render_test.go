@@ -72,14 +72,15 @@ func decode(t *testing.T, manifests string) map[string]any {
 }
 
 func TestChartRendersValidObjects(t *testing.T) {
-	settings, err := common.ReadValues([]byte(`
+	var settings map[string]any
+	err := yaml.Unmarshal([]byte(`
 log.retention.bytes: 1073741824
 log.cleaner.min.cleanable.ratio: 0.25
 auto.create.topics.enable: false
 sasl.enabled.mechanisms: [PLAIN, SCRAM-SHA-512]
 ssl.client.auth: required # instead of the chart's own
 ssl.key.password: pa$$word
-`))
+`), &settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ ssl.key.password: pa$$word
 		"everything": {
 			"replicas": 3, "clusterId": "5L6g3nShT-eMCtK--X86sw", "podMonitor": map[string]any{"enabled": true}, "metrics": map[string]any{"anonymous": true},
 			"tls": map[string]any{"secretName": "barnabas-tls"}, "listener": map[string]any{"securityProtocol": "SSL"},
-			"config":       settings.AsMap(),
+			"config":       settings,
 			"env":          []any{map[string]any{"name": "KAFKA_SUPER_USERS", "value": "User:admin"}},
 			"nodeSelector": map[string]any{"disk": "ssd"},
 			"tolerations":  []any{map[string]any{"operator": "Exists"}},
