@@ -134,7 +134,11 @@ func TestPackagesAllocateLittleBeforeMain(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, p := range packages {
-		if bytes, _ := strconv.Atoi(p[2]); bytes > 500_000 {
+		limit := 500_000
+		if p[1] == "github.com/santhosh-tekuri/jsonschema/v6" {
+			limit = 2_500_000 // it compiles the meta-schemas of five drafts, and has no option to defer that
+		}
+		if bytes, _ := strconv.Atoi(p[2]); bytes > limit {
 			t.Errorf("package %s allocates %d bytes", p[1], bytes)
 		}
 	}

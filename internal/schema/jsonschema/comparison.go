@@ -1,6 +1,7 @@
 package jsonschema
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 
@@ -22,7 +23,7 @@ type comparison struct {
 	parts int // calls of combinedSchemasGuarantee in progress
 
 	byType   map[*node][]*node // results of splitByType
-	matcher  Validator         // matches the names of properties with patterns
+	matcher  meter             // matches the names of properties with patterns
 	unusable map[string]bool   // the patterns that it cannot match
 }
 
@@ -456,4 +457,10 @@ func (m *rareKeywords) leastContained() float64 {
 		return 1
 	}
 	return *m.minContains
+}
+
+// isMultiple allows for rounding: in floating point, 19.99 / 0.01 is not exactly 1999.
+func isMultiple(number, of float64) bool {
+	times := number / of
+	return number == of || math.Abs(times-math.Round(times)) <= 1e-15*math.Abs(times)
 }

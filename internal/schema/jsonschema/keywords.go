@@ -91,17 +91,12 @@ func (k *keywordReader) reference(reference string) *node {
 	if k.err != nil {
 		return nil
 	}
-	l, known, err := k.p.find(k.l.base, reference)
-	if err == nil && !known {
-		err = fmt.Errorf("the schema refers to %.200q, which is neither in it nor in its references", reference)
-	}
+	l, err := k.p.target(k.l, reference)
 	switch {
 	case err == nil && l.v != nil:
 		return k.parseSchemaAt(l)
 	case err != nil && !k.p.forgives(err):
 		k.err = err
-	case err != nil:
-		k.p.uncheckable = err
 	}
 	k.spend(2 * nodeBytes)
 	return &node{types: allTypes, more: &rareKeywords{address: strings.TrimSuffix(reference, "#")}}
@@ -153,24 +148,31 @@ func (k *keywordReader) schemasByName(keyword string) map[string]*node {
 	return all
 }
 
+// types reads the keyword type.
+func (k *keywordReader) types() (types typeSet) {
+	v := k.get("type", "a type or a list of types", document.Text, document.Array)
+	if v == nil {
+		return allTypes
+	}
+	names := []string{v.Text}
+	if v.Kind == document.Array {
+		names = k.strings("type")
+	}
+	if names == nil && len(v.Items) > 0 { // a list with more than names, read leniently
+		return allTypes
+	}
+	for _, name := range names {
+		if typesByName[name] == 0 {
+			k.fail("type", fmt.Sprintf("a type: %.100q", name))
+		}
+		types |= cmp.Or(typesByName[name], allTypes)
+	}
+	return types
+}
+
 // readScalarKeywords reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
 func (k *keywordReader) readScalarKeywords(n *node) {
-	if v := k.get("type", "a type or a list of types", document.Text, document.Array); v != nil {
-		names := []string{v.Text}
-		if v.Kind == document.Array {
-			names = k.strings("type")
-		}
-		n.types = 0
-		for _, name := range names {
-			if typesByName[name] == 0 {
-				k.fail("type", fmt.Sprintf("a type: %.100q", name))
-			}
-			n.types |= cmp.Or(typesByName[name], allTypes)
-		}
-		if names == nil && len(v.Items) > 0 { // a list with more than names, read leniently
-			n.types = allTypes
-		}
-	}
+	n.types = k.types()
 	if values := k.get("enum", "a list", document.Array); values != nil && k.spend(entryBytes*len(values.Items)) {
 		n.enum = make(map[string]bool, len(values.Items))
 		for i := range values.Items {

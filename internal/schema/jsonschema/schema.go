@@ -13,10 +13,9 @@ import (
 
 // Schema is a parsed JSON Schema.
 type Schema struct {
-	document    document.Value
-	root        *node
-	maxBytes    int   // of its options
-	uncheckable error // why a Validator cannot be made of it; nil if one can
+	document document.Value
+	root     *node
+	maxBytes int // of its options
 }
 
 // Text returns the schema without white space. If normalize is true, the members of objects are in the order of their
@@ -105,6 +104,7 @@ const maxURIBytes = 1000
 
 // parser reads one schema with its imports.
 type parser struct {
+	root      location
 	nodes     map[*document.Value]*node
 	byID      map[string]location // by URI without its fragment
 	anchors   map[anchor]location
@@ -113,7 +113,6 @@ type parser struct {
 	idKeyword string
 	isLenient bool // see document.Options
 
-	uncheckable error   // see Schema
 	unevaluated []*node // the schemas that have unevaluatedItems or unevaluatedProperties
 
 	budget *document.Budget
@@ -129,11 +128,14 @@ type location struct {
 type base struct {
 	url     *url.URL
 	address string // the URL as a string, without its fragment
+
+	owner *document.Value // the schema whose $id this is; nil for the name of a document
+	outer *base           // the base around owner
 }
 
 func baseOf(u *url.URL) *base {
 	address, _ := splitFragment(u)
-	return &base{u, address}
+	return &base{url: u, address: address}
 }
 
 type anchor struct {
@@ -149,6 +151,27 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 // ParseWith reads a schema. It can refer to the imports by their names, and these to each other. Lenient reading
 // ignores keywords whose values make no sense, and keeps references that lead nowhere as addresses.
 func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
+	p, err := newParser(options, text, imports)
+	if err != nil {
+		return nil, err
+	}
+	n, err := p.nodeAt(p.root)
+	for err == nil && len(p.unread) > 0 {
+		next := p.unread[len(p.unread)-1]
+		p.unread = p.unread[:len(p.unread)-1]
+		err = p.read(next)
+	}
+	if err == nil {
+		err = p.finishUnevaluated()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Schema{document: *p.root.v, root: n, maxBytes: options.Limit()}, nil
+}
+
+// newParser reads the JSON of a schema and of its imports, and indexes their identifiers.
+func newParser(options document.Options, text string, imports []document.Import) (*parser, error) {
 	if err := options.CheckSize(text, imports); err != nil {
 		return nil, err
 	}
@@ -157,7 +180,7 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 	if err != nil {
 		return nil, err
 	}
-	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{},
+	p := &parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{},
 		anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", isLenient: options.Lenient}
 	if dialect := v.Get("$schema"); dialect != nil && dialect.Kind == document.Text {
 		p.siblings = !strings.Contains(dialect.Text, "/draft-0")
@@ -182,38 +205,24 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
 	}
-	root := location{&v, baseOf(&url.URL{})}
-	p.byID[""] = root
-	if err := p.indexIdentifiers(root); err != nil {
+	p.root = location{&v, baseOf(&url.URL{})}
+	p.byID[""] = p.root
+	if err := p.indexIdentifiers(p.root); err != nil {
 		return nil, err
 	}
-	n, err := p.nodeAt(root)
-	for err == nil && len(p.unread) > 0 {
-		next := p.unread[len(p.unread)-1]
-		p.unread = p.unread[:len(p.unread)-1]
-		err = p.read(next)
-	}
-	if err == nil {
-		err = p.finishUnevaluated()
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &Schema{document: v, root: n, maxBytes: options.Limit(), uncheckable: p.uncheckable}, nil
+	return p, nil
 }
 
 // finishUnevaluated runs when all nodes are filled. Before draft 2019-09 the keywords have no defined meaning, and validators
 // differ. They are not rewritten then, so that no comparison relies on them.
 func (p *parser) finishUnevaluated() error {
+	if !p.siblings {
+		return nil
+	}
 	for _, n := range p.unevaluated {
-		for kind, keyword := range unevaluatedKeywords {
-			if p.siblings {
-				if err := p.rewriteUnevaluated(n, memberKind(kind)); err != nil {
-					return err
-				}
-			}
-			if rest := n.more.unevaluated[kind]; rest != nil && rest != anything {
-				p.uncheckable = errors.New("the schema has " + keyword + " beside alternatives, or in a draft that lacks this keyword")
+		for kind := range unevaluatedKeywords {
+			if err := p.rewriteUnevaluated(n, memberKind(kind)); err != nil {
+				return err
 			}
 		}
 	}
@@ -228,7 +237,7 @@ func (p *parser) forgives(err error) bool {
 // subschemaLocation returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
 func (p *parser) subschemaLocation(v *document.Value, around *base) (location, error) {
 	id := v.Get(p.idKeyword)
-	if id == nil || id.Kind != document.Text || strings.HasPrefix(id.Text, "#") {
+	if id == nil || around.owner == v || id.Kind != document.Text || strings.HasPrefix(id.Text, "#") {
 		return location{v, around}, nil
 	}
 	own, err := p.resolve(around.url, id.Text)
@@ -238,7 +247,9 @@ func (p *parser) subschemaLocation(v *document.Value, around *base) (location, e
 	if err != nil {
 		return location{}, err
 	}
-	return location{v, baseOf(own)}, nil
+	inner := baseOf(own)
+	inner.owner, inner.outer = v, around
+	return location{v: v, base: inner}, nil
 }
 
 func (p *parser) resolve(base *url.URL, reference string) (*url.URL, error) {
@@ -286,6 +297,22 @@ func (p *parser) indexIdentifiers(l location) error {
 		}
 	}
 	return nil
+}
+
+// target returns what a reference in the schema at from refers to. The location is empty for an address at json-schema.org.
+func (p *parser) target(from location, reference string) (location, error) {
+	// Before draft 2019-09, an $id beside $ref does not change the base. Many schemas assume that it does, so both are tried.
+	ignoresID := !p.siblings && from.base.owner == from.v && !strings.HasPrefix(reference, "#")
+	if ignoresID {
+		if l, known, err := p.find(from.base.outer, reference); err == nil && known {
+			return l, nil
+		}
+	}
+	l, known, err := p.find(from.base, reference)
+	if err == nil && !known {
+		err = fmt.Errorf("the schema refers to %.200q, which is neither in it nor in its references", reference)
+	}
+	return l, err
 }
 
 // find returns the target of a reference. A meta-schema at json-schema.org is known, but has no location.
