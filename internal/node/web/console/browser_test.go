@@ -170,9 +170,9 @@ func useSchemasAndQuotas(t *testing.T, b *brokertest.Broker, alice *tab) {
 func browseAndResetOffsets(t *testing.T, alice *tab) {
 	// The keyboard reaches the link to the content first, and / the search.
 	alice.visit("/topics")
-	alice.press("Tab", 9)
+	alice.press("\t")
 	alice.waitFor("document.activeElement.className == 'skip'")
-	alice.press("/", 191)
+	alice.press("/")
 	alice.waitFor("document.activeElement.name == 'find'")
 	alice.visit("/topics")
 	alice.picture("topics")
