@@ -1,9 +1,13 @@
 package peers
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 const (
@@ -59,4 +63,35 @@ func (k Karapace) start(b *Broker, port int, module string, env ...string) (*Pro
 		return nil, err
 	}
 	return p, nil
+}
+
+// ErrOldPython means that Karapace cannot be installed.
+var ErrOldPython = errors.New("installing Karapace needs Python 3.12 or micromamba")
+
+// Karapace clones Karapace from GitHub, and installs it with the script install-karapace.sh at the given path.
+func (c *Cache) Karapace(script string) (Karapace, error) {
+	text, err := os.ReadFile(script)
+	if err != nil {
+		return Karapace{}, err
+	}
+	dir, err := c.install("karapace", string(text), func(dir string) error {
+		python := "python3"
+		if run(dir, python, "-c", "import sys; assert sys.version_info >= (3, 12)") != nil {
+			if !tools.HaveMicromamba() {
+				return ErrOldPython
+			}
+			prefix := filepath.Join(dir, "python")
+			python = filepath.Join(prefix, "bin", "python")
+			err := run(dir, "micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge", "python=3.12")
+			if err != nil {
+				return err
+			}
+		}
+		clone := filepath.Join(dir, "clone")
+		if err := run(dir, "git", "clone", "--quiet", "--bare", "https://github.com/Aiven-Open/karapace", clone); err != nil {
+			return err
+		}
+		return run(".", "env", "PYTHON="+python, "bash", script, clone, filepath.Join(dir, "venv"))
+	})
+	return Karapace{Python: filepath.Join(dir, "venv", "bin", "python")}, err
 }

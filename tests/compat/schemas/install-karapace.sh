@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Installs Karapace from a clone of its repository, for make schemas-karapace and make schemas-bench:
+# Installs Karapace from a clone of its repository. The long tests run it, unless their flag -karapace is set:
 #
-#	tests/compat/schemas/install-karapace.sh CLONE DIR    # then KARAPACE=DIR/bin/python
+#	tests/compat/schemas/install-karapace.sh CLONE DIR    # then -karapace DIR/bin/python
 #
 # PYTHON names a Python of 3.12 or later. Two things differ from a release: Avro is Apache's package and not Aiven's fork, and the
 # library for the option use_protobuf_formatter, which is off, is a stand-in that ends the program if it is called.

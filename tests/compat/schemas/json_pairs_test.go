@@ -2,11 +2,8 @@ package schemas
 
 import (
 	"encoding/json"
-	"flag"
-	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,8 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/jsonschema"
 )
-
-var jsonPairsFile = flag.String("json-pairs", "", "a file to which TestGeneratedJSONPairs writes its pairs, for comparing the verdicts with another check")
 
 type keywords = map[string]any
 
@@ -256,11 +251,9 @@ func generateJSONPairs(t *testing.T, count int) (pairs []jsonPair, data []string
 }
 
 // The registry's own validator judges the data here. TestGeneratedJSONPairs has an independent validator.
-func TestAcceptedJSONChangesKeepDataValid(t *testing.T) {
-	count := 1000
-	if *withPeers {
-		count = *pairCount
-	}
+func TestAcceptedJSONChangesKeepDataValid(t *testing.T) { checkAcceptedJSONChanges(t, 1000) }
+
+func checkAcceptedJSONChanges(t *testing.T, count int) {
 	pairs, data := generateJSONPairs(t, count)
 	values := make([]document.Value, len(data))
 	for i, text := range data {
@@ -269,54 +262,17 @@ func TestAcceptedJSONChangesKeepDataValid(t *testing.T) {
 		check(t, err)
 	}
 	for _, p := range pairs {
-		writer, _ := jsonschema.NewValidator(p.Before)
-		reader, _ := jsonschema.NewValidator(p.After)
-		if !p.IsAccepted || p.isDocumentedException() || writer == nil || reader == nil {
+		if !p.IsAccepted || p.isDocumentedException() {
 			continue
 		}
+		writer, err := jsonschema.NewValidator(p.Before)
+		check(t, err)
+		reader, err := jsonschema.NewValidator(p.After)
+		check(t, err)
 		for i := range values {
 			if writer.Validate(&values[i]) == nil && reader.Validate(&values[i]) != nil {
 				t.Fatalf("accepted, but %s becomes invalid:\n%s\n%s", data[i], p.Before, p.After)
 			}
 		}
-	}
-}
-
-// Python's package jsonschema judges the data. It prints a value that only the first schema of a pair accepts, or "-".
-func TestGeneratedJSONPairs(t *testing.T) {
-	if !*withPeers {
-		t.Skip("it installs a validator for Python: make schemas")
-	}
-	pairs, data := generateJSONPairs(t, *pairCount)
-	in := []string{"[" + strings.Join(data[:200], ",") + "]"}
-	for _, p := range pairs {
-		in = append(in, marshal(t, p))
-	}
-	dir, err := openCache(t).SchemaClient()
-	check(t, err)
-	results := run(t, strings.NewReader(strings.Join(in, "\n")), "PYTHONPATH="+dir, "python3", "testdata/json_pairs.py")
-	if len(results) != len(pairs) {
-		t.Fatalf("%d results for %d pairs", len(results), len(pairs))
-	}
-	var accepted, documented, broken int
-	var table strings.Builder
-	for i, p := range pairs {
-		fmt.Fprintf(&table, "%s\t%s\t%v\t%s\n", p.Before, p.After, p.IsAccepted, results[i])
-		if p.IsAccepted {
-			accepted++
-		}
-		if results[i] != "-" && p.isDocumentedException() {
-			documented++
-		} else if results[i] != "-" {
-			broken++
-			if broken <= 5 {
-				t.Errorf("accepted, but %s becomes invalid:\n%s\n%s", results[i], p.Before, p.After)
-			}
-		}
-	}
-	t.Logf("%d pairs, %d accepted; of these, data becomes invalid in %d with oneOf or a required default, and in %d others",
-		len(pairs), accepted, documented, broken)
-	if *jsonPairsFile != "" {
-		check(t, os.WriteFile(*jsonPairsFile, []byte(table.String()), 0o644))
 	}
 }

@@ -188,11 +188,10 @@ func (g *generator) protoPair(t *testing.T) (reader, writer protoVersion) {
 
 // No change that the check accepts loses a value. There is one exception, which Confluent's check accepts too: an optional
 // string becomes required.
-func TestGeneratedProtobufPairs(t *testing.T) {
-	count, seed := 300, cmp.Or(*pairSeed, rand.Uint64())
-	if *withPeers {
-		count = *pairCount
-	}
+func TestGeneratedProtobufPairs(t *testing.T) { checkProtobufPairs(t, 300) }
+
+func checkProtobufPairs(t *testing.T, count int) {
+	seed := cmp.Or(*pairSeed, rand.Uint64())
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	var accepted, required, rejectedWithLoss int
 	for range count {

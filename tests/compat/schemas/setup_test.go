@@ -3,9 +3,8 @@ package schemas
 import (
 	"flag"
 	"fmt"
-	"io"
+	"math/rand/v2"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -17,19 +16,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
-
-var (
-	withPeers = flag.Bool("peers", false, "run the tests that install clients")
-	outside   = flag.Bool("outside", false, "run the tests named TestOutside…, which fetch other projects' suites and schemas")
-	karapace  = flag.String("karapace", "", "a Python that can import Karapace; see install-karapace.sh")
-)
-
-// needsOutside skips a test without the flag -outside.
-func needsOutside(t *testing.T) {
-	if !*outside {
-		t.Skip("needs -outside; see make schemas-outside")
-	}
-}
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -88,21 +74,18 @@ func registryAt(t *testing.T, port int, opts ...sr.ClientOpt) *sr.Client {
 // startTimeout limits the wait for a broker or for Karapace.
 const startTimeout = 3 * time.Minute
 
-// run returns the lines that a program prints.
-func run(t *testing.T, in io.Reader, env string, args ...string) []string {
-	t.Helper()
-	var messages strings.Builder
-	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-	cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), strings.Fields(env)...), in, &messages
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", args[0], err, &messages)
-	}
-	return strings.Split(strings.TrimSpace(string(out)), "\n")
+// The schemas that all clients use.
+const (
+	avroOrder  = `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"note","type":"string"}]}`
+	jsonOrder  = `{"title":"Order","type":"object","properties":{"id":{"type":"integer"},"note":{"type":"string"}}}`
+	protoOrder = `syntax = "proto3"; package shop; message Order { int32 id = 1; string note = 2; }`
+)
+
+var pairSeed = flag.Uint64("seed", 0, "of the generated pairs of schemas; 0 takes a new one")
+
+type generator struct {
+	*rand.Rand
+	names int
 }
 
-func java(t *testing.T, args ...string) []string {
-	classPath, err := openCache(t).JavaSchemaClient("tests/compat/schemas/testdata/Schemas.java")
-	check(t, err)
-	return append(append(append([]string{"java"}, peers.ToolJVM...), "-cp", classPath, "Schemas"), args...)
-}
+func (g *generator) name(prefix string) string { g.names++; return fmt.Sprint(prefix, g.names) }

@@ -4,7 +4,6 @@ package registry
 
 import (
 	"encoding/base64"
-	"flag"
 	"fmt"
 	"maps"
 	"runtime"
@@ -19,8 +18,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
-
-var timed = flag.Bool("timed", false, "TestCostOfHostileSchemas also checks CPU time, the least of three runs")
 
 // repeated joins a format for the numbers from 1 to count. In it $N is the number and $M the next one.
 func repeated(format, separator string, count int) string {
@@ -107,10 +104,13 @@ func processorTime() time.Duration {
 
 // Each shape is tried in sizes up to one that is rejected. A schema costs what a request does with it in one turn: it is read and
 // gets its text and its form, or an earlier version like it is read and compared with it in both directions.
-func TestCostOfHostileSchemas(t *testing.T) {
+func TestCostOfHostileSchemas(t *testing.T) { checkCostOfHostileSchemas(t, false) }
+
+// checkCostOfHostileSchemas checks memory. If timed is true, it tries more sizes and checks the least CPU time of three runs.
+func checkCostOfHostileSchemas(t *testing.T, timed bool) {
 	const mostBytes, mostTime = 64 << 20, time.Second
 	runs, factor := 1, 25.0
-	if *timed {
+	if timed {
 		runs, factor = 3, 1.25
 	}
 	for _, name := range slices.Sorted(maps.Keys(shapes)) {
@@ -150,7 +150,7 @@ func TestCostOfHostileSchemas(t *testing.T) {
 		}
 		t.Logf("%-24s accepted at %6d; read: %3d ms, %2d MB; compared: %3d ms, %2d MB", name, largest,
 			worst[0].time.Milliseconds(), worst[0].bytes>>20, worst[1].time.Milliseconds(), worst[1].bytes>>20)
-		if largest == 0 || max(worst[0].bytes, worst[1].bytes) > mostBytes || (*timed && max(worst[0].time, worst[1].time) > mostTime) {
+		if largest == 0 || max(worst[0].bytes, worst[1].bytes) > mostBytes || (timed && max(worst[0].time, worst[1].time) > mostTime) {
 			t.Errorf("%s costs too much, or is never accepted", name)
 		}
 	}

@@ -19,10 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
-var (
-	modelSeed  = flag.Uint64("model.seed", 0, "the seed of the model test of consumers; 0 for a random one")
-	modelSteps = flag.Int("model.steps", 50, "the steps of each run of that test")
-)
+var modelSeed = flag.Uint64("model.seed", 0, "the seed of the model test of consumers; 0 for a random one")
 
 const modelPartitions = 4
 
@@ -313,7 +310,7 @@ func (m *groupModel) checkCommitted() {
 	}
 }
 
-func runModel(t *testing.T, newDriver func(t *testing.T, b *brokertest.Broker, topic string) driver) {
+func runModel(t *testing.T, steps int, newDriver func(t *testing.T, b *brokertest.Broker, topic string) driver) {
 	seed := cmp.Or(*modelSeed, rand.Uint64())
 	t.Logf("-model.seed %d", seed)
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
@@ -331,7 +328,7 @@ func runModel(t *testing.T, newDriver func(t *testing.T, b *brokertest.Broker, t
 				m.partitions[p].committed = []int64{-1}
 				m.produce(int64(p))
 			}
-			for step := range *modelSteps {
+			for step := range steps {
 				m.step(step)
 				m.checkCommitted()
 			}
@@ -341,7 +338,11 @@ func runModel(t *testing.T, newDriver func(t *testing.T, b *brokertest.Broker, t
 
 func TestConsumersCommitAsTheModelSays(t *testing.T) {
 	t.Parallel() // it mostly waits for rebalances
-	runModel(t, func(t *testing.T, b *brokertest.Broker, topic string) driver {
+	runRESTModel(t, 50)
+}
+
+func runRESTModel(t *testing.T, steps int) {
+	runModel(t, steps, func(t *testing.T, b *brokertest.Broker, topic string) driver {
 		return restDriver(caller{t: t, url: "http://" + b.Address("HTTP")}, topic)
 	})
 }

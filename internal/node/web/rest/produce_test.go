@@ -2,7 +2,6 @@ package rest_test
 
 import (
 	"bufio"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -10,7 +9,6 @@ import (
 	"net/http/httputil"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -160,19 +158,6 @@ func TestStreamEndsWhenTheBrokerStops(t *testing.T) {
 	s.exchange(`{}`, `"offset":0`)
 	b.Stop()
 	s.exchange("", "shutting down: record 2")
-}
-
-var streamPause = flag.Duration("stream.pause", 0, "how long the client of TestStreamOutlastsOtherRequests sends nothing")
-
-func TestStreamOutlastsOtherRequests(t *testing.T) {
-	if *streamPause == 0 {
-		t.Skip("make rest-stream runs it")
-	}
-	c, v3 := newOrders(t)
-	s := c.openStream(v3)
-	s.exchange(`{}`, `"offset":0`)
-	time.Sleep(*streamPause)
-	s.exchange(`{}`, `"offset":1`)
 }
 
 func TestSchemaIsNotNamedBothInAHeaderAndInTheData(t *testing.T) {

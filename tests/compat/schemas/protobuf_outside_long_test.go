@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -36,7 +38,6 @@ func readProtoFiles(t *testing.T, folder fs.FS) protoFiles {
 
 // googleAPIs returns the files without those that are built in, and what each of them imports.
 func googleAPIs(t *testing.T) (files, builtIn protoFiles, directImports func(path string) []string) {
-	needsOutside(t)
 	folder, err := openCache(t).GoogleAPIs()
 	check(t, err)
 	files, builtIn = readProtoFiles(t, os.DirFS(folder)), protoFiles{}
@@ -164,7 +165,6 @@ var openTelemetryReleases = strings.Fields("1.1.0 1.2.0 1.3.1 1.3.2 1.4.0 1.5.0 
 
 // No change between two releases that the check accepts loses a value, in either direction.
 func TestOutsideOpenTelemetryHistory(t *testing.T) {
-	needsOutside(t)
 	var releases []protoFiles
 	for _, release := range openTelemetryReleases {
 		name, err := openCache(t).OpenTelemetryProtos(release)

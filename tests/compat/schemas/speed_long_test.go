@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -23,19 +25,13 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
 
-var measure = flag.Duration("measure", 0, "how long each load of TestSpeedOfREST lasts; 0 skips the tests of speed")
+var measure = flag.Duration("measure", 4*time.Second, "how long each load of TestSpeedOfREST lasts")
 
 const (
 	clients           = 16
 	recordsPerRequest = 100
 	recordBytes       = 1000
 )
-
-func needSpeed(t *testing.T) {
-	if *measure == 0 {
-		t.Skip("it measures time: make schemas-bench")
-	}
-}
 
 // requestOf returns a request of v2. Its records have random letters.
 func requestOf(t *testing.T, format string, schemaID int) []byte {
@@ -101,10 +97,8 @@ func cpuTime(t *testing.T, pid int) time.Duration {
 // Both proxies write to the same broker. The time of Barnabas includes what the broker needs to store the records; that of
 // Karapace is shown with and without it.
 func TestSpeedOfREST(t *testing.T) {
-	needSpeed(t)
-	needKarapace(t)
 	b, port := startBroker(t, false), peers.HoldPort(t)
-	proxy, err := peers.Karapace{Python: *karapace}.StartProxy(b.Broker, port, b.port)
+	proxy, err := installedKarapace(t).StartProxy(b.Broker, port, b.port)
 	check(t, err)
 	t.Cleanup(proxy.Kill)
 	admin := kadm.NewClient(b.client)
@@ -142,7 +136,6 @@ func TestSpeedOfREST(t *testing.T) {
 }
 
 func TestSpeedOfLookUps(t *testing.T) {
-	needSpeed(t)
 	const subjects = 10_000
 	b := startBroker(t, false)
 	c := registryAt(t, b.port)

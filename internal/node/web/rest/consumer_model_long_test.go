@@ -1,4 +1,4 @@
-//go:build peers
+//go:build long
 
 package rest_test
 
@@ -17,7 +17,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-var modelJava = flag.String("model.java", "", "a version of Apache Kafka, whose Java consumer takes the steps of that test too")
+var (
+	modelJava  = flag.String("model.java", "4.4.0", "the version of Apache Kafka whose Java consumer takes the steps of the model test")
+	modelSteps = flag.Int("model.steps", 400, "the steps of each run of the long model tests")
+)
+
+func TestConsumersCommitAsTheModelSaysLong(t *testing.T) { runRESTModel(t, *modelSteps) }
 
 func javaDriver(t *testing.T, broker, topic string) driver {
 	cache, err := peers.OpenCache(os.Stderr)
@@ -49,10 +54,7 @@ func javaDriver(t *testing.T, broker, topic string) driver {
 }
 
 func TestJavaConsumersCommitAsTheModelSays(t *testing.T) {
-	if *modelJava == "" {
-		t.Skip("make rest-model runs it")
-	}
-	runModel(t, func(t *testing.T, b *brokertest.Broker, topic string) driver {
+	runModel(t, *modelSteps, func(t *testing.T, b *brokertest.Broker, topic string) driver {
 		return javaDriver(t, b.Address(), topic)
 	})
 }

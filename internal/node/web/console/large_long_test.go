@@ -1,3 +1,5 @@
+//go:build long
+
 package console_test
 
 import (
@@ -19,7 +21,7 @@ import (
 )
 
 // large is the number of topics of TestLargeCluster, each with ten partitions.
-var large = flag.Int("large", 0, "topics of the test of a large cluster; 0 leaves it out")
+var large = flag.Int("large", 5000, "topics of the test of a large cluster")
 
 // overviewRefresh is how often the browser loads an open overview again.
 const overviewRefresh = 15 * time.Second
@@ -27,9 +29,6 @@ const overviewRefresh = 15 * time.Second
 // TestLargeCluster measures what the console costs in a cluster with many topics and a fifth as many groups, and fails above
 // the limits of docs/guides/console.md. CPU time is that of the whole process: the broker, its garbage collector and the client.
 func TestLargeCluster(t *testing.T) {
-	if *large == 0 {
-		t.Skip("make console-large runs it")
-	}
 	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "offsets.topic.num.partitions=10", "log.segment.bytes=1048576")
 	c := client(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMaxAge(time.Hour), kgo.ProduceRequestTimeout(5*time.Minute))
 	admin, groups := kadm.NewClient(c), *large/5

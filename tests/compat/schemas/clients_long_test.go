@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -5,6 +7,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,15 +20,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-// What all clients write.
-const (
-	avroOrder  = `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"note","type":"string"}]}`
-	jsonOrder  = `{"title":"Order","type":"object","properties":{"id":{"type":"integer"},"note":{"type":"string"}}}`
-	protoOrder = `syntax = "proto3"; package shop; message Order { int32 id = 1; string note = 2; }`
-	order      = `{"id":7,"note":"a"}`
-)
+// order is what all clients write.
+const order = `{"id":7,"note":"a"}`
 
 var formats = []string{"avro", "json", "protobuf"}
 
@@ -31,9 +33,6 @@ var formats = []string{"avro", "json", "protobuf"}
 // bob, reads it with another connection, and tries both as carl, a user without permissions. It prints a line: the format, the data in
 // hex, the id that it has read from the order, and the statuses of carl's two attempts.
 func TestSerializers(t *testing.T) {
-	if !*withPeers {
-		t.Skip("it installs clients: make schemas")
-	}
 	b, cache := startBroker(t, true), openCache(t)
 	_, err := kadm.NewClient(b.client).CreateACLs(t.Context(), kadm.NewACLs().Topics("orders-").Allow("User:bob").AllowHosts("*").
 		Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed))
@@ -123,4 +122,23 @@ func franzGo(t *testing.T, b *broker, prefix string) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s %s 7 %d %d", formats[i], hex.EncodeToString(append(data, tt.payload...)), status(writing), status(reading)))
 	}
 	return lines
+}
+
+// run returns the lines that a program prints.
+func run(t *testing.T, in io.Reader, env string, args ...string) []string {
+	t.Helper()
+	var messages strings.Builder
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), strings.Fields(env)...), in, &messages
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", args[0], err, &messages)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
+}
+
+func java(t *testing.T, args ...string) []string {
+	classPath, err := openCache(t).JavaSchemaClient("tests/compat/schemas/testdata/Schemas.java")
+	check(t, err)
+	return append(append(append([]string{"java"}, peers.ToolJVM...), "-cp", classPath, "Schemas"), args...)
 }

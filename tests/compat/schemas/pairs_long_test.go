@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -5,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,10 +16,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
-var (
-	pairCount = flag.Int("pairs", 10_000, "how many pairs of schemas of each type are generated")
-	pairSeed  = flag.Uint64("seed", 0, "of the pairs; 0 takes a new one")
-)
+var pairCount = flag.Int("pairs", 10_000, "how many pairs of schemas of each type are generated")
+
+var jsonPairsFile = flag.String("json-pairs", "", "a file to which TestGeneratedJSONPairs writes its pairs, for comparing the verdicts with another check")
 
 // shape is an Avro type that is generated and changed.
 type shape struct {
@@ -36,13 +38,6 @@ type part struct {
 }
 
 var primitives = []string{"boolean", "int", "long", "float", "double", "bytes", "string", "null"}
-
-type generator struct {
-	*rand.Rand
-	names int
-}
-
-func (g *generator) name(prefix string) string { g.names++; return fmt.Sprint(prefix, g.names) }
 
 func (g *generator) shape(depth int) *shape {
 	switch n := g.IntN(14); {
@@ -275,9 +270,6 @@ func (g *generator) pair(t *testing.T) (p pair, ok bool) {
 }
 
 func TestGeneratedAvroPairs(t *testing.T) {
-	if !*withPeers {
-		t.Skip("it installs Confluent's Java client: make schemas")
-	}
 	seed := *pairSeed
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -331,9 +323,6 @@ func TestGeneratedAvroPairs(t *testing.T) {
 
 // The smallest pairs of each kind that docs/reference/schema-registry.md names: Avro's check accepts them, and its Java reader rejects the data.
 func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
-	if !*withPeers {
-		t.Skip("it installs Confluent's Java client: make schemas")
-	}
 	record := func(name, field string) string {
 		return `{"type":"record","name":"` + name + `","fields":[` + field + `]}`
 	}
@@ -359,3 +348,43 @@ func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 		}
 	}
 }
+
+// Python's package jsonschema judges the data. It prints a value that only the first schema of a pair accepts, or "-".
+func TestGeneratedJSONPairs(t *testing.T) {
+	pairs, data := generateJSONPairs(t, *pairCount)
+	in := []string{"[" + strings.Join(data[:200], ",") + "]"}
+	for _, p := range pairs {
+		in = append(in, marshal(t, p))
+	}
+	dir, err := openCache(t).SchemaClient()
+	check(t, err)
+	results := run(t, strings.NewReader(strings.Join(in, "\n")), "PYTHONPATH="+dir, "python3", "testdata/json_pairs.py")
+	if len(results) != len(pairs) {
+		t.Fatalf("%d results for %d pairs", len(results), len(pairs))
+	}
+	var accepted, documented, broken int
+	var table strings.Builder
+	for i, p := range pairs {
+		fmt.Fprintf(&table, "%s\t%s\t%v\t%s\n", p.Before, p.After, p.IsAccepted, results[i])
+		if p.IsAccepted {
+			accepted++
+		}
+		if results[i] != "-" && p.isDocumentedException() {
+			documented++
+		} else if results[i] != "-" {
+			broken++
+			if broken <= 5 {
+				t.Errorf("accepted, but %s becomes invalid:\n%s\n%s", results[i], p.Before, p.After)
+			}
+		}
+	}
+	t.Logf("%d pairs, %d accepted; of these, data becomes invalid in %d with oneOf or a required default, and in %d others",
+		len(pairs), accepted, documented, broken)
+	if *jsonPairsFile != "" {
+		check(t, os.WriteFile(*jsonPairsFile, []byte(table.String()), 0o644))
+	}
+}
+
+func TestAcceptedJSONChangesKeepDataValidLong(t *testing.T) { checkAcceptedJSONChanges(t, *pairCount) }
+
+func TestGeneratedProtobufPairsLong(t *testing.T) { checkProtobufPairs(t, *pairCount) }

@@ -1,3 +1,5 @@
+//go:build long
+
 package schemas
 
 import (
@@ -14,7 +16,6 @@ import (
 
 // The packages of these clients do not contain their test suites, so the programs in testdata make the calls of those suites.
 func TestOutsideRegistryClients(t *testing.T) {
-	needsOutside(t)
 	url, cache := urlOf(startBroker(t, false).port), openCache(t)
 	t.Run("python-schema-registry-client", func(t *testing.T) {
 		dir, err := cache.PythonRegistryClient()
@@ -31,7 +32,6 @@ func TestOutsideRegistryClients(t *testing.T) {
 // Python writes each order to its topic and to another one, and reads it with a new client of the registry. All topics check
 // schemas. It prints the format, the id that it has read from the order, and the errors of both writes.
 func TestOutsideGUIDsInHeaders(t *testing.T) {
-	needsOutside(t)
 	b := startBroker(t, false)
 	var want []string
 	for _, topic := range slices.Concat(formats, []string{"other"}) {
@@ -63,7 +63,6 @@ func TestOutsideGUIDsInHeaders(t *testing.T) {
 
 // Python counts the entry of a map among the nested messages. So the text that is stored for its descriptor has to keep the entry.
 func TestOutsideMessagesAfterAMap(t *testing.T) {
-	needsOutside(t)
 	b := startBroker(t, false)
 	dir, err := openCache(t).SchemaClient()
 	check(t, err)
