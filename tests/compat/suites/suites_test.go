@@ -72,7 +72,7 @@ func allSuites() []*suite {
 		{
 			name: "librdkafka", version: "2.15.1", lanes: 3, apache39: "not counted", apache43: "98/0/5, 1 needs > 300 s",
 			config: map[string]string{
-				"num.partitions": "4", "group.initial.rebalance.delay.ms": "3000", "group.share.min.record.lock.Duration.ms": "1000",
+				"num.partitions": "4", "group.initial.rebalance.delay.ms": "3000", "group.share.min.record.lock.duration.ms": "1000",
 				"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 				"allow.everyone.if.no.acl.found": "true",
 			},
