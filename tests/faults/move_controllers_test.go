@@ -149,18 +149,10 @@ func (r *run) changeMetadata(ctx context.Context, topic string) (longest time.Du
 
 // pollStatus runs `barnabas cluster status` at one broker after the other until ctx ends, and returns the first failure.
 func (r *run) pollStatus(ctx context.Context) error {
-	cache, err := peers.OpenCache(nil)
-	if err != nil {
-		return err
-	}
-	program, err := cache.Barnabas()
-	if err != nil {
-		return err
-	}
 	runs, leaderless, longest := 0, 0, time.Duration(0)
 	for addresses := r.c.Addresses(); ctx.Err() == nil; runs++ {
 		began := time.Now()
-		out, err := exec.Command(program, "cluster", "status", "--bootstrap-server", addresses[runs%len(addresses)]).CombinedOutput()
+		out, err := exec.Command(r.c.Program, "cluster", "status", "--bootstrap-server", addresses[runs%len(addresses)]).CombinedOutput()
 		if err != nil || strings.Count(string(out), " serving ") != r.Brokers {
 			return fmt.Errorf("barnabas cluster status: %v\n%s", err, out)
 		}
