@@ -126,10 +126,10 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		}
 		elections = task.elections(s, moves)
 		if m.execute {
-			if err := a.Cluster().Reassign(ctx, moves); err != nil {
-				return err
-			}
-			if err := a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections)); err != nil {
+			// The elections are for partitions that do not move, so they run even if a move is rejected.
+			reassignErr := a.Cluster().Reassign(ctx, moves)
+			electErr := a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections))
+			if err := errors.Join(reassignErr, electErr); err != nil {
 				return err
 			}
 		}
