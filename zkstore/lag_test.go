@@ -21,10 +21,7 @@ import (
 func startSlowObserver(t *testing.T, delay time.Duration) (server, observer *peers.ZooKeeper) {
 	t.Helper()
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	var ports []string
 	for range 4 {
 		ports = append(ports, strconv.Itoa(peers.HoldPort(t)))

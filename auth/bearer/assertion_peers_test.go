@@ -3,7 +3,6 @@
 package bearer
 
 import (
-	"os"
 	"os/exec"
 	"slices"
 	"testing"
@@ -13,10 +12,7 @@ import (
 
 // Apache Kafka's client gets the same settings, and sends the same requests.
 func TestAssertionsAreKafkas(t *testing.T) {
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	classPath, err := cache.JavaWithBroker(peers.Apache44.Version(), "auth/bearer/testdata/Retrieve.java")
 	if err != nil {
 		t.Fatal(err)

@@ -208,10 +208,7 @@ func TestApacheRespondsToTokenRequestsAsWeDo(t *testing.T) {
 
 // The tool of Apache Kafka 3.9 creates, describes, renews and expires tokens, and its client logs in with one.
 func TestApachesTokenToolAndClient(t *testing.T) {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	libs, err := cache.Jars(peers.Apache39.Version())
 	if err != nil {
 		t.Fatal(err)

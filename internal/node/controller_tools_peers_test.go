@@ -3,7 +3,6 @@
 package node_test
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -13,10 +12,7 @@ import (
 
 // Three controllers run without a broker.
 func TestApacheToolsUseControllers(t *testing.T) {
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	libs, err := cache.Jars(peers.Apache44.Version())
 	if err != nil {
 		t.Fatal(err)

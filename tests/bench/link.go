@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/longlink"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
@@ -66,10 +67,7 @@ func runInOwnNetwork(cache *peers.Cache, o options, more ...string) error {
 	if err := os.Setenv("BARNABAS_PROGRAM", program); err != nil {
 		return err
 	}
-	if code := netns.RunInside(slices.Concat(os.Args[1:], []string{"-other", o.other}, more)...); code != 0 {
-		return fmt.Errorf("the measurement has ended with %d", code)
-	}
-	return nil
+	return netns.RunInside(slices.Concat(os.Args[1:], []string{"-other", o.other}, more)...)
 }
 
 // linkBench has the source, which has one listener behind each link.
@@ -93,10 +91,7 @@ func (b *linkBench) run() error {
 	if err := netns.BringUpLoopback(); err != nil {
 		return err
 	}
-	const nearPort, controllerPort = 9092, 9093 // all ports of the namespace are free
-	settings := peers.CombinedNode(1, []int{nearPort, controllerPort})
-	settings["initial.broker.registration.timeout.ms"] = "600000" // for a busy machine
-	settings["broker.session.timeout.ms"] = "120000"
+	var listeners, advertised, protocols string // those of the links
 	var wanted []linkScenario
 	for i, s := range linkScenarios {
 		if !b.wants(s.name) {
@@ -109,20 +104,31 @@ func (b *linkBench) run() error {
 		}
 		defer link.Close()
 		wanted = append(wanted, s)
-		port := controllerPort + 1 + i
+		port := 9094 + i // all ports of the namespace are free
 		b.links[s.name] = link
 		b.from[s.name] = fmt.Sprint(link.DialHost, ":", port)
-		settings["listeners"] += fmt.Sprintf(",LINK%d://%s:%d", i, link.ServerHost, port)
-		settings["advertised.listeners"] += fmt.Sprintf(",LINK%d://%s", i, b.from[s.name])
-		settings["listener.security.protocol.map"] += fmt.Sprintf(",LINK%d:PLAINTEXT", i)
+		listeners += fmt.Sprintf(",LINK%d://%s:%d", i, link.ServerHost, port)
+		advertised += fmt.Sprintf(",LINK%d://%s", i, b.from[s.name])
+		protocols += fmt.Sprintf(",LINK%d:PLAINTEXT", i)
 	}
-	source, err := b.cache.StartBroker(peers.Apache44,
-		peers.BrokerOptions{Dir: filepath.Join(b.dir, "source"), Port: nearPort, Config: settings})
+	source, err := cluster.New(cluster.Options{
+		Dir: filepath.Join(b.dir, "source"), Brokers: 1, Kinds: []peers.Kind{peers.Apache44},
+		Config: map[string]string{"initial.broker.registration.timeout.ms": "600000", "broker.session.timeout.ms": "120000"}, // for a busy machine
+		Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.Config["listeners"] += listeners
+			o.Config["advertised.listeners"] += advertised
+			o.Config["listener.security.protocol.map"] += protocols
+			return nil
+		},
+	})
 	if err != nil {
 		return err
 	}
-	defer source.Kill()
-	if err := b.fillSource(source.Addr); err != nil {
+	defer source.Close()
+	if err := source.StartAll(); err != nil {
+		return err
+	}
+	if err := b.fillSource(source.Addresses()[0]); err != nil {
 		return err
 	}
 	for round := range b.rounds {

@@ -324,7 +324,7 @@ func (b *tieringBench) emptied(ctx context.Context) error {
 // until all its replicas are in sync.
 func (b *tieringBench) emptyLastBroker(ctx context.Context, name string, prepare func() error) (time.Duration, error) {
 	broker := b.brokers[clusterSize-1]
-	await := func(isInSync bool) error {
+	waitForISRs := func(isInSync bool) error {
 		return b.waitForAll(ctx, "the ISRs", func(p *kmsg.MetadataResponseTopicPartition) bool {
 			return slices.Contains(p.ISR, clusterSize) == isInSync
 		})
@@ -333,7 +333,7 @@ func (b *tieringBench) emptyLastBroker(ctx context.Context, name string, prepare
 	if err := os.RemoveAll(broker.DataDir); err != nil {
 		return 0, err
 	}
-	if err := await(false); err != nil {
+	if err := waitForISRs(false); err != nil {
 		return 0, err
 	}
 	if err := prepare(); err != nil {
@@ -349,7 +349,7 @@ func (b *tieringBench) emptyLastBroker(ctx context.Context, name string, prepare
 	if err := broker.Start(); err != nil {
 		return 0, err
 	}
-	if err := await(true); err != nil {
+	if err := waitForISRs(true); err != nil {
 		return 0, err
 	}
 	took := time.Since(broker.Started)

@@ -110,10 +110,7 @@ func TestCommandLineTranscriptsAreTrue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	b, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

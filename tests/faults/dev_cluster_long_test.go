@@ -104,10 +104,7 @@ func start(t *testing.T, output *lines, program string, args ...string) (*exec.C
 // What make cluster starts serves kcat and a consumer group of the Java client through the loss and the return of each broker in turn.
 func TestDevClusterServesThroughTheLossOfEachBroker(t *testing.T) {
 	tools.Need(t, "java", "mvn", "kcat")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	program, err := cache.Barnabas()
 	if err != nil {
 		t.Fatal(err)

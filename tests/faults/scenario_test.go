@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/faults/internal/ledger"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // A scenario is a cluster, its load and its faults. The zero value is ten faults of any kind on three brokers.
@@ -69,7 +70,6 @@ var (
 	roundTripFlag    = flag.Duration("round-trip", 0, "between two machines; the test then fails if a healthy broker is fenced")
 	lossFlag         = flag.Float64("loss", 0, "the share of the packets between machines that is lost; with the same check")
 	waitTimeoutFlag  = flag.Duration("wait-timeout", 0, "how long a wait for the cluster may take")
-	keepFlag         = flag.Bool("keep", false, "keep the directory also when the test passes")
 	holdFlag         = flag.Duration("hold", 0, "after a failure keep the brokers for so long, to look at them")
 )
 
@@ -151,7 +151,7 @@ func (s *scenario) test(t *testing.T) {
 		cluster.WaitTimeout = s.waitTimeout
 		t.Cleanup(func() { cluster.WaitTimeout = usual })
 	}
-	s.Dir = cluster.KeptDir(t, *keepFlag)
+	s.Dir = workdir.New(t)
 	if s.isUpgrade() {
 		s.buildPrograms(t)
 	}
@@ -180,11 +180,8 @@ func (s *scenario) buildPrograms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Earlier, err = cache.BarnabasOf(s.upgradeFrom)
+	var err error
+	s.Earlier, err = peers.CacheFor(t).BarnabasOf(s.upgradeFrom)
 	if errors.Is(err, peers.ErrNoRevision) {
 		t.Skip(err)
 	}

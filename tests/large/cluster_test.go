@@ -189,14 +189,18 @@ func (c *fixture) checkBrokers(t *testing.T) {
 	}
 }
 
-// waitWhileRunning waits until try returns nil. It fails the test at once if a broker exits.
-func (c *fixture) waitWhileRunning(t *testing.T, what string, try func() error) {
-	t.Helper()
+// waitOptions returns the options of waits for the cluster.
+func (c *fixture) waitOptions() []testkit.Option {
 	pause := 100 * time.Millisecond
 	if c.isFull {
 		pause = 5 * time.Second // a check of the full cluster is costly
 	}
-	testkit.Eventually(t, what, func() error {
+	return []testkit.Option{testkit.Within(waitTimeout), testkit.Every(pause)}
+}
+
+// whileRunning returns a condition that fails the test at once if try fails after a broker has exited.
+func (c *fixture) whileRunning(t *testing.T, try func() error) func() error {
+	return func() error {
 		err := try()
 		if err == nil {
 			return nil
@@ -210,8 +214,8 @@ func (c *fixture) waitWhileRunning(t *testing.T, what string, try func() error) 
 			}
 		}
 		if c.isFull {
-			t.Logf("waiting for %s: %.300v", what, err)
+			t.Logf("still waiting: %.300v", err)
 		}
 		return fmt.Errorf("%.2000s", err.Error())
-	}, testkit.Within(waitTimeout), testkit.Every(pause))
+	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 const (
@@ -247,10 +249,10 @@ func (c *fixture) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 		registry, err := sr.NewClient(options...)
 		must(t, err)
 		for n, subject := range subjects {
-			c.waitWhileRunning(t, "a schema", func() error {
+			testkit.Eventually(t, "a schema", c.whileRunning(t, func() error {
 				_, err := registry.RegisterSchema(t.Context(), subject, sr.Schema{Schema: fmt.Sprintf(avroSchema, n)}, -1, -1)
 				return err
-			})
+			}), c.waitOptions()...)
 		}
 	}
 	register(c.subjects.names(), sr.URLs(c.registry), sr.BasicAuth(adminUser, password))
@@ -261,7 +263,7 @@ func (c *fixture) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 // checkpoint with all topics there, and have all replicas in sync.
 func (c *fixture) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	tiered := c.topics.names()[c.topics.count-c.tiered:]
-	c.waitWhileRunning(t, "tiered topics", func() error {
+	testkit.Eventually(t, "tiered topics", c.whileRunning(t, func() error {
 		local, err := admin.ListLocalLogStartOffsets(t.Context(), tiered...)
 		if err != nil {
 			return err
@@ -276,7 +278,7 @@ func (c *fixture) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) 
 			return fmt.Errorf("%d partitions still have their first record on the disk", left)
 		}
 		return nil
-	})
+	}), c.waitOptions()...)
 	c.waitForOutput(t, command("cluster status", all(c.failed)))
 	c.waitForOutput(t, command("cluster info", has("0 without a leader, 0 under-replicated")))
 	c.waitForOutput(t, command("group list", all(c.mirroredGroups)))

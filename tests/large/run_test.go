@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // commandLine is one run of the program, and what it must print.
@@ -151,7 +152,7 @@ func (c *fixture) mustRun(t *testing.T, args ...string) {
 // waitForOutput runs a command until it prints what it must.
 func (c *fixture) waitForOutput(t *testing.T, l commandLine) {
 	t.Helper()
-	c.waitWhileRunning(t, l.line, func() error { return l.judge(c.run(t, l.args()...)) })
+	testkit.Eventually(t, l.line, c.whileRunning(t, func() error { return l.judge(c.run(t, l.args()...)) }), c.waitOptions()...)
 }
 
 // keep saves the output for a person who looks at a held cluster.

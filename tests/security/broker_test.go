@@ -24,6 +24,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // world is a broker with every listener, and all that its clients need.
@@ -34,7 +36,7 @@ type world struct {
 	keys   *keys
 	kdc    *kdc
 	issuer *issuer
-	broker *peers.Broker
+	broker *cluster.Node
 	addr   map[string]string // of a listener, with localhost
 
 	metrics string // URL of our broker's
@@ -55,7 +57,7 @@ const adminPassword = "admin secret"
 // openWorld makes the keys, starts the KDC, the issuer and the broker, and gives every
 // principal its own topics and groups: those that begin with its name and a dash.
 func openWorld(t *testing.T, principals []*principal) *world {
-	cache, dir := peers.CacheFor(t), peers.DirIn(t, "", *keep)
+	cache, dir := peers.CacheFor(t), workdir.New(t)
 	w := &world{cache: cache, dir: dir, kind: peers.Kind(*brokerKind), addr: map[string]string{}}
 	t.Cleanup(w.close)
 	if err := errors.Join(cache.KeyTools(), cache.Kerberos()); err != nil {
@@ -89,7 +91,7 @@ func openWorld(t *testing.T, principals []*principal) *world {
 	if err := errors.Join(w.kdc.kinit("krb-user", realm), w.kdc.kinit("krb-user", otherRealm), w.kdc.kinit("krb-admin", realm)); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.startBroker(); err != nil {
+	if err := w.startBroker(t); err != nil {
 		t.Fatal(err)
 	}
 	w.admin, err = kgo.NewClient(kgo.SeedBrokers(w.addr[listenerClear]), kgo.SASL(plain.Auth{User: "admin", Pass: adminPassword}.AsMechanism()))
@@ -144,9 +146,6 @@ func (w *world) close() {
 	if w.admin != nil {
 		w.admin.Close()
 	}
-	if w.broker != nil {
-		w.broker.Close()
-	}
 	if w.kdc != nil {
 		w.kdc.stop()
 	}
@@ -162,14 +161,14 @@ const (
 	krbModule    = "com.sun.security.auth.module.Krb5LoginModule"
 )
 
-func (w *world) startBroker() error {
+func (w *world) startBroker(t *testing.T) error {
 	names := append([]string{listenerClear, listenerCrypt}, storeTypes...)
-	ports, err := peers.FreePorts(len(names) + 1)
-	if err != nil {
-		return err
-	}
+	nodes := cluster.NewForTest(t, cluster.Options{Dir: filepath.Join(w.dir, "broker"), Brokers: 1, Kinds: []peers.Kind{w.kind},
+		Standalone: !w.kind.IsApache(), SparePorts: len(names)})
+	w.broker = nodes.Nodes()[0]
+	ports := append([]int{w.broker.Port}, w.broker.SparePorts...) // of the listeners, then the administration port
 	c := map[string]string{
-		"security.inter.broker.protocol": "SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol": "PLAIN",
+		"inter.broker.listener.name": listenerClear, "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"sasl.enabled.mechanisms":                   "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,GSSAPI,OAUTHBEARER",
 		"sasl.kerberos.service.name":                "kafka",
 		"authorizer.class.name":                     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -225,28 +224,26 @@ func (w *world) startBroker() error {
 			fmt.Sprintf(` required unsecuredLoginStringClaim_sub="broker" ssl.truststore.type="PEM" ssl.truststore.location=%q;`, w.keys.path("ca.pem"))
 		c[prefix+"oauthbearer.sasl.server.callback.handler.class"] = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
 	}
-	options := peers.BrokerOptions{Dir: filepath.Join(w.dir, "broker"), Port: ports[0], Config: c}
-	c["inter.broker.listener.name"] = listenerClear
-	delete(c, "security.inter.broker.protocol")
 	if w.kind.IsApache() {
-		last := ports[len(ports)-1]
-		listeners = append(listeners, fmt.Sprintf("CONTROLLER://127.0.0.1:%d", last))
+		listeners = append(listeners, "CONTROLLER://"+w.broker.Address(w.broker.ControllerPort))
 		protocols = append(protocols, "CONTROLLER:PLAINTEXT")
-		c["controller.quorum.voters"] = fmt.Sprintf("1@127.0.0.1:%d", last)
 		c["super.users"] += ";User:ANONYMOUS" // the controller's listener; no other is plaintext
 		// Without the export, Java 17 keeps from Apache's KerberosError which error it was, and all are one.
-		options.JVM = append([]string{"-Djava.security.krb5.conf=" + w.kdc.conf(), "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED",
+		nodes.JVM = append([]string{"-Djava.security.krb5.conf=" + w.kdc.conf(), "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED",
 			"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=" + w.issuer.url + "/keys"}, peers.ApacheJVM...)
 	} else {
 		c["barnabas.audit.log.file"] = filepath.Join(w.dir, "audit.log")
 		c["barnabas.admin.listener"] = fmt.Sprintf("127.0.0.1:%d", ports[len(ports)-1])
 		w.metrics = fmt.Sprintf("http://127.0.0.1:%d/metrics", ports[len(ports)-1])
-		options.Env = []string{"KAFKA_OPTS=-Djava.security.krb5.conf=" + w.kdc.conf()}
+		nodes.Configure = func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.Env = []string{"KAFKA_OPTS=-Djava.security.krb5.conf=" + w.kdc.conf()}
+			return nil
+		}
 	}
 	c["listeners"], c["advertised.listeners"] = strings.Join(listeners, ","), strings.Join(advertised, ",")
 	c["listener.security.protocol.map"] = strings.Join(protocols, ",")
-	w.broker, err = w.cache.StartBroker(w.kind, options)
-	return err
+	nodes.Config = c
+	return w.broker.Start()
 }
 
 // prepare makes the SCRAM users, the delegation token, and the ACLs.

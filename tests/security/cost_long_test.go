@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math"
 	"os/exec"
 	"path/filepath"
@@ -23,8 +24,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -48,36 +51,38 @@ type cost struct {
 // costBroker is one broker under measurement.
 type costBroker struct {
 	*peers.Broker
+	stop    func()
 	tlsAddr string
 	figures map[string][]float64
 }
 
 func (c *cost) start(kind peers.Kind, name string, config map[string]string) (*costBroker, error) {
-	ports, err := peers.FreePorts(3)
+	nodes, err := cluster.New(cluster.Options{Dir: filepath.Join(c.dir, name), Brokers: 1, Kinds: []peers.Kind{kind},
+		Standalone: !kind.IsApache(), SparePorts: 1})
 	if err != nil {
 		return nil, err
 	}
+	n := nodes.Nodes()[0]
+	listeners := "PLAINTEXT://" + n.Address(n.Port) + ",SSL://" + n.SpareAddress(0)
 	all := map[string]string{"num.partitions": "1", "log.segment.delete.delay.ms": "1000",
-		"listeners":                      fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", ports[0], ports[1]),
-		"advertised.listeners":           fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", ports[0], ports[1]),
+		"listeners":                      listeners,
+		"advertised.listeners":           listeners,
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",
 		"ssl.keystore.type":              "PKCS12", "ssl.keystore.location": c.keys.path("broker.p12"),
 		"ssl.keystore.password": storePassword, "ssl.key.password": storePassword,
 		"ssl.truststore.type": "PKCS12", "ssl.truststore.location": c.keys.path("trust.p12"), "ssl.truststore.password": storePassword}
 	if kind.IsApache() {
-		all["listeners"] += fmt.Sprintf(",CONTROLLER://127.0.0.1:%d", ports[2])
-		all["controller.quorum.voters"] = fmt.Sprintf("1@127.0.0.1:%d", ports[2])
+		all["listeners"] += ",CONTROLLER://" + n.Address(n.ControllerPort)
 	} else {
 		all["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SSL:SSL"
 	}
-	for k, v := range config {
-		all[k] = v
-	}
-	b, err := c.cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(c.dir, name), Port: ports[0], Config: all})
-	if err != nil {
+	maps.Copy(all, config)
+	nodes.Config = all
+	if err := n.Start(); err != nil {
+		nodes.Close()
 		return nil, err
 	}
-	return &costBroker{Broker: b, tlsAddr: fmt.Sprintf("127.0.0.1:%d", ports[1]), figures: map[string][]float64{}}, nil
+	return &costBroker{Broker: n.Broker, stop: nodes.Close, tlsAddr: n.SpareAddress(0), figures: map[string][]float64{}}, nil
 }
 
 // topic makes a topic on a broker.
@@ -123,7 +128,7 @@ func (b *costBroker) used(load func() (replay.Stats, error)) (replay.Stats, time
 }
 
 func TestCost(t *testing.T) {
-	c := &cost{cache: peers.CacheFor(t), dir: peers.DirIn(t, "", *keep), rounds: *rounds, measure: *measure}
+	c := &cost{cache: peers.CacheFor(t), dir: workdir.New(t), rounds: *rounds, measure: *measure}
 	var err error
 	if c.keys, err = newKeys(filepath.Join(c.dir, "keys")); err != nil {
 		t.Fatal(err)
@@ -255,7 +260,7 @@ func (c *cost) aclTrio(ctx context.Context, trio int, ratios, plain map[string][
 		if err != nil {
 			return err
 		}
-		defer b.Close()
+		defer b.stop()
 		if err := b.topic("load", 4); err != nil {
 			return err
 		}
@@ -370,7 +375,7 @@ func (c *cost) testTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer b.Close()
+		defer b.stop()
 		brokers = append(brokers, b)
 	}
 	const records, size = 256, 1024 // a quarter of a megabyte

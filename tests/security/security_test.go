@@ -18,10 +18,7 @@ import (
 	"testing"
 )
 
-var (
-	brokerKind = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1")
-	keep       = flag.Bool("keep", false, "keep the directory with the logs")
-)
+var brokerKind = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1")
 
 func TestSecuritySample(t *testing.T) {
 	table, principals := rows()

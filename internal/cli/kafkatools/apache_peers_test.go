@@ -48,8 +48,7 @@ func startApacheTools(t *testing.T, version string) runner {
 			t.Fatal(err)
 		}
 	}
-	cache, err := peers.OpenCache(nil)
-	check(err)
+	cache := peers.CacheFor(t)
 	classPath, err := cache.JavaWithBroker(version, "internal/cli/kafkatools/testdata/RunTools.java")
 	check(err)
 	cmd := exec.CommandContext(t.Context(), "java", slices.Concat(peers.ToolJVM, []string{"-Dlog4j2.level=OFF", "-cp", classPath, "RunTools"})...)

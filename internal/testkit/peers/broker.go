@@ -330,48 +330,6 @@ func (c *Cache) ToolClassPath(libs string) (string, error) {
 	return logging + ":" + filepath.Join(libs, "*"), err
 }
 
-// CombinedNode returns the configuration of a node of a cluster whose nodes are brokers and controllers both. Nodes are
-// counted from 1; ports has one for the clients of each, then one for the controller of each.
-func CombinedNode(id int, ports []int) map[string]string {
-	nodes := len(ports) / 2
-	voters := make([]string, nodes)
-	for i := range voters {
-		voters[i] = fmt.Sprintf("%d@127.0.0.1:%d", i+1, ports[nodes+i])
-	}
-	return map[string]string{
-		"process.roles": "broker,controller", "node.id": fmt.Sprint(id),
-		"listeners":                      fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[id-1], ports[nodes+id-1]),
-		"advertised.listeners":           fmt.Sprintf("PLAINTEXT://127.0.0.1:%d", ports[id-1]),
-		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"controller.listener.names":      "CONTROLLER",
-		"controller.quorum.voters":       strings.Join(voters, ","),
-		"inter.broker.listener.name":     "PLAINTEXT",
-	}
-}
-
-// ControllerNode returns the configuration of a node that is only a controller. voters is controller.quorum.voters. The default
-// advertised.listeners has to be unset.
-func ControllerNode(id, port int, voters string) map[string]string {
-	return map[string]string{
-		"process.roles": "controller", "node.id": fmt.Sprint(id), "listeners": fmt.Sprintf("CONTROLLER://127.0.0.1:%d", port),
-		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"controller.listener.names":      "CONTROLLER",
-		"controller.quorum.voters":       voters,
-	}
-}
-
-// BrokerNode returns the configuration of a node that is only a broker. voters is controller.quorum.voters.
-func BrokerNode(id, port int, voters string) map[string]string {
-	address := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d", port)
-	return map[string]string{
-		"process.roles": "broker", "node.id": fmt.Sprint(id), "listeners": address, "advertised.listeners": address,
-		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"controller.listener.names":      "CONTROLLER",
-		"controller.quorum.voters":       voters,
-		"inter.broker.listener.name":     "PLAINTEXT",
-	}
-}
-
 func writeProperties(path string, config map[string]string) error {
 	var out bytes.Buffer
 	for _, key := range slices.Sorted(maps.Keys(config)) {

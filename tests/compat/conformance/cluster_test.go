@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,56 +16,41 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // startCluster starts three brokers, and returns the first. It leads the internal topics too, and so coordinates all groups and
 // transactions.
-func startCluster(cache *peers.Cache, opts options, kind peers.Kind, dir string) (*target, func(), error) {
-	const nodes = clusterNodes
-	if opts.nodes != nodes || opts.secured {
+func startCluster(opts options, kind peers.Kind, dir string) (_ *target, stop func(), err error) {
+	if opts.nodes != clusterNodes || opts.secured {
 		return nil, nil, errors.New("clusters have three brokers, without an authorizer")
 	}
-	ports, err := peers.FreePorts(2 * nodes)
+	config := opts.settings()
+	maps.Copy(config, map[string]string{"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
+		"share.coordinator.state.topic.replication.factor": "3"})
+	c, err := cluster.New(cluster.Options{Dir: dir, Brokers: clusterNodes, Kinds: []peers.Kind{kind}, Config: config, JVM: jvmOptions,
+		Configure: keepAdminListener})
 	if err != nil {
 		return nil, nil, err
 	}
-	var started [nodes]*peers.Broker
-	var errs [nodes]error
-	stop := func() {
-		for _, b := range started {
-			if b != nil {
-				b.Kill()
-				b.Close()
-			}
-		}
+	if err := c.StartAll(); err != nil {
+		return nil, c.Close, err
 	}
-	var wg sync.WaitGroup
-	for i := range nodes {
-		config := opts.settings()
-		maps.Copy(config, map[string]string{"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
-			"share.coordinator.state.topic.replication.factor": "3"})
-		maps.Copy(config, peers.CombinedNode(i+1, ports))
-		wg.Go(func() { // each waits for the others
-			started[i], errs[i] = cache.StartBroker(kind,
-				peers.BrokerOptions{Port: ports[i], Dir: filepath.Join(dir, fmt.Sprint("broker-", i+1)), Config: config, JVM: jvmOptions})
-		})
+	first := c.Addresses()[0]
+	if err := makeInternalTopics(first); err != nil {
+		return nil, c.Close, err
 	}
-	wg.Wait()
-	err = errors.Join(errs[:]...)
-	if err == nil {
-		err = makeInternalTopics(started[0].Addr)
-	}
-	var t *target
-	if err == nil {
-		t, err = newTarget(kind, started[0].Addr)
-	}
-	if err == nil {
-		err = t.warmUp()
-	}
+	t, err := newTarget(kind, first)
 	if err != nil {
-		err = fmt.Errorf("%s: %w", kind, err)
+		return nil, c.Close, err
 	}
-	return t, stop, err
+	return t, c.Close, t.warmUp()
+}
+
+// keepAdminListener leaves the administration port at its default, so that the compared brokers have the same settings.
+func keepAdminListener(_ *cluster.Node, options *peers.BrokerOptions) error {
+	delete(options.Config, "barnabas.admin.listener")
+	return nil
 }
 
 // makeInternalTopics makes the topics of the coordinators before they do, for them to be led by the first broker.

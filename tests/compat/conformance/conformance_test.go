@@ -19,7 +19,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -142,10 +142,7 @@ func (o *options) label() string {
 
 // startAll starts the brokers of a test side by side, and stops them at its end.
 func startAll(t *testing.T, opts options) []*target {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := workdir.New(t)
 	kinds := append(slices.Clone(opts.peers), peers.Barnabas)
 	targets, errs := make([]*target, len(kinds)), make([]error, len(kinds))
@@ -154,6 +151,9 @@ func startAll(t *testing.T, opts options) []*target {
 		wg.Go(func() {
 			var stop func()
 			targets[i], stop, errs[i] = start(cache, opts, kind, filepath.Join(dir, string(kind)))
+			if errs[i] != nil {
+				errs[i] = fmt.Errorf("%s: %w", kind, errs[i])
+			}
 			if stop != nil {
 				t.Cleanup(stop)
 			}
@@ -180,10 +180,10 @@ func start(cache *peers.Cache, opts options, kind peers.Kind, dir string) (*targ
 		return nil, nil, err
 	}
 	if opts.kraft {
-		return startUnderController(cache, opts, kind, dir)
+		return startUnderController(opts, kind, dir)
 	}
 	if opts.nodes > 1 {
-		return startCluster(cache, opts, kind, dir)
+		return startCluster(opts, kind, dir)
 	}
 	options, saslAddr := peers.BrokerOptions{Dir: filepath.Join(dir, "broker"), Config: opts.settings(), JVM: jvmOptions}, ""
 	if opts.secured {
@@ -204,7 +204,7 @@ func start(cache *peers.Cache, opts options, kind peers.Kind, dir string) (*targ
 	}
 	b, err := cache.StartBroker(kind, options)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", kind, err)
+		return nil, nil, err
 	}
 	stop := func() { b.Close() }
 	t, err := newTarget(kind, b.Addr)
@@ -213,9 +213,6 @@ func start(cache *peers.Cache, opts options, kind peers.Kind, dir string) (*targ
 		if !opts.secured {
 			err = t.warmUp()
 		}
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", kind, err)
 	}
 	return t, stop, err
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 const waitTimeout = time.Minute
@@ -27,14 +27,12 @@ type left struct {
 }
 
 func TestFilesAndRecordsMatchApache(t *testing.T) {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := workdir.New(t)
 	script := newScript(time.Now().UnixMilli())
 	var sides [2]*left
 	for i, kind := range []peers.Kind{peers.Apache39, peers.Barnabas} {
+		var err error
 		sides[i], err = fill(cache, kind, filepath.Join(dir, string(kind)), script)
 		if err != nil {
 			t.Fatalf("%s: %v", kind, err)

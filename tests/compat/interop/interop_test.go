@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -35,10 +35,7 @@ func TestInteropSample(t *testing.T) {
 
 // newSuite starts a broker, unless -target names one, and connects to it.
 func newSuite(t *testing.T, kind peers.Kind, records int) *suite {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	s := &suite{cache: cache, dir: workdir.New(t), kind: kind, addr: *targetFlag, recordCount: cmp.Or(*recordsFlag, records),
 		expected: map[string][]peers.Record{}, codecOf: map[string]string{}}
 	if s.addr == "" {

@@ -30,7 +30,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 const waitTimeout = 3 * time.Minute
@@ -38,10 +38,7 @@ const waitTimeout = 3 * time.Minute
 var seed = flag.Int64("seed", 1, "seed of the moments of the kills")
 
 func TestDataDirectories(t *testing.T) {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	t.Logf("seed %d", *seed)
 	r := &runner{cache: cache, dir: workdir.New(t)}
 	t.Run("ours", r.ours)

@@ -10,44 +10,41 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 const quorumSize = 3
 
 // quorum is a cluster of three combined nodes.
 type quorum struct {
-	nodes [quorumSize]*peers.Broker
-	ports []int // of clients, then of controllers
-	dir   string
+	nodes []*cluster.Node
 }
 
 // clusterIntoBarnabas fills three Apache nodes, ends them so that each has another end of the metadata log, and opens
 // their directories with the same configuration in Barnabas.
 func (r *runner) clusterIntoBarnabas(ctx context.Context, kind peers.Kind) error {
-	ports, err := peers.FreePorts(2 * quorumSize)
+	c, err := cluster.New(quorumOptions(kind, filepath.Join(r.dir, "quorum-"+string(kind))))
 	if err != nil {
 		return err
 	}
-	apache := &quorum{dir: filepath.Join(r.dir, "quorum-"+string(kind)), ports: ports}
-	defer apache.close()
-	if err := apache.start(r.cache, kind); err != nil {
+	defer c.Close()
+	if err := c.StartAll(); err != nil {
 		return err
 	}
-	before, err := apache.load(ctx)
+	q := &quorum{nodes: c.Nodes()}
+	before, err := q.load(ctx)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", kind, err)
 	}
-	apache.close()
 
 	alone := filepath.Join(r.dir, "alone-"+string(kind))
-	if err := copyData(filepath.Join(apache.dir, "node-1"), alone); err != nil {
+	if err := copyData(q.nodes[0].Dir, alone); err != nil {
 		return err
 	}
 	if b, err := r.cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: alone, Import: true}); err == nil {
@@ -57,67 +54,42 @@ func (r *runner) clusterIntoBarnabas(ctx context.Context, kind peers.Kind) error
 		return fmt.Errorf("one of three nodes alone: %w", err)
 	}
 
-	ours := &quorum{dir: filepath.Join(r.dir, "quorum-ours-"+string(kind)), ports: ports}
-	defer ours.close()
-	for id := 1; id <= quorumSize; id++ {
-		node := fmt.Sprint("node-", id)
-		if err := copyData(filepath.Join(apache.dir, node), filepath.Join(ours.dir, node)); err != nil {
-			return err
-		}
-	}
-	if err := ours.start(r.cache, peers.Barnabas); err != nil {
+	if err := c.StartAs(peers.Barnabas, q.nodes...); err != nil {
 		return err
 	}
-	if err := ours.waitForReplicas(ctx); err != nil {
+	if err := q.waitForReplicas(ctx); err != nil {
 		return err
 	}
-	for _, b := range ours.nodes {
+	for _, b := range q.nodes {
 		after, err := captureCluster(ctx, b.Addr)
 		if err != nil {
-			return fmt.Errorf("read broker %s: %w", b.Options.Config["node.id"], err)
+			return fmt.Errorf("read broker %d: %w", b.ID, err)
 		}
 		if err := before.compare(after); err != nil {
 			return err
 		}
 	}
-	if err := produce(ctx, ours.nodes[1].Addr, "early", "none", 2, 5000, 1000); err != nil {
+	if err := produce(ctx, q.nodes[1].Addr, "early", "none", 2, 5000, 1000); err != nil {
 		return fmt.Errorf("produce afterwards: %w", err)
 	}
 	return nil
 }
 
-func (q *quorum) start(cache *peers.Cache, kind peers.Kind) error {
-	var wg sync.WaitGroup
-	var errs [quorumSize]error
-	for i := range quorumSize {
-		config := maps.Clone(stillConfig())
-		maps.Copy(config, peers.CombinedNode(i+1, q.ports[:]))
-		maps.Copy(config, map[string]string{
-			"offsets.topic.replication.factor": "3",
-			"authorizer.class.name":            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-			"super.users":                      "User:ANONYMOUS",
-			"log.segment.bytes":                "1048576", // the least that Apache 4 takes
-			// On a busy machine the nodes would elect for ever.
-			"controller.quorum.election.timeout.ms": "5000", "controller.quorum.fetch.timeout.ms": "10000", "controller.quorum.request.timeout.ms": "10000",
-		})
-		wg.Go(func() {
-			q.nodes[i], errs[i] = cache.StartBroker(kind,
-				peers.BrokerOptions{Dir: filepath.Join(q.dir, fmt.Sprint("node-", i+1)), Port: q.ports[i], Config: config, JVM: peers.ToolJVM, Import: true})
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs[:]...)
-}
-
-func (q *quorum) close() {
-	var wg sync.WaitGroup
-	for _, b := range q.nodes {
-		if b != nil {
-			wg.Go(func() { b.Close() })
-		}
-	}
-	wg.Wait()
-	q.nodes = [quorumSize]*peers.Broker{}
+func quorumOptions(kind peers.Kind, dir string) cluster.Options {
+	config := maps.Clone(stillConfig())
+	maps.Copy(config, map[string]string{
+		"offsets.topic.replication.factor": "3",
+		"authorizer.class.name":            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users":                      "User:ANONYMOUS",
+		"log.segment.bytes":                "1048576", // the least that Apache 4 takes
+		// On a busy machine the nodes would elect for ever.
+		"controller.quorum.election.timeout.ms": "5000", "controller.quorum.fetch.timeout.ms": "10000", "controller.quorum.request.timeout.ms": "10000",
+	})
+	return cluster.Options{Dir: dir, Brokers: quorumSize, Kinds: []peers.Kind{kind}, Config: config, JVM: peers.ToolJVM,
+		Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.Import = true
+			return nil
+		}}
 }
 
 // load fills the cluster and ends it: one node first, so that it misses what comes after, then the other two, killed.

@@ -9,7 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // oldestRelease has kafka-storage format a cluster with the features of the oldest release that Barnabas joins.
@@ -74,7 +76,7 @@ func (c *mixedCluster) upgradeFeatures() {
 		c.Fatalf("upgrade to %v: %+v", want, updated)
 	}
 	for _, broker := range []int{1, 2} {
-		c.WaitUntil("both brokers to have the new levels", func() bool {
+		testkit.Eventually(c.T, "both brokers to have the new levels", func() bool {
 			reached := 0
 			for _, f := range versions(broker).FinalizedFeatures {
 				if level, ok := want[f.Name]; ok && f.MaxVersionLevel == level {
@@ -82,7 +84,7 @@ func (c *mixedCluster) upgradeFeatures() {
 				}
 			}
 			return reached == len(want)
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 	if !servesConsumerGroups() {
 		c.Error("our broker does not serve consumer groups after the upgrade")

@@ -18,8 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // addLogins gives our broker, from its next start, a listener at which alice logs in. She is a super user at this broker
@@ -133,10 +135,10 @@ func (c *mixedCluster) checkForwarding(address string) {
 	// An ACL for her name and her address lets the command pass. The controller's authorizer learns it a moment later.
 	c.expect(c.requester(c.Brokers[2].Addr)(grant), protocol.None)
 	var made kmsg.CreateTopicsResponseTopic
-	c.WaitUntil("alice to create her topic", func() bool {
+	testkit.Eventually(c.T, "alice to create her topic", func() bool {
 		made = ask(create).(*kmsg.CreateTopicsResponse).Topics[0]
 		return made.ErrorCode != int16(protocol.ErrTopicAuthorizationFailed)
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	if made.ErrorCode != 0 || made.NumPartitions != 2 {
 		c.Errorf("%+v", made)
 	}
@@ -160,10 +162,10 @@ func (c *mixedCluster) checkTokens(address string, ask func(kmsg.Request) kmsg.R
 		return ask(&kmsg.DescribeDelegationTokenRequest{}).(*kmsg.DescribeDelegationTokenResponse).TokenDetails
 	}
 	var renewed *kmsg.RenewDelegationTokenResponse
-	c.WaitUntil("the controller to find the token by its HMAC", func() bool {
+	testkit.Eventually(c.T, "the controller to find the token by its HMAC", func() bool {
 		renewed = ask(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC, RenewTimeMillis: 3_600_000}).(*kmsg.RenewDelegationTokenResponse)
 		return renewed.ErrorCode != int16(protocol.ErrDelegationTokenNotFound)
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	if all := described(); renewed.ErrorCode != 0 || renewed.ExpiryTimestamp >= token.ExpiryTimestamp || len(all) != 1 ||
 		all[0].ExpiryTimestamp != renewed.ExpiryTimestamp || all[0].TokenRequesterPrincipalName != "alice" {
 		c.Errorf("renewed: %+v, described: %+v", renewed, all)
@@ -177,10 +179,10 @@ func (c *mixedCluster) checkTokens(address string, ask func(kmsg.Request) kmsg.R
 		c.Fatal(err)
 	}
 	defer admin.Close()
-	c.WaitUntil("the super user to remove the token", func() bool {
+	testkit.Eventually(c.T, "the super user to remove the token", func() bool {
 		_, err := adminapi.ExpireToken.Call(c.Context(), admin.SeedBrokers()[0], adminapi.TokenID{ID: second.TokenID})
 		return err == nil
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	if all := described(); len(all) != 0 {
 		c.Errorf("after its removal: %+v", all)
 	}

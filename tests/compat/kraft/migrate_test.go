@@ -11,7 +11,9 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // checkMigrateCommands runs `barnabas migrate` against both brokers. The cluster is healthy, but node 1 is a controller too, and
@@ -38,7 +40,7 @@ func (c *mixedCluster) checkMigrateCommands() {
 			}
 			// On a busy machine a broker may be late or out of sync for a moment, which the commands report.
 			last := ""
-			c.WaitUntil(fmt.Sprintf("migrate %s at broker %d to exit with %d and print %q", tt.args, id, tt.exit, tt.says), func() bool {
+			testkit.Eventually(c.T, fmt.Sprintf("migrate %s at broker %d to exit with %d and print %q", tt.args, id, tt.exit, tt.says), func() bool {
 				var out strings.Builder
 				streams := cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: os.Getenv}
 				exit := cli.Run(args, streams, nodecmd.Commands(args, streams, "test")...)
@@ -47,7 +49,7 @@ func (c *mixedCluster) checkMigrateCommands() {
 					c.Logf("barnabas migrate %s: exit code %d\n%s", tt.args, exit, last)
 				}
 				return exit == tt.exit && !slices.ContainsFunc(tt.says, func(text string) bool { return !strings.Contains(last, text) })
-			})
+			}, testkit.Within(cluster.WaitTimeout))
 		}
 	}
 }

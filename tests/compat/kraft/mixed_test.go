@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
@@ -142,13 +143,13 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 // elect waits until the preferred leader of a partition leads.
 func (c *mixedCluster) elect(topic string, partition, leader int32) {
 	c.Helper()
-	c.WaitUntil(fmt.Sprintf("broker %d to lead partition %d", leader, partition), func() bool {
+	testkit.Eventually(c.T, fmt.Sprintf("broker %d to lead partition %d", leader, partition), func() bool {
 		var s kadm.TopicsSet
 		s.Add(topic, partition)
 		c.Admin.ElectLeaders(context.Background(), kadm.ElectPreferredReplica, s)
 		p, ok := c.Partition(topic, partition)
 		return ok && p.Leader == leader
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 }
 
 // groupCount is enough for groups and transactional ids on each of the five partitions of their topics, so that both brokers
@@ -163,7 +164,9 @@ func (c *mixedCluster) commitAndTransact(what string) {
 	for i := range groupCount {
 		offsets := kadm.Offsets{}
 		offsets.AddOffset("orders", 0, int64(len(c.Sent)+i), -1)
-		c.WaitUntil("offsets to be committed", func() bool { return c.Admin.CommitAllOffsets(ctx, fmt.Sprint("group-", i), offsets) == nil })
+		testkit.Eventually(c.T, "offsets to be committed", func() bool {
+			return c.Admin.CommitAllOffsets(ctx, fmt.Sprint("group-", i), offsets) == nil
+		}, testkit.Within(cluster.WaitTimeout))
 		c.committed[fmt.Sprint("group-", i)] = int64(len(c.Sent) + i)
 	}
 	for i := range groupCount {
@@ -203,7 +206,7 @@ func (c *mixedCluster) checkGroups(address string) {
 	defer client.Close()
 	for group, offset := range c.committed {
 		var got int64
-		c.WaitUntil("the offset of "+group, func() bool {
+		testkit.Eventually(c.T, "the offset of "+group, func() bool {
 			offsets, err := kadm.NewClient(client).FetchOffsets(context.Background(), group)
 			if err != nil {
 				return false
@@ -211,7 +214,7 @@ func (c *mixedCluster) checkGroups(address string) {
 			o, ok := offsets.Lookup("orders", 0)
 			got = o.At
 			return ok
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 		if got != offset {
 			c.Errorf("%s has committed %d, and %d is there", group, offset, got)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
@@ -59,15 +60,17 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	controller := nodes.ControllerNodes()[0]
 	controller.Kill()
 	c.Produce("orders", 2, "without a controller")
-	c.WaitUntil("cluster status to show that there is no controller", func() bool {
+	testkit.Eventually(c.T, "cluster status to show that there is no controller", func() bool {
 		out, err := exec.Command(c.Cluster.Program, "cluster", "status", "--bootstrap-server", c.Brokers[1].Addr).CombinedOutput()
 		return err == nil && strings.Contains(string(out), "the metadata quorum has no leader")
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	if err := nodes.StartAs(peers.Barnabas, controller); err != nil {
 		t.Fatal(err)
 	}
 	for id := int32(1); id <= 2; id++ {
-		c.WaitUntil(fmt.Sprintf("broker %d to move", id), func() bool { return strings.Contains(c.log(id), "the metadata has moved") })
+		testkit.Eventually(c.T, fmt.Sprintf("broker %d to move", id), func() bool {
+			return strings.Contains(c.log(id), "the metadata has moved")
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 	if after := c.describeLeaders("orders", 2); after != before {
 		t.Errorf("the leaders were %sand are %s", before, after)
@@ -117,13 +120,13 @@ func (c *mixedCluster) checkMirror() {
 // describeLeaders returns the leader and the leader epoch of the first count partitions of a topic.
 func (c *mixedCluster) describeLeaders(topic string, count int32) (text string) {
 	for n := range count {
-		c.WaitUntil("the partition to be described", func() bool {
+		testkit.Eventually(c.T, "the partition to be described", func() bool {
 			p, ok := c.Partition(topic, n)
 			if ok {
 				text += fmt.Sprintf("broker %d in epoch %d; ", p.Leader, p.LeaderEpoch)
 			}
 			return ok
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 	return text
 }

@@ -9,6 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // shareSettings give __share_group_state partitions on both brokers.
@@ -51,7 +54,7 @@ func (c *mixedCluster) shareStates() {
 	if err := producer.ProduceSync(ctx, written...).FirstErr(); err != nil {
 		c.Fatal(err)
 	}
-	c.WaitUntil("the start offsets to be set", func() bool {
+	testkit.Eventually(c.T, "the start offsets to be set", func() bool {
 		resp, err := set.RequestWith(ctx, c.Client)
 		if err != nil || resp.ErrorCode != 0 {
 			return false
@@ -64,9 +67,9 @@ func (c *mixedCluster) shareStates() {
 			}
 		}
 		return true
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 
-	c.WaitUntil("our broker to know all start offsets", func() bool {
+	testkit.Eventually(c.T, "our broker to know all start offsets", func() bool {
 		resp, err := describe.RequestWith(ctx, producer.SeedBrokers()[0])
 		if err != nil {
 			return false
@@ -84,7 +87,7 @@ func (c *mixedCluster) shareStates() {
 			}
 		}
 		return known == len(starts) || c.Failed()
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 
 	member, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[2].Addr), kgo.ConsumeTopics(names...), kgo.ShareGroup(group))
 	if err != nil {

@@ -5,7 +5,6 @@ package kraft_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"testing"
 	"time"
 
@@ -18,30 +17,27 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // The store keeps the contract of metadata.Store under a real controller. internal/testkit/metadatatest names the exceptions.
 func TestStoreKeepsItsContractUnderApache(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
+	const clusterID = "c3RvcmUtdW5kZXItdGVzdA"
+	controller := cluster.NewForTest(t, cluster.Options{
+		Controllers: 1, ControllerKind: peers.Apache44, ControllerID: 100, JVM: peers.ToolJVM,
+		Config: map[string]string{
+			"num.partitions": "2", "broker.session.timeout.ms": "600000", "auto.leader.rebalance.enable": "false",
+			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+		},
+		Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.ClusterID = clusterID
+			return nil
+		},
+	}).ControllerNodes()[0]
+	if err := controller.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ports, err := peers.FreePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const id = 100
-	clusterID := "c3RvcmUtdW5kZXItdGVzdA"
-	settings := peers.ControllerNode(id, ports[0], fmt.Sprintf("%d@127.0.0.1:%d", id, ports[0]))
-	settings["num.partitions"], settings["broker.session.timeout.ms"], settings["auto.leader.rebalance.enable"] = "2", "600000", "false"
-	settings["authorizer.class.name"], settings["super.users"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "User:ANONYMOUS"
-	controller, err := cache.StartBroker(peers.Apache44, peers.BrokerOptions{Dir: t.TempDir(), Port: ports[0], Config: settings, ClusterID: clusterID,
-		Unset: []string{"advertised.listeners"}, JVM: peers.ToolJVM})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer controller.Close()
 	c, err := config.Load(config.Options{DefaultDataDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -46,8 +45,8 @@ func TestApplicationsRunThroughTheSwitch(t *testing.T) {
 }
 
 func move(t *testing.T, kind peers.Kind, how string) {
-	cache := must(peers.OpenCache(os.Stderr))
-	source, login := startSource(t, cache, kind)
+	cache := peers.CacheFor(t)
+	source, login := startSource(t, kind)
 	target := cluster.Start(t, cluster.Options{Brokers: 1, Standalone: true}).Nodes()[0]
 	program := must(cache.Barnabas())
 	run := func(args ...string) {
@@ -165,25 +164,26 @@ func awaitEqual(t *testing.T, source, target *kgo.Client, groups []string) {
 }
 
 // startSource starts a broker with a listener for SASL over TLS, and a user that may only read. It returns the flags for that login.
-func startSource(t *testing.T, cache *peers.Cache, kind peers.Kind) (*peers.Broker, []string) {
+func startSource(t *testing.T, kind peers.Kind) (*cluster.Node, []string) {
 	const module = "org.apache.kafka.common.security.plain.PlainLoginModule required "
-	dir, ports := t.TempDir(), must(peers.FreePorts(3))
+	dir := t.TempDir()
 	file := func(name string, content []byte) string {
 		return must(filepath.Join(dir, name), os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	ca := must(tlsconf.NewDevCA("test", time.Now))
 	pair := must(ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Hosts: []string{"127.0.0.1"}, Server: true}))
-	secure, settings := fmt.Sprint("127.0.0.1:", ports[2]), peers.CombinedNode(1, ports[:2])
-	settings["listeners"] += ",SASL_SSL://" + secure
-	settings["advertised.listeners"] += ",SASL_SSL://" + secure
-	settings["listener.security.protocol.map"] += ",SASL_SSL:SASL_SSL"
-	maps.Copy(settings, map[string]string{
+	settings := map[string]string{
 		"ssl.keystore.type": "PEM", "ssl.keystore.location": file("broker.pem", pair.Joined()),
 		"sasl.enabled.mechanisms": "PLAIN", "listener.name.sasl_ssl.plain.sasl.jaas.config": module + `user_mirror="mirror-password";`,
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
-	})
-	b := must(cache.StartBroker(kind, peers.BrokerOptions{Dir: dir, Port: ports[0], Config: settings, JVM: peers.ToolJVM}))
-	t.Cleanup(func() { b.Close() })
+	}
+	b := cluster.Start(t, cluster.Options{Brokers: 1, Kinds: []peers.Kind{kind}, Config: settings, JVM: peers.ToolJVM, SparePorts: 1,
+		Configure: func(n *cluster.Node, o *peers.BrokerOptions) error {
+			o.Config["listeners"] += ",SASL_SSL://" + n.SpareAddress(0)
+			o.Config["advertised.listeners"] += ",SASL_SSL://" + n.SpareAddress(0)
+			o.Config["listener.security.protocol.map"] += ",SASL_SSL:SASL_SSL"
+			return nil
+		}}).Nodes()[0]
 	adm, ctx := kadm.NewClient(connect(t, b.Addr)), t.Context()
 	must(adm.CreateTopic(ctx, 3, 1, nil, topics[0]))
 	must(adm.CreateTopic(ctx, 3, 1, map[string]*string{"cleanup.policy": new("compact")}, topics[1]))
@@ -194,7 +194,7 @@ func startSource(t *testing.T, cache *peers.Cache, kind peers.Kind) (*peers.Brok
 	must(adm.CreateACLs(ctx, user().Groups("*").Operations(kadm.OpDescribe)))
 	login := "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.type=PEM\nssl.truststore.location=" + file("ca.pem", ca.Certificate()) +
 		"\nsasl.jaas.config=" + module + `username="mirror" password="mirror-password";`
-	return b, []string{"--from", secure, "--from-config", file("login.properties", []byte(login))}
+	return b, []string{"--from", b.SpareAddress(0), "--from-config", file("login.properties", []byte(login))}
 }
 
 // forward lets an address lead to another one, as a changed DNS name does.

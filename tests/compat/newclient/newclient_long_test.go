@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 const version = "4.4.0"
@@ -46,10 +46,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestNewestJavaClients(t *testing.T) {
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	classPath, err := cache.JavaStreams(version, "tests/compat/newclient/java/NewClient.java")
 	if err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ var formats = []string{"avro", "json", "protobuf"}
 // bob, reads it with another connection, and tries both as carl, a user without permissions. It prints a line: the format, the data in
 // hex, the id that it has read from the order, and the statuses of carl's two attempts.
 func TestSerializers(t *testing.T) {
-	b, cache := startBroker(t, true), openCache(t)
+	b, cache := startBroker(t, true), peers.CacheFor(t)
 	_, err := kadm.NewClient(b.client).CreateACLs(t.Context(), kadm.NewACLs().Topics("orders-").Allow("User:bob").AllowHosts("*").
 		Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed))
 	check(t, err)
@@ -138,7 +138,7 @@ func run(t *testing.T, in io.Reader, env string, args ...string) []string {
 }
 
 func java(t *testing.T, args ...string) []string {
-	classPath, err := openCache(t).JavaSchemaClient("tests/compat/schemas/testdata/Schemas.java")
+	classPath, err := peers.CacheFor(t).JavaSchemaClient("tests/compat/schemas/testdata/Schemas.java")
 	check(t, err)
 	return append(append(append([]string{"java"}, peers.ToolJVM...), "-cp", classPath, "Schemas"), args...)
 }

@@ -27,7 +27,7 @@ func installedKarapace(t *testing.T) peers.Karapace {
 	if *karapace != "" {
 		return peers.Karapace{Python: *karapace}
 	}
-	k, err := openCache(t).Karapace("install-karapace.sh")
+	k, err := peers.CacheFor(t).Karapace("install-karapace.sh")
 	if errors.Is(err, peers.ErrOldPython) {
 		t.Skip(err)
 	}

@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // The packages of these clients do not contain their test suites, so the programs in testdata make the calls of those suites.
 func TestOutsideRegistryClients(t *testing.T) {
-	url, cache := urlOf(startBroker(t, false).port), openCache(t)
+	url, cache := urlOf(startBroker(t, false).port), peers.CacheFor(t)
 	t.Run("python-schema-registry-client", func(t *testing.T) {
 		dir, err := cache.PythonRegistryClient()
 		check(t, err)
@@ -38,7 +39,7 @@ func TestOutsideGUIDsInHeaders(t *testing.T) {
 		b.createTopic(t, topic, 1, map[string]*string{"confluent.value.schema.validation": new("true")})
 		want = append(want, fmt.Sprint(topic, " 7 None INVALID_RECORD"))
 	}
-	dir, err := openCache(t).SchemaClient()
+	dir, err := peers.CacheFor(t).SchemaClient()
 	check(t, err)
 	got := run(t, nil, "PYTHONPATH="+dir, "python3", "testdata/headers.py", urlOf(b.port), b.Addr, avroOrder, jsonOrder)
 	if want = want[:len(formats)]; !slices.Equal(got, want) {
@@ -64,7 +65,7 @@ func TestOutsideGUIDsInHeaders(t *testing.T) {
 // Python counts the entry of a map among the nested messages. So the text that is stored for its descriptor has to keep the entry.
 func TestOutsideMessagesAfterAMap(t *testing.T) {
 	b := startBroker(t, false)
-	dir, err := openCache(t).SchemaClient()
+	dir, err := peers.CacheFor(t).SchemaClient()
 	check(t, err)
 	written := run(t, nil, "PYTHONPATH="+dir, "python3", "testdata/nested.py", urlOf(b.port))
 	schemas := serde.NewSchemas(registryAt(t, b.port))

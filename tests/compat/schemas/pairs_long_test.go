@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/schema/avro"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 var pairCount = flag.Int("pairs", 10_000, "how many pairs of schemas of each type are generated")
@@ -356,7 +357,7 @@ func TestGeneratedJSONPairs(t *testing.T) {
 	for _, p := range pairs {
 		in = append(in, marshal(t, p))
 	}
-	dir, err := openCache(t).SchemaClient()
+	dir, err := peers.CacheFor(t).SchemaClient()
 	check(t, err)
 	results := run(t, strings.NewReader(strings.Join(in, "\n")), "PYTHONPATH="+dir, "python3", "testdata/json_pairs.py")
 	if len(results) != len(pairs) {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 func readProtoFiles(t *testing.T, folder fs.FS) protoFiles {
@@ -38,7 +39,7 @@ func readProtoFiles(t *testing.T, folder fs.FS) protoFiles {
 
 // googleAPIs returns the files without those that are built in, and what each of them imports.
 func googleAPIs(t *testing.T) (files, builtIn protoFiles, directImports func(path string) []string) {
-	folder, err := openCache(t).GoogleAPIs()
+	folder, err := peers.CacheFor(t).GoogleAPIs()
 	check(t, err)
 	files, builtIn = readProtoFiles(t, os.DirFS(folder)), protoFiles{}
 	for name, text := range files {
@@ -167,7 +168,7 @@ var openTelemetryReleases = strings.Fields("1.1.0 1.2.0 1.3.1 1.3.2 1.4.0 1.5.0 
 func TestOutsideOpenTelemetryHistory(t *testing.T) {
 	var releases []protoFiles
 	for _, release := range openTelemetryReleases {
-		name, err := openCache(t).OpenTelemetryProtos(release)
+		name, err := peers.CacheFor(t).OpenTelemetryProtos(release)
 		check(t, err)
 		jar, err := zip.OpenReader(name)
 		check(t, err)

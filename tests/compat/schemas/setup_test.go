@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -22,12 +21,6 @@ func check(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func openCache(t *testing.T) *peers.Cache {
-	cache, err := peers.OpenCache(os.Stderr)
-	check(t, err)
-	return cache
 }
 
 func urlOf(port int) string { return fmt.Sprint("http://127.0.0.1:", port) }
@@ -50,7 +43,7 @@ func startBroker(t *testing.T, secured bool) *broker {
 		options.Config["barnabas.scram.users"] = "SCRAM-SHA-256=[name=bob,password=bob-secret];SCRAM-SHA-256=[name=carl,password=carl-secret]"
 	}
 	var err error
-	b.Broker, err = openCache(t).StartBroker(peers.Barnabas, options)
+	b.Broker, err = peers.CacheFor(t).StartBroker(peers.Barnabas, options)
 	check(t, err)
 	t.Cleanup(func() { b.Close() })
 	b.client, err = kgo.NewClient(kgo.SeedBrokers(b.Addr))

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // TestSuitesEncrypted runs the suites of the four clients with encryption as the default of all topics.

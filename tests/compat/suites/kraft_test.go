@@ -7,70 +7,33 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-// startUnderController starts brokers of the kinds listed, and a controller of Apache Kafka that is no broker.
-func (j *job) startUnderController() error {
-	ports, err := j.holdPorts(2*j.nodes + 1) // for clients, for other brokers, and the controller's
-	if err != nil {
-		return err
-	}
-	if j.suite.port != 0 {
-		ports[0] = j.suite.port
-	}
-	const controllerID = 100
-	controllerPort := ports[2*j.nodes]
-	voters := fmt.Sprintf("%d@127.0.0.1:%d", controllerID, controllerPort)
-	started, errs := make([]*peers.Broker, j.nodes+1), make([]error, j.nodes+1)
-	var starting sync.WaitGroup
-	start := func(i int, name string, kind peers.Kind, options peers.BrokerOptions) {
-		options.Dir = filepath.Join(j.dir, name)
-		if errs[i] = j.cache.ForLongRun(kind, &options); errs[i] == nil {
-			starting.Go(func() { started[i], errs[i] = j.cache.StartBroker(kind, options) })
-		}
-	}
-	for i, kind := range j.kinds {
-		config := j.clusterConfig(i+1, peers.BrokerNode(i+1, ports[i], voters))
-		addNodeLogin(config)
-		internal := fmt.Sprintf(",INTERNAL://127.0.0.1:%d", ports[j.nodes+i])
-		config["inter.broker.listener.name"] = "INTERNAL"
-		config["initial.broker.registration.timeout.ms"] = "600000" // the controller starts at the same time
-		options := peers.BrokerOptions{Port: ports[i], Config: config}
-		if i == 0 {
-			if err := j.addSASLListener(&options); err != nil {
-				return err
-			}
-		}
+// controllerID is the id of the controller of Apache Kafka that is no broker.
+const controllerID = 100
+
+// configureSeparateRoles completes the options of that controller, or of one of its brokers.
+func (j *job) configureSeparateRoles(n *cluster.Node, options *peers.BrokerOptions) error {
+	config := j.clusterConfig(n.ID, options.Config)
+	options.Config = config
+	addNodeLogin(config)
+	if n.ID == controllerID {
+		delete(config, "advertised.listeners")
+	} else {
+		j.addSASLListener(n, options)
+		internal := ",INTERNAL://" + n.SpareAddress(spareForBrokers)
 		config["listeners"] += internal
 		config["advertised.listeners"] += internal
-		start(i, fmt.Sprint("broker-", i+1), kind, options)
+		config["inter.broker.listener.name"] = "INTERNAL"
+		config["initial.broker.registration.timeout.ms"] = "600000" // the controller starts at the same time
 	}
-	config := j.clusterConfig(controllerID, peers.ControllerNode(controllerID, controllerPort, voters))
-	addNodeLogin(config)
-	delete(config, "advertised.listeners")
-	start(j.nodes, "controller", j.controller, peers.BrokerOptions{Port: controllerPort, Config: config, Unset: []string{"advertised.listeners"}})
-	starting.Wait()
-	j.brokers = slices.DeleteFunc(started, func(b *peers.Broker) bool { return b == nil }) // the controller is last, and so stops last
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	var addresses []string
-	for _, b := range j.brokers[:j.nodes] {
-		if err := waitForBrokers(b.Addr, j.nodes); err != nil {
-			return err
-		}
-		addresses = append(addresses, b.Addr)
-	}
-	j.lanes = []string{strings.Join(addresses, ",")}
-	return nil
+	return j.cache.ForLongRun(n.Kind, options)
 }
 
 // addNodeLogin has nodes log in at each other as a super user. If they were anonymous as the clients are, either the ACLs of a test would

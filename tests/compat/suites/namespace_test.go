@@ -4,11 +4,8 @@ package suites
 
 import (
 	"encoding/json"
-	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
@@ -25,15 +22,8 @@ const (
 func (j *job) runInNamespace() []result {
 	t := j.t
 	t.Setenv(dirVariable, j.dir)
-	test, _, _ := strings.Cut(t.Name(), "/")
-	args := []string{fmt.Sprintf("-test.run=^%s$/^%s$/(%s)", test, j.suite.name, j.wanted)}
-	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") {
-			args = append(args, fmt.Sprintf("-%s=%s", f.Name, f.Value))
-		}
-	})
-	if code := netns.RunInside(args...); code != 0 {
-		t.Errorf("the process in the network namespace exited with code %d", code)
+	if err := netns.RerunTest(t, netns.Options{Subtests: j.wanted.String()}); err != nil {
+		t.Error(err)
 	}
 	data, err := os.ReadFile(filepath.Join(j.dir, resultsFile))
 	if err != nil {

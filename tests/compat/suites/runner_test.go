@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -64,10 +64,7 @@ func newRunner(t *testing.T, brokers string) *runner {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cache, err := peers.OpenCache(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	r := &runner{cache: cache, kind: kinds[0], kinds: kinds, controller: controller,
 		wanted: wantedCases(t), nodes: *nodesFlag, protocol: *protocolFlag}
 	if controller != "" {
@@ -129,11 +126,15 @@ func (r *runner) testSuite(t *testing.T, s *suite) {
 
 // newJob installs the brokers and the suite, and reads the suite's list.
 func (r *runner) newJob(t *testing.T, s *suite) *job {
-	var err error
+	program, err := r.cache.Barnabas()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("BARNABAS_PROGRAM", program) // built once
 	for _, kind := range r.kinds {
 		switch {
 		case !kind.IsApache():
-			_, err = r.cache.Barnabas()
+			continue
 		case len(r.kinds) > 1:
 			err = r.cache.ForLongRun(kind, new(peers.BrokerOptions))
 		default:
@@ -166,19 +167,12 @@ func (r *runner) newJob(t *testing.T, s *suite) *job {
 	return j
 }
 
-// run starts the brokers, runs the suite, and stops them.
+// run starts the brokers and runs the suite. The brokers stop at the end of the job's subtest.
 func (j *job) run() []result {
 	t := j.t
-	defer func() {
-		for _, b := range j.brokers {
-			b.Close()
-		}
-	}()
 	var err error
 	switch {
 	case j.suite.noBroker:
-	case j.controller != "":
-		err = j.startUnderController()
 	case j.nodes > 1:
 		err = j.startCluster()
 	default:

@@ -70,8 +70,7 @@ func check(t *testing.T, err error) {
 }
 
 func startBroker(t *testing.T) *partition {
-	cache, err := peers.OpenCache(nil)
-	check(t, err)
+	cache := peers.CacheFor(t)
 	config, err := cache.TieringSettings(peers.Barnabas, t.TempDir())
 	check(t, err)
 	keyFile := filepath.Join(t.TempDir(), "key")

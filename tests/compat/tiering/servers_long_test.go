@@ -88,16 +88,9 @@ func runBarnabas(t *testing.T, program string, args ...string) (string, int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-func openCache(t *testing.T) (cache *peers.Cache, program string) {
-	cache, err := peers.OpenCache(nil)
-	check(t, err)
-	program, err = cache.Barnabas()
-	check(t, err)
-	return cache, program
-}
-
 func testDoctor(t *testing.T, s server, store *peers.ObjectStore) {
-	_, program := openCache(t)
+	program, err := peers.CacheFor(t).Barnabas()
+	check(t, err)
 	ports, release, err := peers.HoldPorts(1)
 	check(t, err)
 	defer release()
@@ -179,7 +172,9 @@ func testFromFirstCopyToRestore(t *testing.T, s server, store *peers.ObjectStore
 	c.wantRecords(topic)
 	folder := path.Dir(c.list("v1/data/")[0]) + "/"
 	c.produce(compacted, 10)
-	c.await("the backup of the compacted topic", func() bool { return len(c.list("v1/data/")) > len(c.list(folder)) })
+	testkit.Eventually(c.t, "the backup of the compacted topic", func() bool {
+		return len(c.list("v1/data/")) > len(c.list(folder))
+	}, slowly...)
 
 	c.mergeAndSweep(folder)
 	c.wantRecords(topic)
@@ -226,9 +221,12 @@ func startCluster(t *testing.T, s server, store *peers.ObjectStore) *fixture {
 	t.Cleanup(cancel)
 	c := &fixture{t: t, counts: map[string]int{}}
 	c.ctx = ctx
-	c.cache, c.program = openCache(t)
+	c.cache = peers.CacheFor(t)
+	program, err := c.cache.Barnabas()
+	check(t, err)
+	c.program = program
 	keyFile := filepath.Join(t.TempDir(), "key")
-	_, err := keys.CreateFile(keyFile)
+	_, err = keys.CreateFile(keyFile)
 	check(t, err)
 	config := s.settings(store)
 	maps.Copy(config, map[string]string{
@@ -245,6 +243,12 @@ func startCluster(t *testing.T, s server, store *peers.ObjectStore) *fixture {
 	})
 	c.broker = cluster.Start(t, cluster.Options{Brokers: 1, Standalone: true, Config: config, Program: c.program}).Nodes()[0]
 	c.addr = c.broker.Addr
+	t.Cleanup(func() {
+		if t.Failed() {
+			status, err := exec.Command(c.program, "cluster", "status", "-b", c.addr).CombinedOutput()
+			t.Logf("cluster status (error: %v):\n%s", err, status)
+		}
+	})
 	c.objects, err = objectstore.Open(objectstore.Options{URL: store.URL(storePrefix), Endpoint: store.Endpoint,
 		Region: store.Region, CAFile: store.CAFile, CredentialsFile: store.CredentialsFile})
 	check(t, err)
@@ -282,23 +286,17 @@ func (c *fixture) wantRecords(topic string) {
 	}
 }
 
-// await is [testkit.Eventually] with the status of the cluster in the failure message.
-func (c *fixture) await(what string, holds func() bool) {
-	c.t.Helper()
-	if err := testkit.Poll(context.Background(), what, holds, testkit.Within(3*time.Minute), testkit.Every(200*time.Millisecond)); err != nil {
-		status, _ := runBarnabas(c.t, c.program, "cluster", "status", "-b", c.addr)
-		c.t.Fatalf("%v\n%s", err, status)
-	}
-}
+// slowly are the options of waits that depend on the object store.
+var slowly = []testkit.Option{testkit.Within(3 * time.Minute), testkit.Every(200 * time.Millisecond)}
 
 // offload waits until the records of the tiered topic are only in the store.
 func (c *fixture) offload() {
 	c.t.Helper()
 	admin := kadm.NewClient(c.client(c.t))
-	c.await("the deletion of local files", func() bool {
+	testkit.Eventually(c.t, "the deletion of local files", func() bool {
 		starts, err := admin.ListLocalLogStartOffsets(c.ctx, topic)
 		return err == nil && starts[topic][0].Offset == int64(c.counts[topic])
-	})
+	}, slowly...)
 }
 
 // mergeAndSweep causes small objects in the folder of the tiered topic, and waits until one is merged and deleted.
@@ -310,7 +308,9 @@ func (c *fixture) mergeAndSweep(folder string) {
 		c.offload()
 		small = append(small, slices.Max(c.list(folder)))
 	}
-	c.await("the deletion of merged objects", func() bool { return !slices.Contains(c.list(folder), small[2]) })
+	testkit.Eventually(c.t, "the deletion of merged objects", func() bool {
+		return !slices.Contains(c.list(folder), small[2])
+	}, slowly...)
 }
 
 // addDeletedNames leaves more markers of deleted objects than one page of a list has.
@@ -332,13 +332,13 @@ func (c *fixture) addDeletedNames(prefix string) {
 // awaitStatus waits for an incident with a text. With "" it waits for a healthy cluster.
 func (c *fixture) awaitStatus(incident string) {
 	c.t.Helper()
-	c.await(fmt.Sprintf("the incident %q", incident), func() bool {
+	testkit.Eventually(c.t, fmt.Sprintf("the incident %q", incident), func() bool {
 		out, code := runBarnabas(c.t, c.program, "cluster", "status", "-b", c.addr)
 		if incident == "" {
 			return code == 0
 		}
 		return strings.Contains(strings.Join(strings.Fields(out), " "), incident)
-	})
+	}, slowly...)
 }
 
 // awaitCheckpoint waits for a checkpoint that was begun after the call: the second new one.
@@ -346,7 +346,9 @@ func (c *fixture) awaitCheckpoint() {
 	c.t.Helper()
 	for range 2 {
 		newest := c.list("v1/state/")[0]
-		c.await("a checkpoint", func() bool { return c.list("v1/state/")[0] != newest })
+		testkit.Eventually(c.t, "a checkpoint", func() bool {
+			return c.list("v1/state/")[0] != newest
+		}, slowly...)
 	}
 }
 

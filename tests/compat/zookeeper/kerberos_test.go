@@ -4,7 +4,6 @@ package zookeeper_test
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/kerberostest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // A broker logs in to a ZooKeeper that takes Kerberos only, with a key of MIT's KDC, and protects its znodes. A broker of Apache Kafka with
@@ -23,10 +23,7 @@ import (
 func TestKerberosToZooKeeper(t *testing.T) {
 	tools.Need(t, "java", "mvn")
 	kdc := kerberostest.StartKDC(t)
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := t.TempDir()
 	// jaas writes a file with one section, which logs in as the principal.
 	jaas := func(section, principal string, keytab []byte) (path string) {
@@ -48,34 +45,31 @@ func TestKerberosToZooKeeper(t *testing.T) {
 		return []string{"-Djava.security.krb5.conf=" + kdc.Conf(), "-Djava.security.auth.login.config=" + jaas}
 	}
 	service := jaas("Server", "zookeeper/localhost", kdc.AddService("zookeeper/localhost"))
-	zookeeper, err := cache.StartZooKeeperWith(dir, map[string]string{
-		"authProvider.sasl": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider", "enforce.auth.enabled": "true", "enforce.auth.schemes": "sasl",
-		"kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
-	}, properties(service)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer zookeeper.Close()
-	connect := strings.Replace(zookeeper.Addr, "127.0.0.1", "localhost", 1) // the name that the service has a ticket for
-
 	ours := properties(jaas("Client", "kafka/one", kdc.AddService("kafka/one")))
-	config := func(id string) map[string]string {
-		return map[string]string{"zookeeper.connect": connect + "/kafka", "broker.id": id, "zookeeper.set.acl": "true", "zookeeper.connection.timeout.ms": "30000"}
-	}
-	options := peers.BrokerOptions{Dir: filepath.Join(dir, "broker-1"), Env: []string{"KAFKA_OPTS=" + strings.Join(ours, " ")}, Config: config("1")}
-	options.Config["barnabas.admin.listener"], options.Config["zookeeper.connection.timeout.ms"] = "", "10000"
-	broker, err := cache.StartBroker(peers.Barnabas, options)
-	if err != nil {
+	theirs := properties(jaas("Client", "kafka/two", kdc.AddService("kafka/two")))
+	c := cluster.NewForTest(t, cluster.Options{
+		Dir: dir, Brokers: 2, Kinds: []peers.Kind{peers.Barnabas, peers.Apache39OverZK},
+		JVM:       append(theirs, "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"),
+		ZooKeeper: true, ZooKeeperJVM: properties(service),
+		ZooKeeperConfig: map[string]string{
+			"authProvider.sasl": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider", "enforce.auth.enabled": "true", "enforce.auth.schemes": "sasl",
+			"kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
+		},
+		Configure: func(n *cluster.Node, o *peers.BrokerOptions) error {
+			if n.Kind == peers.Barnabas {
+				o.Env = []string{"KAFKA_OPTS=" + strings.Join(ours, " ")}
+				o.Config["zookeeper.connection.timeout.ms"] = "10000"
+			}
+			return nil
+		},
+	})
+	connect := strings.Replace(c.ZooKeeperAddress(), "127.0.0.1", "localhost", 1) // the name that the service has a ticket for
+	c.Config = map[string]string{"zookeeper.connect": connect + "/kafka", "zookeeper.set.acl": "true", "zookeeper.connection.timeout.ms": "30000"}
+	if err := c.StartInOrder(); err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "zookeeper.log"))
 		t.Fatalf("%v\n%s", err, log)
 	}
-	defer broker.Close()
-	apache, err := cache.StartBroker(peers.Apache39OverZK, peers.BrokerOptions{Dir: filepath.Join(dir, "broker-2"), Config: config("2"),
-		JVM: append(properties(jaas("Client", "kafka/two", kdc.AddService("kafka/two"))), "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer apache.Close()
+	broker, apache := c.Nodes()[0], c.Nodes()[1]
 
 	jars, err := cache.Jars("3.9.2")
 	if err != nil {
@@ -103,9 +97,7 @@ func TestKerberosToZooKeeper(t *testing.T) {
 	if err := broker.StartOnly(); err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-broker.Done():
-	case <-time.After(time.Minute):
+	if !broker.EndsWithin(time.Minute) {
 		t.Error("a broker without a valid key is still there after a minute")
 	}
 	log, err := os.ReadFile(broker.LogPath)

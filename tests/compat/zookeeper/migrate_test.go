@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
@@ -122,11 +123,11 @@ func (m *migration) migrate(args ...string) (string, error) {
 func (m *migration) waitForNextStep() (text string) {
 	t, c := m.t, m.c
 	t.Helper()
-	c.WaitUntil("the next step", func() bool {
+	testkit.Eventually(c.T, "the next step", func() bool {
 		var err error
 		text, err = m.migrate("plan", m.properties(1))
 		return err == nil
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	return text
 }
 
@@ -228,10 +229,10 @@ func (m *migration) leaveZooKeeper(staleCopy []byte) string {
 	c.Brokers[2].Kill()
 	var text string
 	var err error
-	c.WaitUntil("the sessions of brokers that were killed to expire", func() bool {
+	testkit.Eventually(c.T, "the sessions of brokers that were killed to expire", func() bool {
 		text, err = m.migrate("copy", m.properties(2))
 		return err == nil
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	zooKeeperProperties := filepath.Join(c.Cluster.Dir, "zookeeper.properties")
 	if out, err := exec.Command("cp", m.properties(2), zooKeeperProperties).CombinedOutput(); err != nil {
 		t.Fatal(err, out)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -61,10 +62,10 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 		if _, err := c.Admin.DeleteTopics(context.Background(), "temporary"); err != nil {
 			t.Fatal(err)
 		}
-		c.WaitUntil("the logs of ours to be deleted", func() bool {
+		testkit.Eventually(c.T, "the logs of ours to be deleted", func() bool {
 			left, err := filepath.Glob(filepath.Join(c.Brokers[2].DataDir, "temporary-[01]"))
 			return err == nil && len(left) == 0
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 
 	c.Brokers[2].Kill()
@@ -188,10 +189,10 @@ func TestPausedLeaderAcknowledgesNothing(t *testing.T) {
 	}
 	defer conn.Close()
 	syscall.Kill(c.Brokers[1].Pid, syscall.SIGSTOP)
-	c.WaitUntil("the broker to be paused", func() bool {
+	testkit.Eventually(c.T, "the broker to be paused", func() bool {
 		state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Brokers[1].Pid))
 		return err == nil && strings.Contains(string(state), ") T ")
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("to the paused leader")})
 	if err != nil {
 		t.Fatal(err)

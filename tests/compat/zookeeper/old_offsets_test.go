@@ -12,8 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // oldOffset is an offset as clients of 2015 commit it.
@@ -90,10 +92,10 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 		}
 	}
 	for broker := range c.Brokers {
-		c.WaitUntil("the ACLs to be in force", func() bool {
+		testkit.Eventually(c.T, "the ACLs to be in force", func() bool {
 			return strings.Contains(responseText(c, broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
 				strings.Contains(responseText(c, broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 	tests := []struct {
 		name, group string

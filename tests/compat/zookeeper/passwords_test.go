@@ -5,7 +5,6 @@ package zookeeper_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -30,10 +29,7 @@ import (
 // directory, read what the other one has encrypted, and change the secret.
 func TestEncryptedPasswordsAreShared(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := t.TempDir()
 	zookeeper, err := cache.StartZooKeeper(dir)
 	if err != nil {

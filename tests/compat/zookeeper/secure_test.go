@@ -4,7 +4,6 @@ package zookeeper_test
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,10 +21,7 @@ import (
 // not start.
 func TestTLSAndPasswordToZooKeeper(t *testing.T) {
 	tools.Need(t, "java", "mvn")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := t.TempDir()
 	write := func(name string, data []byte) string {
 		t.Helper()

@@ -6,7 +6,6 @@ package zookeeper_test
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,10 +23,7 @@ import (
 // broker, are in force; all of it is still there after kill -9.
 func TestBrokerOnZooKeeperWithApacheTools(t *testing.T) {
 	tools.Need(t, "java", "mvn", "kcat")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	dir := t.TempDir()
 	zookeeper, err := cache.StartZooKeeper(dir)
 	if err != nil {

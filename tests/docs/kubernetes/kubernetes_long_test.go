@@ -29,6 +29,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -80,7 +81,7 @@ func startNode(t *testing.T) *node {
 		mustRun(t, visible("./up.sh", home))
 	}
 	tag := fmt.Sprint("test-", time.Now().Unix())
-	n := &node{cache: cache, enter: filepath.Join(home, "enter"), dir: peers.DirFor(t), earlier: tag + "-earlier", now: tag}
+	n := &node{cache: cache, enter: filepath.Join(home, "enter"), dir: workdir.New(t), earlier: tag + "-earlier", now: tag}
 	program, err := cache.Barnabas()
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 //go:embed machines.sh
@@ -62,7 +63,7 @@ func testCluster(t *testing.T, secure bool) {
 		}
 		page = append(page, text...)
 	}
-	dir := peers.DirFor(t)
+	dir := workdir.New(t)
 	build := exec.Command("go", "build", "-trimpath", "-o", filepath.Join(dir, "load"), "./tests/docs/load")
 	build.Dir, build.Stderr = cache.Root, t.Output()
 	if err := build.Run(); err != nil {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 const (
@@ -43,7 +44,7 @@ func TestMemoryBudget(t *testing.T) {
 	cache := peers.CacheFor(t)
 	const logins = `org.apache.kafka.common.security.plain.PlainLoginModule required user_mallory="%s" user_alice="%[1]s";`
 	broker, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{
-		Dir: peers.DirFor(t), Program: *program, SASLPort: peers.AnyPort,
+		Dir: workdir.New(t), Program: *program, SASLPort: peers.AnyPort,
 		Wrap: []string{"sh", "-c", fmt.Sprintf(`ulimit -d %d && exec "$@"`, *limitMB*1000*1000/1024), "sh"},
 		Config: map[string]string{
 			"listener.name.sasl_plaintext.plain.sasl.jaas.config": fmt.Sprintf(logins, password),

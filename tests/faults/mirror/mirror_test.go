@@ -29,6 +29,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/tests/internal/batches"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 const (
@@ -74,7 +75,7 @@ func testFaults(t *testing.T, duration time.Duration, cutsPower bool) {
 		return
 	}
 	seed := cmp.Or(*seedFlag, 1+rand.Int63n(1e9))
-	h := &harness{t: t, dir: cluster.KeptDir(t, false), cutsPower: cutsPower, random: rand.New(rand.NewSource(seed))}
+	h := &harness{t: t, dir: workdir.New(t), cutsPower: cutsPower, random: rand.New(rand.NewSource(seed))}
 	t.Logf("-seed %d, directory %s", seed, h.dir)
 	h.source = h.startSite("a", options)
 	h.target = h.startSite("b", options)

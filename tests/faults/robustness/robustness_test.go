@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -97,7 +98,7 @@ func connectionScenarios(connections int) []scenario {
 func testRobustness(t *testing.T, all []scenario) {
 	kind := peers.Kind(*brokerKind)
 	cache := peers.CacheFor(t)
-	options := peers.BrokerOptions{Dir: peers.DirFor(t)}
+	options := peers.BrokerOptions{Dir: workdir.New(t)}
 	var goroutines goroutineCount
 	if !kind.IsApache() {
 		ports, err := peers.FreePorts(1)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // How cases end.
@@ -74,7 +75,7 @@ func (r *runner) runCase(t *testing.T, i int, p pair) {
 		outcome = outFailed
 	}
 	r.note(t, p, mode, d, outcome, err)
-	if err == nil && !*keepDirs {
+	if err == nil && !*workdir.Keep {
 		os.RemoveAll(dir)
 	}
 }

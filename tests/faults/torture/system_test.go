@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // systemCase is a broker on whole files whose system lacks or fails something for a while.
@@ -67,7 +68,7 @@ func (r *runner) runSystemCase(t *testing.T, p pair, dir string, random *rand.Ra
 	}
 	unmount()
 	r.note(t, p, c.scene.name, &damage{pair: p, path: "whole files", note: c.note}, outcome, err)
-	if err == nil && !*keepDirs {
+	if err == nil && !*workdir.Keep {
 		os.RemoveAll(dir)
 	}
 }

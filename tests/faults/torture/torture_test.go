@@ -46,6 +46,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -54,7 +55,6 @@ var (
 	runSeed     = flag.Int64("seed", 1, "of all that is random")
 	onlyFile    = flag.String("file", "", "spend all cases on this kind of file")
 	onlyDamages = flag.String("damage", "", "spend all cases on these kinds of damage, separated by commas; flip changes one bit, digit one digit")
-	keepDirs    = flag.Bool("keep", false, "keep all directories")
 	scenesDir   = flag.String("scenes", "", "use the scenes in this directory, which is made if missing")
 )
 
@@ -79,7 +79,7 @@ func newRunner(t *testing.T) *runner {
 		t.Fatal(err)
 	}
 	t.Setenv("BARNABAS_PROGRAM", program) // built once
-	return &runner{seed: *runSeed, cache: cache, dir: peers.DirIn(t, scratch(), *keepDirs), table: table{}}
+	return &runner{seed: *runSeed, cache: cache, dir: workdir.NewIn(t, scratch()), table: table{}}
 }
 
 func testTorture(t *testing.T, count int) {

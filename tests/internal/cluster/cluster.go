@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand"
 	"os"
 	"path/filepath"
@@ -29,6 +30,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/longlink"
 )
@@ -47,15 +49,18 @@ type Options struct {
 
 	Controllers     int               // nodes that only keep the metadata; 0: the brokers do it too
 	ControllerKind  peers.Kind        // Barnabas by default
+	ControllerID    int32             // of the first of the Controllers; by default it follows that of the last broker
 	Voters          int               // without Controllers, so many of the first brokers keep the metadata; 0: all
 	DynamicQuorum   bool              // the Controllers are named by controller.quorum.bootstrap.servers
 	Standalone      bool              // the only broker gets no settings of a quorum
 	ZooKeeper       bool              // it keeps the metadata
 	ZooKeeperRoot   string            // such as /kafka
 	ZooKeeperConfig map[string]string // of the server
+	ZooKeeperJVM    []string          // more options of its JVM
 
-	Config     map[string]string // more settings of all nodes
+	Config     map[string]string // more settings of all nodes; it may be set after New, when the ports are known
 	JVM        []string          // options of Apache Kafka's JVM instead of those of its start script
+	FirstPort  int               // Node.Port of broker 1, for clients that cannot use a free port
 	SparePorts int               // the length of Node.SparePorts
 	// Configure, if not nil, has the last word on a node's options: at its first start, and when it is replaced. It runs on
 	// the goroutine that starts the nodes, in their order.
@@ -104,6 +109,7 @@ func New(options Options) (*Cluster, error) {
 	c := &Cluster{Options: options}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.ControllerKind = cmp.Or(c.ControllerKind, peers.Barnabas)
+	c.ControllerID = cmp.Or(c.ControllerID, int32(c.Brokers+1))
 	c.Voters = cmp.Or(c.Voters, c.Brokers)
 	c.Disks = cmp.Or(c.Disks, 1)
 	if len(c.Kinds) == 0 {
@@ -346,23 +352,21 @@ func (c *Cluster) Err() error {
 // WaitFor calls reached until it returns no error. Time in which this program did not run does not count: what stops it
 // stops the brokers too.
 func (c *Cluster) WaitFor(what string, reached func(context.Context) error) error {
-	for waited, last := time.Duration(0), time.Now(); ; time.Sleep(50 * time.Millisecond) {
+	waited, last := time.Duration(0), time.Now()
+	return testkit.Poll(c.ctx, what, func() error {
 		if err := c.Err(); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
 		err := reached(ctx)
-		cancel()
-		if err == nil {
-			return nil
+		waited += min(time.Since(last), 12*time.Second)
+		last = time.Now()
+		if err != nil && waited > WaitTimeout {
+			return testkit.Permanent(fmt.Errorf("timeout after %v: %w", WaitTimeout, err))
 		}
-		now := time.Now()
-		waited += min(now.Sub(last), 12*time.Second)
-		last = now
-		if waited > WaitTimeout {
-			return fmt.Errorf("waited %v for %s: %w", WaitTimeout, what, err)
-		}
-	}
+		return err
+	}, testkit.Within(math.MaxInt64), testkit.Every(50*time.Millisecond))
 }
 
 // WaitForReplicas waits until every replica of every topic is in sync.

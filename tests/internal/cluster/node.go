@@ -44,11 +44,15 @@ func (c *Cluster) addNode() (*Node, error) {
 		return nil, err
 	}
 	i := len(c.nodes)
-	n := &Node{ID: int32(i + 1), Kind: c.Kinds[i%len(c.Kinds)], Dir: filepath.Join(c.Dir, fmt.Sprint("node-", i+1)),
+	n := &Node{ID: int32(i + 1), Kind: c.Kinds[i%len(c.Kinds)],
 		Port: ports[0], ControllerPort: ports[1], SparePorts: ports[2:], cluster: c, host: "127.0.0.1", releasePorts: release}
 	if n.isController() {
 		n.Kind, n.Port = c.ControllerKind, n.ControllerPort
+		n.ID = c.ControllerID + int32(i-c.Brokers)
+	} else if i == 0 && c.FirstPort != 0 {
+		n.Port = c.FirstPort
 	}
+	n.Dir = filepath.Join(c.Dir, fmt.Sprint("node-", n.ID))
 	c.nodes = append(c.nodes, n)
 	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
 		return nil, err

@@ -2,16 +2,12 @@ package cluster
 
 import (
 	"errors"
-	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
 // logTailBytes is how much of each node's log a failed test shows.
@@ -62,62 +58,26 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// KeptDir returns a temporary directory that is kept if the test fails, or always.
-func KeptDir(t testing.TB, always bool) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "barnabas-faults-")
-	check(t, err)
-	t.Cleanup(func() {
-		if always || t.Failed() {
-			t.Logf("data and logs are kept in %s", dir)
-		} else if err := os.RemoveAll(dir); err != nil {
-			t.Log(err)
-		}
-	})
-	return dir
-}
-
-// insideVariable is set in the environment of a test that runs in namespaces.
-const insideVariable = "BARNABAS_CLUSTER_INSIDE"
-
 // RanInNamespaces keeps the mounts and devices of Options.Machines and Options.FileSystems off the host. If the options have one
 // of these, it runs the test again in a process with namespaces of its own, takes over the result, and reports true: the caller
 // must then return. In that process it reports false. Without root it skips the test.
 func RanInNamespaces(t testing.TB, options Options) bool {
 	t.Helper()
-	if (!options.Machines && !options.FileSystems) || os.Getenv(insideVariable) != "" {
+	if (!options.Machines && !options.FileSystems) || netns.HasOwnMounts() {
 		return false
 	}
 	if os.Geteuid() != 0 {
 		t.Skip("networks and file systems for the nodes need root")
 	}
-	program := install(t, options)
-	self, err := os.Executable()
-	check(t, err)
-	args := []string{"--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private"}
-	if options.Machines {
-		args = append(args, "--net")
-	}
-	args = append(args, self, "-test.v", "-test.run=^"+strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^")+"$")
-	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") {
-			args = append(args, "-"+f.Name+"="+f.Value.String())
-		}
-	})
-	cmd := exec.CommandContext(t.Context(), "unshare", args...)
-	cmd.Env = append(os.Environ(), insideVariable+"=1", "BARNABAS_PROGRAM="+program)
-	cmd.Stdout = t.Output()
-	cmd.Stderr = cmd.Stdout
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	check(t, cmd.Run())
+	t.Setenv("BARNABAS_PROGRAM", install(t, options))
+	check(t, netns.RerunTest(t, netns.Options{OwnMounts: true, HostNetwork: !options.Machines}))
 	return true
 }
 
 // install installs what a cluster needs, because a new network reaches no registry. It returns the program of this tree.
 func install(t testing.TB, options Options) string {
 	t.Helper()
-	cache, err := peers.OpenCache(t.Output())
-	check(t, err)
+	cache := peers.CacheFor(t)
 	for _, kind := range append([]peers.Kind{options.ControllerKind}, options.Kinds...) {
 		check(t, cache.ForLongRun(kind, new(peers.BrokerOptions)))
 	}

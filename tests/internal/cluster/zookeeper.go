@@ -24,7 +24,7 @@ type ensemble struct {
 }
 
 func (c *Cluster) startEnsemble() (*ensemble, error) {
-	server, err := c.cache.StartZooKeeperWith(c.Dir, c.ZooKeeperConfig)
+	server, err := c.cache.StartZooKeeperWith(c.Dir, c.ZooKeeperConfig, c.ZooKeeperJVM...)
 	if err != nil {
 		return nil, err
 	}

@@ -24,9 +24,7 @@ func TestTCPRunsOverTheLink(t *testing.T) {
 		if os.Geteuid() != 0 || unix.Access("/dev/net/tun", unix.W_OK) != nil {
 			t.Skip("SKIPPED, NOT TESTED: it needs root and /dev/net/tun")
 		}
-		if code := netns.RunInside("-test.run=^"+t.Name()+"$", "-test.timeout=5m"); code != 0 {
-			t.Fatalf("the test has ended with %d in its namespace", code)
-		}
+		check(t, netns.RerunTest(t, netns.Options{}))
 		return
 	}
 	o := Options{RoundTrip: 20 * time.Millisecond, BytesPerSecond: 1_000_000, MTU: 576, Loss: 0.02, Congestion: "reno"}

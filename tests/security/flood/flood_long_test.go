@@ -31,7 +31,9 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -60,18 +62,16 @@ const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required u
 
 // target is a broker with a listener of each kind.
 type target struct {
-	*peers.Broker
+	*cluster.Node
 	plaintext, encrypted string
 	ca                   []byte
 }
 
 func start(t *testing.T) *target {
-	dir := peers.DirFor(t)
-	cache := peers.CacheFor(t)
-	ports, err := peers.FreePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := workdir.New(t)
+	kind := peers.Kind(*brokerKind)
+	nodes := cluster.NewForTest(t, cluster.Options{Dir: dir, Brokers: 1, Kinds: []peers.Kind{kind}, Standalone: !kind.IsApache(), SparePorts: 1})
+	n := nodes.Nodes()[0]
 	ca, err := tlsconf.NewDevCA("flood", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func start(t *testing.T) *target {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &target{plaintext: fmt.Sprintf("127.0.0.1:%d", ports[0]), encrypted: fmt.Sprintf("127.0.0.1:%d", ports[1]), ca: ca.Certificate()}
+	b := &target{Node: n, plaintext: n.Address(n.Port), encrypted: n.SpareAddress(0), ca: ca.Certificate()}
 	for name, data := range map[string][]byte{"key.pem": pair.Joined(), "ca.pem": b.ca} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
@@ -89,7 +89,7 @@ func start(t *testing.T) *target {
 	listeners := "SASL_PLAINTEXT://" + b.plaintext + ",SASL_SSL://" + b.encrypted
 	config := map[string]string{
 		"advertised.listeners": listeners, "listeners": listeners,
-		"security.inter.broker.protocol": "SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol": "PLAIN", "sasl.enabled.mechanisms": "PLAIN",
+		"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.mechanism.inter.broker.protocol": "PLAIN", "sasl.enabled.mechanisms": "PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": jaas, "listener.name.sasl_ssl.plain.sasl.jaas.config": jaas,
 		"ssl.keystore.type": "PEM", "ssl.keystore.location": filepath.Join(dir, "key.pem"),
 		"ssl.truststore.type": "PEM", "ssl.truststore.location": filepath.Join(dir, "ca.pem"),
@@ -97,17 +97,14 @@ func start(t *testing.T) *target {
 		// how long a page takes depends on where the machine has it from.
 		"log.segment.bytes": "16777216", "log.retention.bytes": "33554432", "log.retention.check.interval.ms": "1000", "log.segment.delete.delay.ms": "1000",
 	}
-	kind := peers.Kind(*brokerKind)
 	if kind.IsApache() {
-		config["listeners"] += fmt.Sprintf(",CONTROLLER://127.0.0.1:%d", ports[2])
-		config["controller.quorum.voters"] = fmt.Sprintf("1@127.0.0.1:%d", ports[2])
+		config["listeners"] += ",CONTROLLER://" + n.Address(n.ControllerPort)
 		config["listener.security.protocol.map"] = "SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT"
 	}
-	b.Broker, err = cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, "broker"), Port: ports[0], Config: config})
-	if err != nil {
+	nodes.Config = config
+	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { b.Close() })
 	return b
 }
 

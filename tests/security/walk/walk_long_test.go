@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 // tools are the commands of the walk, by the classes of Apache Kafka 3.9.
@@ -54,7 +55,7 @@ func TestApacheToolsPageRunsAsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bin, dir := t.TempDir(), peers.DirFor(t)
+	bin, dir := t.TempDir(), workdir.New(t)
 	if err := os.Symlink(program, filepath.Join(bin, "barnabas")); err != nil {
 		t.Fatal(err)
 	}

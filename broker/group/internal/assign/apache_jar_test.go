@@ -28,10 +28,7 @@ type apache struct {
 }
 
 func startApache(t *testing.T, options ...string) *apache {
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	classPath, err := cache.JavaWithBroker(peers.Apache44.Version(), "broker/group/internal/assign/testdata/Assignors.java")
 	if err != nil {
 		t.Fatal(err)

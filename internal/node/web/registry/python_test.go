@@ -3,7 +3,6 @@
 package registry_test
 
 import (
-	"io"
 	"os"
 	"os/exec"
 	"testing"
@@ -15,10 +14,7 @@ import (
 
 func TestConfluentsPythonSerializer(t *testing.T) {
 	tools.Need(t, "python3", "pip")
-	cache, err := peers.OpenCache(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cache := peers.CacheFor(t)
 	libs, err := cache.SchemaClient()
 	if err != nil {
 		t.Fatal(err)

@@ -25,8 +25,7 @@ var (
 func TestConsumersCommitAsTheModelSaysLong(t *testing.T) { runRESTModel(t, *modelSteps) }
 
 func javaDriver(t *testing.T, broker, topic string) driver {
-	cache, err := peers.OpenCache(os.Stderr)
-	check(t, err)
+	cache := peers.CacheFor(t)
 	jars, err := cache.ClientJars(*modelJava)
 	check(t, err)
 	java := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"),

@@ -87,7 +87,7 @@ func (c *Checker) CreateTopic(name string, replicas ...[]int32) {
 	}
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kadm.StringPtr("2")}}
 	lostResponse := false
-	c.WaitUntil("topic "+name+" to be created", func() bool {
+	testkit.Eventually(c.T, "topic "+name+" to be created", func() bool {
 		request := kmsg.NewPtrCreateTopicsRequest()
 		request.Topics = append(request.Topics, topic)
 		response, err := request.RequestWith(context.Background(), c.Client)
@@ -97,11 +97,11 @@ func (c *Checker) CreateTopic(name string, replicas ...[]int32) {
 		}
 		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 		return err == nil || (lostResponse && err == kerr.TopicAlreadyExists)
-	})
+	}, testkit.Within(cluster.WaitTimeout))
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Version, metadata.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: &name}}
 	for id, broker := range c.Brokers {
-		c.WaitUntil(fmt.Sprintf("broker %d to know topic %s", id, name), func() bool {
+		testkit.Eventually(c.T, fmt.Sprintf("broker %d to know topic %s", id, name), func() bool {
 			conn, err := peers.Dial(broker.Addr, "test")
 			if err != nil {
 				return false
@@ -110,7 +110,7 @@ func (c *Checker) CreateTopic(name string, replicas ...[]int32) {
 			response := kmsg.NewPtrMetadataResponse()
 			return conn.Call(metadata, response) == nil && len(response.Topics) == 1 &&
 				response.Topics[0].ErrorCode == 0 && len(response.Topics[0].Partitions) == len(replicas)
-		})
+		}, testkit.Within(cluster.WaitTimeout))
 	}
 }
 
@@ -190,14 +190,8 @@ func (c *Checker) WaitForISR(topic string, partitions int32, isr ...int32) {
 // WaitForLeader waits until a partition has such a leader.
 func (c *Checker) WaitForLeader(topic string, partition int32, isLeader func(int32) bool) {
 	c.Helper()
-	c.WaitUntil(fmt.Sprintf("a leader of partition %d", partition), func() bool {
+	testkit.Eventually(c.T, fmt.Sprintf("a leader of partition %d", partition), func() bool {
 		p, ok := c.Partition(topic, partition)
 		return ok && p.Leader >= 0 && isLeader(p.Leader)
-	})
-}
-
-// WaitUntil is [testkit.Eventually] with the time that brokers of Apache Kafka need on a busy machine.
-func (c *Checker) WaitUntil(what string, f func() bool) {
-	c.Helper()
-	testkit.Eventually(c.T, what, f, testkit.Within(3*time.Minute), testkit.Every(100*time.Millisecond))
+	}, testkit.Within(cluster.WaitTimeout))
 }

@@ -11,13 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // A file source writes lines to a topic in transactions, and a file sink writes them to another file. The worker is killed after
 // the first 1,000 lines. The next worker finds the connectors and their offsets in the broker: it loses and repeats no line.
 func TestConnectResumesAfterKill(t *testing.T) {
-	cache := openCache(t)
+	cache := peers.CacheFor(t)
 	b := startBroker(t, cache, peers.BrokerOptions{})
 	dir, port := t.TempDir(), peers.HoldPort(t)
 	input, err := os.Create(filepath.Join(dir, "input.txt"))
@@ -40,7 +41,7 @@ func TestConnectResumesAfterKill(t *testing.T) {
 	}
 	// awaitTopic returns the offset of the last line.
 	awaitTopic := func(worker peer) (lastOffset int64) {
-		worker.waitWhileRunning(t, func() error {
+		testkit.Eventually(t, "the source's records", worker.whileRunning(func() error {
 			records, err := b.read(t, "lines", 0, len(lines))
 			if err != nil {
 				return err
@@ -52,12 +53,14 @@ func TestConnectResumesAfterKill(t *testing.T) {
 				lastOffset = r.Offset
 			}
 			return nil
-		})
+		}), slowly...)
 		return lastOffset
 	}
 	// The sink flushes its file before it commits.
 	awaitSink := func(worker peer, lastOffset int64) {
-		worker.waitWhileRunning(t, func() error { return b.committed(t, "connect-sink", "lines", 0, lastOffset+1, math.MaxInt64) })
+		testkit.Eventually(t, "the sink's offset", worker.whileRunning(func() error {
+			return b.committed(t, "connect-sink", "lines", 0, lastOffset+1, math.MaxInt64)
+		}), slowly...)
 		got, err := os.ReadFile(output)
 		check(t, err)
 		if string(got) != strings.Join(lines, "") {
@@ -107,8 +110,8 @@ func workerConfig(addr string, port int) map[string]string {
 func putConnector(t *testing.T, worker peer, port int, name string, config map[string]string) {
 	body, err := json.Marshal(config)
 	check(t, err)
-	worker.waitWhileRunning(t, func() error {
+	testkit.Eventually(t, "the connector", worker.whileRunning(func() error {
 		_, err := call(t, "PUT", port, "/connectors/"+name+"/config", body)
 		return err
-	})
+	}), slowly...)
 }

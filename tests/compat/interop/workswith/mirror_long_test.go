@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -21,7 +22,7 @@ const mirrored = "a." + orders
 // MirrorMaker copies a topic, its settings and the offsets of a group from cluster a to cluster b, and then follows their changes.
 // Partition 0 of the source starts at offset 100, so that offsets differ between the clusters.
 func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
-	cache := openCache(t)
+	cache := peers.CacheFor(t)
 	a := startBroker(t, cache, peers.BrokerOptions{})
 	b := startBroker(t, cache, peers.BrokerOptions{ClusterID: "bWlycm9yVGFyZ2V0QnJva2"})
 	a.createOrders(t, map[string]*string{"retention.ms": new("86400000"), "max.message.bytes": new("500000")})
@@ -29,12 +30,14 @@ func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
 	check(t, err)
 	mirror := watch(t, p)
 
-	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 0, 400) })
-	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 1, 300) })
-	mirror.waitWhileRunning(t, func() error {
+	testkit.Eventually(t, "partition 0", mirror.whileRunning(func() error { return compareCopy(t, a, b, 0, 400) }), slowly...)
+	testkit.Eventually(t, "partition 1", mirror.whileRunning(func() error { return compareCopy(t, a, b, 1, 300) }), slowly...)
+	testkit.Eventually(t, "the settings", mirror.whileRunning(func() error {
 		return hasSettings(t, b, map[string]string{"retention.ms": "86400000", "max.message.bytes": "500000"})
-	})
-	mirror.waitWhileRunning(t, func() error { return b.committed(t, billing, mirrored, 0, 400, 400) })
+	}), slowly...)
+	testkit.Eventually(t, "the offset", mirror.whileRunning(func() error {
+		return b.committed(t, billing, mirrored, 0, 400, 400)
+	}), slowly...)
 
 	a.produce(t, 0, 100)
 	a.commit(t, 0, 600)
@@ -43,13 +46,13 @@ func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
 	check(t, err)
 	check(t, altered[0].Err)
 
-	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 0, 500) })
-	mirror.waitWhileRunning(t, func() error {
+	testkit.Eventually(t, "the new records", mirror.whileRunning(func() error { return compareCopy(t, a, b, 0, 500) }), slowly...)
+	testkit.Eventually(t, "the new settings", mirror.whileRunning(func() error {
 		return hasSettings(t, b, map[string]string{"retention.ms": "172800000", "max.message.bytes": "500000"})
-	})
-	mirror.waitWhileRunning(t, func() error {
+	}), slowly...)
+	testkit.Eventually(t, "the new offsets", mirror.whileRunning(func() error {
 		return errors.Join(b.committed(t, billing, mirrored, 0, 500, 500), b.committed(t, billing, mirrored, 1, 300, 300))
-	})
+	}), slowly...)
 }
 
 func mirrorConfig(a, b string) map[string]string {

@@ -12,13 +12,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // The exporter decodes the records of __consumer_offsets itself, up to version 3. Barnabas writes that version on ZooKeeper,
 // or by a setting. Otherwise it writes version 4, as Apache Kafka 4.3 does, and the exporter has only the offsets of partitions.
 func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
-	cache := openCache(t)
+	cache := peers.CacheFor(t)
 	if *kind != string(peers.Barnabas) {
 		t.Skip("it tests how Barnabas stores offsets")
 	}
@@ -40,7 +41,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		p, err := cache.StartGroupExporter(t.TempDir(), b.addr, port)
 		check(t, err)
 		exporter := watch(t, p)
-		exporter.waitWhileRunning(t, func() error {
+		testkit.Eventually(t, "the samples", exporter.whileRunning(func() error {
 			page, err := call(t, "GET", port, "/metrics", nil)
 			if err != nil {
 				return err
@@ -51,7 +52,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 				}
 			}
 			return nil
-		})
+		}), slowly...)
 		return exporter
 	}
 
@@ -67,18 +68,18 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 	})
 	t.Run("Raft", func(t *testing.T) {
 		exporter := export(t, nil, ofPartitions)
-		exporter.waitWhileRunning(t, func() error {
+		testkit.Eventually(t, "the exporter's error", exporter.whileRunning(func() error {
 			log, err := os.ReadFile(exporter.LogPath)
 			if err == nil && !bytes.Contains(log, []byte("value with unsupported version 4")) {
 				return errors.New("the exporter does not reject version 4, which docs/reference/works-with.md says")
 			}
 			return err
-		})
+		}), slowly...)
 	})
 }
 
 func TestKaskadeListsRecordsAndLag(t *testing.T) {
-	cache := openCache(t)
+	cache := peers.CacheFor(t)
 	packages, err := cache.Kaskade()
 	check(t, err)
 	b := startBroker(t, cache, peers.BrokerOptions{})

@@ -33,12 +33,6 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func openCache(t *testing.T) *peers.Cache {
-	cache, err := peers.OpenCache(t.Output())
-	check(t, err)
-	return cache
-}
-
 // broker is a broker process with a client.
 type broker struct {
 	addr   string
@@ -146,10 +140,12 @@ func watch(t *testing.T, p *peers.Process) peer {
 	return peer{p}
 }
 
-// waitWhileRunning waits until condition returns nil. It fails the test at once if the process exits.
-func (p peer) waitWhileRunning(t *testing.T, condition func() error) {
-	t.Helper()
-	testkit.Eventually(t, "the peer", func() error {
+// slowly are the options of waits for a peer.
+var slowly = []testkit.Option{testkit.Within(waitTimeout), testkit.Every(time.Second)}
+
+// whileRunning returns a condition whose error is permanent once the process has exited.
+func (p peer) whileRunning(condition func() error) func() error {
+	return func() error {
 		err := condition()
 		if err == nil {
 			return nil
@@ -160,7 +156,7 @@ func (p peer) waitWhileRunning(t *testing.T, condition func() error) {
 		default:
 			return err
 		}
-	}, testkit.Within(waitTimeout), testkit.Every(time.Second))
+	}
 }
 
 // call sends an HTTP request to a port of 127.0.0.1, and returns the body of the response. A status other than 2xx is an error.

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 var (
@@ -32,48 +33,37 @@ var (
 	breakFor    = flag.Duration("break", 2*time.Minute, "how long the link is down before the first switch")
 	seed        = flag.Uint64("seed", 0, "of the moments of the failovers; 0 takes a new one")
 	waitTimeout = flag.Duration("wait-timeout", 10*time.Minute, "how long one wait may take")
-	keepIn      = flag.String("dir", "", "a new folder in which data and logs stay")
 	planted     = flag.Bool("planted", false, "let offsets wait for no topic; the test of failovers must then fail")
 )
 
 const firstSite, secondSite = "first", "second"
 
-// TestMain runs the tests in a network namespace, in which they can add links.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if os.Geteuid() != 0 || netns.IsInside() {
-		os.Exit(m.Run())
+// ranInNamespace runs the test again in a network namespace, in which it can add links, and reports true: the caller must then
+// return. In that namespace it reports false.
+func ranInNamespace(t *testing.T) bool {
+	if netns.IsInside() {
+		return false
 	}
-	if err := install(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	if os.Geteuid() != 0 {
+		t.Skip("the links between the sites need root")
 	}
-	os.Exit(netns.RunInside(os.Args[1:]...))
-}
-
-// install fetches and compiles all that the tests need, because their namespace reaches no registry.
-func install() error {
-	if err := tools.Install(os.Stderr, "ip"); err != nil {
-		return err
-	}
-	cache, err := peers.OpenCache(os.Stderr)
-	if err != nil {
-		return err
-	}
-	if _, err := chosenApplications(nil, cache); err != nil {
-		return err
-	}
-	if err := cache.ForLongRun(peers.Kind(*source), &peers.BrokerOptions{}); err != nil {
-		return err
-	}
+	// The namespace reaches no registry, so everything is installed first.
+	check(t, tools.Install(t.Output(), "ip"))
+	cache := peers.CacheFor(t)
+	_, err := chosenApplications(t, cache)
+	check(t, err)
+	check(t, cache.ForLongRun(peers.Kind(*source), &peers.BrokerOptions{}))
 	program, err := cache.Barnabas()
-	if err != nil {
-		return err
-	}
-	return os.Setenv("BARNABAS_PROGRAM", program)
+	check(t, err)
+	t.Setenv("BARNABAS_PROGRAM", program)
+	check(t, netns.RerunTest(t, netns.Options{}))
+	return true
 }
 
 func TestPlannedMoveIsExact(t *testing.T) {
+	if ranInNamespace(t) {
+		return
+	}
 	m := startMove(t, "old")
 	m.createMirror(moveGuide.says(t, "barnabas mirror create old '*' --from old-1:9093 --from-config old.properties --execute"))
 	m.breakLinks()
@@ -83,6 +73,9 @@ func TestPlannedMoveIsExact(t *testing.T) {
 // The first site goes on after each failover, as in a rehearsal. Its links are broken, so the second site cannot distinguish that from a
 // disaster. The planned move at the end shows that the rehearsals have left nothing behind.
 func TestNoInputLacksItsResultAfterFailover(t *testing.T) {
+	if ranInNamespace(t) {
+		return
+	}
 	m := startMove(t, "east")
 	if *seed == 0 {
 		*seed = rand.Uint64()
@@ -114,18 +107,11 @@ type move struct {
 }
 
 func startMove(t *testing.T, mirror string) *move {
-	if !netns.IsInside() {
-		t.Skip("the links between the sites need root")
-	}
 	check(t, netns.BringUpLoopback())
-	cache, err := peers.OpenCache(os.Stderr)
-	check(t, err)
-	dir := t.TempDir()
-	if *keepIn != "" {
-		dir, err = filepath.Abs(filepath.Join(*keepIn, mirror))
-		check(t, err)
-	}
+	cache := peers.CacheFor(t)
+	dir := workdir.New(t)
 	m := &move{t: t, mirror: mirror}
+	var err error
 	m.applications, err = chosenApplications(t, cache)
 	check(t, err)
 	m.first = startSite(t, cache, peers.Kind(*source), filepath.Join(dir, firstSite), 9100)
@@ -204,7 +190,8 @@ func (m *move) createMirror(line string) {
 
 // awaitMirror waits until the mirror has no problem, and each application has offsets that the first site had after a time.
 func (m *move) awaitMirror(since time.Time) {
-	m.waitWhileRunning("the mirror", func() error {
+	testkit.Eventually(m.t, "the mirror", func() error {
+		m.checkApplicationsRun()
 		stdout, stderr, err := m.second.try("barnabas mirror describe -o json")
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, stderr)
@@ -221,7 +208,7 @@ func (m *move) awaitMirror(since time.Time) {
 			return errors.New(stdout + stderr)
 		}
 		return nil
-	})
+	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 }
 
 // breakLinks cuts the first site off for a while. The mirror must come back without help.
@@ -341,10 +328,11 @@ func (m *move) checkExact(a application, fed []int, before map[string]tally) {
 }
 
 func (m *move) readResults(a application, at *site) (results map[string]tally) {
-	m.waitWhileRunning("the results of "+a.common().name, func() (err error) {
+	testkit.Eventually(m.t, "the results of "+a.common().name, func() (err error) {
+		m.checkApplicationsRun()
 		results, err = a.results(at)
 		return err
-	})
+	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 	return results
 }
 
@@ -352,7 +340,8 @@ func (m *move) readResults(a application, at *site) (results map[string]tally) {
 func (m *move) awaitResults(at *site) {
 	for _, a := range m.applications {
 		var summary []string
-		m.waitWhileRunning("the results of "+a.common().name+" at the "+at.name+" site", func() error {
+		testkit.Eventually(m.t, "the results of "+a.common().name+" at the "+at.name+" site", func() error {
+			m.checkApplicationsRun()
 			inputs, err := a.inputs(at)
 			if err != nil {
 				return err
@@ -370,7 +359,7 @@ func (m *move) awaitResults(at *site) {
 				summary = append(summary, fmt.Sprintf("all in %s with %d repeats", name, r.repeats()))
 			}
 			return nil
-		})
+		}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 		m.logf("%s at the %s site: %s", a.common().name, at.name, strings.Join(summary, ", "))
 	}
 }
@@ -427,17 +416,14 @@ func (m *move) logf(format string, args ...any) {
 	m.t.Logf("%s %s", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// waitWhileRunning waits until try returns nil. It fails the test at once if an application exits.
-func (m *move) waitWhileRunning(what string, try func() error) {
+// checkApplicationsRun fails the test if an application has exited.
+func (m *move) checkApplicationsRun() {
 	m.t.Helper()
-	testkit.Eventually(m.t, what, func() error {
-		for _, a := range m.applications {
-			for _, j := range a.common().jvms {
-				j.checkRuns()
-			}
+	for _, a := range m.applications {
+		for _, j := range a.common().jvms {
+			j.checkRuns()
 		}
-		return try()
-	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
+	}
 }
 
 // pollInterval is long because the checks run commands or read whole topics.

@@ -15,18 +15,18 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
 // live makes and changes one of everything that ZooKeeper keeps. It returns when all is done that takes time.
-func live(ctx context.Context, brokers []*peers.Broker) error {
+func live(ctx context.Context, brokers []*cluster.Node) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Addr, brokers[1].Addr), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	l := &life{ctx: ctx, client: client, admin: kadm.NewClient(client)}
-	l.await("both brokers", func() bool {
+	l.err = testkit.Poll(ctx, "both brokers", func() bool {
 		m, err := l.admin.ListBrokers(ctx)
 		return err == nil && len(m) == 2
 	})
@@ -51,16 +51,6 @@ type life struct {
 func (l *life) note(what string, err error) {
 	if l.err == nil && err != nil {
 		l.err = fmt.Errorf("%s: %w", what, err)
-	}
-}
-
-// await is a step that waits for a condition. Like all steps, it is skipped after a failure.
-func (l *life) await(what string, reached func() bool) {
-	if l.err != nil {
-		return
-	}
-	if err := testkit.Poll(l.ctx, what, reached); err != nil {
-		l.err = err
 	}
 }
 
@@ -109,7 +99,10 @@ func (l *life) topics() {
 		}
 		return r.Topics[0].Partitions[0].ErrorCode
 	})
-	l.await("the reassignment", func() bool {
+	if l.err != nil {
+		return
+	}
+	l.err = testkit.Poll(l.ctx, "the reassignment", func() bool {
 		list, err := l.admin.ListPartitionReassignments(l.ctx, nil)
 		topics, err2 := l.admin.ListTopics(l.ctx, "moved")
 		return err == nil && err2 == nil && len(list) == 0 && topics["moved"].Partitions[0].Leader == 2

@@ -17,7 +17,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/workdir"
+	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
+	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
 
 func TestZnodesMatchApache(t *testing.T) {
@@ -55,38 +56,27 @@ func TestZnodesMatchApache(t *testing.T) {
 
 // treeOf starts two brokers, has them live, and returns what is in their ZooKeeper.
 func treeOf(ctx context.Context, kind peers.Kind, dir string) (map[string]string, error) {
-	cache, err := peers.OpenCache(nil)
+	c, err := cluster.New(cluster.Options{
+		Dir: dir, Brokers: 2, Kinds: []peers.Kind{kind}, ZooKeeper: true,
+		JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"},
+		Config: map[string]string{
+			"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS;User:adminplain",
+			"auto.leader.rebalance.enable": "false", "delegation.token.secret.key": "secret of both brokers", "offsets.topic.replication.factor": "2",
+		},
+		Configure: func(_ *cluster.Node, o *peers.BrokerOptions) error {
+			o.SASLPort = peers.AnyPort
+			return nil
+		},
+	})
 	if err != nil {
 		return nil, err
 	}
-	zookeeper, err := cache.StartZooKeeper(dir)
-	if err != nil {
+	defer c.Close()
+	if err := c.StartInOrder(); err != nil {
 		return nil, err
 	}
-	defer zookeeper.Close()
-	var brokers []*peers.Broker
-	defer func() {
-		for _, b := range brokers {
-			b.Close()
-		}
-	}()
-	for id := 1; id <= 2; id++ {
-		config := map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000",
-			"broker.id": fmt.Sprint(id), "node.id": fmt.Sprint(id),
-			"auto.leader.rebalance.enable": "false", "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS;User:adminplain",
-			"delegation.token.secret.key": "secret of both brokers", "offsets.topic.replication.factor": "2"}
-		if !kind.IsApache() {
-			config["barnabas.admin.listener"] = ""
-		}
-		b, err := cache.StartBroker(kind, peers.BrokerOptions{Dir: filepath.Join(dir, fmt.Sprint("broker-", id)), SASLPort: peers.AnyPort, Config: config,
-			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
-		if err != nil {
-			return nil, err
-		}
-		brokers = append(brokers, b)
-	}
-	if err := live(ctx, brokers); err != nil {
+	if err := live(ctx, c.Nodes()); err != nil {
 		return nil, fmt.Errorf("the life of %s: %w", kind, err)
 	}
-	return readTree(zookeeper.Addr)
+	return readTree(c.ZooKeeperAddress())
 }
