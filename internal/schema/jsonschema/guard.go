@@ -56,6 +56,7 @@ func (c *Validator) installGuards(pending []*library.Schema) {
 		}
 		pending = appendSubschemas(pending, s)
 	}
+	c.bytes = max(c.bytes, len(guards)*subschemaBytes) // the translation does not count meta-schemas
 	for s, g := range guards {
 		// Only the roots of meta-schemas have a dynamic anchor and are targets of $ref. They share a level, but form no cycle.
 		if s.Ref != nil && s.Ref.DynamicAnchor == "" {

@@ -18,6 +18,7 @@ import (
 type Validator struct {
 	meter
 	root        *library.Schema
+	bytes       int // about the memory that compiling took
 	depth       int // the number of guards that are running
 	memberSteps int // the cost of tracking a member for unevaluatedItems and unevaluatedProperties; 0 without these
 }
@@ -57,10 +58,14 @@ func (c *Validator) compile(p *parser) error {
 			return fmt.Errorf("%.300s", err.Error())
 		}
 	}
-	c.root = entries[0]
+	c.root, c.bytes = entries[0], t.bytes
 	c.installGuards(entries)
 	return nil
 }
+
+// Size estimates the memory of the compiled schema in bytes, as half of what compiling takes. It can be thousands of
+// times the length of the text.
+func (c *Validator) Size() int { return c.bytes / 2 }
 
 // Validate returns one reason why a document is not valid, or why it cannot be checked.
 func (c *Validator) Validate(v *document.Value) (err error) {

@@ -38,7 +38,7 @@ type Codec struct {
 
 	// A large schema takes tens of megabytes when it is parsed, and a server has codecs for many requests. So it is parsed only
 	// during a conversion, of which few run at a time, and the garbage collector may drop it between two conversions.
-	held   *parsedSchema // nil for a large schema
+	held   *parsedSchema // nil for a large schema, and for one with a large validator
 	cached weak.Pointer[parsedSchema]
 	err    error // why the schema cannot be parsed
 }
@@ -128,6 +128,9 @@ func (c *Codec) Encode(text []byte, message string) (data []byte, err error) {
 	if p.validator == nil {
 		if p.validator, err = jsonschema.NewValidator(c.text, c.imports...); err != nil {
 			return nil, err
+		}
+		if p.validator.Size() > maxExpansion*(c.size+entryBytes) {
+			c.held = nil // Schemas counts only the text
 		}
 	}
 	if err := p.validator.Validate(&v); err != nil {

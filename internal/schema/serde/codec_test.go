@@ -178,6 +178,25 @@ func TestLargeSchemaIsNotHeldBetweenConversions(t *testing.T) {
 	}
 }
 
+func TestLargeValidatorIsNotHeldBetweenConversions(t *testing.T) {
+	for schema, want := range map[string]bool{
+		`{"properties":{"id":{"type":"integer"}}}`:                true,
+		`{"allOf":[{}` + strings.Repeat(`,{}`, 100) + `]}`:        false,
+		`{"$ref":"https://json-schema.org/draft/2020-12/schema"}`: false,
+	} {
+		c := codecOf(t, sr.TypeJSON, schema)
+		for range 2 {
+			if _, err := c.Encode([]byte(`{}`), ""); err != nil {
+				t.Fatalf("%.60s: %v", schema, err)
+			}
+			runtime.GC()
+			if got := c.held != nil || c.cached.Value() != nil; got != want {
+				t.Errorf("%.60s: in memory: %t, want %t", schema, got, want)
+			}
+		}
+	}
+}
+
 // Data may be rejected. If it is not, its JSON stands for data with the same JSON.
 func FuzzDecode(f *testing.F) {
 	codecs := []*Codec{codecOf(f, sr.TypeAvro, list), codecOf(f, sr.TypeProtobuf, order)}

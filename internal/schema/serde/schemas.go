@@ -14,9 +14,11 @@ import (
 )
 
 const (
-	// maxKeptBytes limits the total text of the schemas that a Schemas caches. Parsed schemas can take fifty times as much.
+	// maxKeptBytes limits the total text of the schemas that a Schemas caches.
 	maxKeptBytes = 1 << 20
 	entryBytes   = 1 << 10 // overhead counted for each cached schema
+	// maxExpansion is how many times its counted bytes a cached schema may take when it is parsed.
+	maxExpansion = 50
 )
 
 // ErrNoSchema means that a key or a value has no schema: it does not begin with an id, and no header names one.
