@@ -230,7 +230,7 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 
 | path | response |
 |---|---|
-| ` + "`/metrics`" + ` | metrics in Prometheus' text or Protobuf format, with gzip if the request accepts it; 503 if four scrapes are already running |
+| ` + "`/metrics`" + ` | metrics in Prometheus' text or Protobuf format, with gzip if the request accepts it; 503 above 4 scrapes at once, or 2 per address |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
 | ` + "`/acls/unused`" + ` | the ACLs that have decided nothing since the broker started, in JSON: what ` + "`barnabas acl lint --admin`" + ` reads |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |

@@ -22,7 +22,12 @@ func handlerWithValue(value int64) *Handler {
 }
 
 func scrape(h *Handler, header http.Header) *httptest.ResponseRecorder {
+	return scrapeFrom(h, "192.0.2.1:1", header)
+}
+
+func scrapeFrom(h *Handler, address string, header http.Header) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+	r.RemoteAddr = address
 	r.Header = header
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
@@ -137,13 +142,24 @@ func TestConcurrentScrapesAreBounded(t *testing.T) {
 		w.Gauge("a", "x", 1)
 	})
 	var running sync.WaitGroup
-	for range maxScrapes {
-		running.Go(func() { scrape(h, http.Header{"Block": {"yes"}}) })
+	block := func(address string) {
+		running.Go(func() { scrapeFrom(h, address, http.Header{"Block": {"yes"}}) })
 		<-entered
 	}
-	if got := scrape(h, nil).Code; got != http.StatusServiceUnavailable {
-		t.Errorf("a scrape above the limit has status %d", got)
+	expectStatus := func(address string, want int) {
+		t.Helper()
+		if got := scrapeFrom(h, address, nil).Code; got != want {
+			t.Errorf("a scrape from %s has status %d, want %d", address, got, want)
+		}
 	}
+	block("192.0.2.1:1")
+	block("192.0.2.1:2")
+	expectStatus("192.0.2.1:3", http.StatusServiceUnavailable)
+	expectStatus("192.0.2.2:1", http.StatusOK)
+	block("[2001:db8::1]:1")
+	expectStatus("[2001:db8::2]:1", http.StatusServiceUnavailable)
+	block("192.0.2.2:1")
+	expectStatus("192.0.2.3:1", http.StatusServiceUnavailable)
 	close(release)
 	running.Wait()
 	expectLines(t, h, "a 1")
