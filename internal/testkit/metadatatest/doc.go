@@ -6,7 +6,7 @@
 //	}
 //
 // The suite brings a few brokers and a schema of its own, and expects error codes and, where
-// clients show them, the words of Kafka's controller. `make kraft-store` runs it under a
+// clients show them, the words of Kafka's controller. A test in tests/compat/kraft runs it under a
 // controller of Apache Kafka; apache.go names the exceptions.
 //
 // FixedStore is a store for tests of other packages.

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package testbroker measures package brokertest beside franz-go's kfake, in one process: make bench-test-broker.
+// Package testbroker measures package brokertest beside franz-go's kfake, in one process. tests/README.md has the command.
 package testbroker
 
 import (

@@ -19,7 +19,7 @@ const (
 	hourMs    = 3_600_000
 )
 
-// tieringScripts are played with -tiered, against brokers that have an object store.
+// tieringScripts are played by TestConformanceTiered, against brokers that have an object store.
 var tieringScripts = []script{
 	{"tiering: offsets", 2, 1, 0, func(t *T) {
 		topic, _ := t.tieredTopic()

@@ -97,7 +97,8 @@ func TestStaleReferencesAreFound(t *testing.T) {
 		"`go test ./tests/docs`":            "`go test ./tests/gone`",
 		"`make build`":                      "`make gone`",
 		"```\nmake build\n```":              "```\nmake gone\n```",
-		"`make faults SCENARIO=crash`":      "`make faults SCENARIO=gone`",
+		"`make test-long ONLY=log`":         "`make test-long ONLY=cmd`",
+		"```\nmake test-long ONLY=acl\n```": "```\nmake test-long ONLY=gone\n```",
 		"`barnabas topic list`":             "`barnabas topic gone`",
 		"`barnabas start\n--import`":        "`barnabas start\n--gone`",
 		"`log.retention.ms=1`":              "`log.retention.gone=1`",
@@ -247,10 +248,20 @@ func (c *checker) checkCodeLine(line string) {
 
 var (
 	makeCommand = regexp.MustCompile(`(?:^\s*|\$ |&& )make(?: -C \S+)?((?: [a-z][\w-]*)+)`)
-	scenario    = regexp.MustCompile(`\bSCENARIO=([a-z][\w-]*)`)
+	onlyPath    = regexp.MustCompile(`\bONLY=([a-z.][\w./-]*)`)
 	ourCommand  = regexp.MustCompile(`(?:^\s*|\$ |&& |\| |-- |until )(barnabas [a-z][^|&;]*)`)
 	commandWord = regexp.MustCompile(`^[a-z][a-z-]*$`)
 )
+
+// hasLongTest reports whether name is a file with long tests, or a directory above one.
+func (tr *tree) hasLongTest(name string) bool {
+	for file := range tr.text {
+		if strings.HasSuffix(file, "_long_test.go") && strings.HasPrefix(file+"/", name+"/") {
+			return true
+		}
+	}
+	return false
+}
 
 func (c *checker) checkCommands(text string) {
 	for _, m := range makeCommand.FindAllStringSubmatch(text, -1) {
@@ -258,8 +269,8 @@ func (c *checker) checkCommands(text string) {
 			c.need(c.targets[target], "make target", target)
 		}
 	}
-	for _, m := range scenario.FindAllStringSubmatch(text, -1) {
-		c.need(strings.Contains(c.text["tests/faults/scenarios_test.go"], `"`+m[1]+`"`), "scenario", m[1])
+	for _, m := range onlyPath.FindAllStringSubmatch(text, -1) {
+		c.need(c.hasLongTest(path.Clean(m[1])), "long test in", m[1])
 	}
 	for _, m := range ourCommand.FindAllStringSubmatch(text, -1) {
 		command, rest := "barnabas", strings.Fields(m[1])[1:]

@@ -93,7 +93,7 @@ func (tr *tree) addFile(name, content string) error {
 		return nil
 	case path.Ext(name) == ".go":
 		return tr.addGo(name, content)
-	case name == "Makefile" || path.Ext(name) == ".mk":
+	case name == "Makefile":
 		for _, m := range rule.FindAllStringSubmatch(content, -1) {
 			for target := range strings.FieldsSeq(m[1]) {
 				tr.targets[target] = true
