@@ -114,7 +114,7 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		r.must(err)
 		r.behind = r.behind || ok
 		// After a truncation into a batch Apache names the next segment after the log end offset. We name it after the
-		// end of the last batch, see gaps.go and TestPowerCutLeavesNoHole.
+		// end of the last batch, see gaps.go.
 		r.log.missing = 0
 		return fmt.Sprint(ok)
 	case "retain":
