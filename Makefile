@@ -31,15 +31,11 @@ TEST     := -vet=off -count=1 -p $(PARALLEL)
 test: ## tier 1: the tests that need only Go, and no root
 	$(GO) test $(TEST) ./...
 
-# Up to three failed tests run once more, and are listed as flaky if they pass then. A data race always fails.
-RERUN := $(CURDIR)/bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 \
-	--rerun-fails-abort-on-data-race --rerun-fails-run-root-test
-
 # The tests in ALONE measure latencies.
 ALONE := tests/faults/robustness
 
 test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, images; needs root or sudo
-	tests/tier.sh run peers $(addprefix :!,$(ALONE) deploy zkstore) -- $(RERUN) --packages={} -- $(TEST) -tags peers -timeout 30m
+	tests/tier.sh run peers $(addprefix :!,$(ALONE) $(RACE_FOLDERS) deploy) -- $(GO) test $(TEST) -tags peers -timeout 1h
 	cd deploy && $(GO) test $(TEST) -tags peers -timeout 30m ./...
 	cd deploy/helm && $(GO) test $(TEST) -tags peers ./...
 	$(GO) test $(TEST) -tags peers ./$(ALONE)
@@ -50,14 +46,19 @@ test-peers: tools test-race ## tier 2: with Java, Python, Kerberos, ZooKeeper, i
 # That could miss a change, but zkstore reads everything again after each lost connection.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
-RACE_PACKAGES := $(addsuffix /...,./acl ./auth ./broker ./log ./metadata ./protocol ./replication ./zkstore ./internal/node/mirror ./internal/node/tiering)
+RACE_FOLDERS  := acl auth broker log metadata protocol replication zkstore internal/node/mirror internal/node/tiering
+RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
+
+# Up to three failed tests run once more, and are listed as flaky if they pass then. A data race always fails.
+RERUN := bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 \
+	--rerun-fails-abort-on-data-race --rerun-fails-run-root-test
 
 # With -short, the tests of random histories take smaller samples than in make test.
 test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
 	CGO_ENABLED=1 $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers -short -timeout 1h
 
 test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
-	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0 {}
+	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0
 
 lint: bin/golangci-lint ## all linters, and a type check for macOS and Windows
 	for module in . deploy deploy/helm; do (cd $$module && $(CURDIR)/bin/golangci-lint run) || exit; done

@@ -2,10 +2,9 @@
 # Lists or runs the tests that a build tag adds, in all modules. go test alone would also run the tests of the earlier tiers.
 #
 #   tests/tier.sh list TAG [PATH...]               prints the files with these tests; each is a job of the nightly workflow
-#   tests/tier.sh run TAG [PATH...] -- COMMAND...  runs `COMMAND -run TESTS` in each module that has some
+#   tests/tier.sh run TAG [PATH...] -- COMMAND...  runs `COMMAND -run TESTS PACKAGES` in each module that has some
 #
-# Run it in the root of the repository. A PATH is a file, a folder, or another pathspec of git. An argument {} of the command
-# becomes the packages. Within another argument, {} becomes their list, separated by spaces.
+# Run it in the root of the repository. A PATH is a file, a folder, or another pathspec of git.
 set -euo pipefail
 action=$1 tag=$2
 shift 2
@@ -40,14 +39,6 @@ done
 status=0
 for module in "${!tests[@]}"; do
 	mapfile -t unique < <(printf %s "${packages[$module]}" | sort -u)
-	command=()
-	for argument in "$@"; do
-		if [ "$argument" = "{}" ]; then
-			command+=("${unique[@]}")
-		else
-			command+=("${argument/"{}"/${unique[*]}}")
-		fi
-	done
-	(cd "$module" && "${command[@]}" -run "^(${tests[$module]#|})\$") || status=1
+	(cd "$module" && "$@" -run "^(${tests[$module]#|})\$" "${unique[@]}") || status=1
 done
 exit $status

@@ -75,10 +75,10 @@ func TestNewLongTestEntersNightlyRun(t *testing.T) {
 
 func TestTierRunsOnlyItsTests(t *testing.T) {
 	for arguments, want := range map[string]string{
-		"peers -- printf '[%s]' {}":          "[./a][-run][^(TestJava)$]",
-		"long a b -- printf '[%s]' {}":       "[./a][./b][-run][^(TestNew|TestSoak)$]",
-		"long :!other -- printf '[%s]' x={}": "[x=./a ./b][-run][^(TestNew|TestSoak)$]",
-		"long other -- printf '[%s]' {}":     "[./c][-run][^(TestOther)$]",
+		"peers -- printf '[%s]'":        "[-run][^(TestJava)$][./a]",
+		"long a b -- printf '[%s]'":     "[-run][^(TestNew|TestSoak)$][./a][./b]",
+		"long :!other -- printf '[%s]'": "[-run][^(TestNew|TestSoak)$][./a][./b]",
+		"long other -- printf '[%s]'":   "[-run][^(TestOther)$][./c]",
 	} {
 		if got, err := inRepository(t, "tests/tier.sh run "+arguments); err != nil || got != want {
 			t.Errorf("%s: got %s, %v; want %s", arguments, got, err, want)
