@@ -17,6 +17,7 @@ linters:
         - fmt.Fprintln
         - (net/http.ResponseWriter).Write
         # A failure to close these loses no data.
+        - (*github.com/barnabas-broker/barnabas/broker/interbroker.Conn).Close
         - (io.ReadCloser).Close
         - (net.Conn).Close
         - (net.Listener).Close

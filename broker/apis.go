@@ -92,6 +92,8 @@ var (
 //
 // Requests of one connection do not overlap, unless their row says Pipelined. That is safe for Produce: a request has been
 // verified and appended before the next one is, and then waits only for its acknowledgement.
+//
+//nolint:funlen // a table with one row for each API
 func apiTable() []api {
 	rows := []api{
 		{API: network.API{Key: protocol.KeyProduce, OwnDecoder: true, Pipelined: true},

@@ -31,7 +31,7 @@ func (b *Broker) openAudit(ctx context.Context, c config.Audit) error {
 	if c.Topic != "" {
 		if err := b.ensureAuditTopic(ctx, c.Topic); err != nil {
 			for _, s := range sinks {
-				s.Close()
+				_ = s.Close()
 			}
 			return fmt.Errorf("barnabas.audit.topic: %w", err)
 		}
@@ -227,7 +227,7 @@ func (s *auditTopic) retryOrFail(l auditLine, err error) {
 	}
 	time.AfterFunc(auditRetryPause, func() {
 		if s.Ctx.Err() == nil && s.creating.CompareAndSwap(false, true) {
-			s.ensure(s.Ctx, s.topic) // it logs a failure, and the next retry calls it again
+			_ = s.ensure(s.Ctx, s.topic) // it logs a failure, and the next retry calls it again
 			s.creating.Store(false)
 		}
 		s.sendToLeader(l)

@@ -50,8 +50,8 @@ func controllerDirectedAPITable() []api {
 	return rows
 }
 
-// handleInterBrokerRequest, keys 4 to 7, 56 and 67: requests of the controller and of other brokers in clusters on ZooKeeper.
-// Needs ClusterAction on the cluster.
+// handleInterBrokerRequest serves API keys 4 to 7, 56 and 67: requests of the controller and of other brokers in clusters on
+// ZooKeeper. Needs ClusterAction on the cluster.
 func (h *handlers) handleInterBrokerRequest(r *network.Request) {
 	if !h.Authorize(r, acl.ClusterAction, acl.Cluster()) {
 		resp := r.Msg.ResponseKind()

@@ -68,7 +68,7 @@ func methodPermissions() (permissions []request.Permission) {
 	return permissions
 }
 
-// handleAdmin, key 20000, v0: a method of package adminapi, whose table has the permissions that it needs.
+// handleAdmin serves API key 20000, v0: a method of package adminapi, whose table has the permissions that it needs.
 func (h *handlers) handleAdmin(r *network.Request) {
 	req, caller := r.Msg.(*protocol.AdminRequest), &methodCaller{h: h, r: r}
 	ctx := context.WithValue(request.OnBehalfOf(r.Context(), r), requestKey{}, r)

@@ -9,10 +9,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// handleAPIVersions, key 18, v0-v5 (KIP-35, KIP-511, KIP-584, KIP-1242): the APIs and versions that this broker serves. An
-// unknown version of ApiVersions gets a response in the format of v0 with the supported range, so that the client can retry.
-// If an authenticated client sends a cluster id or node id that differs from this broker's, the response makes it bootstrap
-// again. Needs no ACL.
+// handleAPIVersions serves API key 18, v0-v5 (KIP-35, KIP-511, KIP-584, KIP-1242). It returns the APIs and versions that
+// this broker serves. An unknown version of ApiVersions gets a response in the format of v0 with the supported range, so
+// that the client can retry. If an authenticated client sends a cluster id or node id that differs from this broker's, the
+// response makes it bootstrap again. Needs no ACL.
 func (h *handlers) handleAPIVersions(r *network.Request) {
 	var resp protocol.APIVersionsResponse
 	if !r.API.Serves(r.Version) {
@@ -117,8 +117,9 @@ func SupportedFeatures() []metadata.FeatureRange {
 	}
 }
 
-// handleSASLHandshake, key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package network
-// handles the others before they get here. As on Apache, the response is ILLEGAL_SASL_STATE, and the connection stays open.
+// handleSASLHandshake serves API key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package
+// network handles the others before they get here. As on Apache, the response is ILLEGAL_SASL_STATE, and the connection
+// stays open.
 func (h *handlers) handleSASLHandshake(r *network.Request) {
 	var req protocol.SASLHandshakeRequest
 	if err := req.Decode(r.Version, r.Body); err != nil {
@@ -130,7 +131,7 @@ func (h *handlers) handleSASLHandshake(r *network.Request) {
 	r.ReplyEncoded()
 }
 
-// handleSASLAuthenticate, key 36, v0-v2; see handleSASLHandshake.
+// handleSASLAuthenticate serves API key 36, v0-v2; see handleSASLHandshake.
 func (h *handlers) handleSASLAuthenticate(r *network.Request) {
 	var req protocol.SASLAuthenticateRequest
 	if err := req.Decode(r.Version, r.Body); err != nil {

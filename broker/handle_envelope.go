@@ -17,11 +17,11 @@ var envelopeAPI = api{
 	needs:  needs(newPermission(acl.ClusterAction, acl.ClusterResource)),
 }
 
-// handleEnvelope, key 58, v0: another broker declares that it will send all later requests on this connection on behalf of a
-// client that has logged in to that broker's web console or REST API. Those requests are authorized as that client. Needs ClusterAction.
-// Unless the brokers authenticate with a cluster secret, the other broker must also be a super user. Otherwise it could gain
-// permissions by naming a client that has more permissions than it does. A session of a delegation token is denied, because the
-// new session would outlive the token.
+// handleEnvelope serves API key 58, v0: another broker declares that it will send all later requests on this connection on
+// behalf of a client that has logged in to that broker's web console or REST API. Those requests are authorized as that
+// client. Needs ClusterAction. Unless the brokers authenticate with a cluster secret, the other broker must also be a super
+// user. Otherwise it could gain permissions by naming a client that has more permissions than it does. A session of a
+// delegation token is denied, because the new session would outlive the token.
 func (h *handlers) handleEnvelope(r *network.Request) {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	who, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))

@@ -19,8 +19,8 @@ const (
 	coordinatorOfShare       = 2
 )
 
-// handleFindCoordinator, key 10, v0-v6 (KIP-98, KIP-699, KIP-932): the broker that coordinates a group or a transactional
-// id. Needs Describe on each. It creates the coordinator's topic if that does not exist.
+// handleFindCoordinator serves API key 10, v0-v6 (KIP-98, KIP-699, KIP-932). It returns the broker that coordinates a group
+// or a transactional id. Needs Describe on each. It creates the coordinator's topic if that does not exist.
 func (h *handlers) handleFindCoordinator(r *network.Request) {
 	req := r.Msg.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()

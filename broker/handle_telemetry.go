@@ -28,8 +28,8 @@ func telemetryClientAttributes(r *network.Request) telemetry.Client {
 	return client
 }
 
-// handleGetTelemetrySubscriptions, key 71, v0 (KIP-714): the metrics that the client should push, and how often. Needs no
-// ACL.
+// handleGetTelemetrySubscriptions serves API key 71, v0 (KIP-714). It returns the metrics that the client should push, and
+// how often. Needs no ACL.
 func (h *handlers) handleGetTelemetrySubscriptions(r *network.Request) {
 	req := r.Msg.(*kmsg.GetTelemetrySubscriptionsRequest)
 	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
@@ -48,7 +48,7 @@ func (h *handlers) handleGetTelemetrySubscriptions(r *network.Request) {
 	r.Reply(resp)
 }
 
-// handlePushTelemetry, key 72, v0 (KIP-714): receives a client's metrics. Needs no ACL.
+// handlePushTelemetry serves API key 72, v0 (KIP-714). It receives a client's metrics. Needs no ACL.
 func (h *handlers) handlePushTelemetry(r *network.Request) {
 	req := r.Msg.(*kmsg.PushTelemetryRequest)
 	resp := kmsg.NewPtrPushTelemetryResponse()

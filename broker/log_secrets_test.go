@@ -64,13 +64,13 @@ func startLogged(t *testing.T, options ...string) *loggedBroker {
 	registry := loggers.New(loggers.LevelTrace)
 	logger := registry.Logger(loggers.Root, slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: loggers.LevelTrace}))
 	for _, note := range node.Notes(c) {
-		logger.Info(note.String())
+		logger.Info("configuration note", "text", note.String())
 	}
 	for _, w := range c.Weaknesses() {
-		logger.Warn(w.Text, "key", w.Key)
+		logger.Warn("weak configuration", "text", w.Text, "key", w.Key)
 	}
-	logger.Info(node.EffectiveConfig(c))
-	logger.Info(strings.Join(c.Print(true), "\n"))
+	logger.Info("effective configuration", "text", node.EffectiveConfig(c))
+	logger.Info("whole configuration", "text", strings.Join(c.Print(true), "\n"))
 	if b.Node, err = node.Open(t.Context(), node.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
 		t.Fatal(err)
 	}

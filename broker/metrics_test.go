@@ -251,7 +251,8 @@ attribute Count of a ...PerSec meter. Rates and percentiles, which Kafka compute
 computes here: ` + "`rate(kafka_server_brokertopicmetrics_bytesin_total[1m])`" + ` for OneMinuteRate of BytesInPerSec,
 ` + "`histogram_quantile(0.99, rate(barnabas_broker_request_duration_seconds_bucket{api=\"Produce\"}[5m]))`" + ` for
 99thPercentile of TotalTimeMs. Counters begin at 0 when the broker starts. Like Kafka's, the counters of BrokerTopicMetrics
-stand by topic beside that of all topics: sum what has a topic, or take the one that has none. Those by topic count from when this broker got to know the partition.
+stand by topic beside that of all topics: sum what has a topic, or take the one that has none.
+Those by topic count from when this broker got to know the partition.
 
 ## Broker
 

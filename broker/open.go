@@ -56,7 +56,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	if err := b.openListenersAndPeers(ctx); err != nil {
-		b.Close(ctx)
+		_ = b.Close(ctx)
 		return nil, err
 	}
 	b.buildCoordinators()

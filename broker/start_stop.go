@@ -150,7 +150,11 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.auditTopic != nil {
 		b.auditTopic.flushAndStop()
 	}
-	defer b.Audit.Close()
+	defer func() {
+		if err := b.Audit.Close(); err != nil {
+			b.Logger.Error("cannot close the audit log", "err", err)
+		}
+	}()
 	b.cancel()
 	b.monitors.Wait()
 	for _, unsubscribe := range b.unsubscribe {

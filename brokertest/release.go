@@ -53,7 +53,7 @@ func expandReleaseOption(options []string) (*apacheRelease, []string, error) {
 	if r.versions == nil {
 		return nil, nil, fmt.Errorf("as=%s: there is no such release of Apache Kafka; the releases are 0.8.0 to 4.4, such as 0.10.2, 2.8 and 4.0", name)
 	}
-	fmt.Sscanf(strings.TrimPrefix(name, "v"), "%d.%d", &r.major, &r.minor)
+	_, _ = fmt.Sscanf(strings.TrimPrefix(name, "v"), "%d.%d", &r.major, &r.minor) // kversion has accepted the name
 	var defaults []string
 	for _, d := range earlierDefaults {
 		if !r.isAtLeast(d.major, d.minor) {

@@ -309,7 +309,8 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 	}
 	produce, isProduce := message.(*kmsg.ProduceRequest)
 	switch {
-	case a.Rule.Cut, a.Rule.Error != "" && isProduce && produce.Acks == 0: // such a producer gets no response, so a closed connection is the only way to report an error
+	case a.Rule.Cut, a.Rule.Error != "" && isProduce && produce.Acks == 0:
+		// A producer with acks=0 gets no response, so a closed connection is the only way to report an error.
 		r.HangUp(fmt.Errorf("rule %d of the test", a.ID))
 	case a.Rule.NoResponse:
 		r.NeverReply()

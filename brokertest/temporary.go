@@ -74,7 +74,7 @@ func (t *tempDir) dataDir() string { return filepath.Join(t.path, "data") }
 func (t *tempDir) remove() error {
 	err := os.RemoveAll(t.path)
 	if t.lock != nil {
-		t.lock.Close()
+		_ = t.lock.Close()
 	}
 	return err
 }
@@ -88,8 +88,8 @@ func removeAbandonedTempDirs(parent string) {
 			continue // the directory belongs to another user, or has just been removed
 		}
 		if platform.LockFile(lock) == nil {
-			os.RemoveAll(filepath.Dir(name))
+			_ = os.RemoveAll(filepath.Dir(name)) // the next run tries again
 		}
-		lock.Close()
+		_ = lock.Close()
 	}
 }

@@ -18,8 +18,8 @@ func clusterUnauthorizedMessage(op acl.Operation) *string {
 	return &text
 }
 
-// HandleDescribeACLs, key 29, v0-v3 (KIP-140, KIP-290): the ACLs that a filter selects.
-// Needs Describe on the cluster.
+// HandleDescribeACLs serves API key 29, v0-v3 (KIP-140, KIP-290). It returns the ACLs that a filter selects. Needs Describe
+// on the cluster.
 func (h *Handlers) HandleDescribeACLs(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeACLsRequest)
 	resp := kmsg.NewPtrDescribeACLsResponse()
@@ -67,8 +67,8 @@ func (h *Handlers) HandleDescribeACLs(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleCreateACLs, key 30, v0-v3 (KIP-140, KIP-290): creates ACLs. Each is created or rejected on its own. Needs Alter on
-// the cluster.
+// HandleCreateACLs serves API key 30, v0-v3 (KIP-140, KIP-290). It creates ACLs. Each is created or rejected on its own.
+// Needs Alter on the cluster.
 func (h *Handlers) HandleCreateACLs(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateACLsRequest)
 	errs := make([]error, len(req.Creations))
@@ -137,8 +137,8 @@ func (h *Handlers) checkMayAlterACLs(r *network.Request) error {
 	return nil
 }
 
-// HandleDeleteACLs, key 31, v0-v3 (KIP-140, KIP-290): deletes the ACLs that match the filters, and returns them. Needs
-// Alter on the cluster.
+// HandleDeleteACLs serves API key 31, v0-v3 (KIP-140, KIP-290). It deletes the ACLs that match the filters, and returns
+// them. Needs Alter on the cluster.
 func (h *Handlers) HandleDeleteACLs(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteACLsRequest)
 	resp := kmsg.NewPtrDeleteACLsResponse()

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleAlterClientQuotas, key 49, v0-v1 (KIP-546). Needs AlterConfigs on the cluster.
+// HandleAlterClientQuotas serves API key 49, v0-v1 (KIP-546). Needs AlterConfigs on the cluster.
 func (h *Handlers) HandleAlterClientQuotas(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterClientQuotasRequest)
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
@@ -70,7 +70,7 @@ const (
 	quotaMatchAny     = 2
 )
 
-// HandleDescribeClientQuotas, key 48, v0-v1 (KIP-546). Needs DescribeConfigs on the cluster.
+// HandleDescribeClientQuotas serves API key 48, v0-v1 (KIP-546). Needs DescribeConfigs on the cluster.
 func (h *Handlers) HandleDescribeClientQuotas(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeClientQuotasRequest)
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeCluster, key 60, v0-v2 (KIP-700, KIP-919, KIP-1073): the brokers. Needs no permission, except Describe on
-// the cluster to get the authorized operations.
+// HandleDescribeCluster serves API key 60, v0-v2 (KIP-700, KIP-919, KIP-1073). It returns the brokers. Needs no permission,
+// except Describe on the cluster to get the authorized operations.
 func (h *Handlers) HandleDescribeCluster(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeClusterRequest)
 	resp := newDescribeClusterResponse(r, brokerEndpoints)
@@ -80,8 +80,8 @@ func (h *Handlers) replyDescribeCluster(r *network.Request, resp *kmsg.DescribeC
 	r.Reply(resp)
 }
 
-// HandleDescribeTopicPartitions, key 75, v0 (KIP-966): topics page by page. Needs Describe
-// on each topic.
+// HandleDescribeTopicPartitions serves API key 75, v0 (KIP-966). It returns topics page by page. Needs Describe on each
+// topic.
 func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
@@ -191,7 +191,8 @@ func (h *Handlers) describedPartition(r *network.Request, image *metadata.Image,
 	return out
 }
 
-// HandleDescribeProducers, key 61, v0 (KIP-664): the active producers of partitions. Needs Read on each topic.
+// HandleDescribeProducers serves API key 61, v0 (KIP-664). It returns the active producers of partitions. Needs Read on each
+// topic.
 func (h *Handlers) HandleDescribeProducers(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()
@@ -248,7 +249,7 @@ func (h *Handlers) activeProducers(r *network.Request, topic string, n int32) ([
 	return out, nil
 }
 
-// HandleElectLeaders, key 43, v0-v2 (KIP-460). Needs Alter on the cluster.
+// HandleElectLeaders serves API key 43, v0-v2 (KIP-460). Needs Alter on the cluster.
 func (h *Handlers) HandleElectLeaders(r *network.Request) {
 	req := r.Msg.(*kmsg.ElectLeadersRequest)
 	resp := kmsg.NewPtrElectLeadersResponse()
@@ -343,7 +344,7 @@ func (h *Handlers) HandleElectLeaders(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleAlterPartitionReassignments, key 45, v0-v1 (KIP-455). Needs Alter on the cluster.
+// HandleAlterPartitionReassignments serves API key 45, v0-v1 (KIP-455). Needs Alter on the cluster.
 func (h *Handlers) HandleAlterPartitionReassignments(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterPartitionAssignmentsRequest)
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
@@ -398,8 +399,8 @@ func (h *Handlers) HandleAlterPartitionReassignments(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleListPartitionReassignments, key 46, v0 (KIP-455). Needs Describe on the cluster. As on Apache, the timeout of the
-// request is ignored.
+// HandleListPartitionReassignments serves API key 46, v0 (KIP-455). Needs Describe on the cluster. As on Apache, the timeout
+// of the request is ignored.
 func (h *Handlers) HandleListPartitionReassignments(r *network.Request) {
 	req := r.Msg.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
@@ -449,8 +450,8 @@ func (h *Handlers) HandleListPartitionReassignments(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleUpdateFeatures, key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is rejected, none is applied, and
-// the response names the first rejected update, as in Apache Kafka 4.x.
+// HandleUpdateFeatures serves API key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is rejected, none is
+// applied, and the response names the first rejected update, as in Apache Kafka 4.x.
 func (h *Handlers) HandleUpdateFeatures(r *network.Request) {
 	req := r.Msg.(*kmsg.UpdateFeaturesRequest)
 	resp := kmsg.NewPtrUpdateFeaturesResponse()

@@ -27,8 +27,7 @@ func aclResourceForConfig(t metadata.ResourceType, name string) (acl.Resource, b
 	return acl.Resource{}, false
 }
 
-// HandleDescribeConfigs, key 32, v0-v4 (KIP-133, KIP-226, KIP-569). Needs DescribeConfigs on
-// each resource.
+// HandleDescribeConfigs serves API key 32, v0-v4 (KIP-133, KIP-226, KIP-569). Needs DescribeConfigs on each resource.
 func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
@@ -186,7 +185,7 @@ func hasDuplicateConfigKey(configs []kmsg.IncrementalAlterConfigsRequestResource
 	return false
 }
 
-// HandleIncrementalAlterConfigs, key 44, v0-v1 (KIP-339). Needs AlterConfigs on each resource.
+// HandleIncrementalAlterConfigs serves API key 44, v0-v1 (KIP-339). Needs AlterConfigs on each resource.
 func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	req := r.Msg.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
@@ -274,8 +273,8 @@ func hasUnknownConfigOp(alterations []metadata.ConfigAlteration) bool {
 	return false
 }
 
-// HandleAlterConfigs, key 33, v0-v2 (KIP-133): replaces all dynamic keys of a resource.
-// Needs AlterConfigs on each resource.
+// HandleAlterConfigs serves API key 33, v0-v2 (KIP-133). It replaces all dynamic keys of a resource. Needs AlterConfigs on
+// each resource.
 func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterConfigsRequest)
 	resp := kmsg.NewPtrAlterConfigsResponse()
@@ -316,8 +315,8 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleListConfigResources, key 74, v0-v1 (KIP-1142): the names of configured resources. v0 has only client metrics
-// subscriptions. Needs DescribeConfigs on the cluster.
+// HandleListConfigResources serves API key 74, v0-v1 (KIP-1142). It returns the names of configured resources. v0 has only
+// client metrics subscriptions. Needs DescribeConfigs on the cluster.
 func (h *Handlers) HandleListConfigResources(r *network.Request) {
 	req := r.Msg.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()

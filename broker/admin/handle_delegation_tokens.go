@@ -51,8 +51,8 @@ func (h *Handlers) CloseTokenSessions(tokens map[string]bool) {
 	})
 }
 
-// HandleCreateDelegationToken, key 38, v0-v3 (KIP-48, KIP-373): creates a token for the
-// requesting principal, or for another owner, which needs CreateTokens on that owner.
+// HandleCreateDelegationToken serves API key 38, v0-v3 (KIP-48, KIP-373). It creates a token for the requesting principal,
+// or for another owner, which needs CreateTokens on that owner.
 func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateDelegationTokenRequest)
 	resp := kmsg.NewPtrCreateDelegationTokenResponse()
@@ -217,8 +217,8 @@ func addMsSaturating(ms, duration int64) int64 {
 	return ms + duration
 }
 
-// HandleRenewDelegationToken, key 39, v0-v2 (KIP-48): extends a token, at most to its maximum lifetime. Only its owner and
-// its renewers may do that; no ACL allows it.
+// HandleRenewDelegationToken serves API key 39, v0-v2 (KIP-48). It extends a token, at most to its maximum lifetime. Only
+// its owner and its renewers may do that; no ACL allows it.
 func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	req := r.Msg.(*kmsg.RenewDelegationTokenRequest)
 	resp := kmsg.NewPtrRenewDelegationTokenResponse()
@@ -251,8 +251,8 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleExpireDelegationToken, key 40, v0-v2 (KIP-48): sets an earlier expiry time of a token. A negative period deletes
-// the token. Only its owner and its renewers may do that; no ACL allows it.
+// HandleExpireDelegationToken serves API key 40, v0-v2 (KIP-48). It sets an earlier expiry time of a token. A negative
+// period deletes the token. Only its owner and its renewers may do that; no ACL allows it.
 func (h *Handlers) HandleExpireDelegationToken(r *network.Request) {
 	req := r.Msg.(*kmsg.ExpireDelegationTokenRequest)
 	resp := kmsg.NewPtrExpireDelegationTokenResponse()
@@ -316,8 +316,8 @@ func (h *Handlers) setTokenExpiry(r *network.Request, t *metadata.DelegationToke
 	return expiryMs, nil
 }
 
-// HandleDescribeDelegationToken, key 41, v0-v3 (KIP-48, KIP-373): the tokens that the principal owns, has requested or may
-// renew. Other tokens need Describe on the token or DescribeTokens on its owner.
+// HandleDescribeDelegationToken serves API key 41, v0-v3 (KIP-48, KIP-373). It returns the tokens that the principal owns,
+// has requested or may renew. Other tokens need Describe on the token or DescribeTokens on its owner.
 //
 // The response has the HMACs, with which a client can log in. With barnabas.delegation.token.hide.hmac, only the owner, the
 // requester and the renewers of a token get its HMAC. A dry run of the ACLs (barnabas.acl.dry.run) never reveals an HMAC

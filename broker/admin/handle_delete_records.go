@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDeleteRecords, key 21, v0-v2 (KIP-107): raises the log start offset, and waits until all replicas on live brokers
-// have raised theirs. Needs Delete on each topic.
+// HandleDeleteRecords serves API key 21, v0-v2 (KIP-107). It raises the log start offset, and waits until all replicas on
+// live brokers have raised theirs. Needs Delete on each topic.
 func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteRecordsRequest)
 	resp := kmsg.NewPtrDeleteRecordsResponse()

@@ -17,8 +17,8 @@ const futureDirExtra = 1 + 1 + 32 + 7
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }
 
-// HandleDescribeLogDirs, key 35, v0-v5 (KIP-113, KIP-827, KIP-1066): what is in the data
-// directories. Needs Describe on the cluster.
+// HandleDescribeLogDirs serves API key 35, v0-v5 (KIP-113, KIP-827, KIP-1066). It returns what is in the data directories.
+// Needs Describe on the cluster.
 func (h *Handlers) HandleDescribeLogDirs(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
@@ -80,8 +80,8 @@ func (h *Handlers) HandleDescribeLogDirs(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleAlterReplicaLogDirs, key 34, v0-v2 (KIP-113): move replicas between data
-// directories. Needs Alter on the cluster.
+// HandleAlterReplicaLogDirs serves API key 34, v0-v2 (KIP-113). It moves replicas between data directories. Needs Alter on
+// the cluster.
 func (h *Handlers) HandleAlterReplicaLogDirs(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()

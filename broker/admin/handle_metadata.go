@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleMetadata, key 3, v0-v13 (KIP-4, KIP-430, KIP-516): brokers and topics. It creates missing topics if
-// auto.create.topics.enable allows it. Needs Describe on each topic, and Create on the cluster or the topic to create one.
+// HandleMetadata serves API key 3, v0-v13 (KIP-4, KIP-430, KIP-516). It returns brokers and topics. It creates missing
+// topics if auto.create.topics.enable allows it. Needs Describe on each topic, and Create on the cluster or the topic to
+// create one.
 //
 // The response to the request that creates a topic already names the leader, which Apache Kafka cannot do. Some clients from
 // 2015 give up if that first response has no leader. There is one exception: if a topic of the same name was deleted
@@ -214,7 +215,8 @@ func (h *Handlers) autoCreateAndAudit(r *network.Request, names []string) map[st
 		}
 	}
 	request.NotCreated(r, unmade)
-	h.AuditCreation(r, audit.Succeeded, slices.DeleteFunc(names, func(name string) bool { return rejected[name] != protocol.None }))
+	// This fails only for audit.Begun.
+	_ = h.AuditCreation(r, audit.Succeeded, slices.DeleteFunc(names, func(name string) bool { return rejected[name] != protocol.None }))
 	return rejected
 }
 

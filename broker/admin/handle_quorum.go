@@ -17,8 +17,8 @@ import (
 // clusterMetadataTopic is the topic that DescribeQuorum requests name. This broker has no such topic.
 const clusterMetadataTopic = "__cluster_metadata"
 
-// HandleDescribeQuorum, key 55, v0-v2 (KIP-595, KIP-836, KIP-853): the nodes that keep the cluster's metadata. A request
-// has to name partition 0 of __cluster_metadata and nothing else. Needs Describe on the cluster.
+// HandleDescribeQuorum serves API key 55, v0-v2 (KIP-595, KIP-836, KIP-853). It returns the nodes that keep the cluster's
+// metadata. A request has to name partition 0 of __cluster_metadata and nothing else. Needs Describe on the cluster.
 func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeQuorumRequest)
 	resp := kmsg.NewPtrDescribeQuorumResponse()
@@ -110,9 +110,9 @@ func (h *Handlers) HandleDescribeControllers(r *network.Request) {
 	h.replyDescribeCluster(r, resp)
 }
 
-// HandleUnregisterBroker, key 64, v0 (KIP-500): removes the registration of a broker that will not come back. Needs Alter on
-// the cluster. A broker rejects a request to remove itself. Apache allows that, which leaves a running broker that the cluster does
-// not know.
+// HandleUnregisterBroker serves API key 64, v0 (KIP-500). It removes the registration of a broker that will not come back.
+// Needs Alter on the cluster. A broker rejects a request to remove itself. Apache allows that, which leaves a running broker
+// that the cluster does not know.
 func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 	req := r.Msg.(*kmsg.UnregisterBrokerRequest)
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
@@ -156,8 +156,9 @@ func removeFromDrainedBrokers(ctx context.Context, store metadata.Store, id int3
 	return err
 }
 
-// HandleRemoveRaftVoter, key 81, v0 (KIP-853): removes a permanently stopped node from the voters of the metadata quorum.
-// Needs Alter on the cluster. A node that is running is not removed; Apache Kafka would turn it into an observer.
+// HandleRemoveRaftVoter serves API key 81, v0 (KIP-853). It removes a permanently stopped node from the voters of the
+// metadata quorum. Needs Alter on the cluster. A node that is running is not removed; Apache Kafka would turn it into an
+// observer.
 func (h *Handlers) HandleRemoveRaftVoter(r *network.Request) {
 	req := r.Msg.(*kmsg.RemoveRaftVoterRequest)
 	resp := kmsg.NewPtrRemoveRaftVoterResponse()
@@ -185,8 +186,8 @@ type controllerRegistry interface {
 	UnregisterController(ctx context.Context, id int32) error
 }
 
-// HandleUnregisterController, key 94, v0: removes the registration of a controller that will not come back. Needs Alter on
-// the cluster. Our own controllers do not register, so there is nothing to remove.
+// HandleUnregisterController serves API key 94, v0. It removes the registration of a controller that will not come back.
+// Needs Alter on the cluster. Our own controllers do not register, so there is nothing to remove.
 func (h *Handlers) HandleUnregisterController(r *network.Request) {
 	req := r.Msg.(*kmsg.UnregisterControllerRequest)
 	resp := kmsg.NewPtrUnregisterControllerResponse()

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeUserSCRAMCredentials, key 50, v0 (KIP-554): lists the users that have SCRAM credentials, with mechanism and
-// iteration count but no password data. Needs Describe on the cluster.
+// HandleDescribeUserSCRAMCredentials serves API key 50, v0 (KIP-554). It lists the users that have SCRAM credentials, with
+// mechanism and iteration count but no password data. Needs Describe on the cluster.
 func (h *Handlers) HandleDescribeUserSCRAMCredentials(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeUserSCRAMCredentialsRequest)
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
@@ -75,8 +75,8 @@ func describeSCRAMError(user string, named, found int) error {
 	return nil
 }
 
-// HandleAlterUserSCRAMCredentials, key 51, v0 (KIP-554): sets and removes SCRAM passwords.
-// Needs Alter on the cluster.
+// HandleAlterUserSCRAMCredentials serves API key 51, v0 (KIP-554). It sets and removes SCRAM passwords. Needs Alter on the
+// cluster.
 func (h *Handlers) HandleAlterUserSCRAMCredentials(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()

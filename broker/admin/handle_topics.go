@@ -20,8 +20,8 @@ func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32
 	return context.WithTimeout(commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
 }
 
-// HandleCreateTopics, key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster
-// or on each topic, and DescribeConfigs on a topic for its settings to be shown.
+// HandleCreateTopics serves API key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster or on each topic, and
+// DescribeConfigs on a topic for its settings to be shown.
 func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateTopicsRequest)
 	resp := kmsg.NewPtrCreateTopicsResponse()
@@ -135,8 +135,8 @@ func (h *Handlers) createTopicResponseEntry(r *network.Request, res *metadata.Cr
 	return out
 }
 
-// HandleDeleteTopics, key 20, v0-v6 (KIP-4, KIP-516). Needs Delete on the cluster, or
-// Describe and Delete on each topic. A topic with barnabas.audit.access also needs Alter on the cluster.
+// HandleDeleteTopics serves API key 20, v0-v6 (KIP-4, KIP-516). Needs Delete on the cluster, or Describe and Delete on each
+// topic. A topic with barnabas.audit.access also needs Alter on the cluster.
 func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteTopicsRequest)
 	resp := kmsg.NewPtrDeleteTopicsResponse()
@@ -291,7 +291,7 @@ func (h *Handlers) replyTopicDeletionDisabled(r *network.Request, req *kmsg.Dele
 var errGrowsInternalTopic = protocol.Errorf(protocol.ErrInvalidPartitions, "The number of partitions of an internal topic cannot "+
 	"be changed: coordinators would no longer find the committed offsets, groups and transactions that it stores.")
 
-// HandleCreatePartitions, key 37, v0-v3 (KIP-195, KIP-599). Needs Alter on each topic.
+// HandleCreatePartitions serves API key 37, v0-v3 (KIP-195, KIP-599). Needs Alter on each topic.
 func (h *Handlers) HandleCreatePartitions(r *network.Request) {
 	req := r.Msg.(*kmsg.CreatePartitionsRequest)
 	resp := kmsg.NewPtrCreatePartitionsResponse()

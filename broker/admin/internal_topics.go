@@ -148,5 +148,5 @@ func (h *Handlers) createWhenEnoughBrokers(name string, brokers int) {
 	h.creations.mu.Lock()
 	h.creations.later[name] = false
 	h.creations.mu.Unlock()
-	h.EnsureTopic(h.Ctx, name)
+	_ = h.EnsureTopic(h.Ctx, name) // the next request that needs the topic tries again
 }

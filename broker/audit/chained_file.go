@@ -112,8 +112,11 @@ func (c *chainedFile) firstLink(path string) (link, bool) {
 	if err != nil {
 		return link{}, false
 	}
-	defer f.Close()
-	for line := range linesOf(f) {
+	defer f.Close() //nolint:errcheck // read only
+	for line, err := range linesOf(f) {
+		if err != nil {
+			break
+		}
 		l, err := c.keys.check(line.text)
 		return l, err == nil
 	}

@@ -41,7 +41,7 @@ func (s *File) open() error {
 	}
 	info, err := f.Stat()
 	if err != nil {
-		f.Close()
+		_ = f.Close()
 		return err
 	}
 	s.f, s.size, s.torn = f, info.Size(), lacksFinalNewline(s.path)
@@ -58,7 +58,7 @@ func lacksFinalNewline(path string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	var last [1]byte
 	_, err = f.ReadAt(last[:], info.Size()-1)
 	return err == nil && last[0] != '\n'
@@ -109,7 +109,9 @@ func (s *File) prepareLocked(size int64) error {
 		at, err := os.Stat(s.path)
 		have, err2 := s.f.Stat()
 		if err != nil || err2 != nil || !os.SameFile(at, have) {
-			s.closeFileLocked()
+			if err := s.closeFileLocked(); err != nil {
+				return err
+			}
 		}
 	}
 	if s.f == nil {
@@ -144,7 +146,7 @@ func (s *File) endTornLineLocked() error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // it only truncates; writes and syncs go through s.f
 	info, err := f.Stat()
 	if err != nil {
 		return err

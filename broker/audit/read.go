@@ -33,7 +33,7 @@ func linesOf(f *os.File) iter.Seq2[fileLine, error] {
 			part, err := r.ReadSlice('\n')
 			part = bytes.TrimSuffix(part, []byte("\n"))
 			l.text = append(l.text, part[:min(len(part), readMaxBytes-len(l.text))]...)
-			if err == bufio.ErrBufferFull {
+			if errors.Is(err, bufio.ErrBufferFull) {
 				continue
 			}
 			if err != nil && err != io.EOF {
@@ -71,7 +71,7 @@ func visitPath(ctx context.Context, path string, visit func(fileLine) error) err
 	} else if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	return visitFile(ctx, f, visit)
 }
 
@@ -81,7 +81,7 @@ func visitLog(ctx context.Context, path string, infixes []string, visit func(fil
 	var activeInfo fs.FileInfo
 	active, err := os.Open(path)
 	if err == nil {
-		defer active.Close()
+		defer active.Close() //nolint:errcheck // read only
 		activeInfo, err = active.Stat()
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -100,7 +100,7 @@ func (r *Runtime[M, W]) Go(f func(ctx context.Context)) bool {
 func (r *Runtime[M, W]) Every(interval time.Duration, event any) {
 	send := func() {
 		for _, p := range r.Partitions() {
-			p.Do(event)
+			_ = p.Do(event) // an inactive partition skips this round
 		}
 	}
 	context.AfterFunc(r.ctx, r.opts.Clock.OnAdvance(interval, send))

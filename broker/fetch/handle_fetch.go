@@ -96,8 +96,8 @@ type fetchResult struct {
 
 var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchBuffers)} }}
 
-// HandleFetch, key 1, v0-v18: returns the records of each partition, starting at a given offset. Needs Read on each topic,
-// or ClusterAction for a replica.
+// HandleFetch serves API key 1, v0-v18. It returns the records of each partition, starting at a given offset. Needs Read on
+// each topic, or ClusterAction for a replica.
 //
 //   - v3 limits the size of the whole response, but always returns at least one batch (KIP-74).
 //   - v4 has the isolation level and the aborted transactions (KIP-98).

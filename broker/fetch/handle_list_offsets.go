@@ -30,8 +30,9 @@ func lowestSpecialTimestamp(version int16) int64 {
 	}
 }
 
-// HandleListOffsets, key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005): the offset at a timestamp, or the offset
-// that a special timestamp selects, such as the earliest or the latest. Needs Describe on each topic, or ClusterAction.
+// HandleListOffsets serves API key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005). It returns the offset at a
+// timestamp, or the offset that a special timestamp selects, such as the earliest or the latest. Needs Describe on each
+// topic, or ClusterAction.
 //
 // As on Apache 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request
 // names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets a result, up to
@@ -189,9 +190,9 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	return nil
 }
 
-// HandleOffsetForLeaderEpoch, key 23, v0-v4 (KIP-101, KIP-320): the end offset of a leader epoch. Followers and consumers
-// compare it with their own position to find where their log differs from the leader's. Needs ClusterAction, or Describe
-// on the topic.
+// HandleOffsetForLeaderEpoch serves API key 23, v0-v4 (KIP-101, KIP-320). It returns the end offset of a leader epoch.
+// Followers and consumers compare it with their own position to find where their log differs from the leader's. Needs
+// ClusterAction, or Describe on the topic.
 func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()

@@ -82,7 +82,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	partition, err := f.authorizeAndFindPartition(image, p)
 	if err != nil {
 		// Apache checks its metadata before it reads, and puts the partitions that fail this check at the end of the response.
-		res.rejected = f.waiter == nil && err != protocol.ErrInconsistentTopicID
+		res.rejected = f.waiter == nil && err != protocol.ErrInconsistentTopicID //nolint:errorlint // the bare code is meant
 		return err
 	}
 	res.source = partition

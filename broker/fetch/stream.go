@@ -73,7 +73,7 @@ func (s *stream) Receive(frame []byte) error {
 
 // Run implements [network.FrameHandler].
 func (s *stream) Run() {
-	s.sender.Run(s.ctx, s.send) // its error is a denial, which has been logged, or the end of the connection
+	_ = s.sender.Run(s.ctx, s.send) // its error is a denial, which has been logged, or the end of the connection
 	s.opened.Conn.Abort()
 	<-s.ctx.Done()
 	s.sender.Close()
@@ -94,7 +94,7 @@ func (s *stream) send(frame *replication.StreamFrame) error {
 	bytes := int64(0)
 	for i := range frame.Records {
 		records := &frame.Records[i]
-		s.h.AuditAccess(&s.opened, image, acl.ClusterAction, records.Partition.Topic) // it does not fail for a follower
+		_ = s.h.AuditAccess(&s.opened, image, acl.ClusterAction, records.Partition.Topic) // it does not fail for a follower
 		s.h.sending.Record(records.Partition.TopicPartition, records.Size, now)
 		records.Partition.Traffic.ReplicationBytesOut.Add(records.Size)
 		bytes += records.Size

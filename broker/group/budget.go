@@ -299,7 +299,7 @@ func (c *core) noteAllGroups() {
 // or call the coordinator.
 func (c *Coordinator) EachStored(f func(groupID string, storedBytes int64)) {
 	for _, p := range c.Partitions() {
-		p.Inspect(func(s *shard) {
+		_ = p.Inspect(func(s *shard) { // skips a partition that is not loaded
 			for id, ch := range s.core.charges {
 				f(id, ch.offsets.storedBytes+ch.reserved.storedBytes)
 			}

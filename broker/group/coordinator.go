@@ -112,7 +112,7 @@ func (c *Coordinator) Stats() Stats {
 	c.mu.Unlock()
 	total.Stats = c.ledPartitions.Stats()
 	for _, p := range c.Partitions() {
-		p.Inspect(func(s *shard) { s.core.addGauges(&total) })
+		_ = p.Inspect(func(s *shard) { s.core.addGauges(&total) }) // skips a partition that is not loaded
 	}
 	return total
 }

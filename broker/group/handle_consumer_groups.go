@@ -77,8 +77,8 @@ func (v visibleTopics) Names() []string {
 	return names
 }
 
-// HandleConsumerGroupHeartbeat, key 68, v0-v1 (KIP-848). Needs Read on the group and Describe on each topic that is named. A
-// pattern matches only topics that the client may describe.
+// HandleConsumerGroupHeartbeat serves API key 68, v0-v1 (KIP-848). Needs Read on the group and Describe on each topic that
+// is named. A pattern matches only topics that the client may describe.
 func (h *Handlers) HandleConsumerGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupHeartbeatRequest)
 	reject := func(code protocol.ErrorCode) {
@@ -99,8 +99,8 @@ func (h *Handlers) HandleConsumerGroupHeartbeat(r *network.Request) {
 	h.groups.ConsumerGroupHeartbeat(ContextOf(r), req, h.describableTopics(r), func(resp *kmsg.ConsumerGroupHeartbeatResponse) { r.Reply(resp) })
 }
 
-// HandleConsumerGroupDescribe, key 69, v0-v1 (KIP-848). Needs Describe on each group and on the topics that
-// are assigned.
+// HandleConsumerGroupDescribe serves API key 69, v0-v1 (KIP-848). Needs Describe on each group and on the topics that are
+// assigned.
 func (h *Handlers) HandleConsumerGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupDescribeRequest)
 	image := h.Image()

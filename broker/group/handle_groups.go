@@ -59,8 +59,8 @@ func (h *Handlers) mayRead(r *network.Request, id string) bool {
 	return h.Authorize(r, acl.Read, acl.Group(id))
 }
 
-// HandleJoinGroup, key 11, v0-v9 (KIP-394, KIP-345, KIP-559, KIP-800). Needs Read on the group. In a consumer group, the
-// patterns of other members are matched against the topics that this client may describe.
+// HandleJoinGroup serves API key 11, v0-v9 (KIP-394, KIP-345, KIP-559, KIP-800). Needs Read on the group. In a consumer
+// group, the patterns of other members are matched against the topics that this client may describe.
 func (h *Handlers) HandleJoinGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.JoinGroupRequest)
 	if !h.mayRead(r, req.Group) {
@@ -77,7 +77,7 @@ func (h *Handlers) HandleJoinGroup(r *network.Request) {
 	h.groups.JoinGroup(ContextOf(r), req, h.describableTopics(r), func(resp *kmsg.JoinGroupResponse) { r.Reply(resp) })
 }
 
-// HandleSyncGroup, key 14, v0-v5 (KIP-345, KIP-559). Needs Read on the group.
+// HandleSyncGroup serves API key 14, v0-v5 (KIP-345, KIP-559). Needs Read on the group.
 func (h *Handlers) HandleSyncGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.SyncGroupRequest)
 	resp := kmsg.NewPtrSyncGroupResponse()
@@ -95,7 +95,7 @@ func (h *Handlers) HandleSyncGroup(r *network.Request) {
 	}
 }
 
-// HandleHeartbeat, key 12, v0-v4. Needs Read on the group.
+// HandleHeartbeat serves API key 12, v0-v4. Needs Read on the group.
 func (h *Handlers) HandleHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.HeartbeatRequest)
 	if !h.mayRead(r, req.Group) {
@@ -107,7 +107,7 @@ func (h *Handlers) HandleHeartbeat(r *network.Request) {
 	h.groups.Heartbeat(ContextOf(r), req, func(resp *kmsg.HeartbeatResponse) { r.Reply(resp) })
 }
 
-// HandleLeaveGroup, key 13, v0-v5 (KIP-345, KIP-800). Needs Read on the group.
+// HandleLeaveGroup serves API key 13, v0-v5 (KIP-345, KIP-800). Needs Read on the group.
 func (h *Handlers) HandleLeaveGroup(r *network.Request) {
 	req := r.Msg.(*kmsg.LeaveGroupRequest)
 	if !h.mayRead(r, req.Group) {
@@ -119,8 +119,7 @@ func (h *Handlers) HandleLeaveGroup(r *network.Request) {
 	h.groups.LeaveGroup(ContextOf(r), req, func(resp *kmsg.LeaveGroupResponse) { r.Reply(resp) })
 }
 
-// HandleOffsetCommit, key 8, v0-v10 (KIP-211, KIP-320, KIP-848). Needs Read on the group
-// and on each topic.
+// HandleOffsetCommit serves API key 8, v0-v10 (KIP-211, KIP-320, KIP-848). Needs Read on the group and on each topic.
 func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetCommitRequest)
 	if !h.mayRead(r, req.Group) {
@@ -150,7 +149,7 @@ func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 		h.commitV0Offsets(r, req, store)
 		return
 	}
-	h.opts.EnsureTopic(r.Context(), OffsetsTopic) // if this fails, the group has no coordinator and the response says so
+	_ = h.opts.EnsureTopic(r.Context(), OffsetsTopic) // if this fails, the group has no coordinator and the response says so
 	h.groups.OffsetCommit(ContextOf(r), req, h.Lookup(r, acl.Read), func(resp *kmsg.OffsetCommitResponse) {
 		mergeCommitResponseTopics(resp)
 		r.Reply(resp)
@@ -184,8 +183,7 @@ func mergeCommitResponseTopics(resp *kmsg.OffsetCommitResponse) {
 	resp.Topics = merged
 }
 
-// HandleOffsetFetch, key 9, v0-v10 (KIP-447, KIP-709, KIP-848). Needs Describe on each
-// group and on each topic.
+// HandleOffsetFetch serves API key 9, v0-v10 (KIP-447, KIP-709, KIP-848). Needs Describe on each group and on each topic.
 func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetFetchRequest)
 	if store, ok := h.Metadata.(v0OffsetStore); ok && r.Version == 0 {
@@ -195,7 +193,7 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	if r.Version == 0 && h.Decide(r, acl.Describe, acl.Group(req.Group)).Allowed {
 		// __consumer_offsets is normally created by FindCoordinator, but clients that use v0 do not send that request
 		// first.
-		h.opts.EnsureTopic(r.Context(), OffsetsTopic)
+		_ = h.opts.EnsureTopic(r.Context(), OffsetsTopic)
 	}
 	if r.Version >= 10 {
 		// Topics with unknown ids come last.
@@ -217,7 +215,7 @@ func unknownTopicError(image *metadata.Image, id protocol.UUID) int {
 	return 0
 }
 
-// HandleOffsetDelete, key 47, v0 (KIP-496). Needs Delete on the group and Read on each topic.
+// HandleOffsetDelete serves API key 47, v0 (KIP-496). Needs Delete on the group and Read on each topic.
 func (h *Handlers) HandleOffsetDelete(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetDeleteRequest)
 	if !h.Authorize(r, acl.Delete, acl.Group(req.Group)) {
@@ -275,7 +273,7 @@ func mergeOffsetDeleteResults(resp *kmsg.OffsetDeleteResponse) {
 	resp.Topics = merged
 }
 
-// HandleDescribeGroups, key 15, v0-v6 (KIP-430, KIP-345, KIP-1043). Needs Describe on each group.
+// HandleDescribeGroups serves API key 15, v0-v6 (KIP-430, KIP-345, KIP-1043). Needs Describe on each group.
 func (h *Handlers) HandleDescribeGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeGroupsRequest)
 	var operations func(string) int32
@@ -286,8 +284,8 @@ func (h *Handlers) HandleDescribeGroups(r *network.Request) {
 		func(resp *kmsg.DescribeGroupsResponse) { r.Reply(resp) })
 }
 
-// HandleListGroups, key 16, v0-v5 (KIP-518, KIP-848). With Describe on the cluster it lists all groups, otherwise only those
-// on which the principal has Describe.
+// HandleListGroups serves API key 16, v0-v5 (KIP-518, KIP-848). With Describe on the cluster it lists all groups, otherwise
+// only those on which the principal has Describe.
 func (h *Handlers) HandleListGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.ListGroupsRequest)
 	filter := func(id string) protocol.ErrorCode {
@@ -302,7 +300,7 @@ func (h *Handlers) HandleListGroups(r *network.Request) {
 	h.groups.ListGroups(ContextOf(r), req, filter, func(resp *kmsg.ListGroupsResponse) { r.Reply(resp) })
 }
 
-// HandleDeleteGroups, key 42, v0-v2 (KIP-229). Needs Delete on each group.
+// HandleDeleteGroups serves API key 42, v0-v2 (KIP-229). Needs Delete on each group.
 func (h *Handlers) HandleDeleteGroups(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteGroupsRequest)
 	h.groups.DeleteGroups(ContextOf(r), req, h.Filter(r, acl.Delete), func(resp *kmsg.DeleteGroupsResponse) { r.Reply(resp) })

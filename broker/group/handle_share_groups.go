@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleShareGroupHeartbeat, key 76, v1 (KIP-932). Needs Read on the group and Describe on each topic.
+// HandleShareGroupHeartbeat serves API key 76, v1 (KIP-932). Needs Read on the group and Describe on each topic.
 func (h *Handlers) HandleShareGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareGroupHeartbeatRequest)
 	reject := func(code protocol.ErrorCode) {
@@ -28,8 +28,8 @@ func (h *Handlers) HandleShareGroupHeartbeat(r *network.Request) {
 	h.groups.ShareGroupHeartbeat(ContextOf(r), req, AllTopics(h.Context), func(resp *kmsg.ShareGroupHeartbeatResponse) { r.Reply(resp) })
 }
 
-// HandleShareGroupDescribe, key 77, v1 (KIP-932). Needs Describe on each group and on the topics that
-// are assigned.
+// HandleShareGroupDescribe serves API key 77, v1 (KIP-932). Needs Describe on each group and on the topics that are
+// assigned.
 func (h *Handlers) HandleShareGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareGroupDescribeRequest)
 	image := h.Image()

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleStreamsGroupHeartbeat, key 88, v0-v1 (KIP-1071). Needs Read on the group and Describe on each topic of the topology.
-// It also creates the application's missing internal topics, if the principal may create them.
+// HandleStreamsGroupHeartbeat serves API key 88, v0-v1 (KIP-1071). Needs Read on the group and Describe on each topic of the
+// topology. It also creates the application's missing internal topics, if the principal may create them.
 func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupHeartbeatRequest)
 	reject := func(code protocol.ErrorCode, message string) {
@@ -110,7 +110,7 @@ func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGrou
 				faults = append(faults, "Topic "+res.Name+" cannot be created: "+res.Err.Error())
 			}
 		}
-		h.AuditCreation(r, audit.Succeeded, made)
+		_ = h.AuditCreation(r, audit.Succeeded, made) // it fails only for audit.Begun
 	}
 	request.NotCreated(r, unmade)
 	for i := range resp.Status {
@@ -120,7 +120,8 @@ func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGrou
 	}
 }
 
-// HandleStreamsGroupDescribe, key 89, v0-v1 (KIP-1071). Needs Describe on each group and on each topic of its topology.
+// HandleStreamsGroupDescribe serves API key 89, v0-v1 (KIP-1071). Needs Describe on each group and on each topic of its
+// topology.
 func (h *Handlers) HandleStreamsGroupDescribe(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupDescribeRequest)
 	operations := func(id string) int32 { return h.Operations(r, acl.Group(id)) }
@@ -156,8 +157,8 @@ func (h *Handlers) redactUnauthorizedStreamsGroup(r *network.Request, g *kmsg.St
 	}
 }
 
-// HandleStreamsGroupTopologyDescriptionUpdate, key 93, v0 (KIP-1071). Needs Read on the group. Clients send it if a
-// heartbeat's response asks for it.
+// HandleStreamsGroupTopologyDescriptionUpdate serves API key 93, v0 (KIP-1071). Needs Read on the group. Clients send it if
+// a heartbeat's response asks for it.
 func (h *Handlers) HandleStreamsGroupTopologyDescriptionUpdate(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateResponse()

@@ -123,7 +123,7 @@ type CommittedOffset struct {
 func (c *Coordinator) CommittedOffsets() []CommittedOffset {
 	var all []CommittedOffset
 	for _, p := range c.Partitions() {
-		p.Inspect(func(s *shard) {
+		_ = p.Inspect(func(s *shard) {
 			more := 0
 			for _, g := range s.core.groups {
 				more += len(g.offsets)

@@ -177,7 +177,7 @@ func (c *Coordinator) MirrorShareOffsets(groupID string, partitions []SharedPart
 // ShareGroupEpoch returns a number that changes when members join or leave a share group, or -1 if it does not exist here.
 func (c *Coordinator) ShareGroupEpoch(groupID string) int32 {
 	epoch := int32(-1)
-	c.withLockedCore(groupID, func(core *core) {
+	_ = c.withLockedCore(groupID, func(core *core) {
 		if sg := core.shares[groupID]; sg != nil {
 			epoch = sg.epoch
 		}
@@ -206,7 +206,7 @@ func (c *Coordinator) TopicRestored(id protocol.UUID) {
 // LoadedPartitions returns the partitions of __consumer_offsets whose groups this broker serves now.
 func (c *Coordinator) LoadedPartitions() (loaded []int32) {
 	for _, p := range c.Partitions() {
-		p.Inspect(func(*shard) { loaded = append(loaded, p.ID()) })
+		_ = p.Inspect(func(*shard) { loaded = append(loaded, p.ID()) })
 	}
 	return loaded
 }

@@ -87,7 +87,7 @@ func (s *shard) applyTimers(out actions) machineActions {
 	for _, w := range out.wakes {
 		s.stopTimer(w.groupID) // the core ignores the tick of an earlier request
 		wait := time.Duration(w.atMs-s.core.now.monotonicMs) * time.Millisecond
-		s.timers[w.groupID] = s.coordinator.clock.AfterFunc(wait, func() { p.Do(tickEvent(w)) })
+		s.timers[w.groupID] = s.coordinator.clock.AfterFunc(wait, func() { _ = p.Do(tickEvent(w)) })
 	}
 	for _, id := range out.dropped {
 		s.stopTimer(id)
@@ -105,7 +105,8 @@ func (s *shard) applyTimers(out actions) machineActions {
 
 // changeShareStates starts a change to the states of a share group that the core has asked for.
 func (s *shard) changeShareStates(w *shareStateChange) {
-	done := func(errs []error) { s.partition.Do(shareStateChangedEvent{work: w, errs: errs}) }
+	// An inactive partition no longer needs the result.
+	done := func(errs []error) { _ = s.partition.Do(shareStateChangedEvent{work: w, errs: errs}) }
 	if w.remove {
 		s.coordinator.shares.Delete(w.groupID, w.partitions, done)
 	} else {

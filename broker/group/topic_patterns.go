@@ -138,7 +138,7 @@ func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) 
 	// Use a separate snapshot. The snapshot in the argument topics is taken on first use, which must happen inside the core.
 	now, patterns := topics.Fresh(), map[string]*pattern.Pattern{}
 	version := now.Version()
-	c.withLockedCore(groupID, func(core *core) {
+	_ = c.withLockedCore(groupID, func(core *core) { // the request itself reports an inactive partition
 		if g := core.groups[groupID]; g != nil && g.consumer != nil && g.consumer.topicsVersion != version {
 			for _, m := range g.consumer.members {
 				if m.regexp != nil {

@@ -318,7 +318,7 @@ func (n *Network) readRequest(s *stream, maxBytes int) ([]byte, error) {
 			h, _ := protocol.ParseRequestHeader(frame) // the gate has parsed it
 			err = n.serveAPIVersions(s, &h, false)
 		default:
-			s.Conn.Write(verdict.Response)
+			_, _ = s.Conn.Write(verdict.Response) // the connection is closed anyway
 			err = errors.Join(verdict.Err, errors.New("not authenticated"))
 		}
 		if err != nil {

@@ -95,7 +95,7 @@ func (n *Network) rejectTool(s *stream, frame []byte, reason error) error {
 		resp.Version, resp.ErrorCode = h.Version, int16(protocol.ErrClusterAuthorizationFailed)
 		resp.ErrorMessage = new(protocol.CutMessage(fmt.Sprintf("The controller denies access to %s: %v.", s.principal, reason)))
 		header := append(binary.BigEndian.AppendUint32(nil, uint32(h.CorrelationID)), 0) // no tagged fields
-		writeFrame(s.Conn, resp.AppendTo(header))                                        // the connection is closed anyway
+		_ = writeFrame(s.Conn, resp.AppendTo(header))                                    // the connection is closed anyway
 	}
 	return fmt.Errorf("%s of a tool: %w", protocol.APIName(h.Key), reason)
 }

@@ -192,7 +192,9 @@ func (m *dirMoves) run(ctx context.Context, tp protocol.TopicPartition, future *
 	delete(m.moves, tp)
 	if err != nil {
 		m.n.Logger.Error("cannot move a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "err", err)
-		m.n.opts.Logs.DeleteFuture(tp)
+		if err := m.n.opts.Logs.DeleteFuture(tp); err != nil && !errors.Is(err, log.ErrUnknownLog) {
+			m.n.Logger.Warn("cannot delete the incomplete copy of a log", "topic", tp.Topic, "partition", tp.Partition, "err", err)
+		}
 		return
 	}
 	m.n.Logger.Info("moved a log to another data directory", "topic", tp.Topic, "partition", tp.Partition, "dir", future.DataDir())
@@ -294,5 +296,6 @@ func copyNextBatches(current, future *log.Log, buf []byte) ([]byte, error) {
 
 // throttle keeps all moves together below replica.alter.log.dirs.io.max.bytes.per.second.
 func (m *dirMoves) throttle(ctx context.Context, size int) {
-	m.limiter.Pay(ctx, int64(size), func() float64 { return float64(m.n.Config().Broker().Replication.AlterLogDirsThrottledRate) })
+	// Pay fails only when ctx ends, which also stops the move.
+	_ = m.limiter.Pay(ctx, int64(size), func() float64 { return float64(m.n.Config().Broker().Replication.AlterLogDirsThrottledRate) })
 }

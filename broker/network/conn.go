@@ -268,7 +268,7 @@ func (c *Conn) readLoop() error {
 			if c.gate != nil {
 				request, err := c.authenticate(frame)
 				if err != nil {
-					c.flush()
+					_ = c.flush()
 					return err
 				}
 				if !request {
@@ -328,7 +328,7 @@ func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
 	c.handler.Flush()
 	if !errors.As(err, &bad) || !c.hasRequestsInFlight() || c.isUnauthenticated() {
-		c.flush()
+		_ = c.flush()
 		return err
 	}
 	c.server.Metrics.BadFrames.Add(1)

@@ -74,9 +74,9 @@ func (c *Conn) beginAuthentication() error {
 // beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
 // request cannot be mistaken for one: if its size field began with 22, it would be larger than 350 MB.
 func (c *Conn) beginsWithTLS() (bool, error) {
-	c.tcp.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
+	_ = c.tcp.SetReadDeadline(time.Now().Add(time.Duration(c.server.authTimeout.Load())))
 	first, err := c.peek()
-	c.tcp.SetReadDeadline(time.Time{})
+	_ = c.tcp.SetReadDeadline(time.Time{})
 	return first == 22, err
 }
 
@@ -176,7 +176,7 @@ func (c *Conn) authenticationFailed(mechanism string, principal auth.Principal, 
 	if c.gate != nil && c.gate.Identity() != nil {
 		a.Previous = c.gate.Identity().Principal
 	}
-	c.server.handler.Authenticated(c, &a)
+	_ = c.server.handler.Authenticated(c, &a) // the client is rejected anyway
 	if skipped, ok := c.server.options.Repeats.Allow(limit.NetworkOf(c.address()).String(),
 		"authentication", c.listener.name+" "+c.address().String(), time.Now()); ok {
 		c.logger().Info("failed authentication", "mechanism", mechanism, "reason", reason, "repeated", skipped)

@@ -42,6 +42,7 @@ func (c *Conn) tryRead(fd uintptr) bool {
 	}
 	for {
 		n, err := readSocket(int(fd), c.buf[c.end:])
+		//nolint:errorlint // a bare errno, on the hot path
 		switch err {
 		case nil:
 			c.readN, c.readErr = n, nil

@@ -49,7 +49,7 @@ func (c *Conn) awaitQueueRoomLocked() {
 			continue
 		}
 		c.beginWritingLocked()
-		c.callUnlocked(func() { c.writeLoop() })
+		c.callUnlocked(func() { _ = c.writeLoop() }) // a failure closes the connection
 	}
 }
 
@@ -183,7 +183,7 @@ func (c *Conn) startWriterLocked() {
 	writers.Add(1)
 	go func() {
 		defer writers.Done()
-		c.writeLoop()
+		_ = c.writeLoop() // a failure closes the connection
 	}()
 }
 

@@ -46,7 +46,7 @@ func (c *Conn) respondAndClose(r *Request, response []byte) {
 	r.Encoded = append(r.Encoded[:0], response...)
 	c.lingers.Store(true)
 	c.closeAfterEarlierResponses(r)
-	c.flush()
+	_ = c.flush() // the connection is closed anyway
 }
 
 // lingeringClose closes a connection whose last response has been sent. It shuts down the sending direction at once, and closes the
@@ -56,8 +56,8 @@ func (c *Conn) respondAndClose(r *Request, response []byte) {
 // The caller has set c.writing, and no goroutine writes to the connection any more.
 func (c *Conn) lingeringClose() {
 	if t, ok := c.net.(*tls.Conn); ok {
-		t.SetWriteDeadline(time.Now().Add(time.Second))
-		t.CloseWrite()
+		_ = t.SetWriteDeadline(time.Now().Add(time.Second))
+		_ = t.CloseWrite()
 	}
 	if c.tcp == nil || c.tcp.CloseWrite() != nil {
 		c.close()

@@ -159,7 +159,7 @@ func (l *Listener) accept() {
 func (s *Server) serve(l *Listener, nc net.Conn) bool {
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if n := s.settings.Load().SendBufferBytes; n > 0 {
-			tcp.SetWriteBuffer(n)
+			_ = tcp.SetWriteBuffer(n) // the default size works too
 		}
 	}
 	s.mu.Lock()

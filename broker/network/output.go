@@ -204,6 +204,7 @@ func (c *Conn) write(b []byte, more bool) error {
 func (s *writerState) trySendBytes(fd uintptr) bool {
 	for len(s.bytes) > 0 {
 		n, err := sendMore(int(fd), s.bytes)
+		//nolint:errorlint // a bare errno, on the hot path
 		switch err {
 		case nil:
 			s.bytes = s.bytes[n:]
@@ -246,6 +247,7 @@ func (c *Conn) writeRegion(region *log.Region) error {
 func (s *writerState) trySendRegion(fd uintptr) bool {
 	for s.left > 0 {
 		n, err := sendFile(int(fd), s.src, &s.pos, min(s.left, sendfileSlice))
+		//nolint:errorlint // a bare errno, on the hot path
 		switch {
 		case err == syscall.EINTR:
 		case err == syscall.EAGAIN:

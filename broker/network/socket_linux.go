@@ -33,12 +33,13 @@ func sendFile(to, from int, pos *int64, size int) (int, error) {
 func listenConfig(o *ListenerOptions) *net.ListenConfig {
 	return &net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) error {
 		return raw.Control(func(fd uintptr) {
-			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveSeconds)
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveSeconds)
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes)
+			// The listener also works without these options.
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveSeconds)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveSeconds)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAliveProbes)
 			if o.ReceiveBufferBytes > 0 {
-				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, o.ReceiveBufferBytes)
+				_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, o.ReceiveBufferBytes)
 			}
 		})
 	}}
@@ -47,7 +48,7 @@ func listenConfig(o *ListenerOptions) *net.ListenConfig {
 // setBacklog changes how many connections may wait to be accepted.
 func setBacklog(l *net.TCPListener, backlog int) {
 	if raw, err := l.SyscallConn(); err == nil {
-		raw.Control(func(fd uintptr) { unix.Listen(int(fd), backlog) })
+		_ = raw.Control(func(fd uintptr) { _ = unix.Listen(int(fd), backlog) }) // a failure keeps the previous backlog
 	}
 }
 
@@ -108,7 +109,7 @@ func isClosedByPeer(tcp *net.TCPConn) bool {
 	polled := []unix.PollFd{{Events: unix.POLLRDHUP}}
 	err := rawSocket(tcp).Control(func(fd uintptr) {
 		polled[0].Fd = int32(fd)
-		unix.Poll(polled, 0) // a failure sets no event
+		_, _ = unix.Poll(polled, 0) // a failure sets no event
 	})
 	return err != nil || polled[0].Revents != 0
 }

@@ -64,7 +64,7 @@ func (c *Conn) Push(frame []byte, attachments []Attachment) error {
 // Abort closes the connection at once. TLS would wait for seconds to send its last alert to a client that does not read.
 func (c *Conn) Abort() {
 	if c.tcp != nil {
-		c.tcp.Close()
+		_ = c.tcp.Close()
 	}
 	c.close()
 }

@@ -53,7 +53,7 @@ func (c *Conn) acquireMemory(id workPoolID, bytes int64) WorkMemory {
 		}
 		share.Release(bytes) // flush blocks if the client does not read
 	}
-	c.flush() // an error is reported again by the next write
+	_ = c.flush() // an error is reported again by the next write
 	share.acquire(bytes)
 	pool.acquire(bytes)
 	return memory

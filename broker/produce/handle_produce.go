@@ -53,8 +53,8 @@ type produceWait struct {
 
 var produces = sync.Pool{New: func() any { return new(produce) }}
 
-// HandleProduce, key 0, v0-v13: appends records. Needs Write on each topic, and Write on the transactional id if there is
-// one.
+// HandleProduce serves API key 0, v0-v13. It appends records. Needs Write on each topic, and Write on the transactional id
+// if there is one.
 //
 //   - v3 has record batches and transactions (KIP-98). Older versions have message sets.
 //   - v8 names the records that were rejected (KIP-467).

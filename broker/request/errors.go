@@ -16,7 +16,7 @@ func CodeOf(err error) protocol.ErrorCode {
 	if err == nil {
 		return protocol.None
 	}
-	if code, ok := err.(protocol.ErrorCode); ok {
+	if code, ok := err.(protocol.ErrorCode); ok { //nolint:errorlint // avoids the allocation of errors.As below
 		return code
 	}
 	var code protocol.ErrorCode

@@ -93,8 +93,8 @@ func (a *shareAcks) findAuthorizedPartition(m shareMember, p *partitionAcks, may
 	return a.h.shared.get(sharestate.Key{Group: m.group, Topic: p.topic, Partition: p.partition})
 }
 
-// HandleShareAcknowledge, key 79, v1-v2 (KIP-932): a member acknowledges records that it has acquired. Needs Read on the
-// group and on each topic.
+// HandleShareAcknowledge serves API key 79, v1-v2 (KIP-932): a member acknowledges records that it has acquired. Needs Read
+// on the group and on each topic.
 func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareAcknowledgeRequest)
 	resp := kmsg.NewPtrShareAcknowledgeResponse()

@@ -51,7 +51,7 @@ const maxShareFetchBytes = 4 << 20
 // maxWaitingAcks is how many more partitions than its session has a request may acknowledge, and still wait for records.
 const maxWaitingAcks = 256
 
-// HandleShareFetch, key 78, v1-v2 (KIP-932): acquires records for a member of a share group, and applies its
+// HandleShareFetch serves API key 78, v1-v2 (KIP-932). It acquires records for a member of a share group, and applies its
 // acknowledgements of earlier records. Needs Read on the group and on each topic.
 //
 // The sizes of the response, the quota and the order of the partitions follow the rules of Fetch, see request/fetching.go. Both

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HandleDescribeShareGroupOffsets, key 90, v0-v1 (KIP-932, KIP-1226): the progress of share groups. Needs Describe on each
-// group and on each topic. If the request asks for all topics, unauthorized ones are left out.
+// HandleDescribeShareGroupOffsets serves API key 90, v0-v1 (KIP-932, KIP-1226). It returns the progress of share groups.
+// Needs Describe on each group and on each topic. If the request asks for all topics, unauthorized ones are left out.
 func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DescribeShareGroupOffsetsRequest), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	searches := shareOffsetLookups{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
@@ -147,8 +147,8 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 	}})
 }
 
-// HandleAlterShareGroupOffsets, key 91, v0 (KIP-932): sets new start offsets for a share group without members. Needs Read
-// on the group and on each topic.
+// HandleAlterShareGroupOffsets serves API key 91, v0 (KIP-932). It sets new start offsets for a share group without members.
+// Needs Read on the group and on each topic.
 func (h *Handlers) HandleAlterShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.AlterShareGroupOffsetsRequest), kmsg.NewPtrAlterShareGroupOffsetsResponse()
 	reject := func(err error) {
@@ -226,8 +226,8 @@ func messageOrDefault(err error) *string {
 	return request.DefaultMessage(request.CodeOf(err))
 }
 
-// HandleDeleteShareGroupOffsets, key 92, v0 (KIP-932): deletes a share group's progress in the given topics. The group must
-// have no members. Needs Delete on the group and Read on each topic.
+// HandleDeleteShareGroupOffsets serves API key 92, v0 (KIP-932). It deletes a share group's progress in the given topics.
+// The group must have no members. Needs Delete on the group and Read on each topic.
 func (h *Handlers) HandleDeleteShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupOffsetsRequest), kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	reject := func(err error) {

@@ -58,8 +58,8 @@ func (s *shareStateRequests) reply(resp kmsg.Response) {
 	}()
 }
 
-// HandleInitializeShareGroupState, key 83, v0 (KIP-932): initializes a share group's state for partitions. Needs
-// ClusterAction.
+// HandleInitializeShareGroupState serves API key 83, v0 (KIP-932). It initializes a share group's state for partitions.
+// Needs ClusterAction.
 func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.InitializeShareGroupStateRequest), kmsg.NewPtrInitializeShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
@@ -78,8 +78,8 @@ func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 	s.reply(resp)
 }
 
-// HandleReadShareGroupState, key 84, v0 (KIP-932): returns a share group's state for partitions to their leader. Needs
-// ClusterAction.
+// HandleReadShareGroupState serves API key 84, v0 (KIP-932). It returns a share group's state for partitions to their
+// leader. Needs ClusterAction.
 func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateRequest), kmsg.NewPtrReadShareGroupStateResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}
@@ -105,7 +105,7 @@ func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 	s.reply(resp)
 }
 
-// HandleWriteShareGroupState, key 85, v0-v1 (KIP-932, KIP-1226): stores what a share group has processed. Needs
+// HandleWriteShareGroupState serves API key 85, v0-v1 (KIP-932, KIP-1226). It stores what a share group has processed. Needs
 // ClusterAction.
 func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.WriteShareGroupStateRequest), kmsg.NewPtrWriteShareGroupStateResponse()
@@ -133,7 +133,7 @@ func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 	s.reply(resp)
 }
 
-// HandleDeleteShareGroupState, key 86, v0 (KIP-932): forgets what a share group has processed. Needs
+// HandleDeleteShareGroupState serves API key 86, v0 (KIP-932). It forgets what a share group has processed. Needs
 // ClusterAction.
 func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupStateRequest), kmsg.NewPtrDeleteShareGroupStateResponse()
@@ -153,8 +153,8 @@ func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 	s.reply(resp)
 }
 
-// HandleReadShareGroupStateSummary, key 87, v0-v1 (KIP-932, KIP-1226): a summary of a share group's progress. Needs
-// ClusterAction.
+// HandleReadShareGroupStateSummary serves API key 87, v0-v1 (KIP-932, KIP-1226). It returns a summary of a share group's
+// progress. Needs ClusterAction.
 func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.ReadShareGroupStateSummaryRequest), kmsg.NewPtrReadShareGroupStateSummaryResponse()
 	s := &shareStateRequests{h: h, r: r, group: req.GroupID}

@@ -88,11 +88,11 @@ func (r *pipeReceiver) write(message []byte) {
 // close waits up to pipeDrainTime for the queue to be written. A write to a device without deadlines, such as a terminal,
 // may still be blocked when close returns.
 func (r *pipeReceiver) close() {
-	r.file.SetWriteDeadline(time.Now().Add(pipeDrainTime))
+	_ = r.file.SetWriteDeadline(time.Now().Add(pipeDrainTime))
 	close(r.stop)
 	select {
 	case <-r.ended:
 	case <-time.After(2 * pipeDrainTime):
 	}
-	r.file.Close()
+	_ = r.file.Close()
 }

@@ -56,7 +56,7 @@ func openFileReceiver(path string) (receiver, error) {
 	}
 	info, err := file.Stat()
 	if err != nil {
-		file.Close()
+		_ = file.Close()
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
@@ -87,7 +87,9 @@ func (r *fileReceiver) receive(_ protocol.UUID, _ Client, _ bool, metrics []byte
 	return nil
 }
 
-func (r *fileReceiver) close() { r.file.Close() }
+func (r *fileReceiver) close() {
+	_ = r.file.Close() // client metrics are not durable, and receive has reported failed writes
+}
 
 // logReceiver logs one line per payload, with the client and the names of the first metrics.
 type logReceiver struct{ logger *slog.Logger }

@@ -40,4 +40,4 @@ func New(opts Options) *Coordinator {
 }
 
 // TimeOut begins to abort the open transaction of a transactional id, as if its timeout had passed. It is for tests.
-func (c *Coordinator) TimeOut(id string) { c.Do(id, forceTimeoutEvent{id: id}) }
+func (c *Coordinator) TimeOut(id string) { _ = c.Do(id, forceTimeoutEvent{id: id}) }

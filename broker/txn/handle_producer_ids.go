@@ -68,8 +68,8 @@ func (h *Handlers) ReserveProducerIDs(ctx context.Context) error {
 	return h.ids.refill(ctx)
 }
 
-// HandleInitProducerID, key 22, v0-v5 (KIP-98, KIP-360): allocates a producer id. Needs IdempotentWrite on the cluster or
-// Write on any topic. A request with a transactional id needs Write on that id instead.
+// HandleInitProducerID serves API key 22, v0-v5 (KIP-98, KIP-360). It allocates a producer id. Needs IdempotentWrite on the
+// cluster or Write on any topic. A request with a transactional id needs Write on that id instead.
 func (h *Handlers) HandleInitProducerID(r *network.Request) {
 	req := r.Msg.(*kmsg.InitProducerIDRequest)
 	if req.TransactionalID != nil {

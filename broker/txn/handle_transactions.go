@@ -38,16 +38,16 @@ func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitP
 		return
 	}
 	if id != "" {
-		h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
+		_ = h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
 	}
 	owner := coordinator.OwnerOf(r.Session.Principal.String())
 	h.coordinator.InitProducerID(r.Context(), owner, id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, respond)
 }
 
-// HandleAddPartitionsToTxn, key 24, v0-v5 (KIP-98, KIP-890): add partitions to a transaction. Up to v3 the request comes
-// from clients and needs Write on the transactional id and on each topic. Later versions come from brokers and need
-// ClusterAction; they can also just verify that partitions are in the transaction. Some clients send these versions too, and
-// then need the same permissions as for v3.
+// HandleAddPartitionsToTxn serves API key 24, v0-v5 (KIP-98, KIP-890). It adds partitions to a transaction. Up to v3 the
+// request comes from clients and needs Write on the transactional id and on each topic. Later versions come from brokers and
+// need ClusterAction; they can also just verify that partitions are in the transaction. Some clients send these versions
+// too, and then need the same permissions as for v3.
 func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddPartitionsToTxnRequest)
 	if r.Version >= firstForBrokers {
@@ -208,8 +208,8 @@ func countdown(n int, done func()) func() {
 	}
 }
 
-// HandleAddOffsetsToTxn, key 25, v0-v4 (KIP-98): offsets of a group will be committed with the
-// transaction. Needs Write on the transactional id and Read on the group.
+// HandleAddOffsetsToTxn serves API key 25, v0-v4 (KIP-98): offsets of a group will be committed with the transaction. Needs
+// Write on the transactional id and Read on the group.
 func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddOffsetsToTxnRequest)
 	respond := func(code protocol.ErrorCode) {
@@ -225,7 +225,7 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 		respond(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
-	h.opts.EnsureTopic(r.Context(), group.OffsetsTopic)
+	_ = h.opts.EnsureTopic(r.Context(), group.OffsetsTopic) // if this fails, so does PartitionFor
 	partition, ok := h.opts.Groups.PartitionFor(req.Group)
 	if !ok {
 		respond(protocol.ErrCoordinatorNotAvailable)
@@ -237,8 +237,8 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { respond(code) })
 }
 
-// HandleEndTxn, key 26, v0-v5 (KIP-98, KIP-890): commit or abort a transaction. Needs Write on
-// the transactional id.
+// HandleEndTxn serves API key 26, v0-v5 (KIP-98, KIP-890). It commits or aborts a transaction. Needs Write on the
+// transactional id.
 func (h *Handlers) HandleEndTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.EndTxnRequest)
 	respond := func(p Producer, code protocol.ErrorCode) {
@@ -257,8 +257,8 @@ func (h *Handlers) HandleEndTxn(r *network.Request) {
 	h.coordinator.EndTxn(r.Context(), req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.Commit, version, respond)
 }
 
-// HandleTxnOffsetCommit, key 28, v0-v6 (KIP-98, KIP-447, KIP-890): commit a group's offsets
-// with a transaction. Needs Write on the transactional id, Read on the group and on each topic.
+// HandleTxnOffsetCommit serves API key 28, v0-v6 (KIP-98, KIP-447, KIP-890). It commits a group's offsets with a
+// transaction. Needs Write on the transactional id, Read on the group and on each topic.
 func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 	req := r.Msg.(*kmsg.TxnOffsetCommitRequest)
 	reject := func(code protocol.ErrorCode) {
@@ -283,7 +283,7 @@ func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
-	h.opts.EnsureTopic(r.Context(), group.OffsetsTopic)
+	_ = h.opts.EnsureTopic(r.Context(), group.OffsetsTopic) // if this fails, the group has no coordinator
 	h.verifyOffsets(req, func(v *log.Verification, code protocol.ErrorCode) {
 		if code != protocol.None {
 			reject(group.VerificationCode(code, r.Version))
@@ -339,8 +339,8 @@ func (h *Handlers) verifyOffsets(req *kmsg.TxnOffsetCommitRequest, done func(*lo
 	})
 }
 
-// HandleWriteTxnMarkers, key 27, v0-v2 (KIP-98, KIP-664, KIP-1228): write commit or abort markers, on behalf of a
-// transaction coordinator or of an administrator. Needs Alter or ClusterAction on the cluster.
+// HandleWriteTxnMarkers serves API key 27, v0-v2 (KIP-98, KIP-664, KIP-1228). It writes commit or abort markers, on behalf
+// of a transaction coordinator or of an administrator. Needs Alter or ClusterAction on the cluster.
 func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	req := r.Msg.(*kmsg.WriteTxnMarkersRequest)
 	allowed := !h.Decide(r, acl.Alter, acl.Cluster()).Denied() || h.Authorize(r, acl.ClusterAction, acl.Cluster())
@@ -405,8 +405,8 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	left()
 }
 
-// HandleDescribeTransactions, key 65, v0 (KIP-664): the state of transactional ids. Needs Describe on each id. It shows only
-// the partitions of topics on which the client has Describe.
+// HandleDescribeTransactions serves API key 65, v0 (KIP-664). It returns the state of transactional ids. Needs Describe on
+// each id. It shows only the partitions of topics on which the client has Describe.
 func (h *Handlers) HandleDescribeTransactions(r *network.Request) {
 	req := r.Msg.(*kmsg.DescribeTransactionsRequest)
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
@@ -464,8 +464,8 @@ func transactionsMatching(list []Description, ids *pattern.Pattern, steps int) (
 	return like, true
 }
 
-// HandleListTransactions, key 66, v0-v2 (KIP-664, KIP-994, KIP-1152): the transactional ids that this broker coordinates. It
-// lists only the ids on which the client has Describe.
+// HandleListTransactions serves API key 66, v0-v2 (KIP-664, KIP-994, KIP-1152). It returns the transactional ids that this
+// broker coordinates. It lists only the ids on which the client has Describe.
 func (h *Handlers) HandleListTransactions(r *network.Request) {
 	req := r.Msg.(*kmsg.ListTransactionsRequest)
 	resp := kmsg.NewPtrListTransactionsResponse()

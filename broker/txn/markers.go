@@ -51,7 +51,7 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	// The coordinator never writes a marker again once it has recorded the transaction as complete. So the marker has to be
 	// as durable as that record, also in a topic that is not durable itself.
 	internaltopic.AppendAndWait(p, batch, opts, h.opts.StateDurability(), func(err error) {
-		if err == metadata.ErrMirrorTopic {
+		if err == metadata.ErrMirrorTopic { //nolint:errorlint // this very error, not others with its code
 			err = nil // only the source ends transactions in a mirror, and the coordinator would retry for ever
 		}
 		if err == nil && tp.Topic == group.OffsetsTopic {

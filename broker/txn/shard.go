@@ -43,7 +43,7 @@ func (s *shard) Step(event any) machineActions {
 	out := s.core.step(s.coordinator.clock.Now().UnixMilli(), event)
 	if out.retry && !s.retries {
 		s.retries = true
-		time.AfterFunc(markerRetryPause, func() { s.partition.Do(retryMarkersEvent{}) })
+		time.AfterFunc(markerRetryPause, func() { _ = s.partition.Do(retryMarkersEvent{}) })
 	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
 	for _, m := range out.markers {
@@ -89,7 +89,8 @@ func (s *shard) writeMarkers(m markerRequest) {
 				s.coordinator.logger.Warn("cannot write transaction markers, will try again", "transactionalId", m.id,
 					"topic", p.Topic, "partition", p.Partition, "err", err)
 			}
-			s.partition.Do(markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: err == nil})
+			// If the partition is no longer active, its next leader writes the marker again.
+			_ = s.partition.Do(markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: err == nil})
 		})
 	}
 }

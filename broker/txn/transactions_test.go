@@ -312,14 +312,14 @@ func TestTransactionsInADryRunOfACLs(t *testing.T) {
 }
 
 // addAsBroker adds a partition in the version that brokers send to a coordinator.
-func (a *transactor) addAsBroker(topic string) int16 {
+func (p *transactor) addAsBroker(topic string) int16 {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.SetVersion(5)
 	tx := kmsg.NewAddPartitionsToTxnRequestTransaction()
-	tx.TransactionalID, tx.ProducerID, tx.ProducerEpoch = a.id, a.producer, a.epoch
+	tx.TransactionalID, tx.ProducerID, tx.ProducerEpoch = p.id, p.producer, p.epoch
 	tx.Topics = []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: topic, Partitions: []int32{0}}}
 	req.Transactions = []kmsg.AddPartitionsToTxnRequestTransaction{tx}
-	resp := a.Call(req).(*kmsg.AddPartitionsToTxnResponse)
+	resp := p.Call(req).(*kmsg.AddPartitionsToTxnResponse)
 	if resp.ErrorCode != 0 {
 		return resp.ErrorCode
 	}

@@ -63,7 +63,8 @@ on_new_machines() {
 follow() {
 	"$@" > plan.txt
 	cat plan.txt
-	sed -e '/^wrote /d' -e '/^kept /d' -e 's#/etc/barnabas/#etc/#' -e "s/^# On each machine.*/on_new_machines <<'END'/" -e 's/^# Here again.*/END/' plan.txt > plan-commands.sh
+	sed -e '/^wrote /d' -e '/^kept /d' -e 's#/etc/barnabas/#etc/#' \
+	  -e "s/^# On each machine.*/on_new_machines <<'END'/" -e 's/^# Here again.*/END/' plan.txt > plan-commands.sh
 	. ./plan-commands.sh
 }
 `}

@@ -427,14 +427,14 @@ var apacheDiffers = map[string]string{
 }
 
 // fits says whether what came is what was wanted.
-func (r *rejectionCase) fits(kind peers.Kind, got string) bool {
-	if kind.IsApache() && r.apache != "" {
-		return got == r.apache
+func (c *rejectionCase) fits(kind peers.Kind, got string) bool {
+	if kind.IsApache() && c.apache != "" {
+		return got == c.apache
 	}
-	if r.want == "TLS" {
+	if c.want == "TLS" {
 		return strings.HasPrefix(got, "TLS alert: ")
 	}
-	return got == r.want
+	return got == c.want
 }
 
 // login lets the principal of a row in, on a connection of our own.

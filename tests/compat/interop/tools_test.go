@@ -74,6 +74,7 @@ func (s *suite) runTools(t *testing.T, version string) {
 	}
 }
 
+//nolint:funlen // a table of steps that depend on their order
 func (s *suite) toolSteps(version string) []step {
 	topic := "tools-" + version
 	group := "group-" + topic

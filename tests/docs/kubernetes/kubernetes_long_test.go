@@ -163,7 +163,8 @@ const awaitService = "until (: < /dev/tcp/barnabas/9092) 2> /dev/null; do [ $SEC
 // awaitCertificate waits until all brokers show the newest certificate.
 const awaitCertificate = `set +x
 for n in 0 1 2; do
-  until [ "$(openssl s_client -connect barnabas-$n.barnabas-nodes:9092 < /dev/null 2> /dev/null | openssl x509 -noout -serial)" = "$(openssl x509 -in certs/barnabas.pem -noout -serial)" ]; do
+  until [ "$(openssl s_client -connect barnabas-$n.barnabas-nodes:9092 < /dev/null 2> /dev/null | openssl x509 -noout -serial)" = \
+      "$(openssl x509 -in certs/barnabas.pem -noout -serial)" ]; do
     [ $SECONDS -lt 180 ] || { echo "barnabas-$n still has its old certificate"; exit 1; }
     sleep 1
   done

@@ -10,7 +10,8 @@ import (
 // startStore runs MinIO with HTTPS on the node. It writes the values that fit the example to this store and to this node, which is small
 // and has no Prometheus operator.
 const startStore = `mkdir -p minio/data/kafka minio/certs
-openssl req -x509 -newkey rsa:2048 -nodes -keyout minio/certs/private.key -out minio/certs/public.crt -subj /CN=store -addext subjectAltName=IP:10.89.0.2 2> /dev/null
+openssl req -x509 -newkey rsa:2048 -nodes -keyout minio/certs/private.key -out minio/certs/public.crt \
+  -subj /CN=store -addext subjectAltName=IP:10.89.0.2 2> /dev/null
 MINIO_ROOT_USER=barnabas MINIO_ROOT_PASSWORD=of-a-test MINIO_BROWSER=off MINIO_UPDATE=off \
   minio server --certs-dir minio/certs --address 10.89.0.2:9000 minio/data > minio/log 2>&1 &
 printf '[default]\naws_access_key_id = barnabas\naws_secret_access_key = of-a-test\n' > credentials
@@ -31,13 +32,14 @@ END
 
 // logInAsAdmin lets commands outside use the secure cluster.
 const logInAsAdmin = `kubectl get secret barnabas-ca -o 'jsonpath={.data.ca\.crt}' | base64 -d > ca.crt
+admin_password=$(kubectl get secret barnabas-admin -o jsonpath={.data.password} | base64 -d)
 cat > admin.properties <<END
 bootstrap.servers=10.89.0.2:30092
 security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.location=ca.crt
 sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="$(kubectl get secret barnabas-admin -o jsonpath={.data.password} | base64 -d)";
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="$admin_password";
 END
 export BARNABAS_COMMAND_CONFIG=admin.properties
 `
