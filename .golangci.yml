@@ -25,6 +25,12 @@ linters:
         - (net.Conn).SetDeadline
         - (net.Conn).SetReadDeadline
         - (net.Conn).SetWriteDeadline
+        - (*net/http.ResponseController).SetReadDeadline
+        - (*net/http.ResponseController).SetWriteDeadline
+        # Flush reports the first error.
+        - (*bufio.Writer).Write
+        - (*bufio.Writer).WriteByte
+        - (*bufio.Writer).WriteString
     errorlint:
       # %v hides an error from errors.Is on purpose: the wrapped errors select the error code of a response.
       errorf: false

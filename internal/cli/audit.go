@@ -183,7 +183,7 @@ func (s *auditFilter) run(e *env, paths []string) error {
 		s.principal = "User:" + s.principal
 	}
 	w := bufio.NewWriter(e.Stdout)
-	defer w.Flush()
+	defer w.Flush() //nolint:errcheck // matters only after another error
 	for _, path := range paths {
 		if _, err := os.Stat(path); err != nil {
 			return err

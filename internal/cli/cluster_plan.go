@@ -120,7 +120,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(temporary)
+	defer os.RemoveAll(temporary) //nolint:errcheck // cleanup of a temporary directory
 	secret := make([]byte, 32)
 	rand.Read(secret)
 	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n"
@@ -247,7 +247,7 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(temporary)
+	defer os.RemoveAll(temporary) //nolint:errcheck // cleanup of a temporary directory
 	for i := range w.added {
 		n := &w.added[i]
 		if err := w.writeNode(filepath.Join(temporary, n.Host), n); err != nil {

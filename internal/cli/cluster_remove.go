@@ -51,7 +51,8 @@ func planRemoval(s *ops.State, id int32, earlier []int32) (removePlan, error) {
 	if b == nil && !plan.Votes && s.Quorum != nil { // a node that has joined, and has stopped before it registered
 		plan.directory = s.Quorum.Observers[id]
 	}
-	if b == nil && !plan.Votes && !plan.drained && plan.directory == [16]byte{} { // with ZooKeeper, a stopped broker appears only in the replica lists of partitions
+	// With ZooKeeper, a stopped broker appears only in the replica lists of partitions.
+	if b == nil && !plan.Votes && !plan.drained && plan.directory == [16]byte{} {
 		return plan, planning.UnknownBroker(s, id)
 	}
 	if b != nil {

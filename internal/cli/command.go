@@ -54,7 +54,7 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 		d := &f.Flags[i]
 		d.AddTo(cmd.Flags())
 		if d.Complete != "" {
-			cmd.RegisterFlagCompletionFunc(d.Name, e.completer(d.Complete))
+			_ = cmd.RegisterFlagCompletionFunc(d.Name, e.completer(d.Complete)) // fails only for an unknown or repeated flag
 		}
 	}
 	acceptFlagAliases(cmd.Flags())

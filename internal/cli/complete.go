@@ -97,7 +97,7 @@ func (e *env) topicOrGroupNames(what string) []string {
 	e.FailFast = true
 	e.Stderr = io.Discard
 	var names []string
-	e.withAdmin(func(ctx context.Context, a *admin) (err error) {
+	_ = e.withAdmin(func(ctx context.Context, a *admin) (err error) { // a failure leaves nothing to complete
 		if what == "topic" {
 			m, err := a.TopicMetadata(ctx)
 			for _, t := range m.Topics.Sorted() {

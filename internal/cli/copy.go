@@ -135,7 +135,7 @@ func writeCopyReport(w io.Writer, r *backup.Report) error {
 	for _, topic := range r.Topics {
 		t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
 	}
-	t.writeTo(&b)
+	_ = t.writeTo(&b) // writes to memory
 	for _, topic := range r.Topics {
 		for _, m := range topic.Masks {
 			verb := "masked"

@@ -61,7 +61,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		heading = "\nOther:\n"
 	}
 	if len(rest) > 0 {
-		io.WriteString(w, heading)
+		_, _ = io.WriteString(w, heading)
 	}
 	for _, name := range rest {
 		writeSummary(w, cmd, name)

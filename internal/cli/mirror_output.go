@@ -122,7 +122,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 	for _, note := range slices.Sorted(maps.Keys(byNote)) {
 		printLine(w, "%s %s: %s", ops.Plural(len(byNote[note]), "group"), abbreviateNames(byNote[note]), note)
 	}
-	t.writeTo(w)
+	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 }
 
 // formatLagRecords marks a lag that is only a lower bound, because the source has not responded lately.
@@ -170,7 +170,7 @@ func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
 			problem := topic.Problem()
 			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, records, cmp.Or(problem, topic.StaleKeys, topic.Hole))
 		}
-		t.writeTo(b)
+		_ = t.writeTo(b) // Flush reports the error
 		writeMirrorGroups(b, r)
 	}
 	return b.Flush()
@@ -230,7 +230,7 @@ func writeMirrorGroups(w io.Writer, r mirrorapi.Report) {
 		t.addRow(g.Name, formatKnownTime(g.CopiedMs), groupRemark(g))
 	}
 	if len(r.GroupStates) > 0 {
-		t.writeTo(w)
+		_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 	}
 }
 
@@ -296,7 +296,7 @@ func writePromotion(w io.Writer, r mirrorapi.Report) {
 	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
-	t.writeTo(w)
+	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 	writeMirrorGroups(w, r)
 }
 
@@ -358,13 +358,13 @@ func writeFailover(w io.Writer, r mirrorapi.Report) {
 			t.addRow(topic.Name, formatNumber(end.Partition), formatNumber(end.Offset), missing, formatKnownTime(end.CompleteMs), aborted)
 		}
 	}
-	t.writeTo(w)
+	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 	groups := newTable("GROUP", "OFFSETS OF", ">REPEATS AT MOST", "")
 	for _, g := range r.GroupStates {
 		groups.addRow(g.Name, formatKnownTime(g.CopiedMs), formatNumber(g.Unread), groupRemark(g))
 	}
 	if len(r.GroupStates) > 0 {
-		groups.writeTo(w)
+		_ = groups.writeTo(w) // w is buffered, and its Flush reports the error
 	}
 }
 
@@ -446,5 +446,5 @@ func writeFailback(w io.Writer, r mirrorapi.Report) {
 	for _, line := range waiting {
 		printLine(w, "%s", line)
 	}
-	t.writeTo(w)
+	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 }

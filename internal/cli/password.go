@@ -106,7 +106,7 @@ func (e *env) readHidden(terminal int, prompt string) (string, error) {
 	case err := <-done:
 		return string(line), session.WrapFailure(err, "cannot read the password")
 	case <-e.Ctx.Done():
-		term.Restore(terminal, before)
+		_ = term.Restore(terminal, before)
 		return "", e.Ctx.Err()
 	}
 }

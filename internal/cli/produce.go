@@ -83,10 +83,14 @@ This deletes the key alice from a compacted topic:
 				if err != nil {
 					return &session.Failure{What: "cannot read the records", Cause: err}
 				}
-				defer file.Close()
+				defer file.Close() //nolint:errcheck // read only
 				in = file
 			}
-			n, err := recordio.Produce(e.Env, in, o, e.produceCallback())
+			printErr := make(chan error, 1)
+			n, err := recordio.Produce(e.Env, in, o, e.produceCallback(printErr))
+			if err == nil && len(printErr) > 0 {
+				err = &session.Failure{What: "cannot print the offsets", Cause: <-printErr}
+			}
 			if err != nil && n > 0 {
 				err = errors.Join(err, &session.Failure{What: ops.FormatCount(n, "record") + " had been written before"})
 			}
@@ -116,17 +120,23 @@ func (e *env) parseHeaders(args []string) (headers [][2]string, err error) {
 	return headers, nil
 }
 
-// produceCallback returns the callback for each acknowledged record.
-func (e *env) produceCallback() func(*kgo.Record) {
+// produceCallback returns the callback for each acknowledged record. It sends a failure to print to printErr, if that has room.
+func (e *env) produceCallback(printErr chan<- error) func(*kgo.Record) {
 	if e.output != "json" {
 		return func(*kgo.Record) {}
 	}
 	enc := json.NewEncoder(e.Stdout)
 	return func(r *kgo.Record) {
-		enc.Encode(struct {
+		err := enc.Encode(struct {
 			Topic     string `json:"topic"`
 			Partition int32  `json:"partition"`
 			Offset    int64  `json:"offset"`
 		}{r.Topic, r.Partition, r.Offset})
+		if err != nil {
+			select {
+			case printErr <- err:
+			default:
+			}
+		}
 	}
 }

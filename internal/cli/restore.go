@@ -56,7 +56,7 @@ A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, ca
 			if err != nil {
 				return err
 			}
-			defer dir.Close()
+			defer dir.Close() //nolint:errcheck // read only
 			target, err := e.backupCluster(registry)
 			if err != nil {
 				return err
@@ -136,7 +136,7 @@ func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
 		records += int(topic.Records)
 	}
 	if len(t.rows) > 0 {
-		t.writeTo(&b)
+		_ = t.writeTo(&b) // writes to memory
 	}
 	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"),
 		ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))

@@ -230,7 +230,7 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 		if err != nil {
 			return s, &session.Failure{What: "cannot read the schema", Cause: err}
 		}
-		defer f.Close()
+		defer f.Close() //nolint:errcheck // read only
 		in = f
 	}
 	text, err := io.ReadAll(io.LimitReader(in, maxSchemaBytes+1))

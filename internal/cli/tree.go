@@ -138,7 +138,7 @@ func applyConventions(cmd *cobra.Command) {
 	flags.BoolP("help", "h", false, "show this help")
 	flags.VisitAll(func(flag *pflag.Flag) {
 		if placeholder, _ := pflag.UnquoteUsage(flag); strings.Contains(placeholder, "|") {
-			cmd.RegisterFlagCompletionFunc(flag.Name, wordCompleter(placeholder)) // fails if the flag has its own
+			_ = cmd.RegisterFlagCompletionFunc(flag.Name, wordCompleter(placeholder)) // fails if the flag has its own
 		}
 	})
 	if !cmd.HasSubCommands() {

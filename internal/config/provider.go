@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -71,7 +72,7 @@ func expandVariables(value string, providers map[string]provider) (string, error
 		}
 		v, err := p(m[3], m[4])
 		switch {
-		case err == errNotFound:
+		case errors.Is(err, errNotFound):
 			return variable
 		case err != nil && failed == nil:
 			failed = err

@@ -128,7 +128,7 @@ func (a *apacheControllers) probeController(ctx context.Context, address string)
 		return kind, raftstore.Peer{}, err
 	}
 	network := interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: a.dialer})
-	defer network.Close()
+	defer func() { _ = network.Close() }()
 	peer, err := raftstore.Ask(ctx, network, address, a.nodeID)
 	return kind, peer, err
 }
@@ -174,7 +174,7 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 			failures = append(failures, err)
 			continue
 		}
-		defer conn.Close()
+		defer func() { _ = conn.Close() }()
 		r := kmsg.NewPtrDescribeClusterRequest()
 		r.Version, r.EndpointType = 1, ofControllers
 		response, err := conn.Request(ctx, r)

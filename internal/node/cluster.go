@@ -189,7 +189,7 @@ func (n *Node) auditToFile(ctx context.Context, c config.Audit, authorizer acl.A
 			<-ctx.Done()
 			stopTools()
 			stop()
-			to.Close()
+			_ = to.Close()
 			return
 		}
 		select {

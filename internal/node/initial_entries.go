@@ -107,7 +107,7 @@ func (in *initialEntries) createBeforeServing(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, beforeServingTimeout)
 	defer cancel()
 	in.warnOfDifferences()
-	in.try(ctx, attempt{})
+	_, _ = in.try(ctx, attempt{})
 }
 
 // CreateInitialEntries creates what barnabas.apply.files declares, and returns what the cluster rejects. All brokers must be

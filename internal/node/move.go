@@ -327,7 +327,7 @@ func (m *migratingStore) awaitReplacement(ctx context.Context) (raftstore.Peer, 
 		m.savePosition()
 		absent, cancel := context.WithCancel(ctx)
 		m.wg.Go(func() {
-			m.apache.AwaitController(absent)
+			_ = m.apache.AwaitController(absent) // any outcome ends the wait for the move
 			cancel()
 		})
 		peer, err := m.controllers.awaitMove(absent, m.followedPosition, m.logger)

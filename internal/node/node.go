@@ -268,7 +268,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 		n.stopMetrics()
 	}
 	if n.adminPort != nil { // last, so that the process counts as alive during a long stop
-		n.adminPort.Close()
+		_ = n.adminPort.Close()
 	}
 	return errors.Join(errs...)
 }

@@ -44,7 +44,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 			if outer.Err() == nil {
 				err = cmp.Or(context.Cause(ctx), err)
 			}
-			n.Close(outer)
+			_ = n.Close(outer) // err says why the start has failed
 		}
 	}()
 	if withAdminPort {

@@ -47,8 +47,9 @@ func Run(ctx context.Context, o Options) error {
 	if c.Broker().ZooKeeper.Connect != "" {
 		name, started = fmt.Sprintf("[KafkaServer id=%d]", n.NodeID()), "started"
 	} else if n.Broker() != nil { // the Testcontainers libraries wait for the following log line
+		//nolint:sloglint // Apache Kafka's line, which scripts wait for.
 		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.",
-			n.NodeID())) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
+			n.NodeID()))
 	}
 	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String()) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	for _, line := range n.pathAndAddressLines(listeners) {
@@ -64,10 +65,11 @@ func Run(ctx context.Context, o Options) error {
 	select {
 	case <-ctx.Done():
 	case failure = <-n.Failed():
+		//nolint:sloglint // Begins like Apache Kafka's line.
 		logger.Error("Shutdown broker because its data directories or its metadata store have failed",
-			"err", failure) //nolint:sloglint // Begins like Apache Kafka's line.
+			"err", failure)
 	}
-	notifySystemd("STOPPING=1")          // only updates the status that systemd shows
+	_ = notifySystemd("STOPPING=1")      // only updates the status that systemd shows
 	logger.Info(name + " shutting down") //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	closeErr := n.shutDown(failure != nil)
 	if failure == nil {

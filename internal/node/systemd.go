@@ -16,7 +16,7 @@ func notifySystemd(state string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	_, err = c.Write([]byte(state))
 	return err
 }

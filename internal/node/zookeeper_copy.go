@@ -140,7 +140,7 @@ func lockDirs(b *config.Broker) (unlock func(), err error) {
 	var locks []io.Closer
 	unlock = func() {
 		for _, l := range locks {
-			l.Close()
+			_ = l.Close()
 		}
 	}
 	for _, dir := range b.LogDirs {

@@ -37,7 +37,7 @@ func reword(text string, err error) string {
 	if words := plainWords(err); words != "" {
 		return strings.ReplaceAll(text, err.Error(), words)
 	}
-	switch e := err.(type) {
+	switch e := err.(type) { //nolint:errorlint // reword visits each error of the chain itself
 	case interface{ Unwrap() error }:
 		return reword(text, e.Unwrap())
 	case interface{ Unwrap() []error }:
@@ -51,14 +51,14 @@ func reword(text string, err error) string {
 // plainWords returns "" for an error that has no better words than its own.
 func plainWords(err error) string {
 	switch err {
-	case context.DeadlineExceeded, os.ErrDeadlineExceeded:
+	case context.DeadlineExceeded, os.ErrDeadlineExceeded: //nolint:errorlint // reword visits each error of the chain itself
 		return "no response came in time"
 	case context.Canceled:
 		return "the request was given up"
 	case io.EOF, io.ErrUnexpectedEOF:
 		return "the response ended early"
 	}
-	network, ok := err.(*net.OpError)
+	network, ok := err.(*net.OpError) //nolint:errorlint // reword visits each error of the chain itself
 	if !ok {
 		return ""
 	}

@@ -72,7 +72,7 @@ func readFile(path string) (ring Ring, text []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	if text, err = io.ReadAll(io.LimitReader(f, maxRingBytes+1)); err != nil {
 		return nil, nil, err
 	}

@@ -47,7 +47,7 @@ func (l *Limiter) Admit(ctx context.Context, bytes int64, bytesPerSecond func() 
 		if delay == 0 {
 			return nil
 		}
-		Sleep(ctx, min(delay, rateInterval))
+		_ = Sleep(ctx, min(delay, rateInterval))
 	}
 	return ctx.Err()
 }

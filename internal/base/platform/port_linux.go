@@ -30,8 +30,8 @@ func HoldPort(address netip.AddrPort) (release func(), err error) {
 		err = unix.Bind(fd, to)
 	}
 	if err != nil {
-		unix.Close(fd)
+		_ = unix.Close(fd)
 		return nil, err
 	}
-	return func() { unix.Close(fd) }, nil
+	return func() { _ = unix.Close(fd) }, nil
 }

@@ -111,7 +111,7 @@ func fileRecordSource(dir *os.Root, t Topic, c *keys.Cipher) recordSource {
 		if err != nil {
 			return damaged(err)
 		}
-		defer f.Close()
+		defer f.Close() //nolint:errcheck // read only
 		sum := sha256.New()
 		plain, err := gzip.NewReader(newFileReader(io.TeeReader(f, sum), c, t.File))
 		if err != nil {
@@ -121,9 +121,9 @@ func fileRecordSource(dir *os.Root, t Topic, c *keys.Cipher) recordSource {
 		for count := int64(0); ctx.Err() == nil; count++ {
 			r, err := decodeRecord(decoder, t.Partitions)
 			switch {
-			case err == io.EOF && count == t.Records && hex.EncodeToString(sum.Sum(nil)) == t.SHA256:
+			case err == io.EOF && count == t.Records && hex.EncodeToString(sum.Sum(nil)) == t.SHA256: //nolint:errorlint // only a bare io.EOF is the end of the file
 				return nil
-			case err == io.EOF:
+			case err == io.EOF: //nolint:errorlint // only a bare io.EOF is the end of the file
 				return damaged(errors.New(t.File + " has changed since it was written"))
 			case err != nil:
 				return damaged(fmt.Errorf("record %d of %s: %w", count+1, t.File, err))

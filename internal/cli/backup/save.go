@@ -166,7 +166,7 @@ func writeSynced(name string, write func(io.Writer) error) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		os.Remove(name)
+		_ = os.Remove(name)
 	}
 	return err
 }

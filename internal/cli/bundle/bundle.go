@@ -62,7 +62,7 @@ func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 	}
 	missing, err := writeArchive(ctx, f, archiveFiles(c, file, o.Program, o.Bootstrap, o.Logs))
 	if err = errors.Join(err, f.Close()); err != nil {
-		os.Remove(output)
+		_ = os.Remove(output)
 		return err
 	}
 	for _, m := range missing {
@@ -183,7 +183,7 @@ func fileTailReader(path string) func(context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer f.Close()
+		defer f.Close() //nolint:errcheck // read only
 		if info, err := f.Stat(); err == nil && info.Size() > maxPart {
 			if _, err := f.Seek(-maxPart, io.SeekEnd); err != nil {
 				return nil, err

@@ -77,7 +77,7 @@ func (c *cluster) run(ctx context.Context) (err error) {
 			return err
 		}
 		wg.Go(func() {
-			node.Wait()
+			_ = node.Wait() // the node's log says why it has ended
 			ended <- id
 		})
 	}
@@ -154,7 +154,7 @@ func (c *cluster) startBroker(ctx context.Context, id int) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer log.Close()
+	defer log.Close() //nolint:errcheck // the child process writes through its own descriptor
 	node := exec.CommandContext(ctx, c.program, "start", c.configFile(id))
 	node.Stdout, node.Stderr = log, log
 	node.Cancel = func() error {

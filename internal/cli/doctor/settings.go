@@ -98,7 +98,7 @@ func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *inter
 	if err != nil {
 		return nil, nil, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
 	req.Topics = []kmsg.MetadataRequestTopic{}
@@ -131,7 +131,7 @@ func (x *examination) fetchPeerSettings(ctx context.Context, dialer *interbroker
 			var settings drift.Settings
 			conn, err := x.s.ConnectBroker(ctx, dialer, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
 			if err == nil {
-				defer conn.Close()
+				defer func() { _ = conn.Close() }()
 				settings, err = drift.Ask(ctx, conn, b.NodeID)
 			}
 			mu.Lock()

@@ -46,7 +46,7 @@ func runKafkaACLs(e *env, args []string) error {
 	default:
 		err = e.kafkaListACLs(&o)
 	}
-	if usage, ok := err.(*cmdline.UsageError); ok {
+	if usage, ok := err.(*cmdline.UsageError); ok { //nolint:errorlint // unwrapping would drop the context
 		return usage
 	}
 	if err != nil {

@@ -174,7 +174,9 @@ func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *consumerGroups
 		fmt.Fprintf(e.Stdout, "Deletion of requested consumer groups ('%s') was successful.\n", strings.Join(deleted, "', '"))
 		return nil
 	}
-	e.printGroupsError("Deletion of some consumer groups failed:")
+	if err := e.printGroupsError("Deletion of some consumer groups failed:"); err != nil {
+		return err
+	}
 	fmt.Fprintln(e.Stdout, strings.Join(lines, "\n"))
 	if len(deleted) > 0 {
 		fmt.Fprintf(e.Stdout, "\nThese consumer groups were deleted successfully: '%s'\n", strings.Join(deleted, "', '"))
@@ -201,7 +203,9 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroup
 		return slices.ContainsFunc(t.Partitions, func(p int32) bool { return resp[t.Topic][p] != nil })
 	})
 	if failedSome {
-		e.printGroupsError("Encountered some partition-level error, see the follow-up details.")
+		if err := e.printGroupsError("Encountered some partition-level error, see the follow-up details."); err != nil {
+			return err
+		}
 	} else {
 		fmt.Fprintf(e.Stdout, "Request succeeded for deleting offsets from group %s.\n", o.groups[0])
 	}
@@ -280,7 +284,7 @@ func writeOffsetsCSV(w io.Writer, groups []string, byGroup map[string][]ops.Offs
 			if !withGroups {
 				line = line[1:]
 			}
-			out.Write(line) // out.Error below reports any error
+			_ = out.Write(line) // out.Error below reports any error
 		}
 	}
 	out.Flush()

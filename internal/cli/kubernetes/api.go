@@ -98,7 +98,7 @@ func (a *API) request(ctx context.Context, method, path string, body []byte) ([]
 		return nil, fmt.Errorf("%s %s: %w", method, path, errNotFound)
 	case resp.StatusCode >= http.StatusMultipleChoices:
 		var status struct{ Message string }
-		json.Unmarshal(respBody, &status) // a proxy's response has no message
+		_ = json.Unmarshal(respBody, &status) // a proxy's response has no message
 		return nil, fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, status.Message)
 	}
 	return respBody, nil

@@ -91,7 +91,7 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 		}
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%d of %d\n", b.ID, program, yesOrNo(b.ID == m.Controller), yesOrNo(listens), counts[b.ID].inSync, counts[b.ID].all)
 	}
-	table.Flush()
+	_ = table.Flush()
 	var missing []int32
 	for id := range counts {
 		if !slices.ContainsFunc(m.Brokers, func(b zkstore.RegisteredBroker) bool { return b.ID == id }) {

@@ -66,7 +66,7 @@ func changeCommand(s cli.Streams, name, summary string,
 	})
 	cmd.Flags().BoolVar(&change.Recovers, "recovers", false, "the pods recover the metadata after the change")
 	cmd.Flags().BoolVar(&change.Restores, "restores", false, "the pods restore the cluster after the change")
-	cmd.MarkFlagRequired("brokers")
+	_ = cmd.MarkFlagRequired("brokers") // fails only for an unknown flag
 	return cmd
 }
 

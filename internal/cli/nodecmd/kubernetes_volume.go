@@ -73,7 +73,7 @@ func isInCluster(ctx context.Context, c *config.Config, address string) (bool, e
 		return false, err
 	}
 	network := interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer})
-	defer network.Close()
+	defer func() { _ = network.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	peer, err := raftstore.Ask(ctx, network, address, c.Broker().NodeID)

@@ -21,7 +21,7 @@ func TestLogRecordIsOneLine(t *testing.T) {
 			var out bytes.Buffer
 			logger := loggers.New(loggers.LevelTrace).Logger(loggers.Root, newLogHandler(&out, format))
 			for name, record := range map[string]func(){
-				"message":        func() { logger.Info(text) },
+				"message":        func() { logger.Info(text) }, //nolint:sloglint // the message is under test
 				"attribute":      func() { logger.Info("m", "clientId", text) },
 				"With":           func() { logger.With("clientId", text).Warn("m") },
 				"error":          func() { logger.Error("m", "err", errors.New(text)) },

@@ -152,7 +152,7 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 		}
 		fmt.Fprintf(table, "%s\t%d of %d\t%d\t%s\n", t.Name, len(times), len(t.Partitions), size, describeBound(times, c.Missing[t.Name]))
 	}
-	table.Flush()
+	_ = table.Flush()
 	fmt.Fprintf(w, "\nSettings, quotas and ACLs (%d) come back", len(slices.Collect(image.ACLs())))
 	if image.OperatorKey() == "" {
 		fmt.Fprintln(w, ".\nThe cluster had no key, so its users, tokens, and passwords in dynamic settings are MISSING.")

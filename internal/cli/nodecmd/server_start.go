@@ -40,7 +40,7 @@ func startInBackground(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close()
+	defer out.Close() //nolint:errcheck // the child process writes through its own descriptor
 	program, err := os.Executable()
 	if err != nil {
 		return err

@@ -59,7 +59,7 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 	defer func() {
 		closing, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
+		_ = control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
 	}()
 	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{},
 		Listeners: inspect.Broker(b).Addresses(), Control: "http://" + listener.Addr().String()}
@@ -89,7 +89,7 @@ const parentInterval = 200 * time.Millisecond
 func watchStdinAndParent(ctx context.Context, end func(), stdin *os.File) {
 	if info, err := stdin.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
 		go func() {
-			io.Copy(io.Discard, stdin)
+			_, _ = io.Copy(io.Discard, stdin)
 			end()
 		}()
 	}

@@ -110,7 +110,7 @@ type Values map[string]Value
 type Topic struct {
 	At         Position `yaml:"-"`
 	Name       string   `yaml:"name" required:"true" doc:"The name of the topic."`
-	Partitions int32    `yaml:"partitions,omitempty" min:"1" doc:"The number of partitions. It can only grow. Default: that of the brokers, or what the topic has."`
+	Partitions int32    `yaml:"partitions,omitempty" min:"1" doc:"The number of partitions. It can only grow. Default: that of the brokers, or what the topic has."` //nolint:lll // a struct tag cannot be split
 	Replicas   int16    `yaml:"replicas,omitempty" min:"1" doc:"The replication factor. Default: that of the brokers, or what the topic has."`
 	Config     Values   `yaml:"config,omitempty" doc:"Settings of the topic. Durations and sizes may have units: 7d, 100MB."`
 }

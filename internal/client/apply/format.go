@@ -33,7 +33,7 @@ type aclEntry struct {
 	At               Position `yaml:"-"`
 	Principal        string   `yaml:"principal" required:"true" doc:"Such as User:alice. User:* is every user."`
 	Preset           string   `yaml:"preset,omitempty" enum:"producer|consumer|streams" doc:"Allows what such a client needs. It takes the place of operations."`
-	Operations       []string `yaml:"operations,omitempty,flow" min:"1" enum:"All|Read|Write|Create|Delete|Alter|Describe|ClusterAction|DescribeConfigs|AlterConfigs|IdempotentWrite|CreateTokens|DescribeTokens|TwoPhaseCommit" doc:"The operations on each resource of this entry."`
+	Operations       []string `yaml:"operations,omitempty,flow" min:"1" enum:"All|Read|Write|Create|Delete|Alter|Describe|ClusterAction|DescribeConfigs|AlterConfigs|IdempotentWrite|CreateTokens|DescribeTokens|TwoPhaseCommit" doc:"The operations on each resource of this entry."` //nolint:lll // a struct tag cannot be split
 	Deny             bool     `yaml:"deny,omitempty" doc:"Denies the operations instead of allowing them."`
 	Hosts            []string `yaml:"hosts,omitempty,flow" min:"1" doc:"Addresses or networks of the clients. Default: all."`
 	Literal          bool     `yaml:"literal,omitempty" doc:"A * at the end of a name is part of the name, and does not make it a prefix."`
@@ -50,13 +50,13 @@ type aclEntry struct {
 type quotaEntry struct {
 	At     Position `yaml:"-"`
 	Entity `yaml:",inline"`
-	Limits Values `yaml:"limits" required:"true" doc:"producer_byte_rate, consumer_byte_rate (such as 10MB), request_percentage, controller_mutation_rate; for an address connection_creation_rate."`
+	Limits Values `yaml:"limits" required:"true" doc:"producer_byte_rate, consumer_byte_rate (such as 10MB), request_percentage, controller_mutation_rate; for an address connection_creation_rate."` //nolint:lll // a struct tag cannot be split
 }
 
 type subjectEntry struct {
 	At            Position       `yaml:"-"`
 	Subject       string         `yaml:"subject" required:"true" doc:"Such as orders-value."`
-	Compatibility string         `yaml:"compatibility,omitempty" enum:"NONE|BACKWARD|BACKWARD_TRANSITIVE|FORWARD|FORWARD_TRANSITIVE|FULL|FULL_TRANSITIVE" doc:"Default: what the subject or the registry has."`
+	Compatibility string         `yaml:"compatibility,omitempty" enum:"NONE|BACKWARD|BACKWARD_TRANSITIVE|FORWARD|FORWARD_TRANSITIVE|FULL|FULL_TRANSITIVE" doc:"Default: what the subject or the registry has."` //nolint:lll // a struct tag cannot be split
 	Versions      []versionEntry `yaml:"versions,omitempty" doc:"Schemas that the subject must have, oldest first."`
 }
 

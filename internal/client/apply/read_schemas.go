@@ -16,7 +16,7 @@ func (r *reader) addSubject(s subjectEntry) {
 	}
 	level := Level{At: s.At, Subject: s.Subject}
 	if s.Compatibility != "" {
-		level.Level.UnmarshalText([]byte(s.Compatibility)) // the decoder has checked it
+		_ = level.Level.UnmarshalText([]byte(s.Compatibility)) // the decoder has checked it
 		r.Levels = append(r.Levels, level)
 	}
 	earlier := map[string]bool{}

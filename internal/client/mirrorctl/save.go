@@ -43,7 +43,7 @@ func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
 	}
 	defer func() {
 		if err != nil {
-			os.RemoveAll(own)
+			_ = os.RemoveAll(own)
 		}
 	}()
 	path := filepath.Join(own, fmt.Sprintf("%020d.log", p.GivesUpFrom()))
@@ -51,7 +51,7 @@ func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
 	if err != nil {
 		return "", finalError{err}
 	}
-	defer file.Close()
+	defer file.Close() //nolint:errcheck // Sync reports a failed write
 	for next := p.GivesUpFrom(); next < p.End; {
 		var batches []byte
 		if batches, next, err = c.fetch(ctx, id, p, next); err != nil {

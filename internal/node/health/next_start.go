@@ -208,7 +208,7 @@ func (c *runningCheck) run(ctx context.Context) {
 		for _, done := range requests {
 			close(done)
 		}
-		pace.Sleep(ctx, c.MinPause)
+		_ = pace.Sleep(ctx, c.MinPause)
 	}
 }
 

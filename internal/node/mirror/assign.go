@@ -49,7 +49,7 @@ func (l *link) assignLoop(ctx context.Context) {
 				l.Logger.Debug("a change of a mirror was not made", "mirror", l.name, "change", op, "err", err)
 			}
 		}
-		pace.Sleep(ctx, 10*time.Millisecond) // collects a burst of changes
+		_ = pace.Sleep(ctx, 10*time.Millisecond) // collects a burst of changes
 		l.awaitNextAssignment(ctx, routes)
 	}
 	l.replaceFetchers(ctx, nil, routes, assignments{})
@@ -228,7 +228,7 @@ func (l *link) assignTopic(plan *assignments, m *metadata.Mirror, t *metadata.To
 		// The source's batches keep their leader epochs, and a follower rejects a batch from an epoch after its
 		// leader's. So this partition's epoch has to be the higher one before the first fetch, and again after
 		// elections there.
-		if err == errRaisingEpoch {
+		if errors.Is(err, errRaisingEpoch) {
 			change(metadata.RaiseEpochs).Values[p.Partition] = int64(a.epoch)
 		}
 		if err != nil {
@@ -239,7 +239,7 @@ func (l *link) assignTopic(plan *assignments, m *metadata.Mirror, t *metadata.To
 
 		// The partition copies. What its copier has found goes into the metadata, for operators and for the next
 		// leader.
-		if last.err == errStaleKeys && t.Mirror.StaleKeys == "" {
+		if errors.Is(last.err, errStaleKeys) && t.Mirror.StaleKeys == "" {
 			change(metadata.NoteStaleKeys).Reason = fmt.Sprintf("in partition %d, %v", p.Partition, errStaleKeys)
 		}
 		if h := last.lastHole; h != p.notedHole {

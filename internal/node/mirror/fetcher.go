@@ -186,7 +186,7 @@ func (f *fetcher) run(ctx context.Context) {
 		}
 		f.failures++
 		signal(f.link.stale)
-		pace.Sleep(ctx, fetchBackoff.After(f.failures))
+		_ = pace.Sleep(ctx, fetchBackoff.After(f.failures))
 	}
 }
 
@@ -196,7 +196,7 @@ func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	f.session.Restart(true)
 	f.lives = tombstoneLives{}
 	for _, p := range f.partitions {
@@ -258,7 +258,7 @@ func (f *fetcher) fetch(ctx context.Context, conn *interbroker.Conn) error {
 	if a.bytes < smallResponseBytes && !a.isFull {
 		rest = max(rest, interval-time.Since(sent))
 	}
-	pace.Sleep(ctx, rest)
+	_ = pace.Sleep(ctx, rest)
 	f.link.throttle(ctx, a.bytes)
 	return ctx.Err()
 }
@@ -529,7 +529,7 @@ func (f *fetcher) noteResult(p *fetched, err error) {
 	p.notBefore = time.Now().Add(fetchBackoff.After(p.failures))
 	f.dirty[p] = true
 	_, p.stopped = errors.AsType[*divergence](err)
-	if p.stopped || err == errStaleKeys {
+	if p.stopped || errors.Is(err, errStaleKeys) {
 		signal(f.link.changed) // link.assign notifies the controller
 	} else {
 		signal(f.link.stale) // the partition may have another leader

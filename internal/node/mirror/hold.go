@@ -331,8 +331,8 @@ func (l *link) checkHiddenTopics(ctx context.Context, image *metadata.Image, v *
 		codes[text(t.Topic)] = errorOf(t.ErrorCode)
 	}
 	for _, t := range req.Topics {
-		if code := codes[*t.Topic]; code != protocol.ErrUnknownTopicOrPartition {
-			return &hold{topic: *t.Topic, reason: "the source hides it", isLasting: code == protocol.ErrTopicAuthorizationFailed}
+		if code := codes[*t.Topic]; !errors.Is(code, protocol.ErrUnknownTopicOrPartition) {
+			return &hold{topic: *t.Topic, reason: "the source hides it", isLasting: errors.Is(code, protocol.ErrTopicAuthorizationFailed)}
 		}
 	}
 	return nil
@@ -379,7 +379,7 @@ func (l *link) removeReached(ctx context.Context, missing map[protocol.TopicPart
 
 // noteRound keeps the outcome of a round that copies progress.
 func (l *link) noteRound(task string, err error) {
-	if err == errHeld {
+	if err == errHeld { //nolint:errorlint // an error that is joined with it must be kept
 		err = nil
 	}
 	l.note(task, err)
@@ -392,12 +392,12 @@ func (l *link) noteRound(task string, err error) {
 // is progress like the offsets of a group.
 func (l *link) limitLoop(ctx context.Context, what rank) {
 	for ctx.Err() == nil {
-		pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
+		_ = pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
 		if !l.mirror.Load().Paused {
 			l.noteRound("copy "+what.String(), l.raiseLimits(ctx, what))
 		}
 		if time.Now().UnixNano() > l.hurriesUntilNs.Load() {
-			pace.SleepUnlessWoken(ctx, l.limitInterval()-minRefreshInterval, l.limitsDue[what])
+			_ = pace.SleepUnlessWoken(ctx, l.limitInterval()-minRefreshInterval, l.limitsDue[what])
 		}
 	}
 }

@@ -225,8 +225,8 @@ func (l *link) refreshLoop(ctx context.Context) {
 				settingsAt = time.Now()
 			}
 		}
-		pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
-		pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.stale)
+		_ = pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
+		_ = pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.stale)
 	}
 }
 
@@ -267,5 +267,5 @@ func (l *link) refresh(ctx context.Context, withSettings bool) bool {
 // All fetchers of this broker share the limit. A response is paid for after it has come, so the first one is never held
 // back.
 func (l *link) throttle(ctx context.Context, size int) {
-	l.limiter.Pay(ctx, int64(size), func() float64 { return float64(l.mirror.Load().BytesPerSecond) })
+	_ = l.limiter.Pay(ctx, int64(size), func() float64 { return float64(l.mirror.Load().BytesPerSecond) })
 }

@@ -39,7 +39,7 @@ func (p peer) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 			p.all.put(p.id, conn)
 			return resp, nil
 		}
-		conn.Close() // the other broker may have closed it while it was idle
+		_ = conn.Close() // the other broker may have closed it while it was idle
 	}
 	conn, err := p.all.pool.Connect(ctx, p.id)
 	if err != nil {
@@ -47,7 +47,7 @@ func (p peer) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 	}
 	resp, err := conn.Request(ctx, req)
 	if err != nil {
-		conn.Close()
+		_ = conn.Close()
 		return nil, err
 	}
 	p.all.put(p.id, conn)
@@ -68,7 +68,7 @@ func (p *peers) put(id int32, conn brokerclient.Connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, hasOther := p.idle[id]; hasOther || p.isClosed {
-		conn.Close()
+		_ = conn.Close()
 		return
 	}
 	if p.idle == nil {
@@ -81,7 +81,7 @@ func (p *peers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conn := range p.idle {
-		conn.Close()
+		_ = conn.Close()
 	}
 	p.idle, p.isClosed = nil, true
 }
@@ -120,7 +120,7 @@ func (s *Service) listLocalOffsets(ctx context.Context, brokers *peers, image *m
 			continue
 		}
 		listed := map[protocol.TopicPartition]listedOffset{}
-		addListed(listed, resp) // the partitions with errors are left out
+		_ = addListed(listed, resp) // the partitions with errors are left out
 		for tp, o := range listed {
 			found[tp] = o.Offset
 		}

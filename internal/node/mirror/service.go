@@ -142,7 +142,7 @@ func describe(err error) string {
 		return ""
 	}
 	message := incident.Reason(err)
-	if e, ok := err.(*protocol.Error); ok {
+	if e, ok := err.(*protocol.Error); ok { //nolint:errorlint // unwrapping would drop the context
 		message = e.Message
 	}
 	printable := strings.FieldsFunc(message, func(r rune) bool { return !strconv.IsPrint(r) })

@@ -165,7 +165,7 @@ func (s *source) connect(ctx context.Context, address string) (*interbroker.Conn
 	default:
 		return conn, nil
 	}
-	conn.Close()
+	_ = conn.Close()
 	return nil, err
 }
 
@@ -207,7 +207,7 @@ func (w *silenceWatch) onReceive(int) { w.timer.Reset(w.limit) }
 func (w *silenceWatch) end(err error) error {
 	w.timer.Stop()
 	w.cancel(nil)
-	if err != nil && context.Cause(w.ctx) == errSilent {
+	if err != nil && errors.Is(context.Cause(w.ctx), errSilent) {
 		return fmt.Errorf("%w for %v", errSilent, w.limit)
 	}
 	return err
@@ -233,7 +233,7 @@ func (s *source) request(watch *silenceWatch, address string, req kmsg.Request) 
 		conn.OnReceive = watch.onReceive
 		resp, err := conn.Request(watch.ctx, req)
 		if err != nil {
-			conn.Close()
+			_ = conn.Close()
 			return nil, err
 		}
 		s.putIdle(address, conn)
@@ -271,7 +271,7 @@ func (s *source) putIdle(address string, conn *interbroker.Conn) {
 	defer s.mu.Unlock()
 	hasRoom := len(s.idle[address]) < maxIdle && len(s.idle) < maxSourceBrokers
 	if s.idle == nil || !hasRoom {
-		conn.Close()
+		_ = conn.Close()
 		return
 	}
 	s.idle[address] = append(s.idle[address], conn)
@@ -282,7 +282,7 @@ func (s *source) close() {
 	defer s.mu.Unlock()
 	for _, all := range s.idle {
 		for _, conn := range all {
-			conn.Close()
+			_ = conn.Close()
 		}
 	}
 	s.idle = nil

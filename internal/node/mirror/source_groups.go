@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -97,7 +98,7 @@ func (s *source) findGroups(ctx context.Context, v *view, names []string) (addre
 	addresses = map[string]string{}
 	for _, name := range names {
 		c, ok := responses[name]
-		if errorOf(c.ErrorCode) == protocol.ErrGroupAuthorizationFailed {
+		if errors.Is(errorOf(c.ErrorCode), protocol.ErrGroupAuthorizationFailed) {
 			continue
 		}
 		if !ok || c.ErrorCode != 0 || v.brokers[c.NodeID] == "" {
@@ -130,7 +131,7 @@ func (s *source) checkGroupPermissions(ctx context.Context, v *view, patterns []
 		if err != nil {
 			return err
 		}
-		if responses[example].err == protocol.ErrGroupAuthorizationFailed {
+		if errors.Is(responses[example].err, protocol.ErrGroupAuthorizationFailed) {
 			return &hiddenGroups{pattern}
 		}
 	}
@@ -181,7 +182,7 @@ func (s *source) readOffsets(ctx context.Context, v *view,
 				failure = cmp.Or(failure, errIncomplete)
 				continue
 			}
-			if a.err != protocol.ErrGroupIDNotFound { // it was deleted after it was listed
+			if !errors.Is(a.err, protocol.ErrGroupIDNotFound) { // it was deleted after it was listed
 				failure = cmp.Or(failure, a.err)
 			}
 			offsets[name] = a.offsets
@@ -332,7 +333,7 @@ func (s *source) describeGroups(ctx context.Context, address string, names []str
 
 // groupSettingsOf takes only what the group itself sets. The defaults belong to each cluster.
 func groupSettingsOf(r kmsg.DescribeConfigsResponseResource) described {
-	if err := errorOf(r.ErrorCode); err == protocol.ErrGroupAuthorizationFailed {
+	if err := errorOf(r.ErrorCode); errors.Is(err, protocol.ErrGroupAuthorizationFailed) {
 		return described{err: err}
 	}
 	d := described{settings: map[string]string{}}

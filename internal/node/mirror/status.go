@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -143,7 +144,7 @@ func readOffsets(p *mirrorapi.Partition, plog *leaderLog) {
 
 // problemOf returns the error of a partition if it has lasted for minAge. The steps of a new partition get more time.
 func problemOf(last progress, minAge time.Duration) string {
-	if last.err == errRaisingEpoch || last.err == errNoView {
+	if errors.Is(last.err, errRaisingEpoch) || errors.Is(last.err, errNoView) {
 		minAge = max(minAge, startTime)
 	}
 	if time.Since(last.errSince) < minAge {

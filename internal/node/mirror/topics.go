@@ -249,7 +249,7 @@ func (l *link) watchPromoted(ctx context.Context, v *view) {
 			late[tp.Topic] = metadata.MirrorTopicChange{Name: tp.Topic, Version: t.Mirror.Version, Reason: reason}
 		}
 	}
-	l.changeTopics(ctx, metadata.NoteLateWrite, slices.Collect(maps.Values(late))) // the next round tries again
+	_ = l.changeTopics(ctx, metadata.NoteLateWrite, slices.Collect(maps.Values(late))) // the next round tries again
 }
 
 // lateRecordsFrom reports whether the source has records that a switched partition lacks, and where they begin. end is

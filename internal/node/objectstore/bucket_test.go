@@ -133,7 +133,8 @@ func serveRoles(w http.ResponseWriter, r *http.Request) {
 	case "/container":
 		fmt.Fprintf(w, keys, "CONTAINER", testSecret)
 	default:
-		fmt.Fprintf(w, "<%[1]sResponse><%[1]sResult><Credentials><AccessKeyId>WEB</AccessKeyId><SecretAccessKey>%[2]s</SecretAccessKey><SessionToken>t</SessionToken>"+
+		fmt.Fprintf(w, "<%[1]sResponse><%[1]sResult><Credentials><AccessKeyId>WEB</AccessKeyId>"+
+			"<SecretAccessKey>%[2]s</SecretAccessKey><SessionToken>t</SessionToken>"+
 			"<Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></%[1]sResult></%[1]sResponse>", "AssumeRoleWithWebIdentity", testSecret)
 	}
 }

@@ -127,7 +127,7 @@ func (d directory) withRoot(use func(*os.Root) error) error {
 	if err != nil {
 		return fmt.Errorf("%v; mount the volume of the object store, or create the directory for the broker's user", err)
 	}
-	defer root.Close()
+	defer root.Close() //nolint:errcheck // a directory handle
 	if err := use(root); err != nil {
 		return fmt.Errorf("directory %s: %w", d.path, err)
 	}
@@ -205,11 +205,11 @@ func readAt(root *os.Root, key string, pos int64, dst []byte) error {
 	} else if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	platform.DisableReadAhead(f)
 	defer platform.Uncache(f, pos, int64(len(dst)))
 	n, err := f.ReadAt(dst, pos)
-	if err == io.EOF {
+	if err == io.EOF { //nolint:errorlint // a file returns a bare io.EOF
 		err = ErrTooShort
 	}
 	if err != nil {
@@ -279,7 +279,7 @@ func (r *folderReader) readSome(root *os.Root) (err error) {
 	}
 	if err != nil {
 		r.close()
-		if err != io.EOF {
+		if err != io.EOF { //nolint:errorlint // a file returns a bare io.EOF
 			return unlessMissing(err)
 		}
 		if isFirst {
@@ -305,7 +305,7 @@ func (r *folderReader) readSome(root *os.Root) (err error) {
 
 func (r *folderReader) close() {
 	if r.file != nil && !r.isDone {
-		r.file.Close()
+		_ = r.file.Close()
 	}
 	r.isDone = true
 }

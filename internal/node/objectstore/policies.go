@@ -100,8 +100,8 @@ func canSelect(rule types.LifecycleRule, folder string) bool {
 	if filter.Tag != nil || len(all.Tags) > 0 {
 		return false
 	}
-	//lint:ignore SA1019 Servers return a rule in the form in which it was written.
-	prefix := aws.ToString(cmp.Or(all.Prefix, filter.Prefix, rule.Prefix))
+	// Servers return a rule in the form in which it was written.
+	prefix := aws.ToString(cmp.Or(all.Prefix, filter.Prefix, rule.Prefix)) //nolint:staticcheck // deprecated, but old rules have it
 	return strings.HasPrefix(folder, prefix) || strings.HasPrefix(prefix, folder)
 }
 

@@ -225,8 +225,8 @@ func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 		return nil, fmt.Errorf("an index of version %d and %d bytes: %w", h.Version, len(b), errDamaged)
 	}
 	x := &segmentIndex{blocks: make([]blockEntry, h.Blocks), aborted: make([]log.AbortedTxn, h.Aborted)}
-	binary.Decode(b[n:], binary.BigEndian, x.blocks)
-	binary.Decode(b[n+len(x.blocks)*indexEntrySize:], binary.BigEndian, x.aborted)
+	_, _ = binary.Decode(b[n:], binary.BigEndian, x.blocks)                               // the length is checked above
+	_, _ = binary.Decode(b[n+len(x.blocks)*indexEntrySize:], binary.BigEndian, x.aborted) // the length is checked above
 	pos, offset := int64(0), nameOf(o).base
 	for _, e := range x.blocks {
 		isNextFrame := e.Pos == pos && 0 < e.Size && e.Size <= o.IndexPos-pos

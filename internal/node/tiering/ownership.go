@@ -172,7 +172,7 @@ func (o ownership) Error() string { return ownershipTexts[o][1] }
 // unlessIntended returns nil for a cluster that an operator has instructed not to write to its store.
 // Such a cluster has no incident for the work that it leaves undone.
 func unlessIntended(err error) error {
-	if err == readsOnly || err == hasLeft {
+	if err == readsOnly || err == hasLeft { //nolint:errorlint // an error that is joined with them must be kept
 		return nil
 	}
 	return err

@@ -100,7 +100,7 @@ func listSnapshots(ctx context.Context, store objectstore.Store, most int) (name
 		}
 		return nil
 	})
-	if err != nil && err != errEnough {
+	if err != nil && err != errEnough { //nolint:errorlint // an error that is joined with it must be kept
 		return nil, err
 	}
 	slices.SortFunc(names, func(a, b snapshotName) int { return strings.Compare(a.Key, b.Key) })
@@ -303,7 +303,7 @@ func (m *Manager) WriteMetadataSnapshot(ctx context.Context) (more bool, err err
 	own := ownerOf(m.image.Load().BucketOwnership())
 	ownershipErr := m.checkOwnership(ctx)
 	// If the store has lost the newest snapshot, only a new one helps.
-	if ownershipErr != nil && ownershipErr != lacksSnapshot {
+	if ownershipErr != nil && !errors.Is(ownershipErr, lacksSnapshot) {
 		return false, unlessIntended(ownershipErr)
 	}
 	if ownershipErr == nil {

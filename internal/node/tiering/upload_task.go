@@ -3,6 +3,7 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -26,7 +27,7 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	}
 	expireErr := m.expire(ctx, led) // it needs no store
 	err = m.checkOwnership(ctx)
-	if err == readsOnly {
+	if errors.Is(err, readsOnly) {
 		return false, expireErr
 	}
 	if err != nil {

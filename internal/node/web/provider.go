@@ -186,7 +186,7 @@ func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("the provider's response has more than %d bytes", maxProviderBytes)
 	case resp.StatusCode != http.StatusOK:
 		var rejected struct{ Error string }
-		json.Unmarshal(body, &rejected)
+		_ = json.Unmarshal(body, &rejected) // the body may not be JSON
 		return nil, fmt.Errorf("the provider responds with status %d %.40q", resp.StatusCode, rejected.Error)
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))

@@ -163,7 +163,7 @@ func (s *Server) closeWhenInvalid(socket net.Conn, state tls.ConnectionState) {
 // Close closes the listener. Requests in progress may continue until ctx is done.
 func (s *Server) Close(ctx context.Context) {
 	if s.server.Shutdown(ctx) != nil {
-		s.server.Close()
+		_ = s.server.Close()
 	}
 	s.listener.Close() // Shutdown closes the listener only if Serve has been called
 }
@@ -348,7 +348,7 @@ func serveRecoveringPanic(h http.Handler, w http.ResponseWriter, r *http.Request
 func Reject(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(struct {
+	_ = json.NewEncoder(w).Encode(struct {
 		Code    int    `json:"error_code"`
 		Message string `json:"message"`
 	}{status, message})

@@ -29,7 +29,7 @@ func Mismatchf(format string, args ...any) error { return &Mismatch{format: form
 
 // InField adds an enclosing field to the path of err, if err is a Mismatch, and returns err.
 func InField(field string, err error) error {
-	if m, ok := err.(*Mismatch); ok {
+	if m, ok := err.(*Mismatch); ok { //nolint:errorlint // the text of a wrapping error is already fixed
 		m.path = append(m.path, Truncate(field))
 	}
 	return err

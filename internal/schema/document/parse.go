@@ -17,7 +17,7 @@ import (
 func Parse(text string, budget *Budget) (Value, error) {
 	r := reader{text: text, budget: budget}
 	v, err := r.read([]byte(text))
-	if err != nil && err != ErrTooDense {
+	if err != nil && err != ErrTooDense { //nolint:errorlint // the budget returns it bare
 		return v, fmt.Errorf("the schema is not valid JSON: %w", err)
 	}
 	return v, err

@@ -44,7 +44,7 @@ func (p *printer) endLine(parts ...string) {
 		p.write(parts...)
 	}
 	p.line = append(p.line, '\n')
-	p.out.Write(p.line)
+	_, _ = p.out.Write(p.line)
 	p.line = p.line[:0]
 }
 

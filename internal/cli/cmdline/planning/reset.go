@@ -111,7 +111,7 @@ func ReadResetFile(of *ResetOptions, stdin io.Reader) (map[string]map[int32]int6
 		if err != nil {
 			return nil, &session.Failure{What: "cannot read the plan", Cause: err}
 		}
-		defer file.Close()
+		defer file.Close() //nolint:errcheck // read only
 		in = file
 	}
 	content, err := io.ReadAll(in)

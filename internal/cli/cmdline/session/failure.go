@@ -101,7 +101,7 @@ func (e *Env) ExitCode(err error) int {
 		return ExitError
 	}
 	for _, one := range FlattenErrors(err) {
-		if one == ErrShown {
+		if one == ErrShown { //nolint:errorlint // an error that wraps it has more to show
 			continue
 		}
 		f := e.ExplainError(one)

@@ -62,10 +62,10 @@ type dumper struct {
 }
 
 // Dump prints files to stdout, and then the inconsistencies in them to stderr. It stops at the first error, which is a
-// [ReadError] or says that an index has an invalid size.
+// [ReadError], says that an index has an invalid size, or comes from stdout.
 func Dump(files []string, options Options, stdout, stderr io.Writer) error {
 	o := dumper{Options: options, out: bufio.NewWriter(stdout)}
-	defer o.out.Flush()
+	defer o.out.Flush() //nolint:errcheck // matters only after another error
 	switch o.Format {
 	case Offsets:
 		o.decode = decodeCoordinatorRecord(recordjson.Groups)
@@ -83,7 +83,9 @@ func Dump(files []string, options Options, stdout, stderr io.Writer) error {
 			return err
 		}
 	}
-	o.out.Flush()
+	if err := o.out.Flush(); err != nil {
+		return err
+	}
 	for _, line := range slices.Concat(o.mismatches[:]...) {
 		fmt.Fprintln(stderr, line)
 	}
@@ -172,7 +174,7 @@ func eachBatch(file string, most int64, fn func(position int64, batch []byte, h 
 	if err != nil {
 		return 0, 0, unreadable(err)
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	info, err := f.Stat()
 	if err != nil {
 		return 0, 0, unreadable(err)

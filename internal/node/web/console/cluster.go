@@ -49,7 +49,7 @@ func (c *cluster) close() {
 	defer c.mu.Unlock()
 	for _, l := range c.conns {
 		if l.conn != nil {
-			l.conn.Close()
+			_ = l.conn.Close()
 		}
 	}
 }
@@ -85,8 +85,8 @@ func sendRequest[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (n
 	}
 	resp, err := l.conn.Request(c.ctx, req)
 	if err != nil {
-		l.conn.Close() // it is still open if the broker lacks the API
-		l.conn = nil   // the next request opens a new connection
+		_ = l.conn.Close() // it is still open if the broker lacks the API
+		l.conn = nil       // the next request opens a new connection
 		return none, fmt.Errorf("broker %d: %w", broker, err)
 	}
 	return resp.(R), nil

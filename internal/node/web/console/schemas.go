@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -63,7 +64,7 @@ func (d *decoder) decodeForDisplay(part serde.Part, most int, pretty bool) displ
 		return c
 	}
 	c := formatForDisplay(part.Data, most, pretty)
-	if err != serde.ErrNoSchema {
+	if !errors.Is(err, serde.ErrNoSchema) {
 		c.Undecoded = err.Error()
 	}
 	return c

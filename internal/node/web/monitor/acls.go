@@ -29,5 +29,5 @@ func (s *Server) unusedACLs(w http.ResponseWriter, _ *http.Request) {
 			PatternType: a.PatternType.Name(), Principal: a.Principal, Permission: a.Permission.Name(), Operation: a.Operation.Name(), Host: a.Host})
 	}
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(list)
+	_ = json.NewEncoder(w).Encode(list) // the client may have gone
 }

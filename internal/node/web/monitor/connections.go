@@ -54,7 +54,7 @@ func (l *evictingListener) Accept() (net.Conn, error) {
 	}
 	l.mu.Unlock()
 	if surplus != nil {
-		surplus.Close()
+		_ = surplus.Close()
 	}
 	return c, nil
 }

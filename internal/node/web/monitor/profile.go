@@ -49,7 +49,7 @@ func addProfileRoutes(mux *http.ServeMux) {
 		if p.Name() == "heap" && r.URL.Query().Get("gc") == "1" {
 			runtime.GC() // so that the profile only shows memory in use
 		}
-		p.WriteTo(w, debug)
+		_ = p.WriteTo(w, debug) // the client may have gone
 	})
 }
 

@@ -223,7 +223,9 @@ func TestReferenceLeadsBackToTheDefaultContext(t *testing.T) {
 		alice POST /subjects/Price/versions       {"schema":"{\"type\":\"enum\",\"name\":\"Price\",\"symbols\":[\"LOW\"]}"} -> 200
 		alice POST /subjects/:.dev:Price/versions {"schema":"{\"type\":\"enum\",\"name\":\"Price\",\"symbols\":[\"HIGH\"]}"} -> 200
 		alice POST /subjects/list/versions          {"schema":"[\"Price\"]","references":[{"name":"Price","subject":"Price","version":1}]} -> 200
-		alice POST /subjects/:.dev:t-value/versions {"schema":"{\"type\":\"array\",\"items\":\"Price\"}","references":[{"name":"list","subject":":.:list","version":1}]} -> 200 {"id":2}`)
+		alice POST /subjects/:.dev:t-value/versions {"schema":"{\"type\":\"array\",\"items\":\"Price\"}",`+
+		`"references":[{"name":"list","subject":":.:list","version":1}]} `+
+		`-> 200 {"id":2}`)
 	c, err := sr.NewClient(sr.URLs("http://"+b.Address("HTTP")+"/contexts/.dev"), sr.BasicAuth("alice", "secret"))
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,8 @@ func TestContractsAreInheritedAndMerged(t *testing.T) {
 		alice POST /subjects/t/versions {"schema":"\"int\""} -> 200 {"id":1,"metadata":null}
 		alice POST /subjects/t/versions {"metadata":{"properties":{"a":"1"}},"ruleSet":{"domainRules":[`+rule+`]}} -> 200 {"id":2,"schema":"\"int\""}
 		alice POST /subjects/t/versions {"schema":"\"int\""} -> 200 {"id":1}
-		alice POST /subjects/t/versions {"schema":"\"long\""} -> 200 {"id":3,"metadata":{"properties":{"a":"1"}},"ruleSet":{"domainRules":[{"kind":"TRANSFORM","mode":"WRITEREAD"}]}}
+		alice POST /subjects/t/versions {"schema":"\"long\""} `+
+		`-> 200 {"id":3,"metadata":{"properties":{"a":"1"}},"ruleSet":{"domainRules":[{"kind":"TRANSFORM","mode":"WRITEREAD"}]}}
 		alice POST /subjects/t/versions {"schema":"\"long\""} -> 200 {"id":3}
 		alice POST /subjects/t          {"schema":"\"long\""} -> 200 {"id":3}
 		alice POST /subjects/u/versions {"schema":"\"long\""} -> 200 {"id":4}
@@ -22,7 +23,8 @@ func TestContractsAreInheritedAndMerged(t *testing.T) {
 		alice PUT  /config/t {"overrideRuleSet":{"domainRules":[{"name":"a","type":"ENCRYPT"}]}} -> 200
 		alice GET  /config/t -> 200 {"compatibilityLevel":"BACKWARD","defaultMetadata":null}
 		alice GET  /config/t?defaultToGlobal=true -> 200 {"defaultMetadata":{},"overrideRuleSet":{}}
-		alice POST /subjects/t/versions {"schema":"\"long\""} -> 200 {"id":5,"metadata":{"properties":{"a":"1","b":"0"}},"ruleSet":{"domainRules":[{"type":"ENCRYPT"}]}}
+		alice POST /subjects/t/versions {"schema":"\"long\""} `+
+		`-> 200 {"id":5,"metadata":{"properties":{"a":"1","b":"0"}},"ruleSet":{"domainRules":[{"type":"ENCRYPT"}]}}
 		alice POST /subjects/t/versions {"schema":"\"long\""} -> 200 {"id":5}
 		alice POST /subjects/t/versions {"schema":"\"long\"","metadata":{}} -> 200 {"id":6,"metadata":{"properties":{"a":"0"}}}
 		alice GET  /subjects/t/metadata?key=a&value=1 -> 200 {"id":5}

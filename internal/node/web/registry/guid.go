@@ -26,7 +26,7 @@ func digestSchema(text string, references []Reference, c Contract) GUID {
 	h := md5.New()
 	write := func(texts ...string) {
 		for _, t := range texts {
-			io.WriteString(h, t)
+			_, _ = io.WriteString(h, t)
 		}
 	}
 	writeMap := func(m map[string]string) {

@@ -64,9 +64,15 @@ func TestGUIDsAreConfluents(t *testing.T) {
 	b := guarded(t)
 	play(t, b, `
 		alice POST /subjects/n/versions {"schema":"\"int\""} -> 200
-		alice POST /subjects/a/versions {"schema":"\"long\"","references":[{"name":"n","subject":"n","version":1}]} -> 200 {"guid":"50444d39-b6a0-69f3-7293-eb9a7b4b6b91"}
-		alice POST /subjects/b/versions {"schema":"\"long\"","metadata":{"tags":{"b":["Y","X"],"a":[]},"properties":{"\uff5e":"1","\ud83d\ude00":"2"},"sensitive":["z","y"]}} -> 200 {"guid":"dd072fc8-a954-e0e5-59d7-68a25accd9c1"}
-		alice POST /subjects/c/versions {"schema":"\"long\"","metadata":{},"ruleSet":{"enableAt":"CLIENT","migrationRules":[{"name":"up","mode":"UPGRADE","type":"JSONATA","expr":"$"}],"domainRules":[{"name":"r","doc":"d","type":"CEL","tags":["B","A"],"params":{"k":"v"},"onFailure":"NONE","disabled":true}]}} -> 200 {"guid":"bc34f36f-705a-d055-8dbb-77405fdd9725"}`)
+		alice POST /subjects/a/versions {"schema":"\"long\"","references":[{"name":"n","subject":"n","version":1}]} `+
+		`-> 200 {"guid":"50444d39-b6a0-69f3-7293-eb9a7b4b6b91"}
+		alice POST /subjects/b/versions {"schema":"\"long\"","metadata":{"tags":{"b":["Y","X"],"a":[]},`+
+		`"properties":{"\uff5e":"1","\ud83d\ude00":"2"},"sensitive":["z","y"]}} `+
+		`-> 200 {"guid":"dd072fc8-a954-e0e5-59d7-68a25accd9c1"}
+		alice POST /subjects/c/versions {"schema":"\"long\"","metadata":{},"ruleSet":{"enableAt":"CLIENT",`+
+		`"migrationRules":[{"name":"up","mode":"UPGRADE","type":"JSONATA","expr":"$"}],`+
+		`"domainRules":[{"name":"r","doc":"d","type":"CEL","tags":["B","A"],"params":{"k":"v"},"onFailure":"NONE","disabled":true}]}} `+
+		`-> 200 {"guid":"bc34f36f-705a-d055-8dbb-77405fdd9725"}`)
 	b.Restart()
 	play(t, b, `alice GET /schemas/guids/bc34f36f-705a-d055-8dbb-77405fdd9725 -> 200 {"metadata":{},"ruleSet":{"enableAt":"CLIENT"}}`)
 }

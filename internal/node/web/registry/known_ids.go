@@ -37,7 +37,7 @@ func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, i
 	began := time.Now()
 	if last := s.glanced.Load(); (last == nil || began.Sub(*last) > trustedFor) && s.glanced.CompareAndSwap(last, new(began)) {
 		brief, cancel := context.WithTimeout(ctx, glance)
-		s.readToEnd(brief) // on failure, use the last known State
+		_ = s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
 	if s.IsLoaded() {

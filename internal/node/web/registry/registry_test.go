@@ -563,7 +563,8 @@ func TestPathsAndModes(t *testing.T) {
 		{"POST", "/subjects/%FF/versions", `{"schema":"\"int\""}`, 422, `{"error_code":42208`},
 		{"POST", "/subjects/%C2%9B/versions", `{"schema":"\"int\""}`, 422, `{"error_code":42208`},
 		{"GET", "/schemas", "", 200, `[{"subject":"t-value","version":1,"id":1,"schema":"\"int\""}]`},
-		{"POST", "/subjects/t-value/versions", `{"schema":"{\"type\":\"int\",\"x\":\"` + strings.Repeat("a", 3000) + `\"}"}`, 422, `{"error_code":42209`}, // no record can have it
+		// No record can hold this schema.
+		{"POST", "/subjects/t-value/versions", `{"schema":"{\"type\":\"int\",\"x\":\"` + strings.Repeat("a", 3000) + `\"}"}`, 422, `{"error_code":42209`},
 
 		{"GET", "/mode", "", 200, `{"mode":"READWRITE"}`},
 		{"GET", "/mode/t-value", "", 404, `{"error_code":40409`},

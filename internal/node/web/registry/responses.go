@@ -57,9 +57,9 @@ func (l schemaList) writeTo(w io.Writer) {
 		next = ","
 		a := v.toResponse()
 		a.Aliases = l.aliases[v.Subject]
-		w.Write(mustEncode(a))
+		_, _ = w.Write(mustEncode(a))
 	}
-	io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
+	_, _ = io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
 }
 
 // plainText is a response that is sent as it is, although it may not be JSON.

@@ -173,7 +173,7 @@ func (t *Topic) askLeader(ctx context.Context, c *leaderConn, r kmsg.Request) (k
 
 func (c *leaderConn) close() {
 	if c.conn != nil {
-		c.conn.Close()
+		_ = c.conn.Close()
 		c.conn = nil
 	}
 }

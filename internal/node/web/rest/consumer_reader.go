@@ -284,7 +284,7 @@ func (r *reader) autoCommitNow(ctx context.Context) {
 	if r.autoCommit {
 		ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 		defer cancel()
-		r.commitPositions(ctx)
+		_ = r.commitPositions(ctx)
 	}
 }
 
@@ -295,7 +295,7 @@ func (r *reader) close() {
 	r.autoCommitNow(ctx)
 	r.positions.remove(r.positions.all()) // leaving the group revokes the partitions, which must not commit again
 	if r.isSubscribed() {
-		r.client.LeaveGroupContext(ctx) // if this fails, the member's session expires
+		_ = r.client.LeaveGroupContext(ctx) // if this fails, the member's session expires
 	}
 	r.stopClient() // Close would wait for the group without a limit
 	r.client.Close()

@@ -263,7 +263,7 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	e.Encode(body)
+	_ = e.Encode(body) // the client may have gone
 }
 
 // createdResponse is a response with status 201.

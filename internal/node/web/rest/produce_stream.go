@@ -76,7 +76,7 @@ func (c *apiRequest) produceV3() (any, error) {
 		return nil, err
 	}
 	c.w.Header().Set("Content-Type", "application/json")
-	s.control.EnableFullDuplex() // results go out while records come in
+	_ = s.control.EnableFullDuplex() // results go out while records come in
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -90,10 +90,10 @@ func (c *apiRequest) produceV3() (any, error) {
 	<-written
 	s.control.SetWriteDeadline(time.Now().Add(blockedStream))
 	if err != nil {
-		json.NewEncoder(c.w).Encode(clientError(err))
+		_ = json.NewEncoder(c.w).Encode(clientError(err)) // the client may have gone
 		// The rest of the body must not be read as the next request. Once the header is sent, only a MaxBytesReader that
 		// is over its limit makes the server close the connection.
-		http.MaxBytesReader(c.w, io.NopCloser(strings.NewReader(" ")), 0).Read(make([]byte, 1))
+		_, _ = http.MaxBytesReader(c.w, io.NopCloser(strings.NewReader(" ")), 0).Read(make([]byte, 1))
 		s.control.SetReadDeadline(time.Now())
 	}
 	return responded, nil
@@ -149,9 +149,9 @@ func (s *recordStream) readRecords() error {
 	for n := 1; ; n++ {
 		text, err := body.ReadValue()
 		switch {
-		case err == io.EOF && n > 1:
+		case err == io.EOF && n > 1: //nolint:errorlint // only a bare io.EOF is the end of the body
 			return nil
-		case err == io.EOF:
+		case err == io.EOF: //nolint:errorlint // only a bare io.EOF is the end of the body
 			return errorf(http.StatusBadRequest, "There are no records")
 		case err != nil && s.stopped.Err() != nil:
 			return errorf(http.StatusServiceUnavailable, "The broker is shutting down: record %d and those after it were not read", n)

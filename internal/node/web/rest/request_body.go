@@ -46,7 +46,7 @@ func (r *requestReader) decode(text []byte, target any) error {
 	if err := r.readValue(reflect.ValueOf(target).Elem(), ""); err != nil {
 		return bodyError(err)
 	}
-	if _, end := r.ReadToken(); end != io.EOF {
+	if _, end := r.ReadToken(); end != io.EOF { //nolint:errorlint // only a bare io.EOF is the end of the body
 		return errorf(http.StatusBadRequest, "The request has unexpected data after its JSON object")
 	}
 	return nil

@@ -112,16 +112,16 @@ func listOf(l lister) endpoint {
 			begin := func() {
 				self, _ := json.Marshal(links.base + c.URL.RequestURI())
 				c.w.Header().Set("Content-Type", "application/json")
-				io.WriteString(c.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
+				_, _ = io.WriteString(c.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
 			}
 			err := l.find(q, func(path string, f fields) {
 				count++
 				if count == 1 {
 					begin()
 				} else {
-					io.WriteString(c.w, ",")
+					_, _ = io.WriteString(c.w, ",")
 				}
-				e.Encode(links.resource(l.kind, path, f))
+				_ = e.Encode(links.resource(l.kind, path, f)) // the client may have gone
 			})
 			if count == 0 && err != nil {
 				return nil, err
@@ -130,7 +130,7 @@ func listOf(l lister) endpoint {
 				begin()
 			}
 			if err == nil {
-				io.WriteString(c.w, "]}\n")
+				_, _ = io.WriteString(c.w, "]}\n")
 			}
 			return responded, nil
 		})
