@@ -149,23 +149,23 @@ func (s *Snapshot) findShadowing(b *Binding) *Binding {
 	return nil
 }
 
-// includes reports whether c applies wherever b does. The caller has checked that c's pattern covers b's name.
-func (c *Binding) includes(b *Binding) bool {
-	wide, _ := parseHost(c.Host)
-	narrow, _ := parseHost(b.Host)
-	coversPrincipal := c.Principal == b.Principal || c.Principal == WildcardPrincipal
-	coversHost := c.Host == b.Host || wide.includes(&narrow)
-	coversOperation := c.Operation == b.Operation || c.Operation == All
+// includes reports whether b applies wherever other does. The caller has checked that b's pattern covers other's name.
+func (b *Binding) includes(other *Binding) bool {
+	wide, _ := parseHost(b.Host)
+	narrow, _ := parseHost(other.Host)
+	coversPrincipal := b.Principal == other.Principal || b.Principal == WildcardPrincipal
+	coversHost := b.Host == other.Host || wide.includes(&narrow)
+	coversOperation := b.Operation == other.Operation || b.Operation == All
 	if !coversPrincipal || !coversHost || !coversOperation {
 		return false
 	}
-	if b.PatternType == Literal && b.ResourceName == Wildcard {
-		return c.PatternType == Literal && c.ResourceName == Wildcard
+	if other.PatternType == Literal && other.ResourceName == Wildcard {
+		return b.PatternType == Literal && b.ResourceName == Wildcard
 	}
-	if c.PatternType == Prefixed {
-		return true // c's name is a prefix of b's name, so c covers b whether b is literal or prefixed
+	if b.PatternType == Prefixed {
+		return true // b's name is a prefix of other's name, so b covers other whether other is literal or prefixed
 	}
-	return c.ResourceName == Wildcard || (b.PatternType == Literal && b.ResourceName == c.ResourceName)
+	return b.ResourceName == Wildcard || (other.PatternType == Literal && other.ResourceName == b.ResourceName)
 }
 
 func (s *Snapshot) deniesDescribe(b *Binding) bool {

@@ -452,15 +452,15 @@ func (r *indexedACL) markUsedAndAllow() Decision {
 }
 
 // findUndeniedAllow returns an ALLOW ACL that grants the operation to the principal on at least one name that no DENY covers, or nil.
-func (x *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *indexedACL {
-	for _, r := range x.shard(shardOf(who)).rulesOf(who) {
+func (t *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *indexedACL {
+	for _, r := range t.shard(shardOf(who)).rulesOf(who) {
 		if r.Permission != Allow || r.Operation.namedOperations()&(1<<q.op) == 0 {
 			continue
 		}
 		if !r.host.matches(q.host) {
 			continue
 		}
-		if (r.PatternType == Literal && r.ResourceName == Wildcard) || !x.isCoveredByDeny(q, &r.Binding) {
+		if (r.PatternType == Literal && r.ResourceName == Wildcard) || !t.isCoveredByDeny(q, &r.Binding) {
 			return r
 		}
 	}
@@ -469,9 +469,9 @@ func (x *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *index
 
 // isCoveredByDeny reports whether a DENY covers every name that b's pattern covers. The caller has
 // already checked the ACLs for the literal *.
-func (x *typeIndex) isCoveredByDeny(q *accessQuery, b *Binding) bool {
+func (t *typeIndex) isCoveredByDeny(q *accessQuery, b *Binding) bool {
 	v := matchState{bit: 1 << q.op}
-	for w := x.walk(b.ResourceName); w.next(); {
+	for w := t.walk(b.ResourceName); w.next(); {
 		if literal := w.at == nil; literal && b.PatternType == Prefixed {
 			continue
 		}

@@ -25,7 +25,7 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	if info, err = f.Stat(); err == nil {
 		err = checkFileTypeAndSize(path, info, maxBytes)
 	}

@@ -56,11 +56,11 @@ func ParseScramUsers(text string) ([]ScramUser, error) {
 			if err != nil {
 				return nil, fmt.Errorf("line %d: %w", n+1, err)
 			}
-			if key := u.Hash.Mechanism() + " " + u.Name; seen[key] {
+			key := u.Hash.Mechanism() + " " + u.Name
+			if seen[key] {
 				return nil, fmt.Errorf("line %d: user %q has %s twice", n+1, u.Name, u.Hash.Mechanism())
-			} else {
-				seen[key] = true
 			}
+			seen[key] = true
 			users = append(users, u)
 		}
 	}

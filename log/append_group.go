@@ -86,7 +86,7 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		}
 	}
 	w.at = len(group)
-	w.write()
+	_ = w.write() // the error is in w.writeErr
 	if w.writeErr != nil {
 		// The producers' state includes batches that were not written, so it must be loaded again.
 		l.producers, l.producersLost = nil, true

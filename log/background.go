@@ -148,7 +148,7 @@ func (m *Manager) RunFlush() {
 	now := m.nowMs()
 	for _, l := range m.currentAndFutureLogs() {
 		if !l.isFlushed() && now-l.lastFlushMs.Load() >= durationMs(l.config.Load().FlushInterval) {
-			l.Flush()
+			_ = l.Flush() // the log handles its own failure
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (m *Manager) RunProgress() (changed int) {
 			for _, l := range dirty {
 				d.queueForProgressNote(l)
 			}
-			d.fail("note progress", err)
+			_ = d.fail("note progress", err)
 		}
 	}
 	return changed
@@ -253,7 +253,7 @@ func (l *Log) takeProducerSnapshot() {
 	}
 	l.mu.Unlock()
 	if err != nil {
-		l.fail("take a producer snapshot", err)
+		_ = l.fail("take a producer snapshot", err)
 	}
 }
 
@@ -285,7 +285,7 @@ func pruneMidSegmentSnapshots(p *producer.StateManager, segments segmentList) er
 func (m *Manager) RunDeletions() {
 	for _, d := range m.onlineDirs() {
 		if err := d.deletions.removeDue(m.opts.Now()); err != nil {
-			d.fail("delete files", err)
+			_ = d.fail("delete files", err)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func newDirCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)
 // RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
 func (m *Manager) RunCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.recoveryPoints.writeIfStaleOrFail()
+		_ = d.recoveryPoints.writeIfStaleOrFail()
 	}
 }
 
@@ -38,14 +38,14 @@ func (m *Manager) RunCheckpoint() {
 // retention has made entries unnecessary.
 func (m *Manager) RunStartCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.logStarts.writeIfStaleOrFail()
+		_ = d.logStarts.writeIfStaleOrFail()
 	}
 }
 
 // RunWatermarkCheckpoint writes the high watermark checkpoint of each directory in which a high watermark has changed.
 func (m *Manager) RunWatermarkCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.highWatermarks.writeIfStaleOrFail()
+		_ = d.highWatermarks.writeIfStaleOrFail()
 	}
 }
 
@@ -69,7 +69,7 @@ func (c *dirCheckpoint) writeIfStale() error {
 	return err
 }
 
-// writeIfStaleOrFail is flush with the error handling of [dataDir.fail].
+// writeIfStaleOrFail is writeIfStale with the error handling of [dataDir.fail].
 func (c *dirCheckpoint) writeIfStaleOrFail() error {
 	if err := c.writeIfStale(); err != nil {
 		return c.dir.fail("write a checkpoint", err)
@@ -145,8 +145,8 @@ func (d *dataDir) writeCheckpoints() error {
 }
 
 // replaceCheckpoints replaces the checkpoints that the start has found. They may have entries of deleted logs, or offsets above the end
-// of a log, which would be wrong for new batches. The start calls claim, but it must also succeed on a full disk. So appends
-// and creations call claim too, and fail until it has succeeded once.
+// of a log, which would be wrong for new batches. The start calls it, but it must also succeed on a full disk. So appends
+// and creations call it too, and fail until it has succeeded once.
 func (d *dataDir) replaceCheckpoints() error {
 	if d.claimed.Load() {
 		return nil

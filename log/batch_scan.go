@@ -136,7 +136,7 @@ func (s *batchScanner) batchBytes(buf *[]byte) ([]byte, error) {
 	}
 	b := (*buf)[:h.size]
 	if n, err := s.file.ReadAt(b, h.pos); int64(n) < h.size {
-		if err == nil || err == io.EOF {
+		if err == nil || errors.Is(err, io.EOF) {
 			err = fmt.Errorf("%s ends at %d: %w", s.path, h.pos+int64(n), errShortRegion)
 		}
 		return nil, err
@@ -188,7 +188,7 @@ func (l *Log) scanSegment(s *segment, offset int64, see func(*batchScanner) erro
 			err = see(scan)
 		}
 	}
-	if err == errStopScan {
+	if err == errStopScan { //nolint:errorlint // only the bare sentinel is a success
 		return nil
 	}
 	return err
@@ -223,7 +223,7 @@ func (s *batchScanner) peekHeader(pos int64) ([]byte, error) {
 		}
 		n, err := s.file.ReadAt(s.window[:size], pos)
 		if int64(n) < want {
-			if err == nil || err == io.EOF {
+			if err == nil || errors.Is(err, io.EOF) {
 				err = fmt.Errorf("%s ends at %d: %w", s.path, pos+int64(n), errShortRegion)
 			}
 			return nil, err

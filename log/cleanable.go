@@ -270,8 +270,8 @@ func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) er
 	if err := l.renameSegment(c.segment, cleanedSuffix, swapSuffix); err != nil {
 		// Some files may have been renamed already. Remove the .cleaned files last: if the next start finds only .swap
 		// files, it assumes that the compaction pass was complete.
-		c.file.Close()
-		c.file = nil // there is nothing left to discard
+		_ = c.file.Close() // the file is removed
+		c.file = nil       // there is nothing left to discard
 		if undoErr := l.finishOrGoOfflineLocked("replace segments of", func() error {
 			if err := c.remove(swapSuffix); err != nil {
 				return err

@@ -233,7 +233,7 @@ func (c *Cleaner) run(ctx context.Context, backoff time.Duration) {
 			c.opts.Logger.Error("compaction failed", "err", err)
 		}
 		if !cleaned || err != nil {
-			pace.Sleep(ctx, backoff)
+			_ = pace.Sleep(ctx, backoff) // the loop checks ctx
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (p *cleanerPass) readBatches(segment CleanableSegment, position int64, byte
 		}
 		b := p.buffer[:min(int64(len(p.buffer)), size-position)]
 		if n, err := segment.ReadAt(b, position); n < len(b) {
-			if err == nil || err == io.EOF {
+			if err == nil || errors.Is(err, io.EOF) {
 				err = io.ErrUnexpectedEOF
 			}
 			return fmt.Errorf("read at position %d: %w", position, err)

@@ -222,7 +222,7 @@ func (d *dataDir) markWatermarkCheckpointStale() {
 // unlock releases the directory's file lock, so that another process can use the directory.
 func (d *dataDir) unlock() {
 	if d.lock != nil {
-		d.lock.Close()
+		_ = d.lock.Close()
 		d.lock = nil
 	}
 }

@@ -32,7 +32,7 @@ func (m *Manager) resolveDuplicates() {
 	m.duplicates = nil
 	for future := range m.Futures() {
 		if l := m.Get(future.partition); l != nil && l.location.Load().dir == future.location.Load().dir {
-			m.closeAndRenameLogs(deleteSuffix, m.unregisterLog(m.futures, l.partition)) // after an error the next start tries again
+			_ = m.closeAndRenameLogs(deleteSuffix, m.unregisterLog(m.futures, l.partition)) // after an error the next start tries again
 		}
 	}
 }

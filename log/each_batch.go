@@ -2,6 +2,7 @@ package log
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
@@ -167,7 +168,7 @@ func (w *damageTolerantScan) bytes(pos, n int64) ([]byte, error) {
 	w.window, w.at = w.window[:size], pos
 	if read, err := w.file.ReadAt(w.window, pos); int64(read) < size {
 		w.window = w.window[:0]
-		if err == nil || err == io.EOF {
+		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return nil, err

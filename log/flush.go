@@ -161,7 +161,7 @@ func (d *dataDir) flushInactiveLogs(ctx context.Context, logs []*Log, sharedFrom
 	if syncAll == nil {
 		return d.manager.inParallel(ctx, logs, func(l *Log) error {
 			var err error
-			retryOnShortage(func() error {
+			_ = retryOnShortage(func() error {
 				if err = l.syncNamedFiles(PartitionMetadataName, checkpoint.LeaderEpochsName); err == nil {
 					err = l.flushTo(l.LogEndOffset())
 				}

@@ -125,7 +125,7 @@ func (f *flusher) handlePendingRequests() {
 		f.syncAll(syncs)
 		if l != nil {
 			if err := l.flushTo(offset); err != nil {
-				l.fail("flush", err)
+				_ = l.fail("flush", err)
 				f.postponeIfTemporary(l, err)
 			}
 		}

@@ -360,7 +360,7 @@ func (j *journal) close(remove bool) error {
 	j.sortFiles() // remove the oldest first, or a crash could leave voided records without the record that voids them
 	for _, f := range j.files {
 		if f.file != nil {
-			f.file.Close()
+			_ = f.file.Close() // durability rests on the syncs alone
 			f.file = nil
 		}
 		if remove && err == nil {

@@ -207,7 +207,7 @@ func (r *logLoad) endOfSwap(name string, base int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err

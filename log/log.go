@@ -316,7 +316,7 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	l.manager.failures.Add(1)
 	dir := l.location.Load().dir
 	if err := dir.progress.invalidateNote(l); err != nil {
-		dir.fail("note progress", err)
+		_ = dir.fail("note progress", err)
 	}
 	logger := l.manager.opts.Logger.With("partition", l.partition, "dir", l.Dir(), "operation", failure.Op, "err", failure.Err)
 	if failure.Temporary {
@@ -390,7 +390,7 @@ func (l *Log) RaiseHighWatermark(offset int64, leaderEpoch int32) bool {
 func (l *Log) updateFirstUnstableLocked() {
 	if l.producers == nil {
 		if l.producersLost {
-			l.producersLocked() // reloads the state and calls this function again
+			_, _ = l.producersLocked() // reloads the state and calls this function again
 		}
 		return
 	}

@@ -338,7 +338,7 @@ func (m *Manager) checkMetaProperties() error {
 		case errors.Is(err, ErrMetaProperties):
 			return fmt.Errorf("data directory %s: %w", d.path, err)
 		case err != nil:
-			d.fail("read meta.properties", err)
+			_ = d.fail("read meta.properties", err)
 			continue
 		}
 		if err := owner.checkDirOwnership(d.path, p); err != nil {
@@ -348,7 +348,7 @@ func (m *Manager) checkMetaProperties() error {
 			// The file predates directory ids (KIP-858). Add one, as Apache Kafka does.
 			p.DirectoryID = protocol.NewUUID()
 			if err := WriteMetaProperties(m.opts.FS, d.path, p, m.opts.Now()); err != nil {
-				d.fail("write meta.properties", err)
+				_ = d.fail("write meta.properties", err)
 				continue
 			}
 		}
@@ -382,7 +382,7 @@ func (m *Manager) Identify(clusterID, metadataDir string) {
 			continue
 		}
 		if err := WriteMetaProperties(m.opts.FS, d.path, p, m.opts.Now()); err != nil {
-			d.fail("write meta.properties", err)
+			_ = d.fail("write meta.properties", err)
 			continue
 		}
 		d.meta = p
@@ -518,7 +518,7 @@ func (m *Manager) Recoveries() int64 { return m.recoveries.Load() }
 func (m *Manager) FailDir(path string, err error) {
 	for _, d := range m.dirs {
 		if d.path == path {
-			d.fail("use", err)
+			_ = d.fail("use", err)
 		}
 	}
 }

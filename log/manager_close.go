@@ -60,12 +60,12 @@ func (l *Log) dropUnwrittenIndexEntries() {
 
 func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) error {
 	defer d.unlock()
-	defer d.progress.close(false)
-	defer d.journal.close(false)
+	defer d.progress.close(false) //nolint:errcheck // only a removal can fail
+	defer d.journal.close(false)  //nolint:errcheck // only a removal can fail
 	d.retryUnfinishedLogs()
 	logs := slices.DeleteFunc(slices.Clone(everyLog), func(l *Log) bool { return l.location.Load().dir != d })
 	if d.err() != nil {
-		m.inParallel(ctx, logs, (*Log).close)
+		_ = m.inParallel(ctx, logs, (*Log).close)
 		return nil // the failure was logged when the directory went offline
 	}
 	// The marker of a clean shutdown comes last, and only if the next start can trust every log without a check.
@@ -103,7 +103,7 @@ func (m *Manager) hasBrokenLog(d *dataDir) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, failure := range m.broken {
-		if failure.Dir == d.path && failure.Err != errAbsent {
+		if failure.Dir == d.path && !errors.Is(failure.Err, errAbsent) {
 			return true
 		}
 	}

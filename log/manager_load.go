@@ -51,7 +51,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	for _, d := range m.onlineDirs() {
 		r := &dirLoad{manager: m, dir: d}
 		if err := r.readDirStateFiles(); err != nil {
-			d.fail("load", err)
+			_ = d.fail("load", err)
 			continue
 		}
 		loads = append(loads, r)
@@ -98,13 +98,13 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 func (r *dirLoad) flushLogs(ctx context.Context) {
 	err := r.dir.flushInactiveLogs(ctx, r.unsynced, sharedSyncFrom, func(l *Log, err error) error {
 		if err = l.deferFlushIfDiskFull(err); err != nil && !vfs.IsDiskError(err) {
-			l.takeOffline(&StorageError{Dir: r.dir.path, Op: "sync " + l.partition.String(), Err: err})
+			_ = l.takeOffline(&StorageError{Dir: r.dir.path, Op: "sync " + l.partition.String(), Err: err})
 			return nil
 		}
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
-		r.dir.fail("sync the logs", err)
+		_ = r.dir.fail("sync the logs", err)
 	}
 }
 
@@ -117,7 +117,7 @@ func (r *dirLoad) voidPreviousRunState() {
 	}
 	if d.progress.failed || !r.clean {
 		if err := d.progress.restart(slices.DeleteFunc(d.logs(), (*Log).isEmpty)); err != nil {
-			d.fail("note progress", &vfs.SyncError{Err: err})
+			_ = d.fail("note progress", &vfs.SyncError{Err: err})
 			return
 		}
 	}
@@ -125,7 +125,7 @@ func (r *dirLoad) voidPreviousRunState() {
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
-	d.replaceCheckpoints()
+	_ = d.replaceCheckpoints() // appends and creations try again
 	r.manager.opts.Logger.Info("loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 
@@ -333,7 +333,7 @@ func (l *Log) closeUnloaded() {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil)
 		}
-		l.closeSegmentLocked(s)
+		_ = l.closeSegmentLocked(s) // the load has failed already
 		if x := s.txnIndex.Load(); x != nil {
 			x.DropPending()
 		}
@@ -345,7 +345,7 @@ func (l *Log) closeUnloaded() {
 func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 	m := r.manager
 	if vfs.IsDiskError(err) {
-		r.dir.fail("load "+l.partition.String(), err)
+		_ = r.dir.fail("load "+l.partition.String(), err)
 		return
 	}
 	failure := &brokenLog{StorageError: StorageError{Dir: r.dir.path, Op: "load " + l.partition.String(), Err: err},
@@ -369,7 +369,7 @@ func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 	// The entry protects the log's journal records and checkpoint entries, and a partition has only one. A future log does not
 	// need it. A second current log is protected by taking its directory offline.
 	if other != nil && !other.log.IsFuture() && !l.IsFuture() {
-		r.dir.fail(failure.Op, err)
+		_ = r.dir.fail(failure.Op, err)
 	}
 }
 

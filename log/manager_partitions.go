@@ -115,7 +115,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	if broken != nil {
 		return nil, broken
 	}
-	m.deleteFuture(spec.Partition) // a copy of an earlier log, whose checkpoint entries the new log must not inherit
+	_ = m.deleteFuture(spec.Partition) // a copy of an earlier log, whose checkpoint entries the new log must not inherit
 	// A deletion that has failed leaves the old log under its name. The new log goes to the same data directory, which sets
 	// the old one aside. Otherwise a start would find both, and could prefer the old one.
 	for _, d := range m.onlineDirs() {
@@ -169,7 +169,7 @@ func (l *Log) undoCreation() {
 	d.logCount.Add(-1)
 	d.noteDeleted(l.partition)
 	if l.fs().RemoveAll(l.Dir()) == nil {
-		l.fs().SyncDir(d.path)
+		_ = l.fs().SyncDir(d.path)
 	}
 }
 
@@ -241,7 +241,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 		}
 		delete(m.broken, tp)
 		m.mu.Unlock()
-		if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
+		if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog { //nolint:errorlint // only the bare error means that there is no future log
 			// The future log's data directory may have failed. Delete the current log anyway.
 			m.opts.Logger.Error("cannot delete the future log of a deleted partition", "partition", tp, "err", err)
 		}
@@ -381,7 +381,7 @@ func (l *Log) retireLocked(suffix string) error {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil) // the log is retired, so its indexes need not be completed
 		}
-		l.closeSegmentLocked(s)
+		_ = l.closeSegmentLocked(s) // the log is retired
 	}
 	if err != nil {
 		return err

@@ -222,7 +222,7 @@ func (p *progressFile) markFailed() {
 		}
 	}
 	if err := vfs.WriteFile(p.fs, p.path, []byte(progressFailed+p.bootID+"\n"), false); err != nil {
-		p.fs.Remove(p.path)
+		_ = p.fs.Remove(p.path)
 	}
 }
 
@@ -319,11 +319,11 @@ func (p *progressFile) rewriteLocked(records []byte) error {
 		err = p.fs.Rename(p.path+".tmp", p.path)
 	}
 	if err != nil {
-		f.Close()
+		_ = f.Close()
 		return err
 	}
 	if p.file != nil {
-		p.file.Close()
+		_ = p.file.Close() // the file has been replaced
 	}
 	p.file, p.size = f, int64(len(b))
 	return nil
@@ -366,7 +366,7 @@ func (p *progressFile) invalidateNote(l *Log) error {
 
 func (p *progressFile) removeLocked() error {
 	if p.file != nil {
-		p.file.Close()
+		_ = p.file.Close()
 		p.file = nil
 	}
 	return removeIfExists(p.fs, p.path)
@@ -380,7 +380,7 @@ func (p *progressFile) close(remove bool) error {
 		return p.removeLocked()
 	}
 	if p.file != nil {
-		p.file.Close()
+		_ = p.file.Close() // a lost note only makes the next start check more
 		p.file = nil
 	}
 	return nil

@@ -86,8 +86,11 @@ func (o *openFile) tryAcquire() bool {
 	}
 }
 
-// release drops a reference.
-func (o *openFile) release() error {
+// release drops a reference, and ignores a failure to close the file: durability rests on the syncs, which report their errors.
+func (o *openFile) release() { _ = o.releaseChecked() }
+
+// releaseChecked drops a reference. If that was the last one, it closes the file and returns the error of doing so.
+func (o *openFile) releaseChecked() error {
 	if n := o.refs.Add(-1); n == 0 {
 		o.tail.Free()
 		return o.f.Close()
@@ -113,7 +116,7 @@ func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {
 		return n, nil
 	case n == len(p), err == nil:
 		return n, io.EOF
-	case err == io.EOF:
+	case errors.Is(err, io.EOF):
 		return n, io.ErrUnexpectedEOF
 	}
 	return n, err
@@ -133,7 +136,7 @@ func (o *openFile) appendRange(dst []byte, pos, size int64) ([]byte, error) {
 	if n == int(size) {
 		return dst, nil
 	}
-	if err == nil || err == io.EOF {
+	if err == nil || errors.Is(err, io.EOF) {
 		err = errShortRegion
 	}
 	return dst[:start], err

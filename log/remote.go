@@ -225,7 +225,7 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 	}
 	block.NextOffset = max(data.FirstOffset, data.NextOffset)
 	if to == from {
-		return o.file.release()
+		return o.file.releaseChecked()
 	}
 	data.Region, data.IsRemote = Region{file: o.file, pos: from, size: to - from}, true
 	if l.Config().Cipher != nil {

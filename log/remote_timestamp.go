@@ -42,7 +42,7 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 	} else {
 		found, err = s.firstRecordFrom(timestamp)
 	}
-	if err == ErrGapBeforeLog && local.Offset != localStart {
+	if err == ErrGapBeforeLog && local.Offset != localStart { //nolint:errorlint // only the bare error means that nothing else has failed
 		return local, nil // the first local record is too old already, so the missing ones before it count as too old
 	}
 	if found.Offset < 0 {

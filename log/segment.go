@@ -360,7 +360,7 @@ func (l *Log) closeSegmentLocked(s *segment) error {
 	l.openMu.Unlock()
 	if detached {
 		l.manager.cache.remove(o)
-		err = errors.Join(err, o.file.release())
+		err = errors.Join(err, o.file.releaseChecked())
 	}
 	return err
 }

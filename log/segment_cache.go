@@ -102,7 +102,7 @@ func (l *Log) tryEvictSegment(o *openSegment) bool {
 		return false
 	}
 	if err := l.closeSegmentLocked(o.segment); err != nil {
-		l.fail("close a segment", err)
+		_ = l.fail("close a segment", err)
 	}
 	return true
 }

@@ -109,7 +109,7 @@ func (r *logLoad) split(i int, pos, base int64) error {
 	r.recovered = true
 	path := s.path(r.dir, logSuffix)
 	temporary := path + ".tmp"
-	defer removeIfExists(fsys, temporary)
+	defer removeIfExists(fsys, temporary) //nolint:errcheck // best effort; the file is only a copy
 	if base < r.segments[i+1].baseOffset {
 		rest := newSegment(base, s.created)
 		rest.jitter = s.jitter
@@ -168,7 +168,7 @@ func copyRangeToNewFile(fsys FS, from, to string, pos, size int64) error {
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer in.Close() //nolint:errcheck // read only
 	info, err := in.Stat()
 	if err != nil {
 		return err

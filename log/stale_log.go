@@ -84,7 +84,7 @@ func (m *Manager) markStale(l *Log) error {
 	if m.Get(l.partition) != l {
 		return ErrUnknownLog
 	}
-	if err := m.deleteFuture(l.partition); err != nil && err != ErrUnknownLog {
+	if err := m.deleteFuture(l.partition); err != nil && err != ErrUnknownLog { //nolint:errorlint // only the bare error means that there is no future log
 		return err
 	}
 	defer m.pauseCleaning(l.partition)()
@@ -121,7 +121,7 @@ func (m *Manager) markStale(l *Log) error {
 	stale.Path = l.Dir()
 	m.noteStale(stale)
 	for _, shorter := range slices.DeleteFunc(earlier, StaleLog.isOriginal) {
-		m.DeleteStale(shorter) // after an error it stays until the copy is complete
+		_ = m.DeleteStale(shorter) // after an error it stays until the copy is complete
 	}
 	return nil
 }

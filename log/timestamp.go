@@ -311,7 +311,7 @@ func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64) 
 func (l *Log) walkBatch(o *openSegment, h batchHeader, visit func(*protocol.Record) error) error {
 	b := make([]byte, h.size)
 	if _, err := o.file.f.ReadAt(b, h.pos); err != nil {
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return err
@@ -324,7 +324,7 @@ func (l *Log) walkBatch(o *openSegment, h batchHeader, visit func(*protocol.Reco
 	if err == nil {
 		err = protocol.WalkRecords(b, header, nil, visit)
 	}
-	if err != nil && err != errFound {
+	if err != nil && err != errFound { //nolint:errorlint // only the bare sentinel is a success
 		return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err}
 	}
 	return nil

@@ -48,7 +48,7 @@ func (l *Log) finishOrGoOfflineLocked(op string, rest func() error) error {
 	}
 	dir := l.location.Load().dir
 	failure := &StorageError{Dir: dir.path, Op: op + " " + l.partition.String(), Err: err, Temporary: true}
-	l.takeOffline(failure)
+	_ = l.takeOffline(failure)
 	if l.failure.Load() == failure {
 		l.rest = rest
 		dir.unfinished.add(l)
@@ -66,7 +66,7 @@ func (l *Log) retryUnfinished() {
 		return
 	}
 	if err := l.flushPendingTxnsLocked(); err != nil {
-		l.fail("write aborted transactions", err)
+		_ = l.fail("write aborted transactions", err)
 	}
 	if l.rest != nil {
 		l.retryRemainingStepsLocked(dir)
@@ -89,7 +89,7 @@ func (l *Log) retryRemainingStepsLocked(dir *dataDir) {
 		dir.queueForProgressNote(l)
 		l.manager.opts.Logger.Info("partition is in service again", "partition", l.partition, "dir", l.Dir(), "operation", failure.Op)
 	case vfs.IsDiskError(err):
-		dir.fail(failure.Op, err)
+		_ = dir.fail(failure.Op, err)
 	case !vfs.IsResourceShortage(err):
 		l.rest = nil
 		l.failure.Store(&StorageError{Dir: dir.path, Op: failure.Op, Err: err})

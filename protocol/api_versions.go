@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// APIVersionsRequest, key 18, v0-v5 (KIP-511). Clients send it before they authenticate, so it has a decoder of its
-// own that allocates nothing. The strings are views into the body.
+// APIVersionsRequest is the request of API key 18, v0-v5 (KIP-511). Clients send it before they authenticate, so it has a
+// decoder of its own that allocates nothing. The strings are views into the body.
 type APIVersionsRequest struct {
 	ClientSoftwareName    []byte // v3+
 	ClientSoftwareVersion []byte // v3+
@@ -67,7 +67,7 @@ func ValidSoftware(s []byte) bool {
 	return len(s) > 0
 }
 
-// APIVersionsResponse, key 18, v0-v4.
+// APIVersionsResponse is the response of API key 18, v0-v4.
 type APIVersionsResponse struct {
 	ErrorCode              ErrorCode
 	APIs                   []APIVersionRange

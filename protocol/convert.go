@@ -66,7 +66,7 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 	start := len(dst)
 	for {
 		h, rest, err := nextBatch(batches)
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return dst, nil
 		}
 		if err != nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// FetchRequest, key 1, v0-v18 (KIP-74, KIP-227, KIP-320, KIP-392, KIP-516, KIP-903). Names and ids are views into the
-// decoded body and are valid as long as the body is. Fields that a version lacks have Apache Kafka's default.
+// FetchRequest is the request of API key 1, v0-v18 (KIP-74, KIP-227, KIP-320, KIP-392, KIP-516, KIP-903). Names and ids
+// are views into the decoded body and are valid as long as the body is. Fields that a version lacks have Apache Kafka's
+// default.
 //
 // A FetchRequest can be reused for many bodies. It keeps its slices, so after the first few requests decoding allocates
 // nothing.

@@ -6,9 +6,9 @@ import (
 	"math"
 )
 
-// FetchResponse, key 1, v0-v18. It holds only the sizes of the records, because the records themselves are sent directly
-// from regions of the log files. Fill it with AddTopic and AddPartition. After Reset it can be filled again and reuses its
-// slices.
+// FetchResponse is the response of API key 1, v0-v18. It holds only the sizes of the records, because the records
+// themselves are sent directly from regions of the log files. Fill it with AddTopic and AddPartition. After Reset it can
+// be filled again and reuses its slices.
 //
 // AppendFrame lays out the whole response as bytes with gaps:
 //

@@ -191,7 +191,7 @@ type legacyReader struct {
 func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 	r := &buf.reader
 	wrapper, err := parseMessage(b)
-	if err == io.EOF {
+	if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 		return ErrBatchTruncated
 	}
 	if err != nil {
@@ -223,7 +223,7 @@ func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 	last := int64(-1)
 	for rest := set; ; {
 		m, err := parseMessage(rest)
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			break
 		}
 		if err != nil {
@@ -251,7 +251,7 @@ func (buf *RecordsBuffer) nextLegacy() (bool, error) {
 		return false, nil
 	}
 	m, err := parseMessage(r.rest)
-	if err == io.EOF {
+	if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 		return false, nil
 	}
 	if err != nil {

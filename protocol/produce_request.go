@@ -11,8 +11,8 @@ import (
 // ErrRequestMemory means that a decoded request would need more memory than the caller allowed.
 var ErrRequestMemory = errors.New("decoded request exceeds the admitted memory")
 
-// ProduceRequest, key 0, v0-v13 (KIP-98, KIP-467, KIP-516). Names, ids and records are views into the decoded body and
-// are valid as long as the body is.
+// ProduceRequest is the request of API key 0, v0-v13 (KIP-98, KIP-467, KIP-516). Names, ids and records are views into the
+// decoded body and are valid as long as the body is.
 //
 // A ProduceRequest can be reused for many bodies. It keeps its topic and partition slices, so after the first few requests
 // decoding allocates nothing.

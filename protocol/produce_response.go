@@ -16,8 +16,8 @@ type NodeEndpoint struct {
 	Rack   string // "" is sent as null
 }
 
-// ProduceResponse, key 0, v0-v13. Fill it with AddTopic and AddPartition, in the order of the request. After Reset it
-// can be filled again and reuses its slices.
+// ProduceResponse is the response of API key 0, v0-v13. Fill it with AddTopic and AddPartition, in the order of the
+// request. After Reset it can be filled again and reuses its slices.
 type ProduceResponse struct {
 	ThrottleMs    int32          // v1+
 	NodeEndpoints []NodeEndpoint // v10+, tagged

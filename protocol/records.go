@@ -279,7 +279,7 @@ func (buf *RecordsBuffer) checkNothingLeft() error {
 			if n > 0 {
 				break
 			}
-			if err == io.EOF {
+			if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 				return nil
 			}
 			if err != nil {

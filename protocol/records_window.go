@@ -52,7 +52,7 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 		}
 		got, err := r.source.Read(buf.window[have:])
 		have += got
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			break
 		}
 		if err != nil {

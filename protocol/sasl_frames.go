@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
-// SASLHandshakeRequest, key 17, v0-v1 (KIP-12, KIP-152). After a v0 handshake the client sends its tokens as bare frames;
-// after a v1 handshake it sends them in SASLAuthenticateRequests. The request comes before authentication, so it has a
-// decoder of its own that allocates nothing. The string is a view into the body.
+// SASLHandshakeRequest is the request of API key 17, v0-v1 (KIP-12, KIP-152). After a v0 handshake the client sends its
+// tokens as bare frames; after a v1 handshake it sends them in SASLAuthenticateRequests. The request comes before
+// authentication, so it has a decoder of its own that allocates nothing. The string is a view into the body.
 type SASLHandshakeRequest struct {
 	Mechanism []byte
 }
@@ -29,7 +29,7 @@ func (r *SASLHandshakeRequest) Decode(version int16, body []byte) (err error) {
 	return nil
 }
 
-// SASLHandshakeResponse, key 17, v0-v1.
+// SASLHandshakeResponse is the response of API key 17, v0-v1.
 type SASLHandshakeResponse struct {
 	ErrorCode  ErrorCode
 	Mechanisms []string // the mechanisms that are enabled on the listener
@@ -55,7 +55,7 @@ func (r *SASLHandshakeResponse) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// SASLAuthenticateRequest, key 36, v0-v2 (KIP-152, KIP-368). It comes before authentication, like
+// SASLAuthenticateRequest is the request of API key 36, v0-v2 (KIP-152, KIP-368). It comes before authentication, like
 // SASLHandshakeRequest. The token is a view into the body.
 type SASLAuthenticateRequest struct {
 	AuthBytes []byte
@@ -80,7 +80,7 @@ func (r *SASLAuthenticateRequest) Decode(version int16, body []byte) (err error)
 	return nil
 }
 
-// SASLAuthenticateResponse, key 36, v0-v2.
+// SASLAuthenticateResponse is the response of API key 36, v0-v2.
 type SASLAuthenticateResponse struct {
 	ErrorCode         ErrorCode
 	ErrorMessage      string // never null: Kafka sends "" with a success

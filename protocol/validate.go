@@ -384,7 +384,7 @@ func validateReplicated(records []byte, r *ValidateResult) error {
 	for {
 		batch := records[size:]
 		h, _, err := nextBatch(batch)
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			break
 		}
 		if err != nil {

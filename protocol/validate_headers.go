@@ -50,7 +50,7 @@ func checkSingleBatch(records []byte, version int16, h *RecordBatch) error {
 	var rest []byte
 	var err error
 	*h, rest, err = nextBatch(records)
-	if err == io.EOF {
+	if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 		return shapeError(ErrInvalidRecord,
 			"Produce requests with version %d must have at least one record batch per partition", version)
 	}
@@ -72,7 +72,7 @@ func checkSingleBatch(records []byte, version int16, h *RecordBatch) error {
 		return shapeError(ErrInvalidRecord,
 			"Produce requests with version %d are only allowed to contain exactly one record batch per partition", version)
 	}
-	if err != io.EOF {
+	if err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 		return &ShapeError{Errorf(ErrCorruptMessage, "%v", err)}
 	}
 	return nil
@@ -90,7 +90,7 @@ type batchSet struct {
 func checkBatches(records []byte, s *ValidateSettings, set *batchSet) error {
 	for {
 		h, _, err := nextBatch(records[set.size:])
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return nil
 		}
 		if err != nil {

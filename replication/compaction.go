@@ -133,7 +133,7 @@ func (m *Manager) askReplicas(ctx context.Context, broker int32, queries []limit
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // a network connection
 	for group := range slices.Chunk(queries, checksPerRequest) {
 		var r metadata.CompactionRequest
 		for _, q := range group {

@@ -208,7 +208,7 @@ func (f *fetcher) pause(ctx context.Context, until time.Time) {
 func (f *fetcher) disconnect() {
 	f.byNames = false // the leader may be upgraded before the next connection
 	if f.conn != nil {
-		f.conn.Close()
+		_ = f.conn.Close()
 		f.conn = nil
 	}
 	f.beginSession()

@@ -13,7 +13,7 @@ import (
 func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchResponse) error {
 	f.failures = 0
 	if f.byNames && f.session.usesIDs {
-		f.session.HandleResponse(response) // discard the response: it has topic names, but the session uses ids
+		_, _ = f.session.HandleResponse(response) // discard the response: it has topic names, but the session uses ids
 		f.beginSession()
 		return nil
 	}

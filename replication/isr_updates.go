@@ -242,5 +242,5 @@ func (p *Partition) adoptISR(state *metadata.Partition) {
 		return // a command has already delivered this state, or one with a new leader epoch is on its way
 	}
 	role.PartitionEpoch, role.ISR, role.Replicas = state.PartitionEpoch, state.ISR, state.Replicas
-	p.setRole(&role) // the leader epoch is the same, so there is nothing that can fail
+	_ = p.setRole(&role) // the leader epoch is the same, so there is nothing that can fail
 }

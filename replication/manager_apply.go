@@ -143,7 +143,7 @@ func (m *Manager) createLogs(commands []Command) {
 		}
 	}
 	if len(logs) > 0 {
-		m.opts.Logs.CreateAll(logs)
+		_ = m.opts.Logs.CreateAll(logs)
 	}
 }
 

@@ -353,7 +353,7 @@ func (m *Manager) finishRecopies() {
 		case !stale.IsReplaced(), slices.ContainsFunc(m.opts.Logs.StaleLogsOf(l), func(s log.StaleLog) bool { return !s.IsReplaced() }):
 			// The ISR may be out of date.
 		case !stale.IsCoveredBy(l):
-			m.opts.Logs.SaveStale(stale)
+			_ = m.opts.Logs.SaveStale(stale) // the error is logged, and the next call tries again
 		case !stale.IsDurableIn(l):
 			startSync(l)
 		default:

@@ -121,7 +121,7 @@ func (m *Manager) stepStream(source Source, step func(*streamReceiver) error) {
 	if err == nil {
 		next, err = m.fetchers.dialStream(context.Background(), source)
 	}
-	r.conn.Close()
+	_ = r.conn.Close()
 	m.fetchers.replaceStream(source, next, err)
 }
 

@@ -115,7 +115,7 @@ func (r *streamReceiver) run(ctx context.Context) (successor *streamReceiver, er
 			}
 		}
 	})
-	context.AfterFunc(ctx, func() { r.conn.Close() })
+	context.AfterFunc(ctx, func() { _ = r.conn.Close() })
 	// All streams tick at the same moments, so that an idle broker wakes once for them, and not once for each other broker.
 	period := r.manager.StreamTickPeriod()
 	untilTick := func() time.Duration { return time.Until(time.Now().Truncate(period).Add(period)) }

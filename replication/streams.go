@@ -140,7 +140,7 @@ func (fs *fetcherSet) runStream(source Source) {
 		r, err = r.run(fs.ctx)
 	}
 	if r != nil {
-		r.conn.Close()
+		_ = r.conn.Close()
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.
 // deleteAsController deletes a znode unless another controller has taken over.
 func (s *Store) deleteAsController(path string) error {
 	err := (&transaction{store: s, steps: []step{deletionOf(path)}}).commit()
-	if err == zk.ErrNoNode {
+	if err == zk.ErrNoNode { //nolint:errorlint // only the bare error is a success
 		return nil
 	}
 	return err
@@ -67,7 +67,7 @@ func (s *Store) runRequestedElections() error {
 		err = s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 			records, results, err := c.ElectLeaders(m, in)
 			for _, r := range results {
-				if r.Err != nil && r.Err != protocol.ErrElectionNotNeeded {
+				if r.Err != nil && r.Err != protocol.ErrElectionNotNeeded { //nolint:errorlint // only the bare code is meant
 					s.logger.Warn("a preferred leader cannot be elected", "partition", r.TopicPartition.String(), "err", r.Err)
 				}
 			}

@@ -60,7 +60,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 	var conn Conn
 	defer func() {
 		if conn != nil {
-			conn.Close()
+			_ = conn.Close()
 		}
 	}()
 	for failures := 0; ctx.Err() == nil; {
@@ -93,7 +93,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 				d.store.logger.Warn("the controller's requests to a broker are failing", "broker", d.broker.ID, "failures", failures, "err", err)
 			}
 			if conn != nil {
-				conn.Close()
+				_ = conn.Close()
 				conn = nil
 			}
 			select {

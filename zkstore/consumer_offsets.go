@@ -25,7 +25,7 @@ func groupOffsetsPath(group string) string { return consumersPath + "/" + group 
 // A partition without an offset gets UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Store) ConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition) ([]int64, []error) {
 	offsets, errs := make([]int64, len(partitions)), make([]error, len(partitions))
-	parallel(len(partitions), func(i int) error {
+	_ = parallel(len(partitions), func(i int) error { // the errors are in errs
 		offsets[i], errs[i] = s.consumerOffset(ctx, consumerOffsetPath(group, partitions[i]))
 		return nil
 	})
@@ -112,7 +112,7 @@ func (s *Store) SetConsumerOffsets(ctx context.Context, group string, partitions
 	write := func(i int, isNew bool) {
 		errs[i] = s.writeConsumerOffset(ctx, consumerOffsetPath(group, partitions[i]), offsets[i], isNew)
 	}
-	parallel(len(partitions), func(i int) error {
+	_ = parallel(len(partitions), func(i int) error { // the errors are in errs
 		write(i, false)
 		return nil
 	})
@@ -134,7 +134,7 @@ func (s *Store) SetConsumerOffsets(ctx context.Context, group string, partitions
 		defer s.offsets.creating.release()
 		err = s.retryOnConnectionLoss(ctx, func(session *session) error { return s.prepareNewOffsets(session, group, countByTopic) })
 	}
-	parallel(len(missing), func(i int) error {
+	_ = parallel(len(missing), func(i int) error { // the errors are in errs
 		errs[missing[i]] = err
 		if err == nil {
 			write(missing[i], true)

@@ -38,7 +38,7 @@ func (l *controllerLink) close() {
 
 func (l *controllerLink) disconnect() {
 	if l.conn != nil {
-		l.conn.Close()
+		_ = l.conn.Close()
 		l.conn = nil
 	}
 }

@@ -68,7 +68,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	})
 	if err != nil {
 		// Delete the znode, or the broker would appear to be registered.
-		s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1})
+		_, _ = s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1})
 		return 0, err
 	}
 	return epoch, s.electInitialLeaders()

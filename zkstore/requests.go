@@ -99,9 +99,9 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 				p.ISR = state.ISR
 				p.PartitionEpoch = state.PartitionEpoch
 				p.LeaderRecoveryState = int8(state.Recovery)
-			case r.Version < 2 && result.Err == protocol.ErrUnknownTopicID:
+			case r.Version < 2 && result.Err == protocol.ErrUnknownTopicID: //nolint:errorlint // only the bare code is meant
 				p.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
-			case r.Version < 2 && result.Err == protocol.ErrIneligibleReplica:
+			case r.Version < 2 && result.Err == protocol.ErrIneligibleReplica: //nolint:errorlint // only the bare code is meant
 				p.ErrorCode = int16(protocol.ErrOperationNotAttempted)
 			}
 			topic.Partitions = append(topic.Partitions, p)
@@ -129,10 +129,10 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 				return c.Heartbeat(m, metadata.BrokerHeartbeat{ID: r.BrokerID, Epoch: epoch, ImageVersion: m.Version(), WantShutDown: true})
 			})
 		switch {
-		case err == protocol.ErrNotController:
+		case err == protocol.ErrNotController: //nolint:errorlint // only the bare code is meant
 			resp.ErrorCode = int16(protocol.ErrStaleControllerEpoch)
 			return resp
-		case err == protocol.ErrRequestTimedOut && ctx.Err() != nil, result.ShouldShutDown:
+		case err == protocol.ErrRequestTimedOut && ctx.Err() != nil, result.ShouldShutDown: //nolint:errorlint // only the bare code is meant
 			return resp
 		case err != nil:
 			resp.ErrorCode = codeOf(err)

@@ -83,7 +83,7 @@ func (c *Client) reload(maxAge time.Duration) *loadedStores {
 		}
 	}
 	if c.revoked != nil {
-		c.revoked.reload(c.current.trusted)
+		_, _ = c.revoked.reload(c.current.trusted)
 	}
 	return c.current
 }

@@ -1,7 +1,5 @@
 package tlsconf
 
-//lint:file-ignore SA1019 x509.ParseRevocationList rejects lists of version 1, which `openssl ca -gencrl` writes without a crlnumber file.
-
 import (
 	"bytes"
 	"crypto/x509"
@@ -68,7 +66,8 @@ var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 
 // readCRL verifies that one of the authorities has signed a list, and then adds its entries to revoked.
 func readCRL(der []byte, authorities []*x509.Certificate, revoked map[certificateID]bool) (RevocationList, error) {
-	list, err := x509.ParseDERCRL(der)
+	// x509.ParseRevocationList rejects lists of version 1, which `openssl ca -gencrl` writes without a crlnumber file.
+	list, err := x509.ParseDERCRL(der) //nolint:staticcheck // for lists of version 1
 	if err != nil {
 		return RevocationList{}, errors.New("the content is not a revocation list in PEM or DER")
 	}
@@ -80,7 +79,7 @@ func readCRL(der []byte, authorities []*x509.Certificate, revoked map[certificat
 	signer := slices.IndexFunc(authorities, func(c *x509.Certificate) bool {
 		var subject pkix.RDNSequence
 		_, err := asn1.Unmarshal(c.RawSubject, &subject)
-		return err == nil && subject.String() == out.Issuer && c.CheckCRLSignature(list) == nil
+		return err == nil && subject.String() == out.Issuer && c.CheckCRLSignature(list) == nil //nolint:staticcheck // for lists of version 1
 	})
 	if signer < 0 {
 		return out, fmt.Errorf("the list of %s has no valid signature of an authority in the trust store; "+

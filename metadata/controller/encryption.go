@@ -41,7 +41,7 @@ func (c *Controller) withTopicKeys(m *metadata.Image, changes []metadata.Record)
 	}
 	draft := metadata.NewDraft(m)
 	for _, r := range changes {
-		draft.Apply(r) // a ConfigRecord always fits
+		_ = draft.Apply(r) // a ConfigRecord always fits
 	}
 	next, _ := draft.Finish(m.Version())
 	return append(changes, c.MissingTopicKeys(next)...)

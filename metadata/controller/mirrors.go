@@ -44,7 +44,7 @@ func (c *Controller) ChangeMirror(m *metadata.Image, cmd metadata.MirrorChange, 
 	case metadata.SyncACLs, metadata.SyncTopicACLs:
 		records, err = d.syncACLs(cmd.ACLs, cmd.Op == metadata.SyncACLs)
 	default:
-		d.passBarrier() // as early as possible, so that a broker that fails later holds up no topic
+		_ = d.passBarrier() // as early as possible, so that a broker that fails later holds up no topic
 		records, results = d.changeTopics(cmd.Op, cmd.Topics)
 	}
 	if d.mirror.BytesPerSecond < 0 {

@@ -142,7 +142,7 @@ func (c *Controller) ElectLeaders(m *metadata.Image, cmd metadata.ElectLeaders) 
 				if record != nil {
 					records = append(records, record)
 				}
-				if err != protocol.ErrElectionNotNeeded {
+				if err != protocol.ErrElectionNotNeeded { //nolint:errorlint // only the bare code is meant
 					results = append(results, metadata.PartitionResult{
 						TopicPartition: protocol.TopicPartition{Topic: t.Name, Partition: int32(i)}, Err: err})
 				}

@@ -149,7 +149,7 @@ func (r *reader) readFile(dir fs.FS, name string, from int64, last bool) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	info, err := f.Stat()
 	if err != nil {
 		return err

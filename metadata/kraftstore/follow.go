@@ -64,7 +64,7 @@ func (f *logFollower) run(ctx context.Context) {
 			f.logger.Warn("no active controller is found", "asked", address, "attempts", failures, "err", err)
 		}
 		// The pause doubles only with every fourth attempt, because the attempts go to the controllers in turn.
-		pace.Sleep(ctx, pace.Backoff{First: retryPause, Max: maxSearchPause}.After(1+failures/4))
+		_ = pace.Sleep(ctx, pace.Backoff{First: retryPause, Max: maxSearchPause}.After(1+failures/4)) // the loop checks ctx
 	}
 }
 
@@ -77,7 +77,7 @@ func (f *logFollower) followController(ctx context.Context, address string) (ser
 	if err != nil {
 		return false, err
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // a network connection
 	for {
 		_, epoch := f.quorum.leader()
 		err := f.fetch(ctx, conn, epoch)

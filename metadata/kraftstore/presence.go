@@ -41,7 +41,7 @@ func (q *controllerTracker) awaitController(ctx context.Context, active bool) er
 func (q *controllerTracker) contextWhileActive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		q.awaitController(ctx, false)
+		_ = q.awaitController(ctx, false)
 		cancel()
 	}()
 	return ctx, cancel

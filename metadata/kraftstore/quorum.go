@@ -129,11 +129,11 @@ func (q *controllerTracker) setActive(address string) {
 	close(q.changed)
 	q.changed = make(chan struct{})
 	for _, c := range q.idle {
-		c.Close()
+		_ = c.Close()
 	}
 	q.idle = nil
 	for c := range q.busy {
-		c.Close()
+		_ = c.Close()
 	}
 	clear(q.busy) // so that release closes these connections and does not reuse them
 }
@@ -202,7 +202,7 @@ func (q *controllerTracker) registerConn(c Conn, address string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.active != address {
-		c.Close()
+		_ = c.Close()
 		return false
 	}
 	q.busy[c] = struct{}{}
@@ -216,7 +216,7 @@ func (q *controllerTracker) release(c Conn, broken bool) {
 	_, known := q.busy[c]
 	delete(q.busy, c)
 	if broken || !known || q.closed || len(q.idle) >= maxIdle {
-		c.Close()
+		_ = c.Close()
 		return
 	}
 	q.idle = append(q.idle, c)

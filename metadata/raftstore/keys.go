@@ -49,7 +49,7 @@ func (m *stateMachine) mayPublish(image *metadata.Image) bool {
 	isFatal := locked != nil && m.needsKey
 	m.mu.Unlock()
 	if isFatal {
-		m.failPermanently(locked)
+		_ = m.failPermanently(locked)
 	}
 	return !isFatal
 }
@@ -71,7 +71,7 @@ func (s *Store) RotateKey(ctx context.Context, r metadata.KeyRotation) error {
 	}
 	_, err := rotateKeyCommand.run(ctx, s, r)
 	if err == nil && r.Topic == "" && !r.ValidateOnly {
-		s.KeyStatus(ctx) // for its snapshots; the rotation has happened even if it fails
+		_, _ = s.KeyStatus(ctx) // for its snapshots; the rotation has happened even if it fails
 	}
 	return err
 }

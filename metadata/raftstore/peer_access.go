@@ -156,7 +156,7 @@ func (s *Store) connectBackWithLogin(name string) {
 			s.links.wg.Go(func() {
 				ctx, cancel := context.WithTimeout(s.links.ctx, helloTimeout)
 				defer cancel()
-				s.sendHello(ctx, string(server.Address))
+				_, _ = s.sendHello(ctx, string(server.Address)) // best effort
 			})
 		}
 	}

@@ -48,11 +48,11 @@ type snapshot struct {
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	out := bufio.NewWriterSize(sink, sectionBytes)
 	if err := s.write(out); err != nil {
-		sink.Cancel()
+		_ = sink.Cancel()
 		return err
 	}
 	if err := out.Flush(); err != nil {
-		sink.Cancel()
+		_ = sink.Cancel()
 		return err
 	}
 	return sink.Close()

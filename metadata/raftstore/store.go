@@ -146,7 +146,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	cancelWatch()
 	if err != nil {
-		s.Close()
+		_ = s.Close()
 		return nil, fmt.Errorf("open metadata store %s: %w", opts.Dir, err)
 	}
 	return s, nil
@@ -171,7 +171,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			s.log.Close()
+			_ = s.log.Close()
 		}
 	}()
 	config := s.raftConfig(logger)
@@ -206,7 +206,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			s.raft.Shutdown().Error()
+			_ = s.raft.Shutdown().Error()
 		}
 	}()
 	if err := s.checkMembership(config.LocalID); err != nil {
@@ -239,7 +239,7 @@ func (s *Store) openStorage(logger *raftLogger) (_ raft.SnapshotStore, err error
 	}
 	defer func() {
 		if err != nil {
-			s.log.Close()
+			_ = s.log.Close()
 		}
 	}()
 	if s.log.Rejoins() && !s.knowsOtherVoters() {

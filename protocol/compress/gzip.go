@@ -17,7 +17,7 @@ func (r *Reader) startGzip() error {
 	}
 	r.gzip = z
 	if err := z.Reset(&r.in); err != nil {
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			err = errShort
 		}
 		return err
@@ -32,12 +32,12 @@ func (r *Reader) readGzip(p []byte) (int, error) {
 	for {
 		n, err := r.gzip.Read(p)
 		if n > 0 || err == nil {
-			if err == io.EOF {
+			if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 				err = nil // the next call sees EOF again
 			}
 			return n, err
 		}
-		if err != io.EOF {
+		if err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return 0, err
 		}
 		if r.in.Len() == 0 || r.gzip.Reset(&r.in) != nil {

@@ -65,7 +65,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 			return r.chargeOutput(r.stream.Read(p))
 		}
 		if err := r.nextBlock(); err != nil {
-			if err != io.EOF {
+			if err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 				err = corruptError(r.codec, err)
 			}
 			r.err = err
@@ -88,7 +88,7 @@ func (r *Reader) chargeOutput(n int, err error) (int, error) {
 	}
 	r.left -= n
 	if err != nil {
-		if err != io.EOF {
+		if err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			err = corruptError(r.codec, mapZstdSizeError(err))
 		}
 		r.err = err
@@ -156,7 +156,7 @@ func AppendDecompress(dst []byte, codec int8, src []byte, maxSize int) (_ []byte
 		}
 		n, err := r.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
-		if err == io.EOF {
+		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return dst, nil
 		}
 		if err != nil {

@@ -108,7 +108,7 @@ func OpenSparse(fsys vfs.FS, path string, entrySize int) (*Sparse, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	count, err := indexFileCount(f, entrySize)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func TruncateAndOpen(fsys vfs.FS, path string, entrySize, count int) (*Sparse, e
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // a truncation leaves nothing to write back
 	if err := f.Truncate(int64(count) * int64(entrySize)); err != nil {
 		return nil, err
 	}
@@ -148,7 +148,8 @@ func indexFileCount(f vfs.File, entrySize int) (int, error) {
 	count := int(info.Size() / int64(entrySize))
 	var b [TimeEntrySize]byte
 	isZero := func(slot int) bool {
-		if _, readErr := f.ReadAt(b[:entrySize], int64(slot)*int64(entrySize)); readErr != nil && readErr != io.EOF {
+		_, readErr := f.ReadAt(b[:entrySize], int64(slot)*int64(entrySize))
+		if readErr != nil && readErr != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			err = readErr
 		}
 		return b == [TimeEntrySize]byte{}
@@ -175,7 +176,7 @@ func (x *Sparse) reload(f vfs.File, count int) error {
 func readIndexEntries(f vfs.File, entrySize, from, to int) ([]Entry, error) {
 	b := make([]byte, (to-from)*entrySize)
 	if n, err := f.ReadAt(b, int64(from)*int64(entrySize)); n < len(b) {
-		if err == nil || err == io.EOF {
+		if err == nil || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return nil, err
@@ -248,15 +249,18 @@ func (x *Sparse) Write() error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
 	b := make([]byte, 0, (t.base+n-x.written)*x.entrySize)
 	for _, e := range t.entries[x.written-t.base : n] {
 		b = appendIndexEntry(b, x.entrySize, e)
 	}
 	if len(b) > 0 {
-		if _, err := f.WriteAt(b, int64(x.written)*int64(x.entrySize)); err != nil {
-			return err
-		}
+		_, err = f.WriteAt(b, int64(x.written)*int64(x.entrySize))
+	}
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
+	}
+	if err != nil {
+		return err
 	}
 	x.written = t.base + n
 	return nil
@@ -276,7 +280,7 @@ func (x *Sparse) Truncate(count int) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // a truncation leaves nothing to write back
 	if err := f.Truncate(int64(count) * int64(x.entrySize)); err != nil {
 		return err
 	}
@@ -381,7 +385,7 @@ func readIndexPiece(fsys vfs.FS, path string, entrySize, count int, target int64
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	complete := count < 0
 	if complete {
 		if count, err = indexFileCount(f, entrySize); err != nil {
@@ -421,7 +425,7 @@ func LastEntry(fsys vfs.FS, path string, entrySize int) (e Entry, count int, err
 	if err != nil {
 		return Entry{}, 0, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	if count, err = indexFileCount(f, entrySize); err != nil || count == 0 {
 		return Entry{}, 0, err
 	}

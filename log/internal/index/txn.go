@@ -138,14 +138,14 @@ func (x *Txn) eachInFile(path string, size int64, fn func(AbortedTxn) bool) erro
 	if err != nil {
 		return fmt.Errorf("read transaction index: %w", err)
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	b := make([]byte, 60*AbortedTxnSize)
 	for position := int64(0); ; {
 		if size >= 0 {
 			b = b[:min(int64(len(b)), size-position)]
 		}
 		n, err := f.ReadAt(b, position)
-		if err != nil && err != io.EOF {
+		if err != nil && err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 			return fmt.Errorf("read transaction index: %w", err)
 		}
 		whole := n - n%AbortedTxnSize

@@ -123,7 +123,7 @@ func ReadFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func ReadFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 	}
 	b := make([]byte, info.Size())
 	n, err := f.ReadAt(b, 0)
-	if err != nil && err != io.EOF {
+	if err != nil && err != io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
 		return nil, err
 	}
 	return b[:n], nil

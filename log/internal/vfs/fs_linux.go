@@ -30,7 +30,7 @@ func (OS) SyncAll(name string) error {
 	if err != nil {
 		return err
 	}
-	defer d.Close()
+	defer d.Close() //nolint:errcheck // read only
 	return unix.Syncfs(int(d.Fd()))
 }
 

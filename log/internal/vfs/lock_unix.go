@@ -19,12 +19,12 @@ func (OS) Lock(name string) (io.Closer, error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		f.Close()
+		_ = f.Close()
 		return nil, &fs.PathError{Op: "flock", Path: name, Err: err}
 	}
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &lock); err != nil {
-		f.Close()
+		_ = f.Close()
 		if err == unix.EACCES {
 			err = unix.EWOULDBLOCK // POSIX allows either error for a lock that is held
 		}

@@ -124,7 +124,7 @@ func readDefinitions(name string) (definitions []definition, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer z.Close()
+	defer z.Close() //nolint:errcheck // read only
 	for _, f := range z.File {
 		if !strings.HasPrefix(f.Name, "common/me") || !strings.HasSuffix(f.Name, ".json") { // message and metadata
 			continue
