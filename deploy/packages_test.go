@@ -133,7 +133,8 @@ cat > root/packages/test <<'END'
 set -e
 cd /packages
 serve() { # starts the broker as the unit does, runs a command and stops the broker
-	setpriv --reuid barnabas --regid barnabas --clear-groups /usr/bin/barnabas start /etc/barnabas/server.properties --override barnabas.admin.listener= > /packages/log &
+	setpriv --reuid barnabas --regid barnabas --clear-groups \
+		/usr/bin/barnabas start /etc/barnabas/server.properties --override barnabas.admin.listener= > /packages/log &
 	until /usr/bin/barnabas topic list > /dev/null 2>&1; do kill -0 $!; sleep 0.1; done
 	"$@"
 	kill $!

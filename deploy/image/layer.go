@@ -152,7 +152,7 @@ func certificates() []byte {
 		if root.Constraint != nil {
 			continue // trusted under conditions that a PEM file cannot hold
 		}
-		pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})
+		_ = pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // writes to memory
 	}
 	return b.Bytes()
 }

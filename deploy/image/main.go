@@ -82,7 +82,7 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(scratch)
+	defer os.RemoveAll(scratch) //nolint:errcheck // temporary files
 	var tags []string
 	indexes, programs := map[string]v1.ImageIndex{}, map[string][]string{} // by tag, for all architectures
 	for _, arch := range o.arches {

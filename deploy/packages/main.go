@@ -55,7 +55,7 @@ func run(source, out, version string, arches []string) error {
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(dir)
+		defer os.RemoveAll(dir) //nolint:errcheck // temporary files
 		if err := os.WriteFile(filepath.Join(dir, "LICENSE"), license, 0o644); err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func write(deploy, out, built, format, arch, version string) (path string, err e
 		return "", err
 	}
 	if err := packager.Package(info, f); err != nil {
-		f.Close()
+		_ = f.Close()
 		return "", err
 	}
 	return path, f.Close()

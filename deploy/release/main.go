@@ -83,7 +83,7 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(scratch)
+	defer os.RemoveAll(scratch) //nolint:errcheck // temporary files
 	version := strings.TrimPrefix(o.version, "v")
 	var programs []string
 	for _, platform := range o.platforms {
@@ -160,7 +160,7 @@ func sign(text string, o options, path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read only
 	keys, err := openpgp.ReadArmoredKeyRing(f)
 	if err != nil {
 		return fmt.Errorf("read the key: %w", err)

@@ -21,7 +21,7 @@ func writeJar(c contents, dir string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(project)
+	defer os.RemoveAll(project) //nolint:errcheck // temporary files
 	if err := os.CopyFS(project, os.DirFS(filepath.Join(c.sources, "java"))); err != nil {
 		return err
 	}

@@ -137,7 +137,7 @@ func compile(o options) ([]program, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(scratch)
+	defer os.RemoveAll(scratch) //nolint:errcheck // temporary files
 	var programs []program
 	for _, name := range names {
 		i := slices.IndexFunc(platforms, func(p platform) bool { return p.system+"/"+p.arch == name })
