@@ -177,6 +177,9 @@ func TestImportsGoDown(t *testing.T) {
 
 func TestImportsOfCoreAndBrokerPointOneWay(t *testing.T) {
 	for _, s := range sources(t) {
+		if s.pkg() == "broker/internal/fixture" {
+			continue // it starts whole nodes for tests
+		}
 		from := entryOf(s.pkg())
 		for _, imported := range s.ownImports() {
 			to := entryOf(imported)

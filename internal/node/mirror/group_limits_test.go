@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -55,7 +56,7 @@ func TestSettingsAreCopiedTo10000GroupsWithNamesOf255Bytes(t *testing.T) {
 		groups = append(groups, &readGroup{Group: mirrorapi.Group{Name: name, CopiedMs: 1}, offsets: make([]sourceOffset, 1),
 			settings: map[string]string{key: "read_committed"}})
 	}
-	l := &link{Service: &Service{Options: Options{Metadata: store}}}
+	l := &link{Service: &Service{Options: Options{Metadata: store, Audit: func() *audit.Log { return nil }}}}
 	if err := l.copyGroupSettings(t.Context(), groups); err != nil || !slices.Equal(store.altered, []string{longest, "last", "0"}) {
 		t.Errorf("settings are copied to %q, error %v", store.altered, err)
 	}

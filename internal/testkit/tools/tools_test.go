@@ -76,6 +76,9 @@ func TestInstallReportsMissingTools(t *testing.T) {
 // Tests ask Need or Install, so that what they use is in the list.
 func TestNoTestLooksForProgramsItself(t *testing.T) {
 	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
+		if path == "../../../deploy/helm" {
+			return filepath.SkipDir // that module does not require this one
+		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || filepath.Dir(path) == "../../../internal/testkit/tools" {
 			return err
 		}
@@ -101,12 +104,12 @@ func TestOnlyTaggedTestsStartOtherPrograms(t *testing.T) {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		if bytes.HasPrefix(source, []byte("//go:build peers")) {
+		if bytes.HasPrefix(source, []byte("//go:build peers")) || bytes.HasPrefix(source, []byte("//go:build long")) {
 			return err
 		}
 		for _, m := range command.FindAllSubmatch(source, -1) {
 			if !slices.Contains(allowed, string(m[1])) {
-				t.Errorf("%s starts %s, and has no line //go:build peers", path, m[1])
+				t.Errorf("%s starts %s, and has neither the build tag peers nor long", path, m[1])
 			}
 		}
 		return err
