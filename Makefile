@@ -53,9 +53,9 @@ RACE_PACKAGES := $(RACE_FOLDERS:%=./%/...)
 RERUN := bin/gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 \
 	--rerun-fails-abort-on-data-race --rerun-fails-run-root-test
 
-# With -short, the tests of random histories take smaller samples than in make test.
+# With -short, the tests of random histories take smaller samples than in make test. With the tag invariants, no panic of a decoder is recovered.
 test-race: tools bin/gotestsum ## the part of tier 2 with the race detector; RACE_PACKAGES=./... for all
-	CGO_ENABLED=1 $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers -short -timeout 1h
+	CGO_ENABLED=1 $(RERUN) --packages '$(RACE_PACKAGES)' -- $(TEST) $(RACE) -tags peers,invariants -short -timeout 1h
 
 test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
 	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0
@@ -91,19 +91,20 @@ packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 
 FIPS := false
 
-image: ## the container image for amd64 and arm64 in dist/, without a container daemon; FIPS=true adds the tag for FIPS 140-3
+image: ## container images in dist/; FIPS=true adds those for FIPS 140-3
 	cd deploy && $(GO) run ./image -version '$(VERSION)' -out ../dist -fips=$(FIPS)
 
 # RELEASE_KEY=FILE, an OpenPGP key, signs the checksums. IMAGE=REGISTRY/barnabas is the image that the chart installs.
 IMAGE :=
 
-release: ## empties dist/, and writes programs, packages, images, chart and test brokers there; needs Maven and a JDK
+release: ## replaces dist/ with all files of a release; needs Maven and a JDK
 	rm -rf dist
 	$(MAKE) packages image FIPS=true
 	cd deploy && $(GO) run ./testbroker -version '$(VERSION)' -out ../dist -platforms all python npm maven
 	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))' -image '$(IMAGE)'
 
-release-test: ## installs and starts what make release has written, with the same VERSION and IMAGE; needs root and micromamba
+# VERSION and IMAGE must be those of make release.
+release-test: ## installs and starts the files in dist/; needs root and micromamba
 	cd deploy && $(GO) test -tags peers -count=1 -v -timeout 30m -run '^TestRelease$$' . -release '$(VERSION)' -release.image '$(IMAGE)'
 
 # The test broker for other languages (docs/guides/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64

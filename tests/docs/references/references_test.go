@@ -97,7 +97,7 @@ func TestStaleReferencesAreFound(t *testing.T) {
 		"`go test ./tests/docs`":            "`go test ./tests/gone`",
 		"`make build`":                      "`make gone`",
 		"```\nmake build\n```":              "```\nmake gone\n```",
-		"`make test-long ONLY=log`":         "`make test-long ONLY=cmd`",
+		"`make test-long ONLY=log`":         "`make test-long ONLY=docs`",
 		"```\nmake test-long ONLY=acl\n```": "```\nmake test-long ONLY=gone\n```",
 		"`barnabas topic list`":             "`barnabas topic gone`",
 		"`barnabas start\n--import`":        "`barnabas start\n--gone`",
