@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -256,10 +257,8 @@ func (x *Sparse) Write() error {
 	if len(b) > 0 {
 		_, err = f.WriteAt(b, int64(x.written)*int64(x.entrySize))
 	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err != nil {
+	closeErr := f.Close()
+	if err := cmp.Or(err, closeErr); err != nil {
 		return err
 	}
 	x.written = t.base + n
