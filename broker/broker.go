@@ -55,6 +55,9 @@ type Options struct {
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
 	// StopWaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	StopWaitOver <-chan struct{}
+	// Progress returns the observations of the node's disks and process. If it is nil, the broker reports no progress, and is never
+	// demoted.
+	Progress func() metadata.Progress
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *network.Request, handle func(*network.Request))
@@ -92,6 +95,7 @@ type Broker struct {
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	cpu        cpuMeter
+	updates    replicaUpdates
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
 	budget     *limit.Budget // for the state of all coordinators
@@ -173,8 +177,8 @@ func (b *Broker) Tenants() []tenant.Status { return b.tenants.Statuses() }
 // CheckSecurity returns an error if this broker could not use the TLS and SASL settings of a changed configuration.
 func (b *Broker) CheckSecurity(next *config.Config) error { return b.security.Check(next) }
 
-// applyToReplicas applies a metadata change to the broker's own configuration first, then to the replicas.
-func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
+// applyChange applies a metadata change to the broker's own configuration first, then to the replicas and the coordinators.
+func (b *Broker) applyChange(d *metadata.Delta, image *metadata.Image) {
 	b.noteDeletedTopics(d)
 	b.applyBrokerConfig(d, image)
 	b.drift.Apply(d, image)
@@ -183,12 +187,18 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	if b.tenants.Apply(image) && b.opts.Store.Supports(metadata.TenantRules) != nil {
 		b.Logger.Warn("while ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
 	}
+	b.updates.update(d, image)
+}
+
+// applyToReplicas is the part of applyChange that may wait for a data disk.
+func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	first := d.Before.Version() == 0 && !b.ready.Load()
 	b.applyDeltaToLocalReplicas(d, image)
 	if first {
 		b.node.SetAsideStrays(image)
 		b.node.ResumeMoves()
 	}
+	b.applyToCoordinators(d, image) // a coordinator needs the replicas of the same change
 }
 
 // noteDeletedTopics updates the set of recently deleted topic names, request.Context.Deleted.

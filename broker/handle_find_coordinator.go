@@ -91,7 +91,7 @@ func (h *handlers) findCoordinator(r *network.Request, kind int8, key string) km
 	if err := h.admin.EnsureTopic(r.Context(), name); err != nil {
 		return fail(protocol.ErrCoordinatorNotAvailable, "")
 	}
-	image := h.Image()
+	image := h.RoutingImage()
 	topic := image.Topic(name)
 	if topic == nil || len(topic.Partitions) == 0 {
 		return fail(protocol.ErrCoordinatorNotAvailable, "")

@@ -67,7 +67,7 @@ func (m *ClusterMetrics) countElections(d *metadata.Delta, _ *metadata.Image) {
 // Write writes the metrics.
 func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	image := m.store.Image()
-	var leaderless, imbalanced, moving, active, fenced int64
+	var leaderless, imbalanced, moving, active, fenced, demoted int64
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader < 0 {
@@ -82,6 +82,9 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 		}
 	}
 	for _, broker := range image.Brokers() {
+		if broker.Demotion != nil {
+			demoted++
+		}
 		if broker.Fenced {
 			fenced++
 		} else {
@@ -99,12 +102,13 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge(controller+"preferredreplicaimbalancecount", "Partitions of the cluster that are not led by their preferred replica.", imbalanced)
 	w.Gauge(controller+"activebrokercount", "Brokers that serve.", active)
 	w.Gauge(controller+"fencedbrokercount", "Brokers that are registered but fenced.", fenced)
+	w.Gauge("barnabas_cluster_demoted_brokers", "Brokers that run but make no progress, and have given up their roles.", demoted)
 	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total",
 		"Unclean leader elections in the cluster: the new leader was not in sync, so records were lost. Every node counts them.", m.uncleanElections.Load())
 	w.Counter("barnabas_controller_leader_elections_total", "Partition leader changes in the cluster. Every node counts them.", m.elections.Load())
 	w.Gauge("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being reassigned.", moving)
 	w.Gauge("barnabas_metadata_version", "Version of the current metadata image; it grows with each change.", image.Version())
-	w.Gauge("barnabas_metadata_cut_off", "1 while this node reaches no active controller or no ZooKeeper: its ACLs and users may be old.")
+	w.Gauge("barnabas_metadata_cut_off", "1 while this node reaches no active controller or no ZooKeeper, or is stale: its ACLs and users may be old.")
 	w.Bool(metadata.IsCutOff(m.store))
 	writeMetadataBudget(w, image.Size(), metadata.BudgetOf(m.store))
 	if store, ok := m.store.(metadata.ZooKeeperStore); ok {

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/progress"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -62,6 +63,12 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.buildCoordinators()
 	b.registerMethods()
 	b.Replicas = replication.NewManager(b.replicationOptions())
+	b.updates.apply = b.applyToReplicas
+	// A controller that directs the replicas does not repeat the state that an outdated replica has ignored.
+	if opts.Progress != nil && b.directed == nil {
+		patience := progress.LimitsOf(opts.Config.Broker().Metadata.BrokerSessionTimeout).Suspect()
+		b.updates.isStalled = func() bool { return opts.Progress().Stall >= patience }
+	}
 	return b, nil
 }
 
@@ -169,6 +176,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Endpoints: b.advertisedEndpoints,
 		Ready:     b.Ready,
 		WaitOver:  b.opts.StopWaitOver,
+		Observer:  b.newObserver(),
 	})
 	b.admin = admin.New(b.Context, admin.Options{
 		Clustered:   b.opts.Clustered,
@@ -183,6 +191,21 @@ func (b *Broker) buildControlPath() (err error) {
 	b.drift = b.newDriftMonitor()
 	b.tenants = tenants.New(b.Context)
 	return nil
+}
+
+// newObserver returns the sources of the progress that the broker reports, or nil if it reports none.
+func (b *Broker) newObserver() *lifecycle.Observer {
+	if b.opts.Progress == nil {
+		return nil
+	}
+	return &lifecycle.Observer{
+		Machine:    b.opts.Progress,
+		IsApplying: b.updates.isApplying.Load,
+		Appended:   func() int64 { return b.Metrics.BytesIn.Load() + b.Replicas.ReplicationBytesIn.Load() },
+		Connect: func(ctx context.Context, id int32) (lifecycle.PeerConnection, error) {
+			return b.peers.Connect(ctx, id)
+		},
+	}
 }
 
 // openListenersAndPeers binds the listeners for clients and brokers, and prepares the connections to other brokers.
@@ -245,7 +268,7 @@ func (b *Broker) buildCoordinators() {
 }
 
 func (b *Broker) replicationOptions() replication.Options {
-	c := b.opts.Config.Broker().Replication
+	c, name := b.opts.Config.Broker().Replication, b.nodeName()
 	return replication.Options{
 		BrokerID:    b.NodeID,
 		Logs:        b.logs,
@@ -254,6 +277,11 @@ func (b *Broker) replicationOptions() replication.Options {
 		BrokerEpoch: b.node.Epoch,
 		IsEligible:  b.node.MayBeInSync,
 		IsAlive:     func(id int32) bool { return b.Image().IsAlive(id) },
+		IsDemoted: func(id int32) bool {
+			broker := b.Image().Broker(id)
+			return broker != nil && broker.Demotion.DelaysFollowing()
+		},
+		IsOutdated: func(topic string) bool { return b.IsStale.Load() || b.updates.isOutdated(topic, name) },
 		IsInSync: func(tp protocol.TopicPartition, id int32) bool {
 			p := b.Image().Partition(tp)
 			return p != nil && p.InISR(id)

@@ -73,10 +73,10 @@ func (b *Broker) warnOfIgnoredCordon() {
 // applyAndSubscribeMetadata applies the present metadata and subscribes to its changes.
 func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 	b.unsubscribe = []func(){
-		b.Metadata.Subscribe(b.applyToReplicas), // first: a coordinator needs the replicas of the same change
-		b.Metadata.Subscribe(b.applyToCoordinators),
+		b.Metadata.Subscribe(b.applyChange),
 		b.Metadata.Subscribe(b.applySecurityChanges),
 	}
+	b.updates.wait() // a broker does not begin to serve without its replicas
 	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
 	if b.directed != nil {
 		b.directed.Direct(b.applyControllerCommands)
@@ -160,6 +160,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	for _, unsubscribe := range b.unsubscribe {
 		unsubscribe()
 	}
+	b.updates.wait()
 	if b.cluster != nil {
 		b.cluster.Close()
 	}

@@ -66,6 +66,13 @@ func (l *Log) validateAppendGroup(v *protocol.Validator, group []GroupAppend, cf
 }
 
 func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
+	if probe := &l.location.Load().dir.probe; probe.isOverdue.Load() {
+		defer probe.appends.Add(-1)
+		if probe.appends.Add(1) > maxBlockedPerDir {
+			l.rejectAsStalled(group)
+			return
+		}
+	}
 	w := groupWriter{log: l, cfg: cfg, nowMs: nowMs, count: len(group)}
 	if len(group) > 1 {
 		w.scratch = l.manager.groupBuffers.Get().(*[]byte)
@@ -75,7 +82,10 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		w.sealed = sealBuffers.Get().(*[]byte)
 		defer putSealBuffer(w.sealed)
 	}
-	l.mu.Lock()
+	if !l.lockForAppend() {
+		l.rejectAsStalled(group)
+		return
+	}
 	for w.at = range group {
 		a := &group[w.at]
 		if a.appending && w.writeErr == nil {

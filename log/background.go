@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// startBackground starts the manager's goroutines: a flusher for each directory, one for all periodic tasks, and one for
+// startBackground starts the manager's goroutines: a flusher and a probe for each directory, one for all periodic tasks, and one for
 // the progress notes, which record how far each log has been written (see progressFile). The notes have their own
 // goroutine so that a slow disk operation does not delay them: after a kill, the next start must check everything written
 // since the last note.
@@ -24,6 +24,9 @@ func (m *Manager) startBackground() {
 	}
 	for _, d := range m.dirs {
 		m.wg.Go(func() { d.flusher.run(ctx) })
+		if m.opts.Overdue > 0 {
+			m.wg.Go(func() { d.runProbe(ctx) })
+		}
 	}
 	m.wg.Go(func() { m.runBackground(ctx) })
 	m.wg.Go(func() { m.runProgressNoteWriter(ctx) })

@@ -51,6 +51,7 @@ type dataDir struct {
 	flusher        *flusher
 	deletions      deletionQueue
 	space          diskSpace
+	probe          diskProbe
 	unfinished     unfinishedLogs
 	warnedMs       atomic.Int64 // when the warn method last logged an error
 
@@ -78,6 +79,7 @@ func newDataDir(m *Manager, path string) *dataDir {
 	d.progress = newProgressFile(m.opts.FS, path)
 	d.journal = newJournal(d)
 	d.flusher = newFlusher(d)
+	d.probe.delays.Window = m.opts.DelayWindow
 	return d
 }
 

@@ -107,6 +107,7 @@ type Log struct {
 	// Constant after open.
 	partition protocol.TopicPartition
 	manager   *Manager
+	appenders chan struct{} // has a token for each append that is blocked on mu; see Log.lockForAppend
 
 	// Read without mu, written with it held: a fetch never waits behind an append.
 

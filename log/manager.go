@@ -46,6 +46,10 @@ type ManagerOptions struct {
 	WatermarkInterval       time.Duration // replica.high.watermark.checkpoint.interval.ms; 5 s
 	ProgressInterval        time.Duration // the longest time between progress notes, see progressFile; 1 s
 	ProducerExpirationCheck time.Duration // producer.id.expiration.check.interval.ms; 10 min
+	// Overdue is how long a write may take before its disk counts as hanging. If it is 0, disks are not probed; see diskProbe.
+	Overdue time.Duration
+	// DelayWindow is the time that [DiskProgress.Delay] covers. It is required with Overdue.
+	DelayWindow time.Duration
 	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
 	MaxOpenSegments int
 	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in an eighth of the
@@ -403,7 +407,7 @@ func (m *Manager) segmentRollJitter(cfg *Config) int64 {
 }
 
 func (m *Manager) newLog(tp protocol.TopicPartition, at *logLocation) *Log {
-	l := &Log{partition: tp, manager: m}
+	l := &Log{partition: tp, manager: m, appenders: make(chan struct{}, maxBlockedPerLog)}
 	l.location.Store(at)
 	cfg := m.opts.Config
 	if m.opts.ConfigOf != nil {

@@ -28,6 +28,9 @@ type Broker struct {
 	InControlledShutdown bool
 	// Budget is how much metadata the broker can hold, or 0 if that is not known.
 	Budget Budget
+	// Demotion is the fault for which the broker is demoted, or nil. A demoted broker leads only the partitions that no other can
+	// lead. If it delays writers as a follower too, it is only in the ISRs that cannot spare it.
+	Demotion *Fault
 }
 
 // UnknownEpoch is used when the controller does not send a broker's epoch, as with Apache Kafka in ZooKeeper mode.
@@ -132,6 +135,10 @@ type BrokerHeartbeat struct {
 	RecoveredReplicas int64
 	// AsksToStop asks whether the cluster can do without the broker now. The broker sets WantShutDown after that.
 	AsksToStop bool
+	// Progress is nil if the broker does not observe it. Only the embedded store uses it.
+	Progress *Progress
+	// Logs are those of partitions without a leader, for which the broker is neither in sync nor among the [EligibleReplicas].
+	Logs []ReplicaLog
 }
 
 // BrokerHeartbeatResult is the controller's view of the broker that sent a heartbeat.
@@ -143,4 +150,7 @@ type BrokerHeartbeatResult struct {
 	// ours of an earlier version, which sets MayStop only if all brokers want to stop.
 	MayStop    bool
 	WaitReason string
+	// IsDemoted is true while the broker has a [Broker.Demotion]. IsStale is true while it is also fenced because its metadata
+	// stays behind. The broker's image is then not current when the heartbeat returns.
+	IsDemoted, IsStale bool
 }

@@ -36,6 +36,7 @@ const (
 	OwnTopicSettings                    // it keeps the topic settings that Apache Kafka does not have
 	DrainedPlacement                    // its controller leaves drained brokers out when it places replicas
 	QuickRegistration                   // a restarted broker registers without waiting for the session of its previous process
+	Demotions                           // its controller demotes a broker that makes no progress; see [CheckedStore]
 )
 
 // AllCapabilities returns each capability once.
@@ -75,6 +76,8 @@ var capabilities = [...]struct {
 		protocol.ErrUnsupportedVersion},
 	QuickRegistration: {"a broker that was killed registers before its old session has expired", nil,
 		protocol.ErrDuplicateBrokerRegistration},
+	Demotions: {"a [half-broken broker](../guides/operations.md#half-broken-nodes) loses its leaderships and its places in ISRs", nil,
+		needsOurControllers(protocol.ErrUnsupportedVersion, "Demotions need")},
 }
 
 func needsOurControllers(code protocol.ErrorCode, subject string) error {

@@ -91,7 +91,10 @@ func (d *Draft) Apply(r Record) error {
 		d.next.controllerID, d.next.controllerEpoch = r.ID, r.Epoch
 	case *BrokerRecord:
 		broker := r.Broker
+		broker.Demotion = nil
 		d.putBroker(&broker)
+	case *DemotionRecord:
+		return d.demoteBroker(r)
 	case *BrokerChangeRecord:
 		return d.changeBroker(r)
 	case *RemoveBrokerRecord:
@@ -193,6 +196,17 @@ func (d *Draft) changeBroker(r *BrokerChangeRecord) error {
 	if r.LogDirs != nil {
 		broker.LogDirs = *r.LogDirs
 	}
+	d.putBroker(&broker)
+	return nil
+}
+
+func (d *Draft) demoteBroker(r *DemotionRecord) error {
+	old := d.next.Broker(r.ID)
+	if old == nil || old.Epoch != r.Epoch {
+		return fmt.Errorf("%w: demotion of broker %d in epoch %d", ErrRecordDoesNotFit, r.ID, r.Epoch)
+	}
+	broker := *old
+	broker.Demotion = r.Fault
 	d.putBroker(&broker)
 	return nil
 }

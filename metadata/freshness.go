@@ -20,6 +20,9 @@ type ZooKeeperStore interface {
 // IsCutOff reports whether changes of the metadata do not reach a store at present. Its image may then have permissions that were
 // revoked. It asks no other node.
 func IsCutOff(store Store) bool {
+	if IsStale(store) {
+		return true
+	}
 	switch store := store.(type) {
 	case QuorumStore:
 		return store.LocalQuorum().LeaderID < 0
@@ -27,4 +30,10 @@ func IsCutOff(store Store) bool {
 		return !store.ZooKeeperStatus().IsConnected
 	}
 	return false
+}
+
+// IsStale reports whether a store is cut off although the cluster has an active controller; see [CheckedStore].
+func IsStale(store Store) bool {
+	checked, ok := store.(CheckedStore)
+	return ok && checked.IsStale()
 }

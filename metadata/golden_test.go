@@ -33,6 +33,8 @@ func pinnedRecords(t *testing.T) []Record {
 		&PartitionsRecord{TopicID: id, First: 6, Partitions: []*Partition{
 			{Replicas: []int32{1, 2, 3}, ISR: []int32{1}, Leader: 1, Eligible: eligible}}},
 		&PartitionChangeRecord{TopicID: id, Partition: 1, Eligible: eligible},
+		&DemotionRecord{ID: 1, Epoch: 2, Fault: &Fault{Cause: CauseIsolated, Dir: "/data", Peers: []int32{3, 4}, SinceMs: 5}},
+		&DemotionRecord{ID: 1, Epoch: 2},
 		&SecretsKeyRecord{Wrapped: []byte("wrapped")},
 		&SealedRecord{ID: SecretID{Type: typeScram, Owner: "alice", Name: "1"}, Box: []byte("box")},
 		&TopicKeysRecord{TopicID: id, Keys: keys.Ring{key}, SealedOnly: true},

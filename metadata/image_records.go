@@ -51,6 +51,9 @@ func (m *Image) clusterRecords(yield func(Record) bool) bool {
 		if !yield(&BrokerRecord{*b}) {
 			return false
 		}
+		if b.Demotion != nil && !yield(&DemotionRecord{ID: b.ID, Epoch: b.Epoch, Fault: b.Demotion}) {
+			return false
+		}
 	}
 	return true
 }

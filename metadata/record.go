@@ -50,6 +50,7 @@ const (
 	typeTopicMirror     RecordType = 29
 	typeLeaderEpoch     RecordType = 30
 	typeScramWithOld    RecordType = 31
+	typeDemotion        RecordType = 32
 )
 
 // NoOpRecord changes nothing.
@@ -64,7 +65,7 @@ type ControllerRecord struct {
 	Epoch int32
 }
 
-// BrokerRecord registers a broker, or replaces its registration.
+// BrokerRecord registers a broker, or replaces its registration. It has no Demotion; see [DemotionRecord].
 type BrokerRecord struct{ Broker }
 
 // BrokerChangeRecord changes parts of a registration; nil fields stay as they are.

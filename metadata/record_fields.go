@@ -43,6 +43,7 @@ var recordKinds = [...]recordKind{
 	typeTopicMirror:     {"TopicMirror", 1, func() Record { return new(TopicMirrorRecord) }},
 	typeLeaderEpoch:     {"LeaderEpoch", 1, func() Record { return new(LeaderEpochRecord) }},
 	typeScramWithOld:    {"ScramWithOld", 1, func() Record { return &ScramCredentialRecord{ScramCredential{Old: new(OldPassword)}} }},
+	typeDemotion:        {"Demotion", 1, func() Record { return new(DemotionRecord) }},
 }
 
 // anyByte is the limit for bytes whose values are not checked here.

@@ -61,12 +61,12 @@ func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	if err != nil || (l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a)) {
 		return false
 	}
-	return !a.Replicated || (l.HighWatermark() >= a.Offset && p.leadsIn(a.LeaderEpoch))
+	return !a.Replicated || (l.HighWatermark() >= a.Offset && p.LeadsIn(a.LeaderEpoch))
 }
 
-// leadsIn reports whether this broker leads the partition in a leader epoch. If it does, values that the caller has just
+// LeadsIn reports whether this broker leads the partition in a leader epoch. If it does, values that the caller has just
 // read from the log, such as the high watermark, belong to that epoch.
-func (p *Partition) leadsIn(leaderEpoch int32) bool {
+func (p *Partition) LeadsIn(leaderEpoch int32) bool {
 	role := p.role.Load()
 	return role.Leader == p.brokerID && role.LeaderEpoch == leaderEpoch
 }

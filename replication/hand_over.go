@@ -42,15 +42,24 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 }
 
 // stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole
-// log.
+// log. It does not block: an append that is under way may wait for a hanging disk.
 func (p *Partition) stopAppends(done func(error)) {
-	p.gate.Lock()
 	p.handsOver.Store(true)
-	p.gate.Unlock()
-	l, role, err := p.Leader(-1)
-	if err != nil {
-		done(err)
+	awaitFollowers := func() {
+		p.gate.Unlock() // no append that has missed the flag is under way any more
+		l, role, err := p.Leader(-1)
+		if err != nil {
+			done(err)
+			return
+		}
+		p.whenReplicated(Acknowledgement{LeaderEpoch: role.LeaderEpoch, Offset: l.LogEndOffset()}, done)
+	}
+	if p.gate.TryLock() {
+		awaitFollowers()
 		return
 	}
-	p.whenReplicated(Acknowledgement{LeaderEpoch: role.LeaderEpoch, Offset: l.LogEndOffset()}, done)
+	go func() {
+		p.gate.Lock()
+		awaitFollowers()
+	}()
 }

@@ -104,7 +104,7 @@ type ISRRequest struct {
 // The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
 // because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
 // there is a new leader, and the leader makes no other proposal until this one has a response. Also, the controller may already
-// have accepted it even though no response arrived.
+// have accepted it even though no response arrived. The proposal for an outdated replica is postponed too.
 func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
@@ -113,8 +113,8 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	r = &ISRRequest{updates: u, pending: pending}
 	for p, update := range pending {
 		switch {
-		case !p.awaitsResponseTo(update):
-		case p.Err() != nil:
+		case !p.isOutdated() && !p.awaitsResponseTo(update):
+		case p.isOutdated(), p.Err() != nil:
 			u.requeue(pending, p)
 			waits = true
 		default:
@@ -235,6 +235,9 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 
 // adoptISR applies the partition state from the controller's response.
 func (p *Partition) adoptISR(state *metadata.Partition) {
+	if p.isOutdated() {
+		return // a leader must not see a state that is newer than its settings; a command will bring both
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	role := *p.role.Load()

@@ -28,11 +28,17 @@ type Options struct {
 	// IsEligible reports whether a broker may be in an ISR: its present registration has this epoch, and it is neither
 	// fenced nor shutting down. By default every broker is eligible.
 	IsEligible func(broker int32, epoch int64) bool
+	// IsDemoted reports whether writers should not wait for a broker, so that it joins only an ISR that is below
+	// min.insync.replicas. It may be nil.
+	IsDemoted func(broker int32) bool
 	// IsAlive reports whether a broker is registered and not fenced. By default every broker is.
 	IsAlive func(broker int32) bool
 	// IsInSync reports whether the metadata has a broker in the ISR of a partition. Followers use it, because on ZooKeeper they
 	// get no command when a leader changes the ISR. If it is nil, the last command counts.
 	IsInSync func(p protocol.TopicPartition, broker int32) bool
+	// IsOutdated reports whether the metadata may have changed a topic in a way that its replicas here do not know yet, because
+	// the change is held up. They then serve no request and change no ISR. It is called for each request, and may be nil.
+	IsOutdated func(topic string) bool
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
 	ReplicaLagMax time.Duration

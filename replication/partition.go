@@ -54,7 +54,7 @@ type Partition struct {
 	mu sync.Mutex // serializes role changes
 
 	gate      sync.RWMutex // read-locked by appends, write-locked while the log is being replaced
-	handsOver atomic.Bool  // appends are rejected until another leader epoch begins; set with gate held
+	handsOver atomic.Bool  // appends are rejected until another leader epoch begins
 
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
@@ -150,7 +150,7 @@ func (p *Partition) HasFailed() bool {
 func (p *Partition) Leader(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	role := p.role.Load()
 	err := role.checkEpoch(currentLeaderEpoch)
-	if err == nil && role.Leader != p.brokerID {
+	if err == nil && (role.Leader != p.brokerID || p.isOutdated()) {
 		err = protocol.ErrNotLeaderOrFollower
 	}
 	if err != nil {
@@ -164,7 +164,7 @@ func (p *Partition) Leader(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 func (p *Partition) Replica(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	role := p.role.Load()
 	err := role.checkEpoch(currentLeaderEpoch)
-	if err == nil && role.Leader == noLeader {
+	if err == nil && (role.Leader == noLeader || p.isOutdated()) {
 		err = protocol.ErrNotLeaderOrFollower
 	}
 	if err != nil {
@@ -172,6 +172,12 @@ func (p *Partition) Replica(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 	}
 	l, err := p.Log()
 	return l, role, err
+}
+
+// isOutdated reports whether the role or the settings may be out of date; see Options.IsOutdated.
+func (p *Partition) isOutdated() bool {
+	isOutdated := p.manager.opts.IsOutdated
+	return isOutdated != nil && isOutdated(p.Topic)
 }
 
 func (r *Role) checkEpoch(currentLeaderEpoch int32) error {
@@ -227,6 +233,9 @@ func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOp
 }
 
 func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
+	if p.handsOver.Load() { // the gate may be closed for as long as a disk hangs
+		return log.AppendInfo{}, protocol.ErrNotLeaderOrFollower
+	}
 	p.gate.RLock()
 	defer p.gate.RUnlock()
 	l, role, err := p.Leader(-1)
@@ -267,6 +276,9 @@ func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 }
 
 func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) error {
+	if p.handsOver.Load() {
+		return protocol.ErrNotLeaderOrFollower
+	}
 	p.gate.RLock()
 	defer p.gate.RUnlock()
 	l, role, err := p.Leader(-1)

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
@@ -70,7 +71,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 	case leads:
 		var start int64
 		if start, err = beginLogEpoch(l, role, true); err == nil {
-			p.leader = newLeader(p.brokerID, role.event(p.manager.opts.Now()), start, l.HighWatermark(), p.manager.opts.ReplicaLagMax, p.manager.opts.IsEligible)
+			p.leader = newLeader(p.brokerID, role.event(p.manager.opts.Now()), start, l.HighWatermark(), p.manager.opts.ReplicaLagMax, p.isEligible)
 		}
 	default:
 		_, err = beginLogEpoch(l, role, false)
@@ -89,6 +90,19 @@ func (p *Partition) beginEpoch(role *Role) error {
 		p.stepLeader(role.LeaderEpoch, event{kind: ticked}, 0) // advances the high watermark if this is the only in-sync replica
 	}
 	return nil
+}
+
+// isEligible reports whether a broker with the given epoch may be in the partition's ISR.
+func (p *Partition) isEligible(broker int32, epoch int64) bool {
+	opts := &p.manager.opts
+	if !opts.IsEligible(broker, epoch) {
+		return false
+	}
+	if opts.IsDemoted == nil || !opts.IsDemoted(broker) {
+		return true
+	}
+	role := p.Role()
+	return len(role.ISR) < role.MinISR || slices.Contains(role.ISR, broker)
 }
 
 // attachLog gives the partition its log and applies the present role to it.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -333,6 +334,36 @@ func TestHandOverWaitsForTheFollowers(t *testing.T) {
 	}
 	mustApply(t, m, command(1, 1, 1, 1, 1, 2))
 	appendTo(t, p, "in the next leader epoch")
+}
+
+func TestHandOverDoesNotWaitForABlockedAppend(t *testing.T) {
+	m := testManager(t, 1)
+	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2))
+	p.gate.RLock() // as an append to a hanging disk holds it
+	defer p.gate.RUnlock()
+	over, cancel := context.WithCancel(context.Background())
+	cancel()
+	if behind := m.PrepareHandOver(over); len(behind) != 1 {
+		t.Errorf("%v are behind", behind)
+	}
+	if _, err := p.Append(testBatch(t, "late"), 1, log.AppendOptions{LeaderEpoch: -1, RequestVersion: 9}); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+		t.Errorf("an append behind the blocked one: %v", err)
+	}
+}
+
+func TestOutdatedReplicaServesNothing(t *testing.T) {
+	m := testManager(t, 1)
+	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2))
+	m.opts.IsOutdated = func(topic string) bool { return topic == p.Topic }
+	_, appendErr := p.Append(testBatch(t, "v"), 1, log.AppendOptions{LeaderEpoch: -1, RequestVersion: 9})
+	_, _, readErr := p.Replica(-1)
+	if !errors.Is(appendErr, protocol.ErrNotLeaderOrFollower) || !errors.Is(readErr, protocol.ErrNotLeaderOrFollower) {
+		t.Errorf("append: %v, read: %v", appendErr, readErr)
+	}
+	p.adoptISR(&metadata.Partition{Leader: 1, PartitionEpoch: 1, Replicas: []int32{1, 2}, ISR: []int32{1}})
+	if isr := p.Role().ISR; len(isr) != 2 {
+		t.Errorf("it has taken the ISR %v, which may be newer than its settings", isr)
+	}
 }
 
 // Another log takes the place of the one that a writer has written to, and the followers have its record before it waits for them.

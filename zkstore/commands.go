@@ -231,6 +231,7 @@ func checkResourceStorable(r metadata.ConfigResource) error {
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
+	h.Progress = nil // the znodes have no place for a demotion
 	if err := s.reportLogFailures(ctx, &h); err != nil {
 		return metadata.BrokerHeartbeatResult{}, err
 	}

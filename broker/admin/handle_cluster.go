@@ -20,7 +20,7 @@ func (h *Handlers) HandleDescribeCluster(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	image := h.Image()
+	image := h.RoutingImage()
 	resp.ClusterID, resp.ControllerID = image.ClusterID(), h.controllerID(image)
 	for _, broker := range image.Brokers() {
 		e, ok := broker.Endpoint(r.Session.Listener.Endpoints())

@@ -34,7 +34,7 @@ func (h *Handlers) HandleMetadata(r *network.Request) {
 			return
 		}
 	}
-	image := h.Image()
+	image := h.RoutingImage()
 	all := req.Topics == nil || (r.Version == 0 && len(req.Topics) == 0)
 	switch {
 	case all:
@@ -156,7 +156,7 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 		for name, code := range h.autoCreateAndAudit(r, missing) {
 			failed[name] = code
 		}
-		image = h.Image()
+		image = h.RoutingImage()
 	}
 	// Existing topics come first, as in Apache's responses.
 	slices.SortStableFunc(req.Topics, func(a, c kmsg.MetadataRequestTopic) int {

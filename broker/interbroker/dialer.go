@@ -23,7 +23,8 @@ type Dialer struct {
 	mechanism sasl.Mechanism // nil without SASL
 	clientID  string
 	stores    *tlsconf.Client // nil without TLS, and with a cluster secret
-	foreign   bool            // see NewForeignDialer
+	liveness  liveness
+	foreign   bool // see NewForeignDialer
 }
 
 // NewDialer reads the settings for a listener of the other nodes. This node may not have that listener itself: a node
@@ -52,7 +53,8 @@ func (d *Dialer) Successor(c *config.Config, listener string, protocol config.Se
 }
 
 func newDialer(c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret, previous *tlsconf.Client) (*Dialer, error) {
-	d := &Dialer{clientID: fmt.Sprintf("broker-%d", c.Broker().NodeID), hostRule: tlsconf.HostRuleOf(c.IsStrict())}
+	d := &Dialer{clientID: fmt.Sprintf("broker-%d", c.Broker().NodeID), hostRule: tlsconf.HostRuleOf(c.IsStrict()),
+		liveness: livenessOf(c.Broker().Metadata.BrokerSessionTimeout)}
 	if secret != nil {
 		d.tls = secret.Config
 		return d, nil
@@ -96,7 +98,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := d.liveness.dialer().DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

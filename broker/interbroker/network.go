@@ -177,6 +177,9 @@ func (n *Network) serve() {
 			}
 			continue
 		}
+		if d := n.opts.Dialer; d != nil {
+			d.liveness.apply(conn)
+		}
 		if displaced := n.pending.add(conn, peerAddress(conn)); displaced != nil {
 			displaced.Close()
 		}

@@ -205,8 +205,13 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 		return isOffline && (n.opts.Directed || (known != nil && known.Directory(n.NodeID) == id))
 	})
 	h.RecoveredReplicas = n.Replicas.Recoveries()
+	h.Progress, h.Logs = n.progress(), n.unlistedLogs()
 	change(&h)
-	return n.Metadata.Heartbeat(ctx, h)
+	result, err := n.Metadata.Heartbeat(ctx, h)
+	if err == nil {
+		n.noteVerdict(h.Progress, result)
+	}
+	return result, err
 }
 
 // Unfence sends heartbeats until the controller unfences this broker. From then on the broker can lead partitions and be
@@ -239,8 +244,13 @@ func (n *Node) Unfence(ctx context.Context) error {
 	}
 }
 
-// KeepAlive starts a goroutine that sends heartbeats to the controller until the broker stops.
-func (n *Node) KeepAlive() { n.wg.Go(func() { n.heartbeatLoop(n.Ctx) }) }
+// KeepAlive starts the goroutines that observe the broker's progress and send heartbeats to the controller, until the broker stops.
+func (n *Node) KeepAlive() {
+	n.wg.Go(func() { n.heartbeatLoop(n.Ctx) })
+	if n.opts.Observer != nil {
+		n.wg.Go(func() { n.observe(n.Ctx) })
+	}
+}
 
 func (n *Node) heartbeatLoop(ctx context.Context) {
 	// The setting can be 0, as in Apache Kafka, but a ticker needs a positive interval.
@@ -257,7 +267,7 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 		attempt, cancel := context.WithTimeout(ctx, max(interval, time.Second))
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		switch {
-		case err == nil:
+		case err == nil && !result.IsStale:
 			n.AssignDirs(attempt)
 		case errors.Is(err, protocol.ErrStaleBrokerEpoch):
 			n.repairRegistration(attempt)

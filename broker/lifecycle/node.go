@@ -22,6 +22,8 @@ type Options struct {
 	Ready     func() bool                // whether the broker serves clients
 	// WaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	WaitOver <-chan struct{}
+	// Observer is nil if the broker does not observe its progress.
+	Observer *Observer
 }
 
 // Node is this broker as a member of the cluster.
@@ -38,7 +40,11 @@ type Node struct {
 	// dirsAssigned is the last metadata image in which AssignDirs found every replica's directory recorded correctly. It is
 	// nil if AssignDirs has to check the replicas again, for example after one was moved.
 	dirsAssigned atomic.Pointer[metadata.Image]
-	wg           sync.WaitGroup
+	// logsListed is the last image in which unlistedLogs found nothing.
+	logsListed atomic.Pointer[metadata.Image]
+	observed   observations
+	verdict    atomic.Int32 // see noteVerdict
+	wg         sync.WaitGroup
 }
 
 // New returns a node that is not registered yet.

@@ -1,6 +1,10 @@
 package lifecycle
 
-import "github.com/barnabas-broker/barnabas/metadata"
+import (
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
 
 // previousEpoch returns the broker epoch in which this broker has stopped cleanly, so that it has lost no records, or -1.
 func (n *Node) previousEpoch() int64 {
@@ -34,8 +38,37 @@ func (n *Node) replicaLogs() []metadata.ReplicaLog {
 		if l.Err() != nil {
 			continue
 		}
-		end := metadata.LogEnd{LeaderEpoch: l.LatestEpoch(), Offset: l.LogEndOffset()}
-		logs = append(logs, metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end})
+		logs = append(logs, describeLog(l))
 	}
 	return logs
+}
+
+// unlistedLogs returns the logs for [metadata.BrokerHeartbeat.Logs].
+func (n *Node) unlistedLogs() (logs []metadata.ReplicaLog) {
+	image := n.Image()
+	// The epochs of a log may have to be read from its disk, and a heartbeat must not wait for that.
+	isStalled := n.opts.Logs.DiskProgress().Stall >= n.limits().Suspect()
+	if n.logsListed.Load() == image || n.opts.Directed || isStalled {
+		return nil
+	}
+	for topic := range image.Topics() {
+		for i, p := range topic.Partitions {
+			if p.Leader != metadata.NoLeader || !p.HasReplica(n.NodeID) || p.InISR(n.NodeID) || p.Eligible.Contains(n.NodeID) {
+				continue
+			}
+			l := n.opts.Logs.Get(protocol.TopicPartition{Topic: topic.Name, Partition: int32(i)})
+			if l != nil && l.Err() == nil && l.TopicID() == topic.ID {
+				logs = append(logs, describeLog(l))
+			}
+		}
+	}
+	if len(logs) == 0 {
+		n.logsListed.Store(image)
+	}
+	return logs
+}
+
+func describeLog(l *log.Log) metadata.ReplicaLog {
+	end := metadata.LogEnd{LeaderEpoch: l.LatestEpoch(), Offset: l.LogEndOffset()}
+	return metadata.ReplicaLog{TopicID: l.TopicID(), Partition: l.Partition().Partition, End: end}
 }

@@ -12,8 +12,8 @@ import (
 // Methods returns the rows of all methods. A [Mux] takes no other.
 func Methods() []*Info {
 	return []*Info{
-		Incidents.Info(), CheckNextStart.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info, RemoteSummaries.Info,
-		OpenReplicaStream.Info, DescribeCompaction.Info,
+		Incidents.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info,
+		RemoteSummaries.Info, OpenReplicaStream.Info, DescribeCompaction.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
@@ -46,6 +46,11 @@ var (
 	CheckNextStart = newMethod[None, None](Info{
 		Name: "incidents.check-start", Doc: "checks now whether the node could start again, which runs its key command",
 		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	UnappliedBrokers = newMethod[None, []int32](Info{
+		Name: "metadata.unapplied", Doc: "the brokers that have not applied the changes that this broker has",
+		OnCluster: all(acl.Describe),
 	}, nil)
 
 	Statistics = newMethod[statsapi.Question, *statsapi.Response](Info{

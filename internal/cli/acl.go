@@ -96,7 +96,7 @@ For example:
 			for i := range groups {
 				list = append(list, groups[i].Bindings()...)
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				if err := a.CreateACLs(ctx, list); err != nil {
 					return err
 				}
@@ -125,7 +125,7 @@ lists the ACLs and asks for confirmation, unless --execute is given.`,
 			if err != nil {
 				return err
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				list, err := a.SelectACLs(ctx, filters)
 				if err != nil {
 					return err

@@ -145,6 +145,9 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 	if err := c.Await(e.Ctx, d, options); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(plan.Changes, func(c apply.Change) bool { return c.Kind == "user" || c.Kind == "acl" }) {
+		e.warnOfUnappliedRevocation(c.Admin)
+	}
 	e.printUnlessJSON("Made " + ops.FormatCount(len(plan.Changes), "change") + ".")
 	return nil
 }

@@ -187,7 +187,7 @@ func tokenExpireCommand() *command {
 			f.Duration(&period, "in", 0, "DURATION", "time from now until the token expires (default: immediately)")
 		},
 		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				at, err := a.expireToken(ctx, &source, args, period)
 				if err != nil {
 					return err

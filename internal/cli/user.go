@@ -155,7 +155,7 @@ func userPasswordCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				have, err := a.ScramUsers(ctx, args[0])
 				if err != nil {
 					return err
@@ -279,7 +279,7 @@ func userDeleteCommand() *command {
 			if err != nil {
 				return err
 			}
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				have, err := a.ScramUsers(ctx, args[0])
 				if err != nil {
 					return err

@@ -64,7 +64,7 @@ func userExpireOldPasswordCommand() *command {
 			addOldPasswordFlag(f, &after, "after", "expire it this long from now (default: at once)")
 		},
 		run: func(e *env, args []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withRevokingAdmin(func(ctx context.Context, a *admin) error {
 				expires, err := a.ExpireOldPassword(ctx, args[0], after)
 				if err != nil {
 					return err

@@ -194,6 +194,7 @@ type Replication struct {
 	LeaderThrottledRate             int64         `key:"leader.replication.throttled.rate"`              // can only be set dynamically
 	FollowerThrottledRate           int64         `key:"follower.replication.throttled.rate"`            // can only be set dynamically
 	ReassignmentRate                int64         `key:"barnabas.reassignment.bytes.per.second"`         // dynamic; 0: no limit
+	DemoteSlowBrokers               bool          `key:"barnabas.demote.slow.brokers"`                   // dynamic
 	CatchUpGently                   bool          `key:"barnabas.catch.up.gently"`                       // dynamic
 	Balance                         string        `key:"barnabas.balance"`                               // dynamic
 	ReplaceAfter                    time.Duration `key:"barnabas.balance.replace.after.ms"`              // dynamic

@@ -21,6 +21,7 @@ var readAtUse = []string{
 	"transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",
 	// The connection limits take them over with every alteration; broker tests that.
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "barnabas.reassignment.bytes.per.second", "barnabas.catch.up.gently",
+	"barnabas.demote.slow.brokers",
 	"barnabas.balance", "barnabas.balance.replace.after.ms", // by balance.Balancer, at each step
 	"unclean.leader.election.enable", "barnabas.drained.brokers", tenant.RulesKey, // by the controller, in the metadata
 	"remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",

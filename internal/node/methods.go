@@ -11,6 +11,7 @@ import (
 // registerMethods adds the methods whose responses come from several parts of the node.
 func (n *Node) registerMethods(mux *adminapi.Mux) {
 	adminapi.Handle(mux, adminapi.SecurityFacts, n.securityFacts)
+	adminapi.Handle(mux, adminapi.UnappliedBrokers, n.unappliedBrokers)
 	adminapi.Handle(mux, adminapi.KeyStatus, n.keyStatus)
 	adminapi.Handle(mux, adminapi.RotateOperatorKey,
 		func(ctx context.Context, _ adminapi.Filter, in adminapi.OperatorKeyRotation) (adminapi.None, error) {

@@ -50,6 +50,9 @@ type Options struct {
 	Ports map[string]int
 	// ManualChecks is for tests that call the Check method of [Node.Watch] themselves.
 	ManualChecks bool
+	// ObservesProgress makes the node probe its disks and its peers, and give up its roles while it makes no progress. [Run] sets
+	// it. A test broker does without, so that a rule of its test or a breakpoint moves no leader.
+	ObservesProgress bool
 	// NoSync is for a test broker, whose data need not survive a power failure. The embedded store then does not sync to
 	// disk.
 	NoSync bool
@@ -90,6 +93,9 @@ type Node struct {
 	storeFailed  chan struct{} // is closed when the metadata no longer changes
 	storeClosing chan struct{} // is closed when the broker no longer needs the store
 
+	// machineProgress returns the observations of the disks and of the process. It is nil without Options.ObservesProgress.
+	machineProgress func() metadata.Progress
+
 	producerState *log.ProducerStateConfig // read by all logs
 	// serving is nil until the broker serves. Until then, changes of settings are validated against the file.
 	serving atomic.Pointer[broker.Broker]
@@ -98,6 +104,7 @@ type Node struct {
 	stopAudit      func() // of the controller listener
 	stopTools      func() // on the controller listener
 	stopBackground func()
+	stopObserving  func()
 	stopChecks     func() // of the next start
 	stopMetrics    func() // of a node that is only a controller
 }
@@ -263,6 +270,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	// This comes after the logs, so that an object store that hangs cannot cost the clean shutdown.
 	if err := objectstore.AwaitAbandonedCalls(ctx, n.objects); err != nil {
 		n.logger.Warn("the node stops although a call to the object store has not ended", "err", err)
+	}
+	if n.stopObserving != nil {
+		n.stopObserving()
 	}
 	if n.stopMetrics != nil {
 		n.stopMetrics()

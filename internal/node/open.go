@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker"
@@ -63,11 +64,12 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	if err := n.openLogs(ctx, decided.NodeID); err != nil {
 		return nil, err
 	}
+	b := opts.Config.Broker()
+	n.observeMachine(controllerListener(b) != nil || b.Metadata.NoController)
 	secretsDir, err := n.openStore(ctx, decided.metadataDir, decided.authorizer)
 	if err != nil {
 		return nil, err
 	}
-	b := opts.Config.Broker()
 	if !writesAuditLog(b) {
 		n.stopTools = n.serveTools(decided.authorizer, nil)
 	}
@@ -96,6 +98,10 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 			return err
 		}
 	}
+	var overdue time.Duration
+	if n.opts.ObservesProgress {
+		overdue = n.limits().Overdue
+	}
 	n.logs, err = log.OpenManager(ctx, log.ManagerOptions{
 		Dirs:          b.LogDirs,
 		NodeID:        id,
@@ -120,6 +126,8 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 		StartCheckpointInterval: b.Log.FlushStartOffsetCheckpointInterval,
 		WatermarkInterval:       b.Replication.HighWatermarkCheckpointInterval,
 		ProducerExpirationCheck: b.Log.ProducerIDExpirationCheckInterval,
+		Overdue:                 overdue,
+		DelayWindow:             n.limits().Window(),
 	})
 	if err == nil {
 		n.logs.SetFlushThreads(b.RecoveryThreadsPerDir())
@@ -182,6 +190,7 @@ func (n *Node) controllerOptions() controller.Options {
 		DefaultPartitions:        b.Topics.NumPartitions,
 		DefaultReplicationFactor: b.Topics.DefaultReplicationFactor,
 		SessionTimeout:           b.Metadata.BrokerSessionTimeout,
+		KeepsSlowBrokers:         !b.Replication.DemoteSlowBrokers,
 		Budget:                   metadataBudget(b),
 		OperatorKeys:             n.operatorKeys,
 		Features:                 broker.SupportedFeatures(),
@@ -237,6 +246,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		ReservedFiles:      httpFileDescriptors(b),
 		RemoveKnownSchemas: n.http.removeKnownSchemas,
 		StopWaitOver:       n.stopWaitOver,
+		Progress:           n.machineProgress,
 		Intercept:          n.opts.Intercept,
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,

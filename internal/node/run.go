@@ -27,6 +27,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	LogConfiguration(c, logger)
 	logger.Info(EffectiveConfig(c)) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
+	o.ObservesProgress = true
 	n, err := open(ctx, o, true)
 	if err != nil {
 		return err
@@ -105,7 +106,34 @@ func (n *Node) shutDown(hasFailed bool) error {
 	if !hasFailed {
 		n.awaitNextStart(waiting)
 	}
-	return n.Close(closing)
+	closed := make(chan error, 1)
+	go func() { closed <- n.Close(closing) }()
+	return n.awaitClose(closing, closed, limit)
+}
+
+// stalledStopTimeout is how long a stop goes on while a disk hangs. It leaves time for the hand-over.
+const stalledStopTimeout = 30 * time.Second
+
+// awaitClose returns the result of a Close that may be blocked by a disk. It gives up soon after ctx ends, or when the wait for the
+// permission to stop is over and a disk hangs for stalledStopTimeout. The next start then recovers the logs as after a kill.
+func (n *Node) awaitClose(ctx context.Context, closed <-chan error, permissionWait time.Duration) error {
+	began := time.Now()
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for {
+		select {
+		case err := <-closed:
+			return err
+		case <-ticker.C:
+		}
+		disks := n.logs.DiskProgress()
+		if disks.Stall >= stalledStopTimeout && time.Since(began) >= permissionWait+stalledStopTimeout {
+			return fmt.Errorf("the node exits without a clean shutdown: a write to %s has not finished for %v", disks.StalledDir, disks.Stall.Round(time.Second))
+		}
+		if deadline, _ := ctx.Deadline(); time.Since(deadline) >= stalledStopTimeout {
+			return fmt.Errorf("the node exits without a clean shutdown: %w", ctx.Err())
+		}
+	}
 }
 
 // LogConfiguration logs what is odd or insecure about the settings that the user chose.

@@ -19,6 +19,7 @@ func (n *Node) newWatch() *health.Watch {
 		Store:            n.store,
 		Dirs:             n.logs.Dirs,
 		SavedTails:       n.logs.SavedTails,
+		Stall:            n.overdueWrite,
 		Connections:      n.broker.Sockets.Pressure,
 		Settings:         parts.Drift.Report,
 		RefreshSettings:  parts.Drift.Refresh,

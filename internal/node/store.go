@@ -38,6 +38,7 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		BrokerListener:    interBrokerListenerName(b),
 		NoSync:            n.opts.NoSync,
 		Forming:           n.reportWaitingForQuorum,
+		Progress:          n.machineProgress,
 		Logger:            logger,
 	}
 	if b.Metadata.NoBroker {

@@ -45,7 +45,8 @@ func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistra
 		return append(records, &metadata.BrokerRecord{Broker: broker}), broker.Epoch, nil
 	}
 	clean := old != nil && r.PreviousEpoch == old.Epoch
-	c.sessions[r.ID] = &session{epoch: broker.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1}
+	c.sessions[r.ID] = &session{epoch: broker.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1,
+		logEnds: leaderlessLogEnds(m, r.Logs)}
 	records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))
 	records = append(records, &metadata.BrokerRecord{Broker: broker})
 	if !broker.Fenced {
@@ -240,10 +241,12 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	b := m.Broker(h.ID)
 	s := c.sessionOf(b)
 	s.lastHeard, s.imageVersion = c.opts.Now(), h.ImageVersion
-	s.isFencedEarly = false
+	s.logEnds = leaderlessLogEnds(m, h.Logs)
+	verdict := c.judge(m, b, s, &h)
+	s.isFencedEarly = verdict.IsFenced
 	recovered := s.noteFailed(h.FailedReplicas)
 	// Broker epochs imported from Apache Kafka can exceed the image version.
-	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version())
+	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version()) && !verdict.IsFenced
 	var records []metadata.Record
 	switch {
 	case h.AsksToStop:
@@ -275,6 +278,11 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	if len(records) == 0 && recovered && isActive(m, b.ID) {
 		records = c.electLeaderless(m, b)
 	}
+	if len(records) == 0 && !result.ShouldShutDown {
+		records = c.applyVerdict(m, b, verdict)
+		result.IsFenced = result.IsFenced || verdict.IsFenced
+	}
+	result.IsDemoted, result.IsStale = verdict.Demotion != nil, verdict.IsFenced && result.IsFenced
 	if len(records) == 0 {
 		records = c.removeFailedDirectories(m, b, h.OfflineDirs)
 	}
@@ -381,6 +389,10 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 	now := c.opts.Now()
 	for _, b := range m.Brokers() {
 		s := c.sessions[b.ID]
+		if c.isReportedGone(m, b) {
+			s.isFencedEarly = true
+			return c.fenceSilent(m, b)
+		}
 		if b.ID == c.opts.LocalBroker || (s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout) {
 			continue
 		}
@@ -389,7 +401,7 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 			s.isFencedEarly = false
 		}
 		if !b.Fenced {
-			return c.fence(m, b)
+			return append(c.fenceSilent(m, b), endDemotion(b)...)
 		}
 		if wasEarly {
 			records, more := c.ElectUnclean(m)
@@ -398,8 +410,45 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 				return records
 			}
 		}
+		if b.Demotion != nil {
+			return endDemotion(b)
+		}
 	}
 	return nil
+}
+
+// endDemotion returns the record that ends the demotion of a broker that no longer runs, if it has one.
+func endDemotion(b *metadata.Broker) []metadata.Record {
+	if b.Demotion == nil {
+		return nil
+	}
+	return []metadata.Record{&metadata.DemotionRecord{ID: b.ID, Epoch: b.Epoch}}
+}
+
+// fenceSilent fences a broker whose session has expired. Brokers that lose power together have sessions that expire one after the
+// other. If they left an ISR one by one, the first would leave one that still has the minimum, and would not be eligible, although
+// it may have the longest log. So where the members that still send heartbeats are too few, the silent ones leave at once.
+func (c *Controller) fenceSilent(m *metadata.Image, b *metadata.Broker) []metadata.Record {
+	var records []metadata.Record
+	keepsEligible := keepsEligibleReplicas(m)
+	for t := range m.Topics() {
+		for i, p := range t.Partitions {
+			if !p.InISR(b.ID) {
+				continue
+			}
+			change := c.newDeparture(m, t, int32(i), b.ID)
+			heard := slices.DeleteFunc(slices.Clone(change.isr), c.isSilent)
+			if len(heard) == 0 && len(change.isr) > 0 {
+				heard = []int32{change.isr[max(0, slices.Index(change.isr, p.Leader))]}
+			}
+			becomeEligible := keepsEligible && !t.IsMirror() && len(heard) < leaderMinISR(m, t.Name, p)
+			if becomeEligible && slices.ContainsFunc(heard, change.mayLead) {
+				change.isr = heard
+			}
+			records = change.appendRecord(records)
+		}
+	}
+	return append(records, brokerChangeRecord(b, true, b.InControlledShutdown))
 }
 
 func (c *Controller) fence(m *metadata.Image, b *metadata.Broker) []metadata.Record {

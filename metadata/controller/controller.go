@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/progress"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -29,6 +30,8 @@ type Options struct {
 	Features []metadata.FeatureRange
 	// SessionTimeout is broker.session.timeout.ms; 9 s.
 	SessionTimeout time.Duration
+	// KeepsSlowBrokers is true if this node's configuration sets [DemoteSlowKey] to false. A value for the cluster overrides it.
+	KeepsSlowBrokers bool
 	// LocalBroker is the broker in the same process as the controller, or -1 if there is none. It is alive as long as the
 	// controller is, and is never fenced for missing heartbeats.
 	LocalBroker int32
@@ -48,6 +51,7 @@ type Options struct {
 // Controller decides on changes of the metadata. See the package comment.
 type Controller struct {
 	opts     Options
+	limits   progress.Limits
 	sessions map[int32]*session
 }
 
@@ -64,8 +68,18 @@ type session struct {
 	isInherited bool
 	wantsToStop bool // the broker has asked for the permission to stop; it never withdraws that
 	// isFencedEarly is true from [Controller.FenceCrashed] until the next heartbeat or the end of the session. A new controller
-	// sets it for every broker that is fenced, because it does not know why.
+	// sets it for every broker that is fenced, because it does not know why. So does a verdict that fences a broker that runs.
 	isFencedEarly bool
+
+	// logEnds are from the registration or the last heartbeat; see partitionChange.furthestLog.
+	logEnds map[leaderlessEpoch]metadata.LogEnd
+
+	// See demotion.go.
+	history        progress.History
+	record         progress.Record
+	awaitedVersion int64 // the newest version of the metadata at the time awaitedSince
+	awaitedSince   time.Time
+	isBehind       bool // the last heartbeat had an older version
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.
@@ -120,7 +134,7 @@ func New(opts Options) *Controller {
 	if opts.NewKey == nil {
 		opts.NewKey = keys.New
 	}
-	return &Controller{opts: opts, sessions: map[int32]*session{}}
+	return &Controller{opts: opts, limits: progress.LimitsOf(opts.SessionTimeout), sessions: map[int32]*session{}}
 }
 
 // Activate gives every registered broker a fresh session. It is called when a controller takes over, and after a pause in
@@ -200,6 +214,12 @@ func activeBrokersAmong(m *metadata.Image, ids []int32) []int32 {
 		}
 	}
 	return ids
+}
+
+// isSilent reports whether a broker has missed its heartbeats for half of its session.
+func (c *Controller) isSilent(id int32) bool {
+	s := c.sessions[id]
+	return id != c.opts.LocalBroker && s != nil && c.opts.Now().Sub(s.lastHeard) > c.opts.SessionTimeout/2
 }
 
 // allowsUncleanElection reports whether a topic may elect a leader that is not in sync.

@@ -19,7 +19,10 @@ import (
 //  4. Behind. An eligible replica is, as soon as the ISR has the minimum again. A last known one is when the leader proposes
 //     such an ISR: until then, the other replicas in sync may have stopped at the same moment, and may return with less.
 //
-// Two things differ from Apache Kafka. The ISR is never empty: its last member stays while it is down. If that member returns
+// A replica that is behind may still have more than the others after their power cut, so its broker reports the end of its log while
+// the partition has no leader. Replicas whose brokers fall silent together leave the ISR in one step, and are all eligible.
+//
+// Two more things differ from Apache Kafka. The ISR is never empty: its last member stays while it is down. If that member returns
 // from an unclean stop, an eligible replica takes its place, also one that is down, and the partition waits for it. And if there
 // is no eligible replica, the place goes to the log that goes furthest, where Apache Kafka takes the last leader.
 //
@@ -140,9 +143,48 @@ func (b *partitionChange) replaceLog(broker int32, end *metadata.LogEnd) {
 		// The election takes it.
 	case len(b.eligible) > 0:
 		b.isr = []int32{b.eligible[0]}
-	case len(b.lastKnown) > 0 && b.lastKnown[0].broker != broker:
-		b.isr = []int32{b.lastKnown[0].broker}
+	case len(b.lastKnown) > 0:
+		b.isr = []int32{b.furthestLog()}
 	}
+}
+
+// furthestLog returns the replica whose log goes furthest: the first last known one, or one that is in no list. The log of such
+// a replica must end in the same leader epoch. Only then it contains the other: a later epoch may have diverged before committed
+// records.
+func (b *partitionChange) furthestLog() int32 {
+	best := b.lastKnown[0]
+	for _, id := range b.replicas {
+		s := b.controller.sessions[id]
+		if s == nil || b.controller.isSilent(id) || mayBeElected(b.partition, id) {
+			continue
+		}
+		end, ok := s.logEnds[leaderlessEpoch{partition: partitionKey{b.topicID, b.number}, leaderEpoch: b.partition.LeaderEpoch}]
+		if ok && end.LeaderEpoch == best.end.LeaderEpoch && end.Offset > best.end.Offset {
+			best = lastKnownReplica{broker: id, end: end}
+		}
+	}
+	return best.broker
+}
+
+// leaderlessEpoch is a time in which a partition has no leader. The next leader can make a replica truncate its log.
+type leaderlessEpoch struct {
+	partition   partitionKey
+	leaderEpoch int32
+}
+
+// leaderlessLogEnds returns the ends of those logs whose partitions have no leader, so that the logs do not change.
+func leaderlessLogEnds(m *metadata.Image, logs []metadata.ReplicaLog) (ends map[leaderlessEpoch]metadata.LogEnd) {
+	for _, l := range logs {
+		p := m.TopicByID(l.TopicID).Partition(l.Partition)
+		if p == nil || p.Leader != metadata.NoLeader {
+			continue
+		}
+		if ends == nil {
+			ends = map[leaderlessEpoch]metadata.LogEnd{}
+		}
+		ends[leaderlessEpoch{partition: partitionKey{l.TopicID, l.Partition}, leaderEpoch: p.LeaderEpoch}] = l.End
+	}
+	return ends
 }
 
 func (b *partitionChange) forgetLastKnown(broker int32) {

@@ -12,7 +12,7 @@ type electionRule int
 
 const (
 	// The zero rule keeps the leader if it can lead without data loss. Otherwise it elects the first in-sync replica that is
-	// able to lead, or else an eligible one.
+	// able to lead, or else an eligible one. A demoted broker comes after the other in-sync replicas.
 	_ electionRule = iota
 	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
@@ -156,16 +156,14 @@ func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 }
 
 func (b *partitionChange) electLeader() (leader int32, unclean bool) {
-	if b.rule == electPreferred && b.canLeadCleanly(b.replicas[0]) {
+	if b.rule == electPreferred && b.canLeadWell(b.replicas[0]) {
 		return b.replicas[0], false
 	}
-	if b.canLeadCleanly(b.partition.Leader) {
-		return b.partition.Leader, false
+	if id := b.leaderOrFirstReplica(b.canLeadWell); id != metadata.NoLeader {
+		return id, false
 	}
-	for _, id := range b.replicas {
-		if b.canLeadCleanly(id) {
-			return id, false
-		}
+	if id := b.leaderOrFirstReplica(b.canLeadCleanly); id != metadata.NoLeader {
+		return id, false
 	}
 	if id := b.electEligible(); id != metadata.NoLeader {
 		return id, false
@@ -178,6 +176,22 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 		}
 	}
 	return metadata.NoLeader, false
+}
+
+// leaderOrFirstReplica returns the leader if it qualifies, or else the first replica that does, or NoLeader.
+func (b *partitionChange) leaderOrFirstReplica(qualifies func(int32) bool) int32 {
+	if qualifies(b.partition.Leader) {
+		return b.partition.Leader
+	}
+	if i := slices.IndexFunc(b.replicas, qualifies); i >= 0 {
+		return b.replicas[i]
+	}
+	return metadata.NoLeader
+}
+
+// canLeadWell reports whether a broker can lead without data loss, and is not demoted.
+func (b *partitionChange) canLeadWell(id int32) bool {
+	return b.canLeadCleanly(id) && !b.image.IsDemoted(id)
 }
 
 // canLeadCleanly reports whether a broker can lead without data loss.

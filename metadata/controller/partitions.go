@@ -106,9 +106,14 @@ func (c *Controller) checkISRChange(m *metadata.Image, t *metadata.Topic, leader
 		if !isActive(m, member.Broker) || (member.Epoch != -1 && member.Epoch != m.Broker(member.Broker).Epoch) {
 			return protocol.ErrIneligibleReplica
 		}
-		// The leader may have proposed this follower before it learned that the follower's replica had failed.
-		if !p.InISR(member.Broker) && (!m.Broker(member.Broker).HasDirectory(p.Directory(member.Broker)) ||
-			c.hasFailed(member.Broker, protocol.TopicPartition{Topic: t.Name, Partition: change.Partition})) {
+		if p.InISR(member.Broker) {
+			continue
+		}
+		// The leader may have proposed this follower before it learned that the follower was demoted, or its replica had failed.
+		joining := m.Broker(member.Broker)
+		hasFailed := c.hasFailed(member.Broker, protocol.TopicPartition{Topic: t.Name, Partition: change.Partition})
+		isSpared := joining.Demotion.DelaysFollowing() && !isBelowMinISR(m, t.Name, p)
+		if hasFailed || isSpared || !joining.HasDirectory(p.Directory(member.Broker)) {
 			return protocol.ErrIneligibleReplica
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // replicaPlacer places replicas like KRaft's striped placer: round-robin over racks, and round-robin over the brokers within a
 // rack. Unfenced brokers come before fenced ones, and the first replica, the preferred leader, is never on a fenced
-// broker. Leaders are spread evenly over brokers and over racks. A broker in controlled shutdown counts as fenced. A
+// broker. Leaders are spread evenly over brokers and over racks. A broker that stops or is demoted counts as fenced. A
 // broker that an operator has drained (see [metadata.DrainedBrokersKey]) gets no replicas, nor does one whose
 // data directories are all cordoned.
 type replicaPlacer struct {
@@ -78,7 +78,7 @@ func newPlacer(m *metadata.Image, rng *rand.Rand) *replicaPlacer {
 			p.racks = append(p.racks, rack)
 		}
 		p.brokers++
-		if b.Fenced || b.InControlledShutdown {
+		if b.Fenced || b.InControlledShutdown || b.Demotion != nil {
 			rack.fenced.brokers = append(rack.fenced.brokers, b.ID)
 		} else {
 			rack.unfenced.brokers = append(rack.unfenced.brokers, b.ID)

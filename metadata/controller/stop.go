@@ -79,7 +79,7 @@ func ReasonToDelayStop(m *metadata.Image, broker int32, voters []int32, minISR f
 			if !p.InISR(broker) {
 				continue
 			}
-			remaining := countOthers(p.ISR, broker, func(id int32) bool { return isActive(m, id) })
+			remaining := countOthers(p.ISR, broker, func(id int32) bool { return isActive(m, id) && !m.IsDemoted(id) })
 			if others := len(p.Replicas) - 1; remaining < others && remaining < max(1, minISR(t.Name)) {
 				return fmt.Sprintf("too few other replicas of %s-%d are in sync", t.Name, i)
 			}

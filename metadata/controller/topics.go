@@ -274,7 +274,7 @@ func (k *topicMaker) newPartition(replicas []int32) (*metadata.Partition, bool) 
 	if len(isr) == 0 {
 		return nil, false
 	}
-	return &metadata.Partition{Replicas: replicas, ISR: isr, Leader: isr[0], Directories: k.directories(replicas)}, true
+	return &metadata.Partition{Replicas: replicas, ISR: isr, Leader: firstLeader(k.m, isr), Directories: k.directories(replicas)}, true
 }
 
 // directories returns the log directories of new replicas. A broker with one directory has the replica there. A broker

@@ -176,6 +176,9 @@ func (s *Store) notifyCommitAndWait(server raft.Server, c committedEntry) (versi
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.serverID()), Addr: self},
 		Term:      c.term, PrevLogEntry: c.index, PrevLogTerm: c.term, LeaderCommitIndex: c.index,
 	}
+	if s.isAbstaining() {
+		return 0, errAbstaining
+	}
 	var resp raft.AppendEntriesResponse
 	if err := s.network.AppendEntries(server.ID, server.Address, notice, &resp); err != nil {
 		return 0, err

@@ -25,6 +25,9 @@ type command[In, Out any] struct {
 	// then waits, for a limited time, until every live broker has applied the change.
 	waitsForAllBrokers bool
 	decide             func(c *decider, m *image, version int64, in In) (records, Out, error)
+	// isForStaleNode is set for a command that must work also on a node that gets no metadata. It is sent to the leader that the
+	// voters name, if Raft knows none or an older one. The function reports whether a result is returned without its image.
+	isForStaleNode func(Out) bool
 }
 
 // noResult is the result of commands that return only an error.
@@ -107,7 +110,8 @@ var (
 	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, waitsForAllBrokers: false,
 		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
-		}}
+		},
+		isForStaleNode: func(result metadata.BrokerHeartbeatResult) bool { return result.IsStale }}
 	unregisterBrokerCommand = &command[unregisterBroker, noResult]{number: 12, waitsForAllBrokers: true,
 		decide: func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
 			r, err := c.UnregisterBroker(m, in.ID)
@@ -231,7 +235,14 @@ func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistratio
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	return heartbeatCommand.run(ctx, s, h)
+	if h.Progress != nil {
+		s.addOwnStall(h.Progress)
+	}
+	result, err := heartbeatCommand.run(ctx, s, h)
+	if err == nil {
+		s.isStale.Store(result.IsStale)
+	}
+	return result, err
 }
 
 // UnregisterBroker implements metadata.Store.

@@ -400,6 +400,7 @@ func (s *Store) proposeBatch(b *commandBatch) (version uint64, err error) {
 	}
 	switch response := future.Response().(type) {
 	case uint64:
+		s.proof.note()
 		if !s.isAlone() {
 			s.tracker.announceCommit(committedEntry{index: future.Index(), term: response})
 		}
@@ -447,7 +448,7 @@ func (s *Store) tick(balance bool) (more bool) {
 	if !s.leading || s.machine.err() != nil {
 		return false
 	}
-	for s.proposeWithoutCommand(s.controller.FenceStale(s.Image())) {
+	for !s.isOutOfReach() && s.proposeWithoutCommand(s.controller.FenceStale(s.Image())) {
 		// Fence one broker at a time, until no expired session is left.
 	}
 	if !balance {

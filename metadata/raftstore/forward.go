@@ -19,6 +19,9 @@ const (
 	commandTimeout = 30 * time.Second
 )
 
+// errStale rejects a client's change at a stale broker, which may have authorized it by a permission that was revoked.
+var errStale = protocol.Errorf(protocol.ErrNotController, "The metadata of this broker stays behind. Ask another broker.")
+
 // run executes the command on the leader. When it returns, this node's image includes the state on which the result is
 // based.
 func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error) {
@@ -26,6 +29,9 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 		return c.decideHere(ctx, s, in)
 	}
 	var nothing Out
+	if c.waitsForAllBrokers && s.IsStale() {
+		return nothing, errStale
+	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	for {
@@ -53,6 +59,13 @@ func (s *Store) CatchUp(ctx context.Context) error {
 // sendToLeader sends the command to the current leader. ErrNotController means that the command was not applied.
 func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (out Out, err error) {
 	address, id := s.raft.LeaderWithID()
+	if c.isForStaleNode != nil {
+		reported, term := s.voters.reportedLeader()
+		if term > s.raft.CurrentTerm() || (term > 0 && id == "") {
+			name, _ := splitAddress(reported)
+			address, id = reported, raft.ServerID(name)
+		}
+	}
 	if id == s.serverID() {
 		return c.decideHere(ctx, s, in)
 	}
@@ -74,17 +87,20 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	if err != nil {
 		return out, protocol.ErrRequestTimedOut // the command may have been applied
 	}
+	var result Out
+	if reply.Err == nil {
+		if err := decodeValue(reply.Body, &result); err != nil {
+			s.opts.Logger.Error("cannot read the controller's response", "controller", id, "err", err)
+			return out, protocol.ErrUnknownServerError
+		}
+	}
+	if c.isForStaleNode != nil && c.isForStaleNode(result) {
+		return result, nil
+	}
 	if err := s.machine.waitForVersion(ctx, reply.Version); err != nil {
 		return out, err
 	}
-	if reply.Err != nil {
-		return out, reply.Err
-	}
-	if err := decodeValue(reply.Body, &out); err != nil {
-		s.opts.Logger.Error("cannot read the controller's response", "controller", id, "err", err)
-		return out, protocol.ErrUnknownServerError
-	}
-	return out, nil
+	return result, reply.Err
 }
 
 // leaderInput is the input of a command whose decision needs responses from other nodes. The leader gets them before the command
@@ -144,6 +160,7 @@ const (
 
 	keyStatusProcedure procedureNumber = 105
 	nodeKeysProcedure  procedureNumber = 106
+	pingProcedure      procedureNumber = 107
 )
 
 // rpcHandler handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
@@ -159,14 +176,14 @@ var allCommands = []interface {
 	assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,
 	unregisterBrokerCommand, allocateProducerIDsCommand, updateFeaturesCommand, alterQuotasCommand, alterScramCommand,
 	createACLsCommand, deleteACLsCommand, createTokenCommand, setTokenExpiryCommand, removeTokenCommand, rotateKeyCommand,
-	changeRemoteLogsCommand, createObjectKeyCommand, changeBucketCommand, changePasswordCommand,
+	changeRemoteLogsCommand, createObjectKeyCommand, changeBucketCommand, changePasswordCommand, checkupCommand,
 }
 
 // procedures has all calls between nodes. testdata/calls.txt pins their bytes.
 var procedures = func() map[procedureNumber]rpcHandler {
 	all := map[procedureNumber]rpcHandler{
 		joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove,
-		probeProcedure: serveProbe, keyStatusProcedure: serveKeyStatus, nodeKeysProcedure: serveNodeKeys,
+		probeProcedure: serveProbe, keyStatusProcedure: serveKeyStatus, nodeKeysProcedure: serveNodeKeys, pingProcedure: servePing,
 	}
 	for _, c := range allCommands {
 		number, p := c.procedure()

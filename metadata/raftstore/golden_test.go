@@ -33,6 +33,7 @@ func messageTypes() map[string]reflect.Type {
 	add(probeProcedure, reflect.TypeFor[string](), reflect.TypeFor[probeResult]())
 	add(keyStatusProcedure, nil, reflect.TypeFor[metadata.KeyStatus]())
 	add(nodeKeysProcedure, reflect.TypeFor[int64](), reflect.TypeFor[metadata.NodeKeys]())
+	add(pingProcedure, reflect.TypeFor[ping](), reflect.TypeFor[ping]())
 	for _, c := range allCommands {
 		number, _ := c.procedure()
 		decide, _ := reflect.TypeOf(c).Elem().FieldByName("decide")

@@ -97,6 +97,7 @@ type nodeConnections struct {
 	learn       func(helloResponse) bool // reports whether a rejected hello is worth another try
 	called      func(from string)        // called for each Raft connection that another node opens
 	lost        func(from string)        // called when a connection ends that another node has opened and used; must not block
+	isFailing   func(name string) bool   // reports whether a voter does not respond at its own address
 	serve       func(ctx context.Context, from string, c callFrame) replyFrame
 	raftIn      chan net.Conn // passes accepted Raft connections to Raft's transport
 	dialTimeout time.Duration // how long to wait for a node that does not accept a connection
@@ -117,11 +118,15 @@ type nodeConnections struct {
 	idle  map[string][]*callConn
 	found map[string]string // by name: the address at which a node last responded
 	ended bool
+	// See slow_handshakes.go.
+	slowHandshakes map[raft.ServerAddress]int           // how many in a row have timed out
+	abandoned      map[raft.ServerAddress]chan struct{} // closed when a connection that no call waits for is open, or has failed
 }
 
 func newLinks(network Network) *nodeConnections {
 	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn),
-		open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
+		open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{},
+		isFailing: func(string) bool { return false }, slowHandshakes: map[raft.ServerAddress]int{}, abandoned: map[raft.ServerAddress]chan struct{}{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -342,6 +347,8 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 		deadline = time.Now().Add(helloTimeout)
 	}
 	conn.SetDeadline(deadline)
+	stop := context.AfterFunc(l.ctx, func() { conn.Close() })
+	defer stop()
 	us := l.greeting()
 	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name}
 	var w helloResponse
@@ -382,8 +389,21 @@ type callConn struct {
 // errNotSent is wrapped by errors that mean that the other node has certainly done nothing.
 var errNotSent = errors.New("not sent")
 
-// call runs a procedure on the node at the given address. ctx must have a deadline.
+// route returns the address at which a node is reached: its own, or that of its parked connections if only those work.
+func (l *nodeConnections) route(to raft.ServerAddress) raft.ServerAddress {
+	if name, _ := splitAddress(to); l.isFailing(name) && l.parking.has(name) {
+		return nodeAddress(raft.ServerID(name), "")
+	}
+	return to
+}
+
+// call runs a procedure on the node with the given address. ctx must have a deadline.
 func (l *nodeConnections) call(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
+	return l.callDirectly(ctx, l.route(to), procedure, body)
+}
+
+// callDirectly is call without another route.
+func (l *nodeConnections) callDirectly(ctx context.Context, to raft.ServerAddress, procedure procedureNumber, body []byte) (replyFrame, error) {
 	var reply replyFrame
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -414,7 +434,10 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 		conns := l.idle[string(to)]
 		if len(conns) == 0 {
 			l.mu.Unlock()
-			break
+			if c, err := l.newCallConn(ctx, to); c != nil || err != nil {
+				return c, err
+			}
+			continue
 		}
 		c := conns[len(conns)-1]
 		l.idle[string(to)] = conns[:len(conns)-1]
@@ -425,13 +448,6 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 		}
 		c.Close()
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.dialTimeout) // the caller may have other nodes to try
-	defer cancel()
-	conn, _, err := l.dial(ctx, callLink, to)
-	if err != nil {
-		return nil, err
-	}
-	return &callConn{conn, bufio.NewReader(conn)}, nil
 }
 
 // isReusable reports whether an idle connection can be used: the other end has neither closed it nor sent anything.
@@ -510,19 +526,19 @@ func (s *raftStream) Close() error {
 func (s *raftStream) Addr() net.Addr { return raftAddr(s.address) }
 
 func (s *raftStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if to != s.address {
+		return s.links.connect(raftLink, s.links.route(to))
+	}
+	// The node sends a message to itself; see Store.campaign.
 	ctx, cancel := context.WithTimeout(s.links.ctx, timeout)
 	defer cancel()
-	if to == s.address { // see Store.campaign
-		ours, theirs := net.Pipe()
-		select {
-		case s.links.raftIn <- theirs:
-			return ours, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	ours, theirs := net.Pipe()
+	select {
+	case s.links.raftIn <- theirs:
+		return ours, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
-	conn, _, err := s.links.dial(ctx, raftLink, to)
-	return conn, err
 }
 
 type raftAddr raft.ServerAddress

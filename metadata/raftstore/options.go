@@ -90,6 +90,10 @@ type Options struct {
 	Forming      func()
 	FormingAfter time.Duration
 
+	// Progress returns the observations of this node's disks and process. It must not block. If it is nil, the node does not ping
+	// the voters, never steps down, and makes no checkups; see voters.go.
+	Progress func() metadata.Progress
+
 	// StartProblems returns [metadata.NodeKeys.StartProblems]. It may be nil.
 	StartProblems func(context.Context) []string
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +14,7 @@ import (
 // A node that is not a controller has no controller listener, so controllers cannot connect to it. Instead it opens
 // connections to every controller and leaves them idle. We call these connections parked. When a controller needs a
 // connection to the node, it takes a parked one and sends one byte. From then on both sides use the connection as if the
-// controller had opened it.
+// controller had opened it. A controller parks connections too, at the voters that cannot reach its listener.
 
 const (
 	parkedPerVoter = 4  // how many connections a node keeps parked at each controller
@@ -42,6 +43,13 @@ func (p *parkedConns) park(name string, conn net.Conn) {
 		conns = conns[1:]
 	}
 	p.conns[name] = conns
+}
+
+// has reports whether a node has parked a connection.
+func (p *parkedConns) has(name string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.conns[name]) > 0
 }
 
 // take returns the newest parked connection of a node that can still be written to. If there is none, it waits for a
@@ -84,60 +92,68 @@ func (p *parkedConns) close() {
 	clear(p.conns)
 }
 
-// parkAtVoters keeps connections of this node parked at every controller until the store closes.
+// parkingPlace has this node's connections at one controller.
+type parkingPlace struct {
+	parked    atomic.Int32
+	isDialing atomic.Bool
+}
+
+// parkAtVoters keeps connections of this node parked at the controllers that need them, until the store closes. A controller that
+// does not respond delays no other.
 func (s *Store) parkAtVoters() {
-	var mu sync.Mutex
-	parked := map[string]int{} // by address
+	places := map[string]*parkingPlace{} // by address
 	taken := make(chan struct{}, 1)
-	count := func(address string, change int) int {
-		mu.Lock()
-		defer mu.Unlock()
-		parked[address] += change
-		return parked[address]
-	}
 	for {
-		more := false // more connections need to be opened
-		for _, address := range s.voterAddresses() {
-			if count(address, 0) >= parkedPerVoter {
-				continue
-			}
-			more = true
-			ctx, cancel := context.WithTimeout(s.links.ctx, s.opts.RequestTimeout)
-			conn, _, err := s.links.dial(ctx, parkLink, raft.ServerAddress(address))
-			cancel()
-			if err != nil {
-				more = false
-				continue
-			}
-			if !s.links.track(conn) {
-				conn.Close()
-				return
-			}
-			count(address, 1)
-			s.links.wg.Go(func() {
-				_, err := conn.Read(make([]byte, 1))
-				count(address, -1)
-				if err != nil {
-					s.links.untrack(conn)
-					conn.Close()
-					return
-				}
-				select {
-				case taken <- struct{}{}:
-				default:
-				}
-				s.links.serveIncoming(conn)
-			})
+		addresses, interval := s.voters.unableToCall(s.opts.NodeID), s.voters.limits.Suspect()
+		if s.opts.Address == "" {
+			addresses, interval = s.voterAddresses(), parkInterval
 		}
-		if more {
-			continue
+		for _, address := range addresses {
+			if places[address] == nil {
+				places[address] = &parkingPlace{}
+			}
+			place := places[address]
+			if place.parked.Load() < parkedPerVoter && place.isDialing.CompareAndSwap(false, true) {
+				s.wg.Go(func() { s.fillParkingPlace(address, place, taken) })
+			}
 		}
 		select {
 		case <-s.closing:
 			return
 		case <-taken:
-		case <-time.After(parkInterval):
+		case <-time.After(interval):
 		}
+	}
+}
+
+// fillParkingPlace parks connections at a controller until it has enough, or one fails. The channel taken is signaled when the
+// controller takes one.
+func (s *Store) fillParkingPlace(address string, place *parkingPlace, taken chan<- struct{}) {
+	defer place.isDialing.Store(false)
+	for place.parked.Load() < parkedPerVoter {
+		conn, err := s.links.connect(parkLink, raft.ServerAddress(address))
+		if err != nil {
+			return
+		}
+		if !s.links.track(conn) {
+			conn.Close()
+			return
+		}
+		place.parked.Add(1)
+		s.links.wg.Go(func() {
+			_, err := conn.Read(make([]byte, 1))
+			place.parked.Add(-1)
+			if err != nil {
+				s.links.untrack(conn)
+				conn.Close()
+				return
+			}
+			select {
+			case taken <- struct{}{}:
+			default:
+			}
+			s.links.serveIncoming(conn)
+		})
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 func (s *Store) logFencingChanges(before, after *metadata.Image) {
 	for _, b := range after.Brokers() {
 		was := before.Broker(b.ID)
+		s.logDemotion(was, b)
 		if was == nil || was.Fenced == b.Fenced || b.ID == s.opts.NodeID {
 			continue
 		}
@@ -27,13 +28,26 @@ func (s *Store) logFencingChanges(before, after *metadata.Image) {
 			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it exited without a shutdown and starts again", b.ID), "newLeaders", moved, "withoutLeader", lost)
 		case b.InControlledShutdown: // its partitions have other leaders already
 			s.opts.Logger.Info(fmt.Sprintf("Fencing broker %d because it shuts down", b.ID), "withoutLeader", lost)
+		case b.Demotion != nil:
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because its metadata stays behind", b.ID), "newLeaders", moved, "withoutLeader", lost)
 		case s.controller.IsFencedEarly(b.ID):
-			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones", b.ID),
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones, or has long been unreachable", b.ID),
 				"newLeaders", moved, "withoutLeader", lost)
 		default:
 			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because its session has timed out", b.ID),
 				"lastHeard", s.controller.LastHeard(b.ID).UTC().Format(time.RFC3339), "newLeaders", moved, "withoutLeader", lost)
 		}
+	}
+}
+
+// logDemotion logs the beginning or the end of a demotion. was is nil for a new broker.
+func (s *Store) logDemotion(was, b *metadata.Broker) {
+	switch {
+	case was == nil || was.Demotion == b.Demotion:
+	case b.Demotion != nil:
+		s.opts.Logger.Warn("demoting a broker that makes no progress", "broker", b.ID, "reason", b.Demotion.Describe(s.now()))
+	case !b.Fenced:
+		s.opts.Logger.Info("a demoted broker gets its roles back", "broker", b.ID)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,7 +16,26 @@ import (
 // filteringTransport gives Raft the requests that have passed [Store.filterRequests].
 type filteringTransport struct {
 	*retryingTransport
-	requests chan raft.RPC
+	requests  chan raft.RPC
+	isStalled func() bool
+}
+
+// errStalled rejects the requests of Raft while a write is overdue. Each would keep its connection and its goroutine until the disk
+// returns, and the leader sends a new one after each timeout.
+var errStalled = errors.New("this node's disk does not finish a write")
+
+// isStalled reports whether a write of the store is overdue.
+func (s *Store) isStalled() bool { return s.writes.Oldest() >= s.voters.limits.Overdue }
+
+// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats outside its main goroutine, and stores a new term there.
+func (t filteringTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if t.isStalled() {
+			rpc.Respond(nil, errStalled)
+			return
+		}
+		handle(rpc)
+	})
 }
 
 // Consumer implements raft.Transport.
@@ -39,12 +59,22 @@ func (s *Store) filterRequests(t filteringTransport) {
 				continue
 			}
 		}
+		t.passOn(rpc, s.closing)
+	}
+}
+
+// passOn waits until Raft takes a request, or rejects it once a write is overdue.
+func (t filteringTransport) passOn(rpc raft.RPC, closing <-chan struct{}) {
+	for !t.isStalled() {
 		select {
 		case t.requests <- rpc:
-		case <-s.closing:
 			return
+		case <-closing:
+			return
+		case <-time.After(time.Second):
 		}
 	}
+	rpc.Respond(nil, errStalled)
 }
 
 // skipCompactedEntries changes a request that begins at or below compacted, the last index that is only in the snapshot. Those

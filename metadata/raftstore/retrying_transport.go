@@ -18,13 +18,18 @@ type retryingTransport struct {
 	// heard is called after each response, with the last index of the follower's log.
 	heard  func(follower raft.ServerID, term, lastIndex uint64)
 	closed <-chan struct{}
+	// isAbstaining reports whether requests must not be sent; see step_down.go.
+	isAbstaining func() bool
 }
 
 // AppendEntries implements raft.Transport.
 func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
-		err := t.NetworkTransport.AppendEntries(id, target, args, resp)
+		err := errAbstaining
+		if !t.isAbstaining() {
+			err = t.NetworkTransport.AppendEntries(id, target, args, resp)
+		}
 		if err == nil {
 			t.heard(id, args.Term, resp.LastLog)
 		}

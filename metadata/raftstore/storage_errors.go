@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/base/stall"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
 )
 
@@ -46,10 +47,11 @@ func (s *Store) failWrite(err error) {
 // failRead reports damage or a failed read.
 func (s *Store) failRead(err error) { s.reportFatal(s.withRepair(err)) }
 
-// failureReportingLog is a log store that reports its failures.
+// failureReportingLog is a log store that reports its failures, and times its writes.
 type failureReportingLog struct {
 	*storage.Log
 	failWrite, failRead func(error)
+	writes              *stall.Operations
 }
 
 // GetLog implements raft.LogStore.
@@ -68,11 +70,15 @@ func (l failureReportingLog) StoreLog(entry *raft.Log) error { return l.StoreLog
 
 // StoreLogs implements raft.LogStore.
 func (l failureReportingLog) StoreLogs(entries []*raft.Log) error {
+	end := l.writes.Begin()
+	defer end()
 	return l.reportWrite(l.Log.StoreLogs(entries))
 }
 
 // DeleteRange implements raft.LogStore.
 func (l failureReportingLog) DeleteRange(from, to uint64) error {
+	end := l.writes.Begin()
+	defer end()
 	return l.reportWrite(l.Log.DeleteRange(from, to))
 }
 
@@ -108,14 +114,17 @@ func (s failureReportingSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadC
 	return meta, content, err
 }
 
-// failureReportingStableStore is a stable store that reports failed writes.
+// failureReportingStableStore is a stable store that reports failed writes, and times all writes.
 type failureReportingStableStore struct {
 	raft.StableStore
 	failed func(error)
+	writes *stall.Operations
 }
 
 // Set implements raft.StableStore.
 func (s failureReportingStableStore) Set(key, value []byte) error {
+	end := s.writes.Begin()
+	defer end()
 	err := s.StableStore.Set(key, value)
 	if err != nil {
 		s.failed(err)
@@ -125,6 +134,8 @@ func (s failureReportingStableStore) Set(key, value []byte) error {
 
 // SetUint64 implements raft.StableStore.
 func (s failureReportingStableStore) SetUint64(key []byte, value uint64) error {
+	end := s.writes.Begin()
+	defer end()
 	err := s.StableStore.SetUint64(key, value)
 	if err != nil {
 		s.failed(err)

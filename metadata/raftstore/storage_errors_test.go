@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/barnabas-broker/barnabas/internal/base/stall"
 )
 
 // brokenStable fails all writes of numbers after some.
@@ -36,7 +38,8 @@ func TestFailedWriteOfTermIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		reported := make(chan error, 9)
-		stable := &failureReportingStableStore{StableStore: &brokenStable{logs, left}, failed: func(err error) { reported <- err }}
+		stable := &failureReportingStableStore{StableStore: &brokenStable{logs, left}, failed: func(err error) { reported <- err },
+			writes: new(stall.Operations)}
 		node, err := newRaft(config, nil, logs, stable, snapshots, transport)
 		if left == 0 != errors.Is(err, errStorageFailed) {
 			t.Fatalf("after %d writes: %v", left, err)

@@ -18,9 +18,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/base/stall"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/metadata/progress"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
 )
 
@@ -47,10 +49,13 @@ type Store struct {
 	tracker   *applyTracker
 	contacts  *followerContacts
 	suspects  suspects
-	inherited *Inherited    // result of Options.Inherited; set before nodeConnections.start
-	hadState  bool          // the directory had the metadata of a member when the store was opened
-	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
-	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
+	voters    voterTable
+	proof     commitProof
+	writes    stall.Operations // those to the log and to Raft's state
+	inherited *Inherited       // result of Options.Inherited; set before nodeConnections.start
+	hadState  bool             // the directory had the metadata of a member when the store was opened
+	opened    chan struct{}    // closed when the Raft node has been created, or its creation has failed
+	ready     chan struct{}    // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
 	abandoned chan struct{} // closed when Raft has stopped, and its last results have had time to arrive
 	decided   chan struct{} // closed when the deciding goroutine has ended and all commands have their results
@@ -74,6 +79,9 @@ type Store struct {
 	// peerClusterID holds the cluster id, with its recovery suffix (see recoveryMark), as other nodes report it. It is used
 	// while this node has no metadata.
 	peerClusterID atomic.Pointer[string]
+
+	abstainUntil atomic.Pointer[time.Time] // see step_down.go; nil if this node has never stepped down
+	isStale      atomic.Bool               // from the last heartbeat of this node's broker
 
 	snapshotKey atomic.Value // id of the operator's key of the newest snapshot, if that is known
 
@@ -115,6 +123,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	})
 	opts.Controller.Voters = s.voterIDs
 	s.controller = controller.New(opts.Controller)
+	s.voters.limits = progress.LimitsOf(opts.Controller.SessionTimeout)
 	s.tracker = newApplyTracker(s)
 	s.contacts = &followerContacts{store: s, followers: map[raft.ServerID]contact{}}
 	s.alone.Store(opts.Network == nil)
@@ -133,8 +142,11 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		s.wg.Go(func() { s.filterRequests(s.transport.(filteringTransport)) })
 		s.wg.Go(s.join)
 		s.wg.Go(s.logWhyNotJoined)
-		if opts.Address == "" {
+		if opts.Address == "" || opts.Progress != nil {
 			s.wg.Go(s.parkAtVoters)
+		}
+		if opts.Progress != nil {
+			s.wg.Go(s.watchVoters)
 		}
 	}
 	select {
@@ -194,8 +206,8 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		}
 	}
 	// The node has Raft state, has just founded a cluster, or waits to be added to one.
-	logs := failureReportingLog{Log: s.log, failWrite: s.failWrite, failRead: s.failRead}
-	stable := failureReportingStableStore{StableStore: s.log, failed: s.failWrite}
+	logs := failureReportingLog{Log: s.log, failWrite: s.failWrite, failRead: s.failRead, writes: &s.writes}
+	stable := failureReportingStableStore{StableStore: s.log, failed: s.failWrite, writes: &s.writes}
 	s.raft, err = newRaft(config, s.machine, logs, stable, snapshots, s.transport)
 	if err != nil {
 		return *cmp.Or(s.fatal.Load(), &err) // Raft does not say why it cannot restore a snapshot
@@ -322,6 +334,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 	s.links.serve = s.serveCall
 	s.links.called = s.connectBackWithLogin
 	s.links.lost = s.noteLostConnection
+	s.links.isFailing = s.voters.isFailing
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
@@ -329,12 +342,13 @@ func (s *Store) createTransport(logger *raftLogger) {
 		MaxRPCsInFlight: 1,
 	})
 	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse,
+		isAbstaining: s.isAbstaining,
 		leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 			node := s.running.Load()
 			return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&
 				slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at }))
 		}}
-	s.transport = filteringTransport{retryingTransport: retrying, requests: make(chan raft.RPC)}
+	s.transport = filteringTransport{retryingTransport: retrying, requests: make(chan raft.RPC), isStalled: s.isStalled}
 }
 
 // isBootstrapped reports whether the store contains more than the initial term, which raft.BootstrapCluster writes first. If

@@ -138,7 +138,7 @@ func (s *Store) describeVoters() string {
 				states[i] = address + ": " + describeConnectionFailure(address, err)
 			case w.Name == string(s.serverID()): // another address of this node
 			case w.InCluster:
-				states[i] = address + ": reached, knows no leader either"
+				states[i] = address + ": reached, and a member of the cluster"
 			default:
 				states[i] = address + ": reached, waits for other controllers"
 			}

@@ -2,6 +2,7 @@ package switchstore
 
 import (
 	"context"
+	"errors"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -233,3 +234,14 @@ func (s *Store) RequireKey(ctx context.Context) error { return s.Current().Requi
 
 // CatchUp implements metadata.Store.
 func (s *Store) CatchUp(ctx context.Context) error { return s.Current().CatchUp(ctx) }
+
+// Checkup implements metadata.CheckedStore.
+func (s *Store) Checkup(ctx context.Context) (metadata.Checkup, error) {
+	if checked, ok := s.Current().(metadata.CheckedStore); ok {
+		return checked.Checkup(ctx)
+	}
+	return metadata.Checkup{}, errors.ErrUnsupported
+}
+
+// IsStale implements metadata.CheckedStore.
+func (s *Store) IsStale() bool { return metadata.IsStale(s.Current()) }

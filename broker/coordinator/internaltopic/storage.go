@@ -130,12 +130,10 @@ func (s Storage) awaitReplication(p *replication.Partition, ack replication.Ackn
 // advanced by two or more, another broker may have been the leader in between, so the write fails.
 func whenAcknowledged(p *replication.Partition, ack replication.Acknowledgement, done func(error)) {
 	p.When(ack, func(err error) {
-		if errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			if _, role, err := p.Leader(-1); err == nil && role.LeaderEpoch == ack.LeaderEpoch+1 {
-				ack.LeaderEpoch++
-				whenAcknowledged(p, ack, done)
-				return
-			}
+		if errors.Is(err, protocol.ErrNotLeaderOrFollower) && p.LeadsIn(ack.LeaderEpoch+1) {
+			ack.LeaderEpoch++
+			whenAcknowledged(p, ack, done)
+			return
 		}
 		done(err)
 	})

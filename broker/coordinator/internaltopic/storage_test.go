@@ -1,6 +1,7 @@
 package internaltopic
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
@@ -19,7 +20,8 @@ func TestAppendGoesOnInTheNextLeaderEpoch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer logs.Close(t.Context())
-	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs})
+	var isOutdated atomic.Bool
+	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, IsOutdated: func(string) bool { return isOutdated.Load() }})
 	defer replicas.Close()
 	s := Storage{Context: &request.Context{NodeID: 1, Replicas: replicas}, Topic: "state"}
 	lead := func(epoch int32, isr ...int32) {
@@ -41,7 +43,9 @@ func TestAppendGoesOnInTheNextLeaderEpoch(t *testing.T) {
 		if len(outcome) > 0 {
 			t.Fatalf("before the record is replicated the append ends with %v", <-outcome)
 		}
+		isOutdated.Store(true) // as while a change that a hanging disk has held up is applied
 		lead(next, 1)
+		isOutdated.Store(false)
 		if err := <-outcome; (err == nil) != (next == first+1) {
 			t.Errorf("the leader epoch has become %d after %d: %v", next, first, err)
 		}

@@ -6,6 +6,7 @@ package incident
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ const ListName = "barnabas.incidents"
 const (
 	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and ACLs may be old
 	KindUnreadable = "unreadable" // znodes with permissions cannot be read
+	KindCommit     = "commit"     // the active controller has not committed the write of a check
+	KindFault      = "fault"      // a node runs, but makes no progress; see FaultKey
 	KindBroker     = "broker"     // a broker is down
 	KindLeaderless = "leaderless" // partitions have no leader
 	KindBehind     = "behind"     // partitions have replicas that are not in sync
@@ -39,6 +42,14 @@ const (
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
 	KindStart      = "start"      // the next start of Incident.Broker would fail
 )
+
+// FaultKey returns the key of the incident of [KindFault] for a broker, or for a node as a voter of the metadata quorum.
+func FaultKey(node int32, isVoter bool) string {
+	if isVoter {
+		return fmt.Sprint(KindFault, " controller ", node)
+	}
+	return fmt.Sprint(KindFault, " broker ", node)
+}
 
 // Incident is an open incident.
 type Incident struct {
@@ -73,13 +84,17 @@ func (i Incident) Headline() string {
 	return headline
 }
 
-// Compare orders incidents for display. A lost quorum comes first, because it puts all others in doubt.
+// Compare orders incidents for display. A lost quorum comes first, because it puts all others in doubt. The faults of nodes follow,
+// because they cause others.
 func Compare(a, b Incident) int {
 	rank := func(i Incident) int {
-		if i.Kind() == KindQuorum {
+		switch i.Kind() {
+		case KindQuorum:
 			return 0
+		case KindFault:
+			return 1
 		}
-		return 1
+		return 2
 	}
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.Key, b.Key))
 }
@@ -88,7 +103,7 @@ func Compare(a, b Incident) int {
 // report appears once.
 //
 // Each broker finds dead brokers and damaged partitions in its own copy of the metadata, and a copy can be behind. Such an
-// incident therefore counts only if all lists have it.
+// incident therefore counts only if all lists have it. So does a missing commit, which one broker may only have failed to see.
 func Merge(lists map[int32][]Incident) (merged []Incident) {
 	type identity struct {
 		key    string
@@ -102,7 +117,7 @@ func Merge(lists map[int32][]Incident) (merged []Incident) {
 				same.broker = *i.Broker
 			}
 			needed := 1
-			if kind := i.Kind(); kind == KindBroker || kind == KindLeaderless || kind == KindBehind {
+			if slices.Contains([]string{KindBroker, KindLeaderless, KindBehind, KindCommit}, i.Kind()) {
 				needed = len(lists)
 			}
 			reports[same]++

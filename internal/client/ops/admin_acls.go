@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -140,4 +141,10 @@ func LacksAlterOnCluster(ctx context.Context, to kmsg.Requestor) bool {
 		return false
 	}
 	return resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) == 0
+}
+
+// UnappliedBrokers returns the brokers that have not applied the newest changes of the metadata, apart from those that were shut
+// down. Only the controllers of Barnabas know them.
+func (a *Admin) UnappliedBrokers(ctx context.Context) ([]int32, error) {
+	return adminapi.UnappliedBrokers.Call(ctx, a.target, adminapi.None{})
 }

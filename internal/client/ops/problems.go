@@ -76,13 +76,18 @@ func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
 	if seen.NoQuorum {
 		add(incident.KindQuorum, "What the brokers say of brokers and partitions may be old: the metadata quorum has no leader", "start the controllers")
 	}
-	for _, id := range seen.Down {
+	// A node with a fault runs, and its incident says more.
+	hasFault := func(id int32) bool { return reportsFault(reported, id) }
+	for _, id := range slices.DeleteFunc(slices.Clone(seen.Down), hasFault) {
 		add(fmt.Sprint(incident.KindBroker, " ", id), fmt.Sprintf("Broker %d is down or does not respond", id), "start it; its log says why it stopped")
 	}
-	for _, id := range seen.VotersBehind {
+	for _, id := range slices.DeleteFunc(slices.Clone(seen.VotersBehind), hasFault) {
 		add(fmt.Sprint(kindVoter, " ", id), fmt.Sprintf("Voter %d of the metadata quorum is down or lagging", id), "start it, or wait until it has caught up")
 	}
-	const listBehind = "start the brokers that are down; `barnabas topic describe --under-replicated` lists the partitions"
+	listBehind := "`barnabas topic describe --under-replicated` lists the partitions"
+	if !slices.ContainsFunc(reported, func(i incident.Incident) bool { return i.Kind() == incident.KindFault }) {
+		listBehind = "start the brokers that are down; " + listBehind
+	}
 	addTally(incident.KindLeaderless, seen.Leaderless, "no leader", "start the brokers that have the replicas; `barnabas topic describe --unavailable` lists them")
 	addTally(incident.KindOffline, seen.Offline, "gone offline, because the leader's disk failed or was replaced", "read the log of the leader")
 	addTally(kindUnderMinISR, seen.UnderMinISR, "fewer replicas in sync than min.insync.replicas", listBehind)
@@ -91,11 +96,19 @@ func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
 	return all
 }
 
+// reportsFault reports whether an incident says that a node makes no progress, as a broker or as a voter.
+func reportsFault(reported []incident.Incident, node int32) bool {
+	return slices.ContainsFunc(reported, func(i incident.Incident) bool {
+		return i.Key == incident.FaultKey(node, false) || i.Key == incident.FaultKey(node, true)
+	})
+}
+
 // IsAboutAvailability reports whether a problem is about a node or a replica that is missing. A restart or a move causes such
 // problems, so a command that waits for the cluster waits for their end. The others need an operator.
 func IsAboutAvailability(problem incident.Incident) bool {
 	switch problem.Kind() {
-	case incident.KindQuorum, incident.KindBroker, incident.KindLeaderless, incident.KindOffline, incident.KindBehind, kindVoter, kindUnderMinISR:
+	case incident.KindQuorum, incident.KindBroker, incident.KindLeaderless, incident.KindOffline, incident.KindBehind, kindVoter, kindUnderMinISR,
+		incident.KindFault, incident.KindCommit:
 		return true
 	}
 	return false

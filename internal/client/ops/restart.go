@@ -3,6 +3,8 @@ package ops
 import (
 	"fmt"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 )
 
 // RestartVerdict says whether a broker can be restarted now.
@@ -19,7 +21,8 @@ type RestartVerdict struct {
 }
 
 // CheckRestart decides whether a broker can be restarted now. The verdict is no if a restart now would make a partition or the
-// metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that.
+// metadata quorum unavailable, and waiting for replicas or voters to catch up could avoid that. Another node that makes no progress
+// counts as down.
 func CheckRestart(s *State, id int32) RestartVerdict {
 	v := RestartVerdict{Broker: id, Reasons: []string{}, Outage: []string{}}
 	if s.IsLive(id) {
@@ -49,7 +52,7 @@ func checkRestartPartitions(s *State, v *RestartVerdict) {
 		}
 		left := 0 // live in-sync replicas on other brokers
 		for _, id := range p.ISR {
-			if id != v.Broker && s.IsLive(id) {
+			if id != v.Broker && s.IsLive(id) && !reportsFault(s.Incidents, id) {
 				left++
 			}
 		}
@@ -78,10 +81,16 @@ func checkRestartVoter(s *State, v *RestartVerdict) {
 		v.Reasons = append(v.Reasons, "the metadata quorum has no leader")
 		return
 	}
+	// The restart of a controller that commits nothing may be the repair.
+	commitsNothing := slices.ContainsFunc(s.Incidents, func(i incident.Incident) bool { return i.Kind() == incident.KindCommit })
+	if commitsNothing && s.Quorum.Leader != v.Broker {
+		v.Reasons = append(v.Reasons, "the active controller commits no writes")
+		return
+	}
 	votes, left := false, 0 // votes is true if the broker is an in-sync voter
 	for _, voter := range s.Quorum.Voters {
 		// A voter counts as in sync for voterLag after its stop. The state of its broker shows the stop at once.
-		isDown := s.Broker(voter.ID) != nil && !s.IsLive(voter.ID)
+		isDown := (s.Broker(voter.ID) != nil && !s.IsLive(voter.ID)) || reportsFault(s.Incidents, voter.ID)
 		if voter.ID == v.Broker {
 			votes = voter.InSync
 		} else if voter.InSync && !isDown {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -59,6 +60,22 @@ func TestRestartVerdict(t *testing.T) {
 		if v.CanRestart != (tt.reason == "") || !strings.Contains(strings.Join(v.Reasons, "\n"), tt.reason) ||
 			(len(v.Outage) > 0) != (tt.outage != "") || !strings.Contains(strings.Join(v.Outage, "\n"), tt.outage) {
 			t.Errorf("%s: %+v", tt.name, v)
+		}
+	}
+}
+
+func TestNodeWithoutProgressCountsAsDownForARestart(t *testing.T) {
+	s := &ops.State{
+		Brokers:    []ops.Broker{{ID: 1, Live: true}, {ID: 2, Live: true}, {ID: 3, Live: true}},
+		Partitions: []ops.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, MinISR: 2}},
+		Quorum:     &ops.Quorum{Leader: 1, Voters: []ops.Voter{{ID: 1, InSync: true}, {ID: 2, InSync: true}, {ID: 3, InSync: true}}},
+	}
+	for key, restartable := range map[string]int32{incident.FaultKey(2, false): 2, incident.FaultKey(3, true): 3, incident.KindCommit: 1} {
+		s.Incidents = []incident.Incident{{Key: key}}
+		for _, b := range s.Brokers {
+			if v := ops.CheckRestart(s, b.ID); v.CanRestart != (b.ID == restartable) {
+				t.Errorf("with the incident %q: %+v", key, v)
+			}
 		}
 	}
 }

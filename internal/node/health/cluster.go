@@ -83,6 +83,9 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
+		if b := image.Broker(id); b != nil && b.Demotion != nil && !b.InControlledShutdown {
+			continue // it runs; see checkDemotions
+		}
 		effect := incident.Count(missing[id], "partition is", "partitions are") + " under-replicated"
 		f := finding{key: fmt.Sprint(incident.KindBroker, " ", id), over: fmt.Sprintf("Broker %d is back, or has no replicas any more", id),
 			cause: fmt.Sprintf("Broker %d is down. %s", id, effect),
@@ -130,6 +133,11 @@ func findTopicsWithoutKey(image *metadata.Image) []finding {
 func (w *Watch) checkQuorum() []finding {
 	if !metadata.IsCutOff(w.Store) {
 		return nil
+	}
+	if metadata.IsStale(w.Store) {
+		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, over: "This broker has the newest metadata again",
+			cause: fmt.Sprintf("The metadata of broker %d stays behind, so it is fenced, serves no records, and its permissions are stale", w.NodeID),
+			do:    "run `barnabas cluster status` at another broker, which names the cause; this broker returns by itself"}})
 	}
 	if _, ok := w.Store.(metadata.ZooKeeperStore); ok {
 		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "ZooKeeper is reached again",

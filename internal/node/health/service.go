@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -11,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
-// refreshTimeout is how long a request for the open incidents waits for the settings of other brokers.
+// refreshTimeout is how long a request for the open incidents waits for the settings of other brokers, and for the controller.
 const refreshTimeout = 2 * time.Second
 
 // Register adds the methods that list the incidents and check the next start.
@@ -26,9 +27,16 @@ func (w *Watch) Register(mux *adminapi.Mux) {
 func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) ([]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
+	var ofController []finding
+	var checking sync.WaitGroup
+	checking.Go(func() { ofController = w.checkController(ctx) })
 	w.RefreshSettings(ctx)
+	checking.Wait()
 	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
 	all := append(w.Open(), w.Notices()...)
+	for _, f := range ofController {
+		all = append(all, f.incident(time.Now()))
+	}
 	return slices.DeleteFunc(all, func(i incident.Incident) bool { return slices.ContainsFunc(i.Names, isHidden) }), nil
 }
 

@@ -39,6 +39,8 @@ type Sources struct {
 	OfflineReplicas func() int
 	// SavedTails returns the directories with committed records that this broker has given up. It may be nil.
 	SavedTails func() []string
+	// Stall returns the overdue write to a data directory, or nil. It may be nil, and any goroutine may call it.
+	Stall func() *metadata.Fault
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.

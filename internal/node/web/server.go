@@ -87,7 +87,7 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		serve = s.serveSite
 	}
 	s.server = &http.Server{
-		Handler:           withStrictTransport(serve),
+		Handler:           withStrictTransport(s.unlessStale(serve)),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
@@ -274,11 +274,29 @@ func CertificateValidity(r *http.Request) auth.Validity {
 	return r.Context().Value(connectionKey{}).(*connection).security.CertificateValidity(*r.TLS)
 }
 
-// IsLoginValid reports whether the password or the token of a request is still in force. It is true for a request with neither.
+// IsLoginValid reports whether the password or the token of a request is still in force. It is true for a request with neither,
+// and always false on a stale broker.
 // A request that lasts must call it before each action, in the goroutine of its handler.
 func IsLoginValid(r *http.Request) bool {
+	if CallerOf(r).Context.IsStale.Load() {
+		return false
+	}
 	login := &r.Context().Value(connectionKey{}).(*connection).login
 	return r.Header.Get("Authorization") == "" || login.IsValid == nil || login.IsValid()
+}
+
+var errStale = &httpError{status: http.StatusServiceUnavailable, message: "the metadata of this broker stays behind; ask another broker", retry: true}
+
+// unlessStale rejects all requests while the broker is stale. It may then accept a password that was revoked, and the other brokers
+// trust its logins.
+func (s *Server) unlessStale(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if s.opts.Context.IsStale.Load() {
+			errStale.write(w)
+			return
+		}
+		serve(w, r)
+	}
 }
 
 // serve checks what applies to every request: its origin, the number of requests in progress, and authentication. Then

@@ -108,7 +108,7 @@ func (b *broker) start() {
 		BrokerID: b.id, Logs: b.logs, Logger: c.logger(b.id), BrokerEpoch: func() int64 { return b.epoch }, IsEligible: b.isEligible,
 		Connect: b.connect, ReplicaLagMax: c.replicaLagMax, FetchPartitionMaxBytes: c.fetchBytes, FetchBackoff: 500 * time.Millisecond,
 		Fetchers: func() int { return c.fetchers }, UsesStreams: func() bool { return c.usesStreams }, OpenStream: b.openStream,
-		StreamTimeout: streamTimeout, NoBackground: true, Now: b.clock,
+		StreamTimeout: streamTimeout, IsDemoted: b.isDemoted, NoBackground: true, Now: b.clock,
 	})
 	b.every(5*time.Second, b.disk.storage.SyncNames)
 	b.after(5*time.Second, b.logs.RunCheckpoint)
@@ -148,10 +148,16 @@ func (b *broker) kill() {
 	}
 }
 
-// isEligible is Broker.mayBeInSync.
+// isEligible is lifecycle.Node.MayBeInSync.
 func (b *broker) isEligible(id int32, epoch int64) bool {
 	other := b.image().Broker(id)
 	return other != nil && !other.Fenced && !other.InControlledShutdown && other.Epoch == epoch
+}
+
+// isDemoted is replication.Options.IsDemoted.
+func (b *broker) isDemoted(id int32) bool {
+	other := b.image().Broker(id)
+	return other != nil && other.Demotion.DelaysFollowing()
 }
 
 // register is Broker.register, and what Start does after it.
@@ -203,6 +209,9 @@ func (b *broker) setAsideStrays() {
 func (b *broker) newHeartbeat() metadata.BrokerHeartbeat {
 	h := metadata.BrokerHeartbeat{ID: b.id, Epoch: b.epoch, ImageVersion: b.image().Version(), WantShutDown: b.wantsShutdown}
 	b.failures(&h)
+	if g := b.cluster.gray; g != nil {
+		h.Progress, h.Logs = g.progressOf(b), b.unlistedLogs()
+	}
 	return h
 }
 
@@ -239,7 +248,8 @@ func (b *broker) heartbeat() {
 // learn receives the committed version of the metadata log.
 func (b *broker) learn(version int) {
 	b.stored = max(b.stored, version)
-	if version <= b.learned {
+	isStale := b.cluster.gray.has(b, metadata.CauseStale) && b.cluster.quorum.leader != b
+	if version <= b.learned || isStale {
 		return
 	}
 	before := b.image()

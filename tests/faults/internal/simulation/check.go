@@ -387,6 +387,9 @@ func (k *checker) metadataChanged(d *metadata.Delta) {
 			k.cluster.tiered.checkRemoteLog(h)
 		}
 	}
+	if k.cluster.gray != nil {
+		k.cluster.gray.checkVerdicts(d.Before, d.After)
+	}
 	k.cluster.faults.cutIfLast()
 }
 
@@ -401,7 +404,9 @@ func (k *checker) checkReassignment(h *history) {
 	}
 	cancelled := len(now.Replicas) == len(before.Replicas)-len(before.Adding) && !slices.ContainsFunc(before.Adding, now.HasReplica) &&
 		!slices.ContainsFunc(before.Removing, func(id int32) bool { return !now.HasReplica(id) })
-	isReplaced := len(before.Adding) >= len(before.Removing) && !slices.ContainsFunc(before.Adding, func(id int32) bool { return !now.InISR(id) })
+	// A new target can complete the reassignment at once, and keep a replica that the earlier target would have removed.
+	removed := slices.DeleteFunc(slices.Clone(before.Removing), now.HasReplica)
+	isReplaced := len(before.Adding) >= len(removed) && !slices.ContainsFunc(before.Adding, func(id int32) bool { return !now.InISR(id) })
 	isSafe := len(now.ISR) == len(now.Replicas) || (isReplaced && len(now.ISR) >= k.cluster.minInSync)
 	if !cancelled && !isSafe {
 		k.fail("the reassignment of partition %d ends with replicas %v, of which only %v are in sync", h.partition, now.Replicas, now.ISR)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -171,6 +172,9 @@ func (b *broker) produce(batch *batch, done func(offset int64, err error)) {
 	if !b.serving {
 		done(-1, errNoResponse)
 		return
+	}
+	if b.cluster.gray.has(b, metadata.CauseStalledDisk) {
+		return // the producer's request times out
 	}
 	p := b.replicas.Get(topicName, batch.partition)
 	if p == nil {

@@ -26,6 +26,7 @@ type Cluster struct {
 	faults    *faults
 	tiered    *tiered   // nil unless the topic is tiered
 	mirrored  *mirrored // nil unless the topic begins as a mirror
+	gray      *gray     // nil unless the history has gray failures
 
 	// Settings, which the seed chooses.
 	logConfig     *log.Config
@@ -57,6 +58,7 @@ const (
 	tieredEvery          = 5  // the multiples of this seed have tiered storage
 	mirroredEvery        = 7  // most other multiples of this one have a mirror
 	withoutEligibleEvery = 11 // the multiples of this one have no eligible leader replicas
+	grayEvery            = 13 // the multiples of this one have gray failures
 )
 
 // Result is what one seed led to.
@@ -84,6 +86,9 @@ func Run(seed uint64, trace func(line string)) (result Result) {
 		defer c.tiered.cancel()
 	} else if seed%mirroredEvery == 0 && c.logConfig.Durable == log.DurableOff {
 		c.mirrored = newMirrored(c)
+	}
+	if seed%grayEvery == 0 {
+		c.gray = newGray(c)
 	}
 	defer func() {
 		result = Result{Seed: seed, Digest: w.digest, Events: w.count, Time: w.now, Faults: c.faults.made, Elections: c.checker.elections, CatchUps: c.catchUps}
@@ -215,11 +220,17 @@ func (c *Cluster) run() {
 		c.tiered.store.isFaulty = false
 	}
 	w.run(recoveryTime / 2)
+	if c.gray != nil {
+		c.gray.awaitProbations()
+	}
 	for _, p := range c.producers {
 		p.stopping = true
 	}
 	w.run(recoveryTime / 2)
 	c.checker.finish()
+	if c.gray != nil {
+		c.gray.finish()
+	}
 	if c.tiered != nil {
 		c.tiered.finish()
 	}
@@ -245,6 +256,9 @@ func (c *Cluster) ensureTopic() {
 		Configs: []metadata.ConfigEntry{{Name: "min.insync.replicas", Value: &minInSync}}}}}
 	if c.tiered != nil {
 		create.Topics[0].Configs = append(create.Topics[0].Configs, metadata.ConfigEntry{Name: metadata.RemoteStorageKey, Value: new("true")})
+	}
+	if c.gray != nil && c.gray.isAlone { // only a verdict could cause an unclean election
+		create.Topics[0].Configs = append(create.Topics[0].Configs, metadata.ConfigEntry{Name: "unclean.leader.election.enable", Value: new("true")})
 	}
 	command(b, 5*time.Second, func(d *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.CreateTopicResult, error) {
 		records, out := d.CreateTopics(m, create)

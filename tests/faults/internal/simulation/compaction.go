@@ -98,7 +98,8 @@ func (f *faults) stayOffline() bool {
 
 // interruptRefill sometimes has the controller fence a leader from which a follower is copying a compacted log.
 func (f *faults) interruptRefill(follower, leader *broker) {
-	if f.over || !f.cluster.logConfig.Compact {
+	isExcluded := f.cluster.gray != nil && f.cluster.gray.isAlone
+	if f.over || isExcluded || !f.cluster.logConfig.Compact {
 		return
 	}
 	for l := range follower.logs.Logs() {

@@ -17,6 +17,10 @@
 // Every fifth history has tiered storage with a faulty store (object_store.go): uploads, merges, sweeps, and in some a takeover by
 // another cluster (tiering.go). In some others the topic is a mirror until a planned move (mirror.go).
 //
+// Every thirteenth history has gray failures (gray.go): a stalled disk, a slow broker, a listener that is blocked in one direction,
+// and metadata that stays behind. Its brokers report their progress, and verdicts.go checks what the controller makes of that. Half
+// of these histories have no other faults. In them each demotion must have its fault, and each lasting fault must move leaderships.
+//
 // [RunOperators] is a simulation of its own, for what operators do to several small clusters with one store (operators.go).
 //
 // Faults stay within what Kafka promises to survive: see [Cluster.mayLosePower]. A checker (check.go) then

@@ -19,6 +19,16 @@ func (b *broker) replicaLogs() []metadata.ReplicaLog {
 	return logs
 }
 
+// unlistedLogs is lifecycle.Node.unlistedLogs.
+func (b *broker) unlistedLogs() []metadata.ReplicaLog {
+	logs := slices.DeleteFunc(b.replicaLogs(), func(l metadata.ReplicaLog) bool {
+		p := b.image().TopicByID(l.TopicID).Partition(l.Partition)
+		return p == nil || p.Leader != metadata.NoLeader || !p.HasReplica(b.id) || p.InISR(b.id) || p.Eligible.Contains(b.id)
+	})
+	slices.SortFunc(logs, func(x, y metadata.ReplicaLog) int { return int(x.Partition - y.Partition) })
+	return logs
+}
+
 func eligibleLeaders(p *metadata.Partition) []int32 {
 	if p.Eligible == nil {
 		return nil

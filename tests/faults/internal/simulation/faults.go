@@ -67,6 +67,9 @@ func (f *faults) start() {
 	if f.cluster.logConfig.Compact {
 		f.kinds = append(f.kinds, fault{name: "long absence", make: (*faults).stayOffline})
 	}
+	if f.cluster.gray != nil {
+		f.cluster.gray.start()
+	}
 	f.cluster.world.after(0, f.next)
 }
 
@@ -89,6 +92,7 @@ func (f *faults) stop() {
 	f.over = true
 	f.cluster.world.logf("all faults end")
 	f.cluster.network.heal()
+	f.cluster.gray.repair()
 	for _, b := range f.cluster.brokers {
 		b.resume()
 		switch {
@@ -237,7 +241,7 @@ func (c *Cluster) isWell(b *broker) bool {
 	if !b.up || b.paused || !b.serving || b.stopping || b.hasFailed() || b.world.now-b.disturbed < sessionTimeout || c.quorum.leader == nil {
 		return false
 	}
-	return !slices.ContainsFunc(c.brokers, func(other *broker) bool { return !c.network.connected(&b.host, &other.host) })
+	return !c.gray.affects(b) && !slices.ContainsFunc(c.brokers, func(other *broker) bool { return !c.network.connected(&b.host, &other.host) })
 }
 
 // isFragile says whether a broker that has lost records still counts as in sync. Another fault now could be one

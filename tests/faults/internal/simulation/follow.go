@@ -59,7 +59,9 @@ func (b *broker) fetchFrom(id replication.Source) {
 	}
 	leader, conn := b.cluster.broker(id.Broker), s.conn
 	call(b.cluster.network, &b.host, &leader.host, time.Duration(r.MaxWaitMillis)*time.Millisecond+fetchTimeout, func(reply func(*kmsg.FetchResponse)) {
-		leader.serveFollower(conn, r, reply)
+		if !b.cluster.gray.blocksReplication(b, leader) {
+			leader.serveFollower(conn, r, reply)
+		}
 	}, func(response *kmsg.FetchResponse, err error) {
 		at := b.replicas.HandleFetchResponse(id, response, err)
 		b.cluster.faults.interruptRefill(b, leader)
@@ -94,7 +96,7 @@ type sessionPartition struct {
 
 func (b *broker) connect(_ context.Context, id int32) (replication.LeaderConnection, error) {
 	to := b.cluster.broker(id)
-	if !to.up || !to.serving || !b.cluster.network.connected(&b.host, &to.host) {
+	if !to.up || !to.serving || !b.cluster.network.connected(&b.host, &to.host) || b.cluster.gray.blocksListener(b, to) {
 		return nil, errNoResponse
 	}
 	b.connected = &connection{from: b, to: to, life: to.life}

@@ -24,6 +24,8 @@ func (b plantedBug) historiesFlag() string {
 		return fmt.Sprintf("-step=%d", tieredEvery)
 	case "mirror":
 		return fmt.Sprintf("-step=%d", mirroredEvery)
+	case "verdicts":
+		return fmt.Sprintf("-step=%d", grayEvery)
 	case "operators":
 		return "-operators"
 	}

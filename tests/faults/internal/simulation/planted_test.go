@@ -81,10 +81,18 @@ var plantedBugs = []plantedBug{
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:",
 		"case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
-	{"lets two brokers stop that count on each other", "metadata/controller/stop.go", "func(id int32) bool { return isActive(m, id) })",
-		"func(id int32) bool { return BUG || isActive(m, id) })"},
+	{"lets two brokers stop that count on each other", "metadata/controller/stop.go", "return isActive(m, id) && !m.IsDemoted(id) })",
+		"return (BUG || isActive(m, id)) && !m.IsDemoted(id) })"},
 	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) < c.opts.SessionTimeout) {",
 		"now.Sub(s.lastHeard) < c.opts.SessionTimeout) || BUG {"},
+
+	// Verdicts on gray failures.
+	{name: "verdicts: demotes a broker although all are equally slow", file: "metadata/progress/diagnose.go",
+		old: "if slowerBy*lost(peer) <= lost(self) {", new: "if BUG || slowerBy*lost(peer) <= lost(self) {"},
+	{name: "verdicts: demotes a second slow broker", file: "metadata/progress/decide.go",
+		old: "!isJustRestored && !b.IsNeeded()", new: "!isJustRestored && (BUG || !b.IsNeeded())"},
+	{name: "verdicts: keeps a demoted leader that stays in sync", file: "metadata/controller/demotion.go",
+		old: "else if leader != broker {", new: "else if BUG || leader != broker {"},
 
 	// Several data directories.
 	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.removeFailedDirectories(m, b, h.OfflineDirs)\n",

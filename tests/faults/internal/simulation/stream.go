@@ -86,7 +86,7 @@ type stream struct {
 
 func (b *broker) openStream(_ context.Context, source replication.Source, brokerEpoch int64) (replication.StreamConnection, error) {
 	leader, n := b.cluster.broker(source.Broker), b.cluster.network
-	if !leader.up || !leader.serving || !n.connected(&b.host, &leader.host) || b.world.chance(10) {
+	if !leader.up || !leader.serving || !n.connected(&b.host, &leader.host) || b.cluster.gray.blocksReplication(b, leader) || b.world.chance(10) {
 		return nil, errNoResponse
 	}
 	s := &stream{
@@ -179,6 +179,9 @@ func (s *stream) step(do func(*replication.Manager)) {
 }
 
 func (s *stream) receive(frame []byte, err error) {
+	if s.follower.cluster.gray.blocksReplication(s.follower, s.leader) {
+		frame, err = nil, errNoResponse
+	}
 	s.heard = s.follower.world.now
 	s.step(func(m *replication.Manager) { m.StreamReceived(s.source, frame, err) })
 }

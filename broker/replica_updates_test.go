@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func TestChangesOfReplicasAreHeldUpOnlyByAStalledDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isStalled atomic.Bool
+		var applied [][]string // the new topics of each change
+		disk := make(chan struct{}, 1)
+		u := replicaUpdates{isStalled: isStalled.Load, apply: func(d *metadata.Delta, _ *metadata.Image) {
+			<-disk
+			var names []string
+			for _, topic := range d.TopicsCreated {
+				names = append(names, topic.Name)
+			}
+			applied = append(applied, slices.Sorted(slices.Values(names)))
+		}}
+		image := metadata.EmptyImage()
+		publish := func(r metadata.Record) {
+			draft := metadata.NewDraft(image)
+			if err := draft.Apply(r); err != nil {
+				t.Error(err)
+			}
+			next, d := draft.Finish(image.Version() + 1)
+			u.update(d, next)
+			image = next
+		}
+		create := func(name string) { publish(&metadata.TopicRecord{Name: name, ID: protocol.UUID{name[0]}}) }
+
+		disk <- struct{}{}
+		create("a")
+		if len(applied) != 1 {
+			t.Fatal("the store has not waited for a working disk")
+		}
+
+		isStalled.Store(true)
+		create("b")
+		create("c")
+		create("d")
+		if u.isOutdated("a", "1") || !u.isOutdated("b", "1") || !u.isOutdated("d", "1") {
+			t.Error("exactly the changed topics must be outdated")
+		}
+		publish(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Name: "min.insync.replicas", Value: new("2")})
+		if !u.isOutdated("a", "1") {
+			t.Error("a setting of the cluster must make all topics outdated")
+		}
+
+		isStalled.Store(false)
+		close(disk)
+		create("e")
+		if got := slices.Concat(applied...); !slices.Equal(got, []string{"a", "b", "c", "d", "e"}) || u.isOutdated("a", "1") {
+			t.Errorf("the replicas have got %v", applied)
+		}
+	})
+}

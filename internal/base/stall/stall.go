@@ -1,0 +1,108 @@
+// Package stall measures how long work waits: the age of operations that have not ended, and the share of the recent time that
+// delays have taken. It decides nothing. All methods may be called from any goroutine.
+package stall
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+)
+
+// Operations times operations that may hang. It takes a lock for each, so it is not for the path of records. The zero value is
+// ready for use.
+type Operations struct {
+	mu    sync.Mutex
+	began []time.Time // of the running operations, the oldest first
+}
+
+// Begin notes that an operation begins. The caller calls end once, when it is over.
+func (o *Operations) Begin() (end func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Now()
+	o.began = append(o.began, now)
+	return func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		i := slices.IndexFunc(o.began, now.Equal)
+		o.began = slices.Delete(o.began, i, i+1)
+	}
+}
+
+// Oldest returns how long the oldest operation has been running, or 0 if none is.
+func (o *Operations) Oldest() time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.began) == 0 {
+		return 0
+	}
+	return time.Since(o.began[0])
+}
+
+// ShortestDelay is the shortest delay that [Delays] counts. A busy but healthy machine has shorter ones all the time.
+const ShortestDelay = 250 * time.Millisecond
+
+// Delays keeps the recent delays of one activity, which must not overlap. Window has to be set before the first use.
+type Delays struct {
+	Window time.Duration
+
+	mu     sync.Mutex
+	delays []span // the oldest first; at most Window/ShortestDelay + 1
+}
+
+type span struct{ from, to time.Time }
+
+// Add notes that the activity was delayed from one time to another.
+func (d *Delays) Add(from, to time.Time) {
+	if to.Sub(from) < ShortestDelay {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.delays = slices.DeleteFunc(d.delays, func(s span) bool { return to.Sub(s.to) >= d.Window })
+	d.delays = append(d.delays, span{from: from, to: to})
+}
+
+// Percent returns the share of the window before now that the delays have taken. One delay counts for at most a quarter of the
+// window, so that a high share means repeated delays, and not one long stall that is over.
+func (d *Delays) Percent(now time.Time) int32 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var sum time.Duration
+	for _, s := range d.delays {
+		inWindow := d.Window - now.Sub(s.to)
+		sum += max(0, min(s.to.Sub(s.from), inWindow, d.Window/4))
+	}
+	if sum == 0 {
+		return 0
+	}
+	return int32(100 * sum / d.Window)
+}
+
+// pauseCheckInterval is how long WatchPauses sleeps. It misses at most so much of each pause.
+const pauseCheckInterval = 250 * time.Millisecond
+
+// WatchPauses adds each time in which this process was not run to pauses, until ctx ends. A timer that is late because the
+// process itself keeps the CPUs busy is no pause.
+func WatchPauses(ctx context.Context, pauses *Delays) {
+	timer := time.NewTimer(pauseCheckInterval)
+	defer timer.Stop()
+	for {
+		due := time.Now().Add(pauseCheckInterval)
+		before, _ := platform.ProcessorTime() // 0 if the system does not report it
+		timer.Reset(pauseCheckInterval)
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		now := time.Now()
+		after, _ := platform.ProcessorTime()
+		if used := after - before; used < now.Sub(due)/2 {
+			pauses.Add(due, now)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// checkDemotions finds the brokers that run but make no progress. A broker also reports its own hanging disk, because no controller
+// demotes it if it is alone, if all disks hang, or on another store.
+func (w *Watch) checkDemotions(now time.Time) (found []finding) {
+	image := w.Store.Image()
+	var ownStall *metadata.Fault
+	if w.Stall != nil {
+		ownStall = w.Stall()
+	}
+	for _, b := range image.Brokers() {
+		if b.Demotion == nil || b.InControlledShutdown {
+			continue
+		}
+		effect := ". Other brokers have taken the roles that they can"
+		if b.Fenced {
+			effect = ". It is fenced, and its permissions may be stale"
+		}
+		found = append(found, faultFinding("Broker", b.ID, b.Demotion, now, effect))
+	}
+	if ownStall != nil && !image.IsDemoted(w.NodeID) {
+		found = append(found, faultFinding("Broker", w.NodeID, ownStall, now, ""))
+	}
+	return found
+}
+
+// faultFinding describes the fault of a node. role is "Broker" or "Controller", and effect is empty or begins with a full stop.
+func faultFinding(role string, id int32, fault *metadata.Fault, now time.Time, effect string) finding {
+	listener := "inter-broker listener"
+	if role == "Controller" {
+		listener = "controller listener"
+	}
+	const returns = "; it gets its roles back by itself"
+	do := map[metadata.Cause]string{
+		metadata.CauseStalledDisk: "check that disk with `dmesg` and `iostat -x 1` on the node's machine",
+		metadata.CauseSlowDisk:    "check that disk with `iostat -x 1` on the node's machine, and the limits of its volume",
+		metadata.CausePaused:      "check the CPU limit, the swapping and the steal time of the node's machine with `vmstat 1`",
+		metadata.CauseUnreachable: "check the firewall in front of the node's " + listener + ", its advertised address and its certificate",
+		metadata.CauseIsolated:    "check the node's routes and firewall, and its login at the " + listener + " of the others",
+		metadata.CauseStale:       "check the node's log, and its connections to the controllers",
+	}[fault.Cause]
+	return finding{key: incident.FaultKey(id, role == "Controller"), over: fmt.Sprintf("%s %d makes progress again", role, id),
+		cause: fmt.Sprintf("%s %d %s%s", role, id, fault.Describe(now), effect), do: do + returns}
+}
+
+// checkController makes the active controller commit a write, and finds the faults of the voters. Only a tool's request causes that,
+// so that an idle cluster writes no metadata.
+func (w *Watch) checkController(ctx context.Context) (found []finding) {
+	store, ok := w.Store.(metadata.CheckedStore)
+	if !ok || metadata.IsCutOff(w.Store) {
+		return nil
+	}
+	checkup, err := store.Checkup(ctx)
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return nil
+	case err != nil:
+		return []finding{{key: incident.KindCommit,
+			cause: fmt.Sprintf("The active controller, node %d, has not committed a write within %v, so leaders, ISRs and ACLs may not change",
+				w.Store.Image().ControllerID(), refreshTimeout),
+			do: "check the disks of the controllers, and the network between them; `barnabas cluster quorum` shows which are behind"}}
+	}
+	machineCauses := []metadata.Cause{metadata.CauseStalledDisk, metadata.CauseSlowDisk, metadata.CausePaused}
+	for _, voter := range checkup.VoterFaults {
+		// The verdict on a broker also knows its load, and names the faults of its machine.
+		if w.Store.Image().Broker(voter.ID) == nil || !slices.Contains(machineCauses, voter.Cause) {
+			found = append(found, faultFinding("Controller", voter.ID, &voter.Fault, time.Now(), ""))
+		}
+	}
+	return found
+}

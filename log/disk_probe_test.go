@@ -1,0 +1,84 @@
+package log
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// hangingManager returns a manager that probes /a and /b. Changes of /a block while hang is locked.
+func hangingManager(t *testing.T) (m *Manager, hang *sync.RWMutex) {
+	hang = new(sync.RWMutex)
+	fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+		if op.Changes && strings.HasPrefix(op.Path, "/a") {
+			hang.RLock()
+			defer hang.RUnlock()
+		}
+		return nil
+	})
+	return testManager(t, "", func(o *ManagerOptions) {
+		o.Dirs, o.FS, o.NoBackground = []string{"/a", "/b"}, fsys, false
+		o.Overdue, o.DelayWindow = 50*time.Millisecond, time.Minute
+	}), hang
+}
+
+func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		logs, blocked int
+		waitsFirst    bool
+	}{
+		"one log, before the disk is overdue": {logs: 1, blocked: 1 + maxBlockedPerLog},
+		"many logs, while it is overdue":      {logs: 40, blocked: maxBlockedPerDir, waitsFirst: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m, hang := hangingManager(t)
+			var logs []*Log
+			for i := range tt.logs {
+				l, err := m.Create(protocol.TopicPartition{Topic: "t", Partition: int32(i)}, protocol.UUID{1}, nil, "/a")
+				noError(t, err)
+				mustAppend(t, l, testBatch(t, 1, 10, 1000))
+				logs = append(logs, l)
+			}
+			hang.Lock()
+			resume := sync.OnceFunc(hang.Unlock)
+			defer resume()
+			if tt.waitsFirst {
+				testkit.Eventually(t, "an overdue probe", m.dirs[0].probe.isOverdue.Load)
+			}
+			const appends = 40
+			var rejected, appended atomic.Int32
+			var running sync.WaitGroup
+			for i := range appends {
+				batch := testBatch(t, 1, 10, 1000)
+				running.Go(func() {
+					_, err := logs[i%len(logs)].Append(batch, AppendOptions{RequestVersion: 9})
+					if errors.Is(err, ErrStalled) {
+						rejected.Add(1)
+					} else if err == nil {
+						appended.Add(1)
+					}
+				})
+			}
+			testkit.Eventually(t, "the other appends to be rejected", func() bool { return int(rejected.Load()) == appends-tt.blocked })
+			if p := m.DiskProgress(); p.StalledDir != "/a" || p.Stall < m.opts.Overdue {
+				t.Errorf("the progress is %+v", p)
+			}
+			resume()
+			running.Wait()
+			if int(appended.Load()) != tt.blocked {
+				t.Errorf("%d appends have ended after the stall, want %d", appended.Load(), tt.blocked)
+			}
+			testkit.Eventually(t, "the end of the stall", func() bool { return !m.dirs[0].probe.isOverdue.Load() })
+			mustAppend(t, logs[0], testBatch(t, 1, 10, 1000))
+		})
+	}
+}
