@@ -11,6 +11,7 @@
 //	go run ./tests/bench -mirror                a mirror beside MirrorMaker 2
 //	go run ./tests/bench -link -other v1.2.3 -brokers barnabas,barnabas-other   mirrors of two revisions over long links
 //	go run ./tests/bench -distance              three nodes that are 20 ms and 2 ms apart
+//	go run ./tests/bench -gray -rounds 3        one of three nodes is half broken: when all partitions take writes again
 //	go run ./tests/bench -scale -nodes 40 -partitions 8000 -brokers barnabas   what a large cluster costs
 //	go run ./tests/bench -page-rows -other v1.2.3 -brokers barnabas,barnabas-other   all rows of make bench; writes no page
 //	go run ./tests/bench -cluster               three brokers of each, topics with three replicas
@@ -62,6 +63,7 @@ type options struct {
 	applications, tiering bool
 	mirror, link          bool
 	distance, scale       bool
+	gray, grayInside      bool
 	nodes                 int
 	profiles              string
 	holdLink              time.Duration
@@ -91,6 +93,8 @@ func parseFlags() (options, error) {
 	flag.BoolVar(&o.link, "link", false, "measure how fast a mirror copies -fill GB from Apache Kafka over long links")
 	flag.BoolVar(&o.distance, "distance", false, "measure three nodes that are far from each other; needs root and /dev/net/tun")
 	flag.DurationVar(&o.holdLink, "hold-link", 0, "for -distance itself: keep a link with this round trip open until the standard input ends")
+	flag.BoolVar(&o.gray, "gray", false, "measure three nodes of which one is half broken; needs root")
+	flag.BoolVar(&o.grayInside, "gray-inside", false, "for -gray itself: measure one scenario in the namespaces of this process")
 	flag.BoolVar(&o.scale, "scale", false, "measure the CPU time of -nodes brokers: idle, for the creation of -partitions, and idle with them")
 	flag.IntVar(&o.nodes, "nodes", 40, "with -scale: how many brokers; three of them are controllers too")
 	flag.StringVar(&o.profiles, "profiles", "", "with -scale: a folder for CPU profiles of the active controller and a plain broker in each phase")
@@ -138,7 +142,7 @@ func parseFlags() (options, error) {
 	}
 	var err error
 	flag.Visit(func(f *flag.Flag) {
-		isOtherMode := slices.Contains([]string{"applications", "mirror", "link", "cluster", "tiering", "image", "distance", "scale"}, f.Name)
+		isOtherMode := slices.Contains([]string{"applications", "mirror", "link", "cluster", "tiering", "image", "distance", "scale", "gray"}, f.Name)
 		if o.publish && (isOtherMode || slices.Contains([]string{"brokers", "only", "page-rows"}, f.Name)) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s; use go run ./tests/bench without -publish", f.Name)
 		} else if isOtherMode {
@@ -194,6 +198,9 @@ func run() error {
 	if o.holdLink > 0 {
 		return holdLink(o.holdLink)
 	}
+	if o.grayInside {
+		return measureGray(o)
+	}
 	cache, err := peers.OpenCache(os.Stderr)
 	if err != nil {
 		return err
@@ -244,6 +251,8 @@ func run() error {
 		runLinks(cache, o, &t)
 	case o.cluster:
 		runClusters(cache, o, &t)
+	case o.gray:
+		runGray(cache, o, &t)
 	case o.scale:
 		runScale(cache, o, &t)
 	case !o.applications && !o.distance:
@@ -308,6 +317,9 @@ func listScenarios() {
 	}
 	for _, s := range changeScenarios {
 		fmt.Printf("%-16s %s (-cluster -only %[1]s)\n", s.name, s.about)
+	}
+	for _, s := range grayScenarios {
+		fmt.Printf("%-16s %s (-gray)\n", s.name, s.about)
 	}
 	for _, s := range tieringScenarios {
 		fmt.Printf("%-16s %s (-tiering)\n", s.name, s.about)

@@ -97,6 +97,20 @@ func isolate(_ *run, n *cluster.Node) (func() error, error) {
 	return func() error { return n.Isolate(false) }, n.Isolate(true)
 }
 
+// dropPort drops a random direction of a random listener until heal.
+func dropPort(r *run, n *cluster.Node) (func() error, error) {
+	listener, name := cluster.BrokerListener, "broker"
+	if r.c.Random.Intn(2) == 0 {
+		listener, name = cluster.ControllerListener, "controller"
+	}
+	drop, direction := n.DropIncoming, "incoming"
+	if r.c.Random.Intn(2) == 0 {
+		drop, direction = n.DropOutgoing, "outgoing"
+	}
+	r.c.Logf("   %s packets for the %s port", direction, name)
+	return n.ClearFirewall, drop(listener)
+}
+
 // fillDisk leaves no room on one of the broker's disks until heal.
 func fillDisk(r *run, n *cluster.Node) (func() error, error) {
 	free, err := r.disk(n).Fill()
@@ -154,6 +168,10 @@ var faults = []fault{
 	{name: "freeze", what: "SIGSTOP for up to 15 s", served: true, least: time.Second, most: 15 * time.Second, start: freeze},
 	{name: "freezeController", what: "SIGSTOP of the active controller until another leads; it wakes up as the old leader",
 		needs: controllers, served: true, most: 10 * time.Second, start: failOver(freeze)},
+	{name: "pauses", what: "SIGSTOP for 1 s in every 1.25 s", needs: machines | others | ourControllers,
+		served: true, least: 5 * time.Second, most: 30 * time.Second, start: func(_ *run, n *cluster.Node) (func() error, error) {
+			return n.PauseRepeatedly(), nil
+		}},
 	{name: "stop", what: "a clean stop and start", served: true, most: 5 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		return startAgain(r, n), n.Stop(cluster.WaitTimeout)
 	}},
@@ -255,6 +273,11 @@ var faults = []fault{
 		needs: machines | others, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			return func() error { return n.Block(false, r.c.Nodes()...) }, n.Block(true, r.c.Nodes()...)
 		}},
+	{name: "dropPort", what: "a firewall drops one direction of the broker's or the controller's port, between a node and the others",
+		needs: machines | others | ourControllers, served: true, least: time.Second, most: 25 * time.Second, start: dropPort},
+	{name: "forgetConnections", what: "the open connections between a broker and the other nodes go silent, and new ones work",
+		needs: machines | others | ourControllers, served: true, least: time.Second, most: 20 * time.Second,
+		start: func(_ *run, n *cluster.Node) (func() error, error) { return n.ClearFirewall, n.ForgetConnections() }},
 	{name: "slowLink", what: "1 Mbit/s to a broker", needs: machines, least: 5 * time.Second,
 		most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			if err := r.harmAllIfController(n); err != nil {
@@ -266,6 +289,11 @@ var faults = []fault{
 	// Disks.
 	{name: "fullDisk", what: "no byte is left on a disk for some seconds; Apache Kafka is restarted after",
 		needs: machines, least: time.Second, most: 10 * time.Second, start: fillDisk},
+	{name: "hangDisk", what: "all writes to a disk hang, and then go on", needs: machines | others | ourControllers,
+		served: true, least: time.Second, most: 25 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
+			d := r.disk(n)
+			return d.Thaw, d.Freeze()
+		}},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after",
 		needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			repair, err := n.FailLog(replicas, r.c.Random)

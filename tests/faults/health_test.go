@@ -19,18 +19,19 @@ import (
 const recovery = 5 * time.Second
 
 var (
-	fencingLine = regexp.MustCompile(`Fencing broker (\d+) because (?:its session has timed out|it has closed its connections)`)
-	lastHeard   = regexp.MustCompile(`lastHeard\W+([0-9T:-]+Z)`)
+	fencingLine  = regexp.MustCompile(`Fencing broker (\d+) because (?:its session has timed out|it has closed its connections|its metadata stays behind)`)
+	demotionLine = regexp.MustCompile(`demoting a broker .*?\bbroker\W+(\d+)`)
+	lastHeard    = regexp.MustCompile(`lastHeard\W+([0-9T:-]+Z)`)
 )
 
-// healthWatch knows when each broker last had a fault, and finds fencings that no fault explains. Unlike [fencingWatch], it
-// also judges the other brokers during a fault, and the time between faults. The zero value is ready for use.
+// healthWatch knows when each broker last had a fault, and finds fencings and demotions that no fault explains. Unlike
+// [fencingWatch], it also judges the other brokers during a fault, and the time between faults. The zero value is ready for use.
 type healthWatch struct {
 	harmed    []int32             // by the fault that lasts now
 	healedAt  map[int32]time.Time // the end of the last fault of each broker
 	read      map[int32]int64     // bytes of each node's log that have been judged
 	readAt    time.Time
-	explained int // fencings of brokers that had a fault
+	explained int // fencings and demotions of brokers that had a fault
 }
 
 // harm notes that the present fault happens to these brokers.
@@ -47,9 +48,12 @@ func (w *healthWatch) heal(at time.Time) {
 	w.harmed = nil
 }
 
-// judge fails if a line of a controller's log says that it has fenced a healthy broker. No fault may last at that time.
+// judge fails if a line of a controller's log says that it has fenced or demoted a healthy broker. No fault may last at that time.
 func (w *healthWatch) judge(line []byte) error {
 	match := fencingLine.FindSubmatch(line)
+	if match == nil {
+		match = demotionLine.FindSubmatch(line)
+	}
 	if match == nil {
 		return nil
 	}
@@ -57,7 +61,7 @@ func (w *healthWatch) judge(line []byte) error {
 	if err != nil {
 		return err
 	}
-	silentSince := w.readAt // a broker that refuses connections is fenced at once
+	silentSince := w.readAt // only the line of a timeout has a time
 	if heard := lastHeard.FindSubmatch(line); heard != nil {
 		if silentSince, err = time.Parse(time.RFC3339, string(heard[1])); err != nil {
 			return err
@@ -65,7 +69,7 @@ func (w *healthWatch) judge(line []byte) error {
 	}
 	healedAt, hadFault := w.healedAt[int32(id)]
 	if !hadFault || silentSince.Sub(healedAt) > recovery {
-		return fmt.Errorf("the healthy broker %d has been fenced: %s", id, bytes.TrimSpace(line))
+		return fmt.Errorf("the healthy broker %d has been fenced or demoted: %s", id, bytes.TrimSpace(line))
 	}
 	w.explained++
 	return nil
@@ -128,6 +132,9 @@ func TestOnlyBrokersWithFaultsMayBeFenced(t *testing.T) {
 		{"Fencing broker 1" + refuses, time.Minute, true},
 		{"Fencing broker 2" + refuses, -time.Second, true},
 		{"Fencing broker 2 because it shuts down", 0, false},
+		{"Fencing broker 2 because its metadata stays behind", 0, true},
+		{"demoting a broker that makes no progress broker=1", 0, false},
+		{"demoting a broker that makes no progress broker=2", 0, true},
 	} {
 		w := healthWatch{readAt: healed.Add(tt.readAt)}
 		w.harm(1)

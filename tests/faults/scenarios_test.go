@@ -57,7 +57,9 @@ var clusterScenarios = []scenario{
 }
 
 // soakScenario has faults of all kinds, also of networks and disks.
-var soakScenario = scenario{name: "soak", Options: cluster.Options{Machines: true, Disks: 2}, length: length{duration: 2 * time.Hour}}
+// A broker that is demoted again and again gets its leaderships back only after almost five minutes.
+var soakScenario = scenario{name: "soak", Options: cluster.Options{Machines: true, Disks: 2},
+	waitTimeout: 6 * time.Minute, length: length{duration: 2 * time.Hour}}
 
 // storageScenarios have the same faults with encrypted topics: no record may be in clear on any disk.
 var storageScenarios = []scenario{

@@ -46,7 +46,8 @@ var list = []tool{
 	{"kcat", "kcat", nil},
 	{"openssl", "openssl", nil},
 	{"curl", "curl", nil},
-	{"ip", "iproute2", nil}, // network namespaces
+	{"ip", "iproute2", nil},  // network namespaces
+	{"nft", "nftables", nil}, // drops packets in them
 	{"promtool", "prometheus", nil},
 	{"strace", "strace", nil},
 	{"runc", "runc", nil},     // runs the container image

@@ -72,6 +72,7 @@ type Options struct {
 	Disks       int           // log.dirs of each node; 1 by default
 	Machines    bool          // each node has a network and file systems of its own; see [RanInNamespaces]
 	RoundTrip   time.Duration // between two nodes; it needs Machines. Clients are beside each node.
+	FarNode     int32         // if not 0, RoundTrip and Loss apply only between this node and the others
 	Loss        float64       // the share of the packets between nodes that is lost; it needs Machines
 	FileSystems bool          // each disk has a file system of its own, as with Machines
 	Encrypted   bool          // all topics are encrypted, and all records have the [Marker]
@@ -97,8 +98,9 @@ type Cluster struct {
 	ensemble  *ensemble      // nil without ZooKeeper
 	distance  *longlink.Link // nil unless HasDistance
 
-	ctx    context.Context
-	cancel context.CancelFunc
+	ctx      context.Context
+	cancel   context.CancelFunc
+	stalling sync.WaitGroup // the goroutines of stallRepeatedly
 
 	mu  sync.Mutex
 	err error
@@ -233,6 +235,7 @@ func (c *Cluster) Context() context.Context { return c.ctx }
 func (c *Cluster) Close() {
 	c.Fail(errors.New("the cluster is closed"))
 	c.cancel()
+	c.stalling.Wait()
 	if c.client != nil {
 		c.client.Close()
 	}

@@ -39,10 +39,13 @@ func (c *Cluster) openDistance() (err error) {
 			return err
 		}
 	}
-	const nodes = "10.77.0.0/25" // the gateway is not among them
-	lines := "ip route add " + nodes + " dev far table 77\nip rule add iif faults lookup 77\n"
+	lines := "ip route add " + nodeAddresses + " dev far table 77\nip rule add iif faults lookup 77\n"
 	for _, n := range c.nodes {
-		lines += fmt.Sprintf("ip -n node%d route add %s via %s\n", n.ID, nodes, gateway)
+		far := nodeAddresses
+		if c.FarNode != 0 && c.FarNode != n.ID {
+			far = c.nodes[c.FarNode-1].host
+		}
+		lines += fmt.Sprintf("ip -n node%d route add %s via %s\n", n.ID, far, gateway)
 	}
 	return script(lines)
 }

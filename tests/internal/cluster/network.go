@@ -14,6 +14,9 @@ import (
 // gateway is the address of this program in the network of the machines.
 const gateway = "10.77.0.254"
 
+// nodeAddresses has the addresses of all machines. The gateway is not among them.
+const nodeAddresses = "10.77.0.0/25"
+
 // run runs a command and returns its output in the error.
 func run(name string, args ...string) error {
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

@@ -142,6 +142,9 @@ func (n *Node) Replace(kind peers.Kind, emptyDisks bool) error {
 }
 
 func (n *Node) close() {
+	for _, d := range n.Disks {
+		d.Thaw() // or the process could not be killed
+	}
 	if n.Broker != nil && n.Process != nil {
 		n.Kill()
 		n.Broker.Close()

@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"strings"
+)
+
+// The rules of this file need Options.Machines and the program nft. They drop only packets between nodes, so clients still reach
+// each broker. They last until [Node.ClearFirewall].
+
+// Listener names one of the two ports on which nodes call each other.
+type Listener int
+
+// The listeners.
+const (
+	BrokerListener Listener = iota
+	ControllerListener
+)
+
+func (n *Node) portOf(l Listener) int {
+	if l == ControllerListener {
+		return n.ControllerPort
+	}
+	return n.Port
+}
+
+// DropIncoming drops what other nodes send to a listener of this node. The connections that this node opens still work.
+func (n *Node) DropIncoming(l Listener) error {
+	return n.drop(fmt.Sprintf("input iifname eth0 ip saddr %s tcp dport %d", nodeAddresses, n.portOf(l)))
+}
+
+// DropOutgoing drops what this node sends to a listener of the other nodes. The connections that they open still work.
+func (n *Node) DropOutgoing(l Listener) error {
+	var matches []string
+	for _, other := range n.cluster.nodes {
+		hasListener := l == ControllerListener || !other.isController()
+		if other != n && hasListener {
+			matches = append(matches, fmt.Sprintf("output ip daddr %s tcp dport %d", other.host, other.portOf(l)))
+		}
+	}
+	return n.drop(matches...)
+}
+
+// ForgetConnections acts as a firewall that has lost its table: the open connections with other nodes go silent, and new ones work.
+func (n *Node) ForgetConnections() error {
+	open, err := n.runInside("", "ss", "--no-header", "--tcp", "--numeric", "state", "established", "dst", nodeAddresses)
+	if err != nil {
+		return err
+	}
+	var matches []string
+	for line := range strings.Lines(open) {
+		columns := strings.Fields(line) // the sizes of two queues, then the two addresses
+		own, err := netip.ParseAddrPort(columns[2])
+		if err != nil {
+			return err
+		}
+		peer, err := netip.ParseAddrPort(columns[3])
+		if err != nil {
+			return err
+		}
+		if peer.Addr() != own.Addr() {
+			matches = append(matches,
+				fmt.Sprintf("input ip saddr %s tcp sport %d tcp dport %d", peer.Addr().Unmap(), peer.Port(), own.Port()),
+				fmt.Sprintf("output ip daddr %s tcp sport %d tcp dport %d", peer.Addr().Unmap(), own.Port(), peer.Port()))
+		}
+	}
+	if len(matches) == 0 {
+		return fmt.Errorf("node %d has no connection with another node", n.ID)
+	}
+	return n.drop(matches...)
+}
+
+// ClearFirewall removes all rules of the node.
+func (n *Node) ClearFirewall() error {
+	_, err := n.runInside("", "nft", "flush", "ruleset")
+	return err
+}
+
+// drop adds a rule for each match, all at once. A match begins with its chain, which is "input" or "output".
+func (n *Node) drop(matches ...string) error {
+	rules := `add table ip faults
+		add chain ip faults input { type filter hook input priority 0; }
+		add chain ip faults output { type filter hook output priority 0; }
+	`
+	for _, match := range matches {
+		rules += "add rule ip faults " + match + " drop\n"
+	}
+	_, err := n.runInside(rules, "nft", "--file", "-")
+	return err
+}
+
+// runInside runs a command in the network of the node, and returns its output.
+func (n *Node) runInside(input string, command ...string) (string, error) {
+	cmd := exec.Command("nsenter", append([]string{fmt.Sprint("--net=/run/netns/node", n.ID)}, command...)...)
+	cmd.Stdin = strings.NewReader(input)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s on node %d: %w: %s", strings.Join(command, " "), n.ID, err, out)
+	}
+	return string(out), nil
+}
