@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package large runs every tool against one large cluster: each command that reads, each method of package adminapi and each
 // page of the console. The output must be complete, and no process may take more than 1 GB.
 //

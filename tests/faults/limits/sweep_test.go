@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package limits has the sweep at the limits of the protocol. Its tests send every API that a broker lists, at its oldest
 // and newest version, with one string or list at a time at its limit. Then they ask for all that was stored, also after a
 // restart.

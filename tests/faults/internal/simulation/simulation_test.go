@@ -52,7 +52,7 @@ func checkHistories(t *testing.T, count int) {
 		if r.Violation != "" {
 			failures++
 			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run %s -seed %d prints the whole history",
-				r.Violation, lastLines(t, seed), strings.TrimSuffix(t.Name(), "Long"), seed)
+				r.Violation, lastLines(t, seed), strings.TrimSuffix(strings.TrimSuffix(t.Name(), "Long"), "Sample"), seed)
 		}
 		total.Events += r.Events
 		total.Time += r.Time
