@@ -231,9 +231,10 @@ func TestCompactedTopicNotesItsProgress(t *testing.T) {
 	source, target := startPair(t)
 	source.CreateTopics(brokertest.Topic{Name: "table", Partitions: 1, Configs: map[string]string{"cleanup.policy": "compact"}})
 	target.run(createLine(source, "table"))
-	now := target.Now().Add(5 * time.Hour).UnixMilli() // read first: the note may be taken in the very moment of the jump
+	// The clock advances in steps, and a note may be taken at any of them. The next one is due a tenth of delete.retention.ms later.
+	oldest := target.Now().Add(5*time.Hour - 24*time.Hour/10).UnixMilli()
 	target.Advance(5 * time.Hour)
-	testkit.Eventually(t, "the note", func() bool { return target.topic("table").Mirror.Partitions[0].CaughtUpMs >= now }, withinTimeout())
+	testkit.Eventually(t, "the note", func() bool { return target.topic("table").Mirror.Partitions[0].CaughtUpMs >= oldest }, withinTimeout())
 }
 
 func TestTieredSourceIsCopiedWhole(t *testing.T) {
