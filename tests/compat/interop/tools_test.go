@@ -323,6 +323,8 @@ func (s *suite) withBootstrap(version, tool string, args []string) []string {
 		return cat(s.addr, args)
 	case tool == "kafka-cluster":
 		return cat(args, "--bootstrap-server", s.addr)
+	case tool == "kafka-consumer-groups": // on a busy machine, its JVM needs more than the default of 5 s to load its classes
+		return cat("--bootstrap-server", s.addr, "--timeout", "60000", args)
 	}
 	return cat("--bootstrap-server", s.addr, args)
 }

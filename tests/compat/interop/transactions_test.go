@@ -121,7 +121,7 @@ func (s *suite) openTransaction(name string) (*kgo.Client, error) {
 	defer cancel()
 	name = openTransaction + name
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.TransactionalID(name), kgo.DefaultProduceTopic(name),
-		kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionTimeout(10*time.Minute))
+		kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionTimeout(15*time.Minute))
 	if err != nil {
 		return nil, err
 	}
