@@ -168,7 +168,8 @@ func (c *Controller) Unapplied(m *metadata.Image, version int64) (brokers []int3
 	for _, b := range m.Brokers() {
 		s := c.sessions[b.ID]
 		hasApplied := b.ID == c.opts.LocalBroker || (s != nil && s.imageVersion >= version)
-		if isShutDown := b.Fenced && b.InControlledShutdown; !hasApplied && !isShutDown {
+		isShutDown := b.Fenced && b.InControlledShutdown
+		if !hasApplied && !isShutDown {
 			brokers = append(brokers, b.ID)
 		}
 	}

@@ -62,7 +62,8 @@ func (l Limits) Decide(b Broker, now time.Time) (Verdict, Record) {
 	}
 
 	if fault != nil {
-		if isCounted := record.faultSeen.After(record.restored); current == nil && !isCounted { // a verdict may have to be repeated
+		isCounted := record.faultSeen.After(record.restored) // a verdict may have to be repeated
+		if current == nil && !isCounted {
 			if now.Sub(record.restored) >= forgetAfter*l.Overdue {
 				record.demotions = 0
 			}
