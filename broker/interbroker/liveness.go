@@ -28,7 +28,7 @@ func (l liveness) dialer() *net.Dialer {
 		return new(net.Dialer)
 	}
 	return &net.Dialer{KeepAliveConfig: l.keepAlive(), Control: func(_, _ string, socket syscall.RawConn) error {
-		_ = platform.SetAcknowledgeTimeout(socket, time.Duration(l)) // the connection works without it
+		_ = platform.SetTCPUserTimeout(socket, time.Duration(l)) // the connection works without it
 		return nil
 	}}
 }
@@ -41,6 +41,6 @@ func (l liveness) apply(conn net.Conn) {
 	}
 	_ = tcp.SetKeepAliveConfig(l.keepAlive())
 	if socket, err := tcp.SyscallConn(); err == nil {
-		_ = platform.SetAcknowledgeTimeout(socket, time.Duration(l))
+		_ = platform.SetTCPUserTimeout(socket, time.Duration(l))
 	}
 }

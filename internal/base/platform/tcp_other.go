@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// SetAcknowledgeTimeout does nothing: the system's own limit on retransmissions applies.
-func SetAcknowledgeTimeout(syscall.RawConn, time.Duration) error { return nil }
+// SetTCPUserTimeout does nothing: the system's own limit on retransmissions applies.
+func SetTCPUserTimeout(syscall.RawConn, time.Duration) error { return nil }
