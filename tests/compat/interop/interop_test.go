@@ -30,7 +30,7 @@ var (
 
 func TestInteropSample(t *testing.T) {
 	s := newSuite(t, peers.Kind(*brokerFlag), 60)
-	s.run(t, slices.DeleteFunc(slices.Clone(peers.All()), func(p *peers.Peer) bool { return !p.Short }))
+	s.run(t, slices.DeleteFunc(slices.Clone(peers.All()), func(p *peers.Peer) bool { return !p.Short }), "4.4.0")
 }
 
 // newSuite starts a broker, unless -target names one, and connects to it.

@@ -33,8 +33,8 @@ type suite struct {
 
 const waitTimeout = 60 * time.Second
 
-// run tests the program of 2015, the given clients, and Apache Kafka's tools.
-func (s *suite) run(t *testing.T, clients []*peers.Peer) {
+// run tests the program of 2015, the given clients, and Apache Kafka's tools of the given versions.
+func (s *suite) run(t *testing.T, clients []*peers.Peer, toolVersions ...string) {
 	t.Run("2015", s.program2015) // first: its topic must not exist yet
 	for _, p := range clients {
 		t.Run(p.Name, func(t *testing.T) { s.runPeer(t, p) })
@@ -44,7 +44,7 @@ func (s *suite) run(t *testing.T, clients []*peers.Peer) {
 			t.Run(p.Name+" after all writers", func(t *testing.T) { s.crossRead(t, p) })
 		}
 	}
-	for _, version := range []string{"3.9.2", "4.4.0"} {
+	for _, version := range toolVersions {
 		t.Run("tools-"+version, func(t *testing.T) { s.runTools(t, version) })
 	}
 }
