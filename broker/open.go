@@ -281,7 +281,7 @@ func (b *Broker) replicationOptions() replication.Options {
 			broker := b.Image().Broker(id)
 			return broker != nil && broker.Demotion.DelaysFollowing()
 		},
-		IsOutdated: func(topic string) bool { return b.IsStale.Load() || b.updates.isOutdated(topic, name) },
+		IsOutdated: func(topic string) bool { return b.IsStale() || b.updates.isOutdated(topic, name) },
 		IsInSync: func(tp protocol.TopicPartition, id int32) bool {
 			p := b.Image().Partition(tp)
 			return p != nil && p.InISR(id)

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -88,13 +90,19 @@ func (u *replicaUpdates) work(d *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// wait returns when no change is held up.
-func (u *replicaUpdates) wait() {
+// wait returns when no change is held up. It fails if ctx ends first.
+func (u *replicaUpdates) wait(ctx context.Context) error {
 	u.mu.Lock()
 	idle := u.idle
 	u.mu.Unlock()
-	if idle != nil {
-		<-idle
+	if idle == nil {
+		return nil
+	}
+	select {
+	case <-idle:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("a data disk holds up a change of the replicas: %w", ctx.Err())
 	}
 }
 

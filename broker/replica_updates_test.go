@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -51,6 +54,12 @@ func TestChangesOfReplicasAreHeldUpOnlyByAStalledDisk(t *testing.T) {
 		publish(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Name: "min.insync.replicas", Value: new("2")})
 		if !u.isOutdated("a", "1") {
 			t.Error("a setting of the cluster must make all topics outdated")
+		}
+
+		start, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := u.wait(start); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a start that was given up has returned %v", err)
 		}
 
 		isStalled.Store(false)

@@ -76,7 +76,9 @@ func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 		b.Metadata.Subscribe(b.applyChange),
 		b.Metadata.Subscribe(b.applySecurityChanges),
 	}
-	b.updates.wait() // a broker does not begin to serve without its replicas
+	if err := b.updates.wait(ctx); err != nil { // a broker does not begin to serve without its replicas
+		return err
+	}
 	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
 	if b.directed != nil {
 		b.directed.Direct(b.applyControllerCommands)
@@ -160,7 +162,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	for _, unsubscribe := range b.unsubscribe {
 		unsubscribe()
 	}
-	b.updates.wait()
+	_ = b.updates.wait(context.WithoutCancel(ctx)) // the replicas cannot close during a change; the node limits the whole stop
 	if b.cluster != nil {
 		b.cluster.Close()
 	}

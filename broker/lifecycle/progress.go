@@ -195,7 +195,6 @@ func (n *Node) noteVerdict(sent *metadata.Progress, result metadata.BrokerHeartb
 	case result.IsDemoted && sent != nil && sent.Stall >= n.limits().Overdue:
 		state = stalled
 	}
-	n.IsStale.Store(result.IsStale)
 	if before := n.verdict.Swap(state); state > before {
 		n.Logger.Warn("closing all connections, so that clients go to the new leaders", "stale", result.IsStale)
 		n.wg.Go(func() { n.Sockets.CloseConnections("", nil) })

@@ -30,8 +30,6 @@ type Context struct {
 	Quotas   *quota.Manager
 	Metrics  Metrics
 	Deleted  DeletedNames
-	// IsStale is true while the controller has fenced this broker because its metadata stays behind. Package lifecycle sets it.
-	IsStale atomic.Bool
 	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.
 	FullTenants atomic.Pointer[tenant.Full]
 	// TenantGrowth counts what is written between two measurements of package tenants. It is nil without max.stored.bytes.
@@ -52,10 +50,13 @@ type Context struct {
 // Image returns the newest metadata.
 func (c *Context) Image() *metadata.Image { return c.Metadata.Image() }
 
+// IsStale reports whether the controller has fenced this broker because its metadata stays behind.
+func (c *Context) IsStale() bool { return metadata.IsStale(c.Metadata) }
+
 // RoutingImage is Image for responses that send clients to brokers. A stale broker does not name itself in them, although its own
 // metadata has not arrived at its fencing.
 func (c *Context) RoutingImage() *metadata.Image {
-	if c.IsStale.Load() {
+	if c.IsStale() {
 		return c.Image().WithFenced(c.NodeID)
 	}
 	return c.Image()

@@ -389,7 +389,7 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 	now := c.opts.Now()
 	for _, b := range m.Brokers() {
 		s := c.sessions[b.ID]
-		if c.isReportedGone(m, b) {
+		if c.IsReportedGone(m, b) {
 			s.isFencedEarly = true
 			return c.fenceSilent(m, b)
 		}

@@ -94,10 +94,10 @@ func (c *Controller) isNeeded(m *metadata.Image, broker int32) bool {
 	return false
 }
 
-// isReportedGone reports whether a broker has sent this controller no heartbeat yet, and another broker has failed to reach it, and
+// IsReportedGone reports whether a broker has sent this controller no heartbeat yet, and another broker has failed to reach it, and
 // only it, for a whole session. Each new controller begins all sessions anew. While a slow voter makes the controller change every few
 // seconds, no session would ever expire.
-func (c *Controller) isReportedGone(m *metadata.Image, b *metadata.Broker) bool {
+func (c *Controller) IsReportedGone(m *metadata.Image, b *metadata.Broker) bool {
 	s := c.sessions[b.ID]
 	if s == nil || !s.isInherited || b.Fenced || b.Demotion != nil || b.ID == c.opts.LocalBroker {
 		return false

@@ -21,10 +21,10 @@ type (
 type command[In, Out any] struct {
 	// number identifies the command in calls between nodes. It must never change.
 	number procedureNumber
-	// waitsForAllBrokers is true if clients expect to see the change on any broker right after the response. The response
-	// then waits, for a limited time, until every live broker has applied the change.
-	waitsForAllBrokers bool
-	decide             func(c *decider, m *image, version int64, in In) (records, Out, error)
+	// isClientChange is true for a command that a client asks for. A stale broker rejects it. Clients expect to see the change on any
+	// broker right after the response, so that waits, for a limited time, until every live broker has applied it.
+	isClientChange bool
+	decide         func(c *decider, m *image, version int64, in In) (records, Out, error)
 	// isForStaleNode is set for a command that must work also on a node that gets no metadata. It is sent to the leader that the
 	// voters name, if Raft knows none or an older one. The function reports whether a result is returned without its image.
 	isForStaleNode func(Out) bool
@@ -61,111 +61,111 @@ type (
 
 // The commands. Each must also be listed in allCommands, so that other nodes can call it.
 var (
-	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{number: 1, waitsForAllBrokers: true,
+	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{number: 1, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.CreateTopics) (records, []metadata.CreateTopicResult, error) {
 			r, out := c.CreateTopics(m, in)
 			return r, out, nil
 		}}
-	deleteTopicsCommand = &command[[]metadata.TopicRef, []metadata.DeleteTopicResult]{number: 2, waitsForAllBrokers: true,
+	deleteTopicsCommand = &command[[]metadata.TopicRef, []metadata.DeleteTopicResult]{number: 2, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in []metadata.TopicRef) (records, []metadata.DeleteTopicResult, error) {
 			r, out := c.DeleteTopics(m, in)
 			return r, out, nil
 		}}
-	createPartitionsCommand = &command[metadata.CreatePartitions, []metadata.TopicResult]{number: 3, waitsForAllBrokers: true,
+	createPartitionsCommand = &command[metadata.CreatePartitions, []metadata.TopicResult]{number: 3, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.CreatePartitions) (records, []metadata.TopicResult, error) {
 			r, out := c.CreatePartitions(m, in)
 			return r, out, nil
 		}}
-	alterPartitionCommand = &command[metadata.AlterPartition, []metadata.AlterPartitionResult]{number: 4, waitsForAllBrokers: false,
+	alterPartitionCommand = &command[metadata.AlterPartition, []metadata.AlterPartitionResult]{number: 4, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in metadata.AlterPartition) (records, []metadata.AlterPartitionResult, error) {
 			return c.AlterPartition(m, in)
 		}}
-	electLeadersCommand = &command[metadata.ElectLeaders, []metadata.PartitionResult]{number: 5, waitsForAllBrokers: true,
+	electLeadersCommand = &command[metadata.ElectLeaders, []metadata.PartitionResult]{number: 5, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.ElectLeaders) (records, []metadata.PartitionResult, error) {
 			return c.ElectLeaders(m, in)
 		}}
-	reassignCommand = &command[metadata.AlterReassignments, []metadata.PartitionResult]{number: 6, waitsForAllBrokers: true,
+	reassignCommand = &command[metadata.AlterReassignments, []metadata.PartitionResult]{number: 6, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.AlterReassignments) (records, []metadata.PartitionResult, error) {
 			r, out := c.AlterPartitionReassignments(m, in)
 			return r, out, nil
 		}}
-	assignDirsCommand = &command[metadata.AssignReplicasToDirs, []metadata.AssignDirResult]{number: 7, waitsForAllBrokers: false,
+	assignDirsCommand = &command[metadata.AssignReplicasToDirs, []metadata.AssignDirResult]{number: 7, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in metadata.AssignReplicasToDirs) (records, []metadata.AssignDirResult, error) {
 			return c.AssignReplicasToDirs(m, in)
 		}}
-	incrementalAlterConfigsCommand = &command[metadata.IncrementalAlterConfigs, []metadata.ConfigResult]{number: 8, waitsForAllBrokers: true,
+	incrementalAlterConfigsCommand = &command[metadata.IncrementalAlterConfigs, []metadata.ConfigResult]{number: 8, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.IncrementalAlterConfigs) (records, []metadata.ConfigResult, error) {
 			r, out := c.IncrementalAlterConfigs(m, in)
 			return r, out, nil
 		}}
-	alterConfigsCommand = &command[metadata.AlterConfigs, []metadata.ConfigResult]{number: 9, waitsForAllBrokers: true,
+	alterConfigsCommand = &command[metadata.AlterConfigs, []metadata.ConfigResult]{number: 9, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.AlterConfigs) (records, []metadata.ConfigResult, error) {
 			r, out := c.AlterConfigs(m, in)
 			return r, out, nil
 		}}
-	registerBrokerCommand = &command[metadata.BrokerRegistration, int64]{number: 10, waitsForAllBrokers: false,
+	registerBrokerCommand = &command[metadata.BrokerRegistration, int64]{number: 10, isClientChange: false,
 		decide: func(c *decider, m *image, version int64, in metadata.BrokerRegistration) (records, int64, error) {
 			return c.RegisterBroker(m, in, version)
 		}}
-	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, waitsForAllBrokers: false,
+	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		},
 		isForStaleNode: func(result metadata.BrokerHeartbeatResult) bool { return result.IsStale }}
-	unregisterBrokerCommand = &command[unregisterBroker, noResult]{number: 12, waitsForAllBrokers: true,
+	unregisterBrokerCommand = &command[unregisterBroker, noResult]{number: 12, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
 			r, err := c.UnregisterBroker(m, in.ID)
 			return r, noResult{}, err
 		}}
-	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{number: 13, waitsForAllBrokers: false,
+	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{number: 13, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in allocateIDs) (records, metadata.ProducerIDBlock, error) {
 			return c.AllocateProducerIDs(m, in.Broker, in.Epoch)
 		}}
-	updateFeaturesCommand = &command[updateFeatures, []metadata.FeatureResult]{number: 14, waitsForAllBrokers: true,
+	updateFeaturesCommand = &command[updateFeatures, []metadata.FeatureResult]{number: 14, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in updateFeatures) (records, []metadata.FeatureResult, error) {
 			r, out := c.UpdateFeatures(m, in.Updates, in.Nodes, in.ValidateOnly)
 			return r, out, nil
 		}}
-	alterQuotasCommand = &command[alterQuotas, []metadata.QuotaResult]{number: 15, waitsForAllBrokers: true,
+	alterQuotasCommand = &command[alterQuotas, []metadata.QuotaResult]{number: 15, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in alterQuotas) (records, []metadata.QuotaResult, error) {
 			r, out := c.AlterClientQuotas(m, in.Alterations, in.ValidateOnly)
 			return r, out, nil
 		}}
-	alterScramCommand = &command[alterScram, []metadata.UserResult]{number: 16, waitsForAllBrokers: true,
+	alterScramCommand = &command[alterScram, []metadata.UserResult]{number: 16, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in alterScram) (records, []metadata.UserResult, error) {
 			r, out := c.AlterUserScramCredentials(m, in.Deletions, in.Upsertions)
 			return c.WithPasswordTimes(r), out, nil
 		}}
-	createACLsCommand = &command[[]metadata.ACL, []error]{number: 17, waitsForAllBrokers: true,
+	createACLsCommand = &command[[]metadata.ACL, []error]{number: 17, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in []metadata.ACL) (records, []error, error) {
 			r, out := c.CreateACLs(m, in)
 			return r, out, nil
 		}}
-	deleteACLsCommand = &command[[]acl.Filter, []metadata.ACLDeletion]{number: 18, waitsForAllBrokers: true,
+	deleteACLsCommand = &command[[]acl.Filter, []metadata.ACLDeletion]{number: 18, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in []acl.Filter) (records, []metadata.ACLDeletion, error) {
 			r, out := c.DeleteACLs(m, in)
 			return r, out, nil
 		}}
-	createTokenCommand = &command[metadata.DelegationToken, noResult]{number: 19, waitsForAllBrokers: true,
+	createTokenCommand = &command[metadata.DelegationToken, noResult]{number: 19, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.DelegationToken) (records, noResult, error) {
 			r, err := c.CreateDelegationToken(m, in)
 			return r, noResult{}, err
 		}}
-	setTokenExpiryCommand = &command[setTokenExpiry, noResult]{number: 20, waitsForAllBrokers: true,
+	setTokenExpiryCommand = &command[setTokenExpiry, noResult]{number: 20, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in setTokenExpiry) (records, noResult, error) {
 			r, err := c.SetDelegationTokenExpiry(m, in.ID, in.ExpiryTimestampMs)
 			return r, noResult{}, err
 		}}
-	removeTokenCommand = &command[string, noResult]{number: 21, waitsForAllBrokers: true,
+	removeTokenCommand = &command[string, noResult]{number: 21, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in string) (records, noResult, error) {
 			return c.RemoveDelegationToken(m, in), noResult{}, nil
 		}}
-	rotateKeyCommand = &command[metadata.KeyRotation, noResult]{number: 22, waitsForAllBrokers: true,
+	rotateKeyCommand = &command[metadata.KeyRotation, noResult]{number: 22, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.KeyRotation) (records, noResult, error) {
 			r, err := c.RotateKey(m, in)
 			return r, noResult{}, err
 		}}
-	changePasswordCommand = &command[metadata.PasswordChange, int64]{number: 31, waitsForAllBrokers: true,
+	changePasswordCommand = &command[metadata.PasswordChange, int64]{number: 31, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.PasswordChange) (records, int64, error) {
 			return c.ChangePassword(m, in)
 		}}

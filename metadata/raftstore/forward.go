@@ -29,7 +29,7 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 		return c.decideHere(ctx, s, in)
 	}
 	var nothing Out
-	if c.waitsForAllBrokers && s.IsStale() {
+	if c.isClientChange && s.IsStale() {
 		return nothing, errStale
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
@@ -117,7 +117,7 @@ func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out
 		defer done()
 	}
 	result := new(Out)
-	err := s.run(ctx, c.waitsForAllBrokers, func(d *decider, m *image, version int64) (records, error) {
+	err := s.run(ctx, c.isClientChange, func(d *decider, m *image, version int64) (records, error) {
 		r, out, err := c.decide(d, m, version, in)
 		*result = out
 		return r, err

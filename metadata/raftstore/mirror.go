@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-var changeMirrorCommand = &command[metadata.MirrorChange, []error]{number: 30, waitsForAllBrokers: true,
+var changeMirrorCommand = &command[metadata.MirrorChange, []error]{number: 30, isClientChange: true,
 	decide: func(c *decider, m *image, version int64, in metadata.MirrorChange) (records, []error, error) {
 		return c.ChangeMirror(m, in, version)
 	}}

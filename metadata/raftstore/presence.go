@@ -30,8 +30,11 @@ func (s *Store) logFencingChanges(before, after *metadata.Image) {
 			s.opts.Logger.Info(fmt.Sprintf("Fencing broker %d because it shuts down", b.ID), "withoutLeader", lost)
 		case b.Demotion != nil:
 			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because its metadata stays behind", b.ID), "newLeaders", moved, "withoutLeader", lost)
+		case s.controller.IsReportedGone(before, was):
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because another broker has not reached it for a session timeout", b.ID),
+				"newLeaders", moved, "withoutLeader", lost)
 		case s.controller.IsFencedEarly(b.ID):
-			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones, or has long been unreachable", b.ID),
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it has closed its connections and refuses new ones", b.ID),
 				"newLeaders", moved, "withoutLeader", lost)
 		default:
 			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because its session has timed out", b.ID),

@@ -8,17 +8,17 @@ import (
 )
 
 var (
-	changeRemoteLogsCommand = &command[[]metadata.RemoteLogChange, []error]{number: 23, waitsForAllBrokers: false,
+	changeRemoteLogsCommand = &command[[]metadata.RemoteLogChange, []error]{number: 23, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in []metadata.RemoteLogChange) (records, []error, error) {
 			r, out := c.ChangeRemoteLogs(m, in)
 			return r, out, nil
 		}}
-	createObjectKeyCommand = &command[protocol.UUID, noResult]{number: 24, waitsForAllBrokers: false,
+	createObjectKeyCommand = &command[protocol.UUID, noResult]{number: 24, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in protocol.UUID) (records, noResult, error) {
 			r, err := c.CreateObjectKey(m, in)
 			return r, noResult{}, err
 		}}
-	changeBucketCommand = &command[metadata.BucketOwnership, noResult]{number: 25, waitsForAllBrokers: false,
+	changeBucketCommand = &command[metadata.BucketOwnership, noResult]{number: 25, isClientChange: false,
 		decide: func(c *decider, m *image, _ int64, in metadata.BucketOwnership) (records, noResult, error) {
 			r, err := c.ChangeBucketOwnership(m, in)
 			return r, noResult{}, err

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Clients in containers and other machines of the local network call the broker by a short name.
@@ -19,11 +20,20 @@ func TestShortNamesServeOtherMachines(t *testing.T) {
 	}
 }
 
+// storeWithVerdict only says whether it is stale.
+type storeWithVerdict struct {
+	metadata.Store
+	metadata.CheckedStore
+	isStale bool
+}
+
+func (s storeWithVerdict) IsStale() bool { return s.isStale }
+
 func TestStaleBrokerServesNoRequest(t *testing.T) {
 	s := &Server{opts: Options{Context: &request.Context{}}}
 	serve := s.unlessStale(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })
 	for isStale, want := range map[bool]int{false: http.StatusAccepted, true: http.StatusServiceUnavailable} {
-		s.opts.Context.IsStale.Store(isStale)
+		s.opts.Context.Metadata = storeWithVerdict{isStale: isStale}
 		w := httptest.NewRecorder()
 		serve(w, httptest.NewRequest(http.MethodGet, "/", nil))
 		if w.Code != want {

@@ -278,7 +278,7 @@ func CertificateValidity(r *http.Request) auth.Validity {
 // and always false on a stale broker.
 // A request that lasts must call it before each action, in the goroutine of its handler.
 func IsLoginValid(r *http.Request) bool {
-	if CallerOf(r).Context.IsStale.Load() {
+	if CallerOf(r).Context.IsStale() {
 		return false
 	}
 	login := &r.Context().Value(connectionKey{}).(*connection).login
@@ -291,7 +291,7 @@ var errStale = &httpError{status: http.StatusServiceUnavailable, message: "the m
 // trust its logins.
 func (s *Server) unlessStale(serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if s.opts.Context.IsStale.Load() {
+		if s.opts.Context.IsStale() {
 			errStale.write(w)
 			return
 		}
