@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -93,6 +96,11 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		if !ops.IsAboutAvailability(problem.First) {
 			out.permanentProblems++
 		}
+	}
+	if errors.Is(s.IncidentsErr, kerr.ClusterAuthorizationFailed) {
+		out.Notices = append(out.Notices, "Disks and the controller's progress were not checked: that needs DescribeConfigs on the cluster")
+	} else if s.IncidentsErr != nil {
+		out.Problems = append(out.Problems, "No broker has reported on its disks and the controller's progress: "+s.IncidentsErr.Error())
 	}
 	if s.ReassignmentRate > 0 {
 		out.Notices = append(out.Notices,

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -34,5 +37,16 @@ func TestStatusShowsAnIncidentOfSeveralBrokersOnce(t *testing.T) {
 	}
 	if !status.isSettled() {
 		t.Error("--wait would wait for problems that need an operator")
+	}
+}
+
+func TestStatusSaysWhatItHasNotChecked(t *testing.T) {
+	silent := summarizeCluster(&ops.State{IncidentsErr: context.DeadlineExceeded})
+	if silent.Healthy || silent.isSettled() {
+		t.Errorf("no broker has checked the controller, and the status is %+v", silent)
+	}
+	denied := summarizeCluster(&ops.State{IncidentsErr: kerr.ClusterAuthorizationFailed})
+	if len(denied.Notices) != 1 || !denied.isSettled() {
+		t.Errorf("the user may not ask, and the status is %+v", denied)
 	}
 }

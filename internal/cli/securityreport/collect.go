@@ -58,7 +58,7 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 		c.addMissing("ACLs, for which Describe on the cluster is needed: %v", err)
 	}
 	c.askBrokers(ctx, a.Cluster(), brokers)
-	c.incidents = a.Cluster().Incidents(ctx, brokers)
+	c.incidents, _ = a.Cluster().Incidents(ctx, brokers) // askBrokers has noted the brokers that say nothing
 	return c.report(time.Now(), limits), nil
 }
 

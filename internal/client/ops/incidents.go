@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -10,11 +11,12 @@ import (
 )
 
 // Incidents asks each live broker for its open incidents, and merges the lists. A broker that does not respond, or rejects
-// this user, adds nothing.
-func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.Incident {
+// this user, adds nothing. It fails only if no broker has sent a list, and not all of them are Apache Kafka's, which have none.
+func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) ([]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	responses := map[int32][]incident.Incident{}
+	var failure error
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, b := range brokers {
@@ -22,19 +24,29 @@ func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.In
 			continue
 		}
 		asking.Go(func() {
-			broker, err := c.At(b.Address)
-			if err != nil {
-				return
-			}
-			if open, err := adminapi.Incidents.All(ctx, broker, adminapi.None{}); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
+			open, err := c.incidentsOf(ctx, b)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
 				responses[b.ID] = open
+			} else if !errors.Is(err, adminapi.ErrNotSupported) {
+				failure = err
 			}
 		})
 	}
 	asking.Wait()
-	return incident.Merge(responses)
+	if len(responses) == 0 {
+		return nil, failure
+	}
+	return incident.Merge(responses), nil
+}
+
+func (c *Cluster) incidentsOf(ctx context.Context, b Broker) ([]incident.Incident, error) {
+	broker, err := c.At(b.Address)
+	if err != nil {
+		return nil, err
+	}
+	return adminapi.Incidents.All(ctx, broker, adminapi.None{})
 }
 
 // Differing returns the brokers whose settings differ from the cluster's.

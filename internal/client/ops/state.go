@@ -26,6 +26,7 @@ type State struct {
 	DrainedKnown     bool
 	ReassignmentRate int64               // bytes per second that each broker may copy; 0 if there is no limit, or it is not known
 	Incidents        []incident.Incident // what the brokers report; see Problems
+	IncidentsErr     error               // why no broker has reported, and so none has checked the controller; see [Cluster.Incidents]
 }
 
 // Broker is a broker as an operator sees it.
@@ -118,7 +119,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
 		return nil, err
 	}
-	s.Incidents = c.Incidents(ctx, s.Brokers)
+	s.Incidents, s.IncidentsErr = c.Incidents(ctx, s.Brokers)
 	s.Cordoned = c.cordonedBrokers(ctx, s.Brokers)
 	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
 		return nil, err

@@ -58,7 +58,7 @@ func faultFinding(role string, id int32, fault *metadata.Fault, now time.Time, e
 // so that an idle cluster writes no metadata.
 func (w *Watch) checkController(ctx context.Context) (found []finding) {
 	store, ok := w.Store.(metadata.CheckedStore)
-	if !ok || metadata.IsCutOff(w.Store) {
+	if !ok {
 		return nil
 	}
 	checkup, err := store.Checkup(ctx)
@@ -66,10 +66,13 @@ func (w *Watch) checkController(ctx context.Context) (found []finding) {
 	case errors.Is(err, errors.ErrUnsupported):
 		return nil
 	case err != nil:
+		subject := "The metadata quorum"
+		if id := w.Store.Image().ControllerID(); id >= 0 {
+			subject = fmt.Sprintf("The active controller, node %d,", id)
+		}
 		return []finding{{key: incident.KindCommit,
-			cause: fmt.Sprintf("The active controller, node %d, has not committed a write within %v, so leaders, ISRs and ACLs may not change",
-				w.Store.Image().ControllerID(), refreshTimeout),
-			do: "check the disks of the controllers, and the network between them; `barnabas cluster quorum` shows which are behind"}}
+			cause: fmt.Sprintf("%s has not committed a write within %v, so leaders, ISRs and ACLs may not change", subject, refreshTimeout),
+			do:    "check the disks of the controllers, and the network between them; `barnabas cluster quorum` shows which are behind"}}
 	}
 	machineCauses := []metadata.Cause{metadata.CauseStalledDisk, metadata.CauseSlowDisk, metadata.CausePaused}
 	for _, voter := range checkup.VoterFaults {

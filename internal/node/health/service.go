@@ -29,7 +29,9 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 	defer cancel()
 	var ofController []finding
 	var checking sync.WaitGroup
-	checking.Go(func() { ofController = w.checkController(ctx) })
+	if !slices.ContainsFunc(w.Open(), func(i incident.Incident) bool { return i.Kind() == incident.KindQuorum }) { // which says more
+		checking.Go(func() { ofController = w.checkController(ctx) })
+	}
 	w.RefreshSettings(ctx)
 	checking.Wait()
 	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
