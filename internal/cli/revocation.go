@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -16,15 +19,30 @@ func (e *env) warnOfUnappliedRevocation(a *ops.Admin) {
 	if e.Controllers != "" || e.validateOnly {
 		return
 	}
-	ctx, cancel := context.WithTimeout(e.Ctx, ops.BrokerTimeout)
-	defer cancel()
-	brokers, err := a.UnappliedBrokers(ctx)
-	if err != nil && (ctx.Err() != nil || errors.Is(err, kerr.RequestTimedOut)) { // the broker that was asked may be the one that is behind
+	brokers, isUnknown := e.findUnappliedBrokers(a)
+	if len(brokers) > 0 && pace.Sleep(e.Ctx, heartbeatWait) == nil {
+		if still, isUnknown := e.findUnappliedBrokers(a); !isUnknown {
+			brokers = slices.DeleteFunc(brokers, func(id int32) bool { return !slices.Contains(still, id) })
+		}
+	}
+	if isUnknown {
 		fmt.Fprintln(e.Stderr, "warning: it is unknown whether all brokers have applied this change; see `barnabas cluster status`")
 	}
 	for _, id := range brokers {
 		fmt.Fprintf(e.Stderr, "warning: broker %d has not applied this change, so what it revokes may still hold there; `barnabas cluster status` says why\n", id)
 	}
+}
+
+// heartbeatWait is a little more than the default of broker.heartbeat.interval.ms. The controller learns from a heartbeat what a
+// broker has applied.
+const heartbeatWait = 2200 * time.Millisecond
+
+// findUnappliedBrokers reports isUnknown after a timeout, because the broker that was asked may be the one that is behind.
+func (e *env) findUnappliedBrokers(a *ops.Admin) (brokers []int32, isUnknown bool) {
+	ctx, cancel := context.WithTimeout(e.Ctx, ops.BrokerTimeout)
+	defer cancel()
+	brokers, err := a.UnappliedBrokers(ctx)
+	return brokers, err != nil && (ctx.Err() != nil || errors.Is(err, kerr.RequestTimedOut))
 }
 
 // withRevokingAdmin is withAdmin for a change that may revoke access.

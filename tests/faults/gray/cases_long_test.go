@@ -56,6 +56,8 @@ func TestGrayFaults(t *testing.T) {
 		{name: "stop-with-hanging-disk", run: stopWithHangingDisk},
 		{name: "controller-connections-are-forgotten", options: oneController, run: brokersFindController(false)},
 		{name: "controller-restarts-silently", options: oneController, run: brokersFindController(true)},
+		{name: "controller-has-a-new-address", options: cluster.Options{Controllers: 1, VoterNames: true}, run: controllerHasNewAddress},
+		{name: "status-beside-a-closed-port", run: statusNamesBrokerThatClientsCannotReach},
 		{name: "longest-log-leads", options: oneController, run: longestLogLeads},
 		{name: "abandoned-requests-are-released", options: cluster.Options{Brokers: 1}, run: abandonedRequestsAreReleased},
 		{name: "data-disk-of-controller-hangs", options: separateMetadata, run: onlyDataDiskHangs(active)},
@@ -209,6 +211,32 @@ func brokersFindController(restarts bool) func(*scene) {
 		s.expectWithin(2*session, "all brokers had a new topic", time.Since(began))
 		s.expectWrites(began, 2*session)
 		s.expectRecovery(repair)
+	}
+}
+
+// The machine of the only controller goes silent. The controller starts again with its disk and its name, at another address.
+func controllerHasNewAddress(s *scene) {
+	s.startWriter()
+	controller := s.activeController()
+	s.must(controller.MoveToNewAddress())
+	s.must(controller.Start())
+	began := time.Now()
+	s.must(s.c.Nodes()[0].CreateTopic("new", s.c.Nodes()))
+	s.waitUntilInSync("new")
+	s.expectWithin(2*session, "all brokers had a new topic", time.Since(began))
+	s.expectWrites(began, 2*session)
+	s.expectRecovery(func() error { return nil })
+}
+
+// The client library sends its requests to the brokers in turn, so some go to the one that drops them.
+func statusNamesBrokerThatClientsCannotReach(s *scene) {
+	sick := s.otherBroker()
+	s.must(sick.DropClients())
+	s.inject(brokerPortIn, sick)
+	s.expectIncident(sick, brokerPortIn.incident)
+	for range 6 {
+		_, err := s.problems(s.brokersBut(sick)[0])
+		s.must(err)
 	}
 }
 

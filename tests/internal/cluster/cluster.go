@@ -74,6 +74,7 @@ type Options struct {
 	RoundTrip   time.Duration // between two nodes; it needs Machines. Clients are beside each node.
 	FarNode     int32         // if not 0, RoundTrip and Loss apply only between this node and the others
 	Loss        float64       // the share of the packets between nodes that is lost; it needs Machines
+	VoterNames  bool          // the voters are known by names, and not by addresses; it needs Machines
 	FileSystems bool          // each disk has a file system of its own, as with Machines
 	Encrypted   bool          // all topics are encrypted, and all records have the [Marker]
 	// Tiering, if not 0, has all topics tiered but compacted ones. It is the interval of copies, and sets the other delays.
@@ -170,6 +171,11 @@ func (c *Cluster) prepare() (err error) {
 	}
 	for range c.Brokers + c.Controllers {
 		if _, err := c.addNode(); err != nil {
+			return err
+		}
+	}
+	if c.VoterNames {
+		if err := c.replaceHostsFile(); err != nil {
 			return err
 		}
 	}

@@ -88,6 +88,9 @@ func (n *Node) addRoles(options *peers.BrokerOptions) {
 	}
 	for _, voter := range n.cluster.voters() {
 		address := voter.Address(voter.ControllerPort)
+		if n.cluster.VoterNames {
+			address = fmt.Sprint(voter.name(), ":", voter.ControllerPort)
+		}
 		voters = append(voters, fmt.Sprint(voter.ID, "@", address))
 		if voter == n {
 			roles = append(roles, "controller")

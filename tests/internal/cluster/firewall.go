@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The rules of this file need Options.Machines and the program nft. They drop only packets between nodes, so clients still reach
-// each broker. They last until [Node.ClearFirewall].
+// The rules of this file need Options.Machines and the program nft. Except for DropClients, they drop only packets between
+// nodes, so clients still reach each broker. They last until [Node.ClearFirewall].
 
 // Listener names one of the two ports on which nodes call each other.
 type Listener int
@@ -29,6 +29,11 @@ func (n *Node) portOf(l Listener) int {
 // DropIncoming drops what other nodes send to a listener of this node. The connections that this node opens still work.
 func (n *Node) DropIncoming(l Listener) error {
 	return n.drop(fmt.Sprintf("input iifname eth0 ip saddr %s tcp dport %d", nodeAddresses, n.portOf(l)))
+}
+
+// DropClients drops what this program and its children send to the node's broker.
+func (n *Node) DropClients() error {
+	return n.drop(fmt.Sprintf("input iifname eth0 ip saddr %s tcp dport %d", gateway, n.Port))
 }
 
 // DropOutgoing drops what this node sends to a listener of the other nodes. The connections that they open still work.

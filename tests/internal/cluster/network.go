@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -55,6 +56,43 @@ func addMachine(id int32) (address string, err error) {
 		ip -n nodeN addr add ADDRESS/24 dev eth0
 		ip -n nodeN link set eth0 up
 		ip -n nodeN link set lo up`))
+}
+
+// name returns the name of the node in a cluster with Options.VoterNames.
+func (n *Node) name() string { return fmt.Sprintf("node%d.test", n.ID) }
+
+// replaceHostsFile puts a file of the cluster in the place of /etc/hosts, in the test's own mount namespace.
+func (c *Cluster) replaceHostsFile() error {
+	if err := c.publishNames(); err != nil {
+		return err
+	}
+	return run("mount", "--bind", filepath.Join(c.Dir, "hosts"), "/etc/hosts")
+}
+
+// publishNames writes the present addresses of the nodes into that file.
+func (c *Cluster) publishNames() error {
+	hosts := "127.0.0.1 localhost\n"
+	for _, n := range c.nodes {
+		hosts += fmt.Sprintln(n.host, n.name())
+	}
+	return os.WriteFile(filepath.Join(c.Dir, "hosts"), []byte(hosts), 0o644)
+}
+
+// MoveToNewAddress kills the process of a dedicated controller, and gives its name another address. The old address goes silent, so no
+// other node sees a connection end. It needs Options.VoterNames, and works once for each node.
+func (n *Node) MoveToNewAddress() error {
+	network, moved := fmt.Sprint("node", n.ID), fmt.Sprint("10.77.0.", 64+n.ID)
+	if err := run("ip", "-n", network, "addr", "del", n.host+"/24", "dev", "eth0"); err != nil {
+		return err
+	}
+	n.Kill()
+	n.host = moved
+	n.addr = n.Address(n.Port)
+	n.Addr = n.addr // where a start waits for the listener
+	if err := run("ip", "-n", network, "addr", "add", moved+"/24", "dev", "eth0"); err != nil {
+		return err
+	}
+	return n.cluster.publishNames()
 }
 
 // Isolate takes the node off the network, or connects it again.

@@ -56,6 +56,7 @@ type Env struct {
 
 	firstConnect   sync.Once
 	firstConnectAt time.Time // when the wait for such a broker began
+	silent         sync.Map  // has the addresses at which a connection has timed out
 
 	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
 	lines  *bufio.Reader      // reads the replies to prompts from stdin

@@ -175,7 +175,7 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 		return err.Error(), ""
 	case errors.As(err, &code):
 		return describeErrorCode(code) + " (" + code.Message + ")", AdviceForCode(code)
-	case errors.As(err, &dns):
+	case errors.As(err, &dns) && !dns.IsTimeout:
 		return "the host name " + dns.Name + " is not known",
 			"If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
 	case errors.Is(err, platform.ErrConnectionRefused):

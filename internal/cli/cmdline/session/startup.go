@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -24,13 +26,36 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 
 // dialer returns the function that connects to a broker. It waits for a broker that is starting.
 func (e *Env) dialer(c *clientconf.Client) dialFunc {
-	dial := c.Dialer(e.Timeout)
+	dial := e.leaveTimeForOthers(c.Dialer(e.Timeout))
 	if !e.waitsForStartup() {
 		return dial
 	}
 	e.firstConnect.Do(func() { e.firstConnectAt = time.Now() })
 	mayBeStarting := func() bool { return time.Since(e.firstConnectAt) < min(startupGrace, e.Timeout/2) }
 	return retryWhileRefused(dial, cmdline.SplitList(e.Bootstrap)[0], mayBeStarting)
+}
+
+// leaveTimeForOthers shortens the wait for a connection, except to the only bootstrap address. The client library sends many requests
+// to any broker, and tries the next after a timeout. One broker behind a firewall would otherwise use up the command's time.
+func (e *Env) leaveTimeForOthers(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if slices.Equal(cmdline.SplitList(e.Bootstrap), []string{address}) {
+			return dial(ctx, network, address)
+		}
+		wait := e.Timeout / 4
+		if _, wasSilent := e.silent.Load(address); wasSilent {
+			wait = e.Timeout / 20
+		}
+		limited, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		conn, err := dial(limited, network, address)
+		if err == nil {
+			e.silent.Delete(address)
+		} else if os.IsTimeout(err) {
+			e.silent.Store(address, true)
+		}
+		return conn, err
+	}
 }
 
 func (e *Env) waitsForStartup() bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
@@ -44,4 +45,26 @@ func TestOnlyASingleLoopbackAddressIsAwaited(t *testing.T) {
 			t.Errorf("%s is awaited: %v", bootstrap, got)
 		}
 	}
+}
+
+func TestSilentBrokerLeavesTimeForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &Env{Bootstrap: "a:9092", Timeout: 10 * time.Second}
+		dial := e.leaveTimeForOthers(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), e.Timeout)
+		defer cancel()
+		for range 10 {
+			dial(ctx, "tcp", "b:9092")
+		}
+		if ctx.Err() != nil {
+			t.Error("another broker has used up the time")
+		}
+		dial(ctx, "tcp", "a:9092")
+		if ctx.Err() == nil {
+			t.Error("the only bootstrap address has not got all of the time")
+		}
+	})
 }
