@@ -102,6 +102,8 @@ type cursor struct {
 	leader  int32        // -1 if it has to be looked up
 	epoch   int32        // leader epoch of the offset before Start; -1 if unknown
 	err     error        // why the last fetch failed, or nil
+
+	hasAdvanced bool // by the response that is being handled
 }
 
 func (c *cursor) failure(err error) error {
@@ -156,8 +158,25 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 		}
 		moved = moved || advanced
 	}
-	r.unread = slices.DeleteFunc(r.unread, func(c *cursor) bool { return c.Start >= c.End })
+	r.unread = takeTurns(r.unread)
 	return moved, nil
+}
+
+// takeTurns returns the unfinished cursors, with those last that have just advanced. A response has room for only some partitions.
+// Retention would overtake the others if they waited for the end of these.
+func takeTurns(cursors []*cursor) []*cursor {
+	var waiting, served []*cursor
+	for _, c := range cursors {
+		switch {
+		case c.Start >= c.End:
+		case c.hasAdvanced:
+			served = append(served, c)
+		default:
+			waiting = append(waiting, c)
+		}
+		c.hasAdvanced = false
+	}
+	return append(waiting, served...)
 }
 
 func (r *reader) findLeaders(ctx context.Context) error {
@@ -186,7 +205,7 @@ func (r *reader) findLeaders(ctx context.Context) error {
 	return nil
 }
 
-// buildFetchRequest returns a fetch without a session. The cursors of a topic are adjacent if the ranges were.
+// buildFetchRequest returns a fetch without a session. A topic can be in it several times, as in those of Java's client.
 func (r *reader) buildFetchRequest(cursors []*cursor) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
@@ -249,7 +268,8 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		if fatal != nil {
 			return false, fatal
 		}
-		moved = moved || c.Start > before
+		c.hasAdvanced = c.Start > before
+		moved = moved || c.hasAdvanced
 	}
 	return moved, nil
 }

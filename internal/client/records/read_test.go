@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -106,5 +107,12 @@ func TestEmptyResponseFromRemoteStorageIsNotTheEnd(t *testing.T) {
 				t.Errorf("the read ended with %v, not with %v", err, tt.want)
 			}
 		})
+	}
+}
+
+func TestPartitionsTakeTurns(t *testing.T) {
+	served, finished, waiting := &cursor{Range: Range{End: 2}, hasAdvanced: true}, &cursor{hasAdvanced: true}, &cursor{Range: Range{End: 2}}
+	if next := takeTurns([]*cursor{served, finished, waiting}); !slices.Equal(next, []*cursor{waiting, served}) {
+		t.Errorf("the next fetch asks for %v", next)
 	}
 }
