@@ -36,6 +36,9 @@ type shareFetch struct {
 	topics     map[protocol.UUID]int  // the index of each topic in resp.Topics
 	slots      map[sharestate.Key]int // the index of each partition within its topic's entry
 	found      bool                   // the response contains records, a partition-level error or a throttle time
+	// unavailable has the partitions whose records the object store has failed to serve in the last attempt. Their error waits like
+	// an empty response: consumers ask again at once, and the store needs time to come back.
+	unavailable []sharestate.Key
 }
 
 func (f *shareFetch) wakeUp() {
@@ -204,6 +207,9 @@ func (f *shareFetch) fetch() {
 			break
 		}
 	}
+	for _, key := range f.unavailable {
+		f.failPartition(key, log.ErrRemoteUnavailable)
+	}
 	if f.session.epoch == shareSessionOpens { // the first response of a session lists all partitions
 		for _, key := range f.partitions {
 			f.responsePartition(key)
@@ -274,6 +280,7 @@ func (f *shareFetch) missingBytes(partitions []*watchedPartition) int64 {
 // Records that are near the delivery limit share the response with no other partition. A partition that is passed over keeps its
 // rank, so it comes before those that have returned records.
 func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
+	f.unavailable = nil
 	if len(partitions) == 0 {
 		return
 	}
@@ -292,6 +299,10 @@ func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
 			continue // the partition stays active, and the end of the download wakes the request
 		}
 		if errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
+			continue
+		}
+		if errors.Is(err, log.ErrRemoteUnavailable) {
+			f.unavailable = append(f.unavailable, p.key)
 			continue
 		}
 		if err != nil {

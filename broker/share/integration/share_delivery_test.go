@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -31,9 +32,9 @@ type job struct {
 	deliveries int16
 }
 
-func startShareWorker(t *testing.T, partitions int32) *shareWorker {
+func startShareWorker(t *testing.T, partitions int32, settings ...string) *shareWorker {
 	t.Helper()
-	b := brokertest.Start(t)
+	b := brokertest.Start(t, settings...)
 	fixture.NewWideTopic(t, b, "jobs", partitions)
 	w := &shareWorker{Wire: fixture.Dial(t, b), broker: b, partitions: partitions, group: "workers", member: "AAAAAAAAAAAAAAAAAAAAAQ"}
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
@@ -217,6 +218,37 @@ func TestShareFetchWaitsForMinBytes(t *testing.T) {
 	if err != nil || len(body) < 6000 {
 		t.Errorf("a response of %d bytes: %v", len(body), err)
 	}
+}
+
+// Consumers ask again at once, so the error must not come before the end of the wait.
+func TestShareFetchWaitsForAnObjectStoreThatFails(t *testing.T) {
+	const key = "barnabas.remote.storage."
+	store := t.TempDir()
+	w := startShareWorker(t, 1, key+"url=file://"+store, key+"copy.interval.ms=1", key+"checkpoint.interval.ms=50",
+		key+"verify.delay.ms=20", "remote.log.manager.task.interval.ms=20", "log.local.retention.bytes=0")
+	w.Call(fixture.AlterationOf(kmsg.ConfigResourceTypeTopic, "jobs", kmsg.IncrementalAlterConfigOpSet, "remote.storage.enable", "true"))
+	w.fill(1, 1)
+	l := inspect.Broker(w.broker).Parts().Logs.Get(protocol.TopicPartition{Topic: "jobs"})
+	testkit.Eventually(t, "the record to leave the disk", func() bool { return l.LocalStartOffset() == 1 })
+	if err := os.Rename(store, store+"-away"); err != nil {
+		t.Fatal(err)
+	}
+	req := w.request(1)
+	req.MaxWaitMillis = 300
+	began := time.Now()
+	code := protocol.ErrorCode(w.Call(req).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0].ErrorCode)
+	if took := time.Since(began); code != protocol.ErrKafkaStorageError || took < 300*time.Millisecond {
+		t.Errorf("%v after %v", code, took)
+	}
+	if err := os.Rename(store+"-away", store); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the record", func() bool {
+		req := w.request(1)
+		req.MaxWaitMillis = 100
+		jobs, _ := w.fetch(req)
+		return len(jobs) == 1 && jobs[0].deliveries == 1
+	})
 }
 
 func TestRenewalThatTheGroupForbidsIsAnInvalidRecordState(t *testing.T) {
