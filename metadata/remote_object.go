@@ -26,7 +26,8 @@ type RemoteObject struct {
 	CutBefore, CutAfter int64
 
 	MaxTimestamp int64 // of its records; -1 if they have none
-	// The times of its oldest and its newest batch, for retention. Without timestamps, the first upload counts.
+	// Retention goes by NewestMs, the time of its newest batch. Without timestamps, the first upload counts. OldestMs is the
+	// NewestMs of the first upload that it has.
 	OldestMs, NewestMs int64
 	TimeMs             int64 // when it was written
 	Size               int64 // of its batches

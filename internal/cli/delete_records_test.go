@@ -46,7 +46,11 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 	defer cl.Close()
 	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard}, output: "table"}
 	a := &admin{Admin: ops.NewAdmin(cl, 10*time.Second, nil), env: e}
-	if err := e.deleteRecords(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10)); err != nil {
+	before, err := findNewStarts(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := e.deleteRecords(t.Context(), a, "t", before); err != nil {
 		t.Fatal(err)
 	}
 	start, err := kadm.NewClient(producer).ListStartOffsets(context.Background(), "t")

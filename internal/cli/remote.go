@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -25,14 +26,34 @@ func remoteCommand() *command {
 type remoteStatus struct {
 	adminapi.RemoteStoreStatus
 	Losses []adminapi.RemoteLoss `json:"losses"`
+	// Failures has a line for each broker whose uploads, reads or deletions have been failing for a minute.
+	Failures []string `json:"failures,omitempty"`
+}
+
+// findStoreFailures asks all brokers, because each works only on the partitions that it leads.
+func findStoreFailures(ctx context.Context, a *admin) (failures []string, _ error) {
+	nodes, err := a.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	incidents, err := a.Cluster().Incidents(ctx, nodes.Brokers)
+	if err != nil {
+		return nil, session.WrapFailure(err, "cannot ask the brokers for their failures")
+	}
+	for _, i := range incidents {
+		if i.Kind() == incident.KindRemote && i.Broker != nil {
+			failures = append(failures, fmt.Sprintf("broker %d: %s", *i.Broker, i.Cause))
+		}
+	}
+	return failures, nil
 }
 
 func remoteStatusCommand() *command {
 	return &command{
 		name: "status", summary: "show who owns the object store, and which records it has lost",
 		detail: `
-One broker asks its store. The command fails if the cluster should write to the store and cannot, or if consumers stop
-before lost records. It needs DescribeConfigs on the cluster.`,
+One broker asks its store, and all report their failures. The command fails if the cluster should write to the store and
+cannot, or if consumers stop before lost records. It needs DescribeConfigs on the cluster.`,
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) (err error) {
 				var s remoteStatus
@@ -40,6 +61,9 @@ before lost records. It needs DescribeConfigs on the cluster.`,
 					return err
 				}
 				if s.Losses, err = a.RemoteLosses(ctx); err != nil {
+					return err
+				}
+				if s.Failures, err = findStoreFailures(ctx, a); err != nil {
 					return err
 				}
 				if err := e.show(s, s.writeTo); err != nil {
@@ -53,6 +77,9 @@ before lost records. It needs DescribeConfigs on the cluster.`,
 
 func (s remoteStatus) writeTo(w io.Writer) error {
 	writeStoreStatus(w, s.RemoteStoreStatus)
+	for _, failure := range s.Failures {
+		fmt.Fprintln(w, session.EscapeControls(failure))
+	}
 	if len(s.Losses) == 0 {
 		return nil
 	}
@@ -67,6 +94,10 @@ func (s remoteStatus) failure() error {
 	if len(s.Losses) > 0 {
 		return &session.Failure{What: "consumers stop before lost records",
 			Advice: "Put the objects back, or run `barnabas remote accept-loss`."}
+	}
+	if len(s.Failures) > 0 {
+		return &session.Failure{What: "the work with the object store fails",
+			Advice: "Run `barnabas doctor` with that broker's server.properties on its machine."}
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func TestRepeatedRestoreTrustsOnlyItsOwnRecords(t *testing.T) {
 	o.expect("3 records already there", o.run(0, "restore", dir, "orders", "--execute"))
 	o.expect("orders          0          3    3    0", o.run(0, "group", "offsets", "billing"))
 
-	o.run(0, "topic", "delete-records", "orders", "--before-offset", "2")
+	o.run(0, "topic", "delete-records", "orders", "--before-offset", "2", "-x")
 	o.expect("has lost its first records", o.run(1, "restore", dir, "orders", "--execute"))
 	o.run(0, "topic", "delete", "orders")
 	o.run(0, "produce", "orders", "--timestamp", "1000", "a")

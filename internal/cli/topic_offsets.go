@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -114,10 +115,11 @@ func topicDeleteRecordsCommand() *command {
 		time       string
 		partitions string
 		all        bool
+		execute    bool
 	}
 	o.offset = -1
 	return &command{
-		name: "delete-records", destroys: true, args: "TOPIC", minArgs: 1, maxArgs: 1, summary: "Delete the oldest records of a topic",
+		name: "delete-records", args: "TOPIC", minArgs: 1, maxArgs: 1, summary: "Delete the oldest records of a topic",
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Int64(&o.offset, "before-offset", 0, "OFFSET", "delete records before this offset")
@@ -125,6 +127,7 @@ func topicDeleteRecordsCommand() *command {
 			f.Bool(&o.all, "all", 0, "delete all current records")
 			f.String(&o.partitions, "partitions", 'p', "0,3,5-7", "only these partitions; required with --before-offset if the topic has several")
 			f.NotEmpty()
+			f.Bool(&o.execute, "execute", 'x', executeUsage)
 		},
 		run: func(e *env, names []string) error {
 			if n := cmdline.CountTrue(o.offset >= 0, o.time != "", o.all); n != 1 {
@@ -135,27 +138,35 @@ func topicDeleteRecordsCommand() *command {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				return e.deleteRecords(ctx, a, names[0], only, o.offset, o.time)
+				before, err := findNewStarts(ctx, a, names[0], only, o.offset, o.time)
+				if err != nil {
+					return err
+				}
+				if !o.execute {
+					return e.showRecordsBefore(ctx, a, names[0], before)
+				}
+				return e.deleteRecords(ctx, a, names[0], before)
 			})
 		},
 	}
 }
 
-func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []int32, offset int64, at string) error {
+// findNewStarts returns the offsets before which records are deleted: offset unless that is negative, else those at a time or the ends.
+func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, offset int64, at string) (kadm.Offsets, error) {
 	m, err := a.TopicMetadata(ctx, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	partitions := m.Topics[topic].Partitions.Numbers()
 	if err := ops.CheckPartitions(topic, partitions, only); err != nil {
-		return err
+		return nil, err
 	}
 	if len(only) > 0 {
 		partitions = only
 	}
 	slices.Sort(partitions)
 	if offset >= 0 && len(only) == 0 && len(partitions) > 1 {
-		return cmdline.Usagef("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
+		return nil, cmdline.Usagef("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
 	}
 	before := kadm.Offsets{}
 	if offset >= 0 {
@@ -170,21 +181,63 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 		// include newer records. So read the log end offset first, and use the lower of the two offsets.
 		end, err := a.ListEndOffsets(ctx, topic)
 		if err != nil {
-			return session.WrapFailure(err, "cannot list offsets")
+			return nil, session.WrapFailure(err, "cannot list offsets")
 		}
 		listed, err := recordio.OffsetsAt(ctx, a.Admin, at, []string{topic})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, p := range partitions {
 			last, err1 := recordio.ListedOffset(end, topic, p)
 			offset, err2 := recordio.ListedOffset(listed, topic, p)
 			if err := cmp.Or(err1, err2); err != nil {
-				return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, p)
+				return nil, session.WrapFailure(err, "cannot list offsets of %s-%d", topic, p)
 			}
 			before.AddOffset(topic, p, min(offset, last), -1)
 		}
 	}
+	return before, nil
+}
+
+// showRecordsBefore shows what deleteRecords would delete.
+func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, before kadm.Offsets) error {
+	starts, err := a.ListStartOffsets(ctx, topic)
+	if err != nil {
+		return session.WrapFailure(err, "cannot list offsets")
+	}
+	localStarts, _ := a.ListLocalLogStartOffsets(ctx, topic) // brokers without tiered storage may not know this request
+	type row struct {
+		Topic     string `json:"topic"`
+		Partition int32  `json:"partition"`
+		Start     int64  `json:"start"`
+		NewStart  int64  `json:"newStart"`
+		Remote    int64  `json:"remote"` // of the offsets in between, those that only the object store has
+	}
+	rows, hasRemote := []row{}, false
+	t := newTable("TOPIC", ">PARTITION", ">START", ">NEW START", ">OFFSETS", ">ONLY REMOTE")
+	for _, next := range before.Sorted() {
+		start, err := recordio.ListedOffset(starts, topic, next.Partition)
+		if err != nil {
+			return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, next.Partition)
+		}
+		r := row{Topic: topic, Partition: next.Partition, Start: start, NewStart: max(start, next.At)}
+		if local, isListed := localStarts.Lookup(topic, next.Partition); isListed && local.Err == nil {
+			r.Remote = max(0, min(local.Offset, r.NewStart)-start)
+		}
+		rows, hasRemote = append(rows, r), hasRemote || r.Remote > 0
+		t.addRow(topic, formatNumber(r.Partition), formatNumber(start), formatNumber(r.NewStart), formatNumber(r.NewStart-start), formatNumber(r.Remote))
+	}
+	if err := e.show(rows, t.writeTo); err != nil {
+		return err
+	}
+	if hasRemote {
+		fmt.Fprintln(e.Stderr, "warning: deleting remote records frees no disk; local.retention.ms decides what the disks keep")
+	}
+	fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+	return nil
+}
+
+func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, before kadm.Offsets) error {
 	resp, err := a.DeleteRecords(ctx, before)
 	if err != nil {
 		return session.WrapFailure(err, "cannot delete records of topic %s", topic)

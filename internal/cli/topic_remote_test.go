@@ -193,3 +193,33 @@ func TestNewTopicsAreTieredButNotCompactedOrInternalOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoteStatusFailsWhileUploadsDo(t *testing.T) {
+	store := t.TempDir()
+	b := startTiered(t, "barnabas.remote.storage.url=file://"+store)
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "old", "-p", "1")
+	testkit.Eventually(t, "the first checkpoint", func() bool { return inspect.Node(b).Store().Image().BucketOwnership().Newest.Key != "" })
+	if err := os.WriteFile(store+"/v1/data", nil, 0o600); err != nil { // no folder can be made there, and the claims are still listed
+		t.Fatal(err)
+	}
+	o.run(0, "produce", "old", "one")
+	testkit.Eventually(t, "the incident", func() bool {
+		b.Advance(time.Minute)
+		return len(inspect.Node(b).Problems()) > 0
+	}, testkit.Every(20*time.Millisecond))
+	status := o.run(1, "remote", "status")
+	o.expect("state: owned", status)
+	o.expect(": Tiered storage fails", status)
+}
+
+func TestDeleteRecordsShowsWhatOnlyTheStoreHas(t *testing.T) {
+	b := startTiered(t, "barnabas.remote.storage.url=file://"+t.TempDir())
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "old", "-p", "1")
+	o.run(0, "produce", "old", "one", "two")
+	awaitOffload(t, b, "old")
+	plan := o.run(0, "topic", "delete-records", "old", "--all")
+	o.expect("old 0 0 2 2 2 warning: deleting remote records frees no disk", strings.Join(strings.Fields(plan), " "))
+	o.expect("one", o.run(0, "consume", "old", "--from-beginning", "--exit"))
+}

@@ -10,8 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -39,11 +41,42 @@ func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
 		return nil, errors.New("this node does not keep the metadata: restore on a controller")
 	}
 	r = &Restore{config: c, Restorer: tiering.Restorer{Rand: rand.Uint64, Threads: b.RemoteReaderThreads}}
-	if r.OperatorKeys, err = readOperatorKeys(ctx, c, metadata.StoreEmbedded); err != nil {
-		return nil, err
+	if !b.Metadata.NoBroker && len(b.Metadata.Controllers) <= 1 {
+		r.OnlyBroker = new(nodeID(b))
 	}
-	r.ObjectStore, err = openObjectStore(c, metadata.StoreEmbedded)
+	r.ObjectStore, r.OperatorKeys, err = OpenStoreForCommand(ctx, c)
 	return r, err
+}
+
+// OpenStoreForCommand returns the object store that a node's settings name, and its keys, which are nil if it has none. The store
+// waits for a server that is busy.
+func OpenStoreForCommand(ctx context.Context, c *config.Config) (objectstore.Store, *keys.Source, error) {
+	operatorKeys, err := readOperatorKeys(ctx, c, metadata.StoreEmbedded)
+	if err != nil {
+		return nil, nil, err
+	}
+	options := objectstore.OptionsOf(c)
+	options.IsPatient = true
+	store, err := objectstore.Open(options)
+	return store, operatorKeys, err
+}
+
+// FindExpiryByFile returns the records that the retention in this node's file would drop, although the old cluster has kept them.
+// The store has the settings of topics and of the cluster, but not the files.
+func (r *Restore) FindExpiryByFile(ctx context.Context, contents *tiering.Contents) ([]tiering.Expiry, error) {
+	ofCluster := contents.Image.Config(metadata.BrokerResource, "")
+	settings, _ := r.config.WithDynamic(nil, ofCluster)
+	return r.FindExpiry(ctx, contents, func(topic string) *log.Config {
+		own := contents.Image.Config(metadata.TopicResource, topic)
+		cfg := *settings.Topic(own)
+		if own["retention.ms"] != "" || ofCluster["log.retention.ms"] != "" {
+			cfg.RetentionAge = log.Forever
+		}
+		if own["retention.bytes"] != "" || ofCluster["log.retention.bytes"] != "" {
+			cfg.RetentionSize = -1
+		}
+		return &cfg
+	})
 }
 
 // CheckEmpty returns an error if a node has run in one of the data directories, or a restore has filled it.

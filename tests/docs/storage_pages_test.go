@@ -102,7 +102,7 @@ eventually holds "" plain
 sed "s#server-data#drill-data#; s#kafka-1:9092#drill-1:9092#" server.properties > drill.properties
 `),
 		walk.Before("barnabas start", "launch drill "),
-		walk.Before("barnabas cluster elect", "eventually "),
+		walk.Before("barnabas consume", "eventually "),
 		walk.Before(restore+"drill.properties", `
 eventually holds "one two" orders -b drill-1:9092
 halt drill

@@ -40,6 +40,7 @@ const (
 	KindStuck      = "stuck"      // a consumer group commits nothing although records are left
 	KindMirror     = "mirror"     // a mirror cannot copy, or a topic differs from its source
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
+	KindRemote     = "remote"     // a task of tiered storage keeps failing
 	KindStart      = "start"      // the next start of Incident.Broker would fail
 )
 

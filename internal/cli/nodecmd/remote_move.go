@@ -1,13 +1,16 @@
 package nodecmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/spf13/cobra"
@@ -19,24 +22,26 @@ func remoteMoveCommand(s cli.Streams) *cobra.Command {
 		Use: "move OLD.properties NEW.properties", Short: "copy the objects of a cluster to another store",
 		Long: `
 The two files are a node's settings before and after the move. The command copies what the new store lacks, and deletes
-nothing. Run it while the cluster runs, stop the brokers, run it again, and start them with the new settings.`,
+nothing. Run it while the cluster runs, stop the brokers, run it again, and start them with the new settings.
+It ends by comparing the new store with the newest checkpoint, so it needs the cluster's encryption key.`,
 		Args:        cli.ArgCount(2, 2),
 		Annotations: map[string]string{cli.ParentCommand: "remote"},
 		RunE: func(_ *cobra.Command, args []string) error {
-			source, from, err := openStoreOf(args[0])
+			ctx, stop := signalContext()
+			defer stop()
+			source, err := openStoreOf(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			target, to, err := openStoreOf(args[1])
+			target, err := openStoreOf(ctx, args[1])
 			if err != nil {
 				return err
 			}
+			from, to := source.settings, target.settings
 			if from.RemoteStorageURL == to.RemoteStorageURL && from.RemoteEndpoint == to.RemoteEndpoint {
 				return fmt.Errorf("both files name the same store: change %s in %s", config.RemoteURLKey, args[1])
 			}
-			ctx, stop := signalContext()
-			defer stop()
-			move, err := tiering.CopyStore(ctx, source, target, to.RemoteCopyThreads, execute)
+			move, err := tiering.CopyStore(ctx, source.store, target.store, source.keys, to.RemoteCopyThreads, execute)
 			if err != nil {
 				text := config.HideURLSecrets(err.Error())
 				if move != nil {
@@ -45,6 +50,10 @@ nothing. Run it while the cluster runs, stop the brokers, run it again, and star
 				return errors.New(text)
 			}
 			amount := ops.FormatCount(int(move.Objects.Load()), "object") + " with " + ops.FormatSize(move.Bytes.Load())
+			if lacking := move.Lacking.Load(); lacking > 0 {
+				fmt.Fprintf(s.Stderr, "warning: neither store has %s that the cluster needs; see `barnabas remote status`\n",
+					ops.FormatCount(int(lacking), "object"))
+			}
 			if execute {
 				fmt.Fprintln(s.Stdout, "copied", amount)
 				return nil
@@ -58,15 +67,23 @@ nothing. Run it while the cluster runs, stop the brokers, run it again, and star
 	return cmd
 }
 
-// openStoreOf returns the object store that a node's file names, and the node's settings.
-func openStoreOf(file string) (objectstore.Store, *config.Broker, error) {
+// nodeStore is the object store of a node.
+type nodeStore struct {
+	store    objectstore.Store
+	keys     *keys.Source // nil if the node has none
+	settings *config.Broker
+}
+
+// openStoreOf returns the object store that a node's file names.
+func openStoreOf(ctx context.Context, file string) (s nodeStore, _ error) {
 	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
 	if err != nil {
-		return nil, nil, err
+		return s, err
 	}
-	if c.Broker().RemoteStorageURL == "" {
-		return nil, nil, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
+	s.settings = c.Broker()
+	if s.settings.RemoteStorageURL == "" {
+		return s, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
 	}
-	store, err := objectstore.Open(objectstore.OptionsOf(c))
-	return store, c.Broker(), err
+	s.store, s.keys, err = node.OpenStoreForCommand(ctx, c)
+	return s, err
 }

@@ -22,8 +22,7 @@ func (w *Watch) checkDirs() (found []finding) {
 		case d.Full != nil:
 			f := finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
 				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are rejected", d.Path),
-				do: "`barnabas cluster log-dirs --partitions` shows the sizes; " +
-					"`barnabas topic delete-records TOPIC --before-time -24h` frees space after the next retention check"}
+				do:    freeSpaceAdvice}
 			if full, ok := errors.AsType[*log.DiskFullError](d.Full); ok && full.NeededInodes > 0 {
 				f.cause += fmt.Sprintf(": only %d inodes are free", full.FreeInodes)
 				f.do = freeInodesAdvice
@@ -34,8 +33,14 @@ func (w *Watch) checkDirs() (found []finding) {
 	return found
 }
 
-const freeInodesAdvice = "each segment takes four inodes; `du --inodes` in the directory finds the partitions with the most, " +
-	"`barnabas topic delete-records TOPIC --before-time -24h` frees them, and a higher segment.ms or segment.bytes makes fewer"
+// No command in these deletes a record without a confirmation.
+const (
+	fewerSegmentsAdvice = "for a tiered topic, check `barnabas remote status` and lower local.retention.ms; " +
+		"for another, `barnabas topic delete-records TOPIC --before-time -24h` shows what can be deleted"
+	freeSpaceAdvice  = "`barnabas cluster log-dirs --partitions` shows the sizes; " + fewerSegmentsAdvice
+	freeInodesAdvice = "each segment takes four inodes; `du --inodes` in the directory finds the partitions with the most, " +
+		"and a higher segment.ms or segment.bytes makes fewer; " + fewerSegmentsAdvice
+)
 
 // nearlyFullPercent is the usage from which a disk gets a notice.
 const nearlyFullPercent = 85
@@ -48,7 +53,7 @@ func (w *Watch) checkDiskSpace() (found []finding) {
 		if used := (d.Total - d.Usable) * 100 / d.Total; used >= nearlyFullPercent {
 			found = append(found, finding{key: incident.KindSpace + " " + d.Path,
 				cause: fmt.Sprintf("The disk of %s is %d %% full, with %d MiB free", d.Path, used, d.Usable>>20),
-				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas config set topic TOPIC retention.ms=1d` keeps records for a shorter time"})
+				do:    freeSpaceAdvice})
 		} else if d.Inodes > 0 && d.FreeInodes <= d.Inodes/100*(100-nearlyFullPercent) {
 			found = append(found, finding{key: incident.KindSpace + " " + d.Path, do: freeInodesAdvice,
 				cause: fmt.Sprintf("The disk of %s has only %d of its %d inodes free", d.Path, d.FreeInodes, d.Inodes)})

@@ -129,7 +129,7 @@ func TestFirstCopyAsksNoQuestionForEachPartition(t *testing.T) {
 		topic.Records = append(topic.Records, brokertest.Record{Partition: new(n % partitions), Value: []byte("v")})
 	}
 	source.CreateTopics(topic)
-	source.run("topic delete-records wide --all")
+	source.run("topic delete-records wide --all --execute")
 	source.RecordRequests(t)
 	target.run(createLine(source, "wide --no-groups"))
 	testkit.Eventually(t, "the log start offsets", func() bool {

@@ -29,6 +29,7 @@ type bucket struct {
 	client       *s3.Client
 	transport    *http.Transport
 	stallTimeout time.Duration
+	isPatient    bool
 	headers      s3.PutObjectInput // what each PUT has in common
 }
 
@@ -90,7 +91,7 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 		return nil, err
 	}
 	return &bucket{name: name, prefix: prefix, client: s3.New(options), transport: transport,
-		stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), headers: headers}, nil
+		stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), isPatient: o.IsPatient, headers: headers}, nil
 }
 
 // Put implements Store. It sends Content-MD5, because several servers store an object whose CRC is wrong.
@@ -107,9 +108,10 @@ func (b *bucket) put(ctx context.Context, key string, body []byte) (out *s3.PutO
 	fips140.WithoutEnforcement(func() { sum = md5.Sum(body) }) // it finds damage, and protects against no attacker
 	input := b.headers
 	input.Bucket, input.Key = &b.name, new(b.prefix+key)
-	input.Body, input.ContentLength = bytes.NewReader(body), new(int64(len(body)))
+	input.ContentLength = new(int64(len(body)))
 	input.ContentMD5 = new(base64.StdEncoding.EncodeToString(sum[:]))
 	err = b.try(ctx, b.stallTimeout, func(ctx context.Context, r *request) (err error) {
+		input.Body = bytes.NewReader(body)
 		out, err = b.client.PutObject(ctx, &input, r.option) // the SDK cuts the transport off from body before it returns
 		if err == nil && out.ETag == nil {
 			return errNotS3

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -193,5 +194,21 @@ func TestPutAsksForEncryptionAndStorageClass(t *testing.T) {
 		if got := r.Header.Get(name); got != want {
 			t.Errorf("%s: %q", name, got)
 		}
+	}
+}
+
+func TestPatientStoreWaitsForABusyServer(t *testing.T) {
+	var requests atomic.Int32
+	o := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if requests.Add(1) <= 3 || string(body) != "body" {
+			http.Error(w, "", http.StatusServiceUnavailable)
+		}
+		w.Header().Set("ETag", `"1"`)
+	})
+	wantFailure(t, open(t, o).Put(t.Context(), "key", []byte("body")), "503")
+	o.IsPatient = true
+	if err := open(t, o).Put(t.Context(), "key", []byte("body")); err != nil || requests.Load() != 4 {
+		t.Errorf("after %d requests: %v", requests.Load(), err)
 	}
 }

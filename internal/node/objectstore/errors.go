@@ -34,6 +34,12 @@ func httpStatus(err error) int {
 	return 0
 }
 
+// isBusy reports whether the server has asked for fewer requests.
+func isBusy(err error) bool {
+	status := httpStatus(err)
+	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
+}
+
 // isPermanent reports whether a quick second try would fail in the same way.
 func isPermanent(err error) bool {
 	switch status := httpStatus(err); status {

@@ -22,6 +22,7 @@ const (
 	progressSize    = 32 << 10 // this much of a body counts as progress, so a trickle does not keep a request alive
 	maxDocumentSize = 4 << 20  // bounds a page of a list and an error, before the SDK decodes them
 	retryPause      = 50 * time.Millisecond
+	patientTries    = 11
 
 	defaultStallTimeout = 30 * time.Second
 )
@@ -67,8 +68,23 @@ func (b *bucket) retry(ctx context.Context, send func(context.Context, *request)
 	}
 }
 
-// try calls send once, with a context that ends when the request makes no progress.
-func (b *bucket) try(parent context.Context, stallTimeout time.Duration, send func(context.Context, *request) error) error {
+// try calls send once. With Options.IsPatient, it does not count the calls that a busy server rejects.
+func (b *bucket) try(ctx context.Context, stallTimeout time.Duration, send func(context.Context, *request) error) error {
+	backoff := pace.Backoff{First: retryPause, Max: 5 * time.Second}
+	for count := 1; ; count++ {
+		err := b.sendOnce(ctx, stallTimeout, send)
+		if !b.isPatient || !isBusy(err) || count == patientTries {
+			return err
+		}
+		pause := backoff.After(count)
+		if err := pace.Sleep(ctx, pause+rand.N(pause)); err != nil {
+			return err
+		}
+	}
+}
+
+// sendOnce calls send with a context that ends when the request makes no progress.
+func (b *bucket) sendOnce(parent context.Context, stallTimeout time.Duration, send func(context.Context, *request) error) error {
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	timer := time.AfterFunc(stallTimeout, cancel)

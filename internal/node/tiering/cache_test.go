@@ -72,11 +72,11 @@ func TestSlowConsumerGetsItsFrames(t *testing.T) {
 				fast++
 			}
 			if tick%600 == 0 { // once a minute
-				claimTimeout := visits.note(position{offset: slow})
-				if e, err := r.ask(2, slow, func() {}, claimTimeout); err == nil {
+				pace := visits.note(position{offset: slow})
+				if e, err := r.ask(2, slow, func() {}, pace.claimTimeout); err == nil {
 					r.release(e, true)
 					slow++
-					visits.expect(position{offset: slow}, claimTimeout)
+					visits.expect(position{offset: slow}, pace)
 				}
 			}
 			time.Sleep(100 * time.Millisecond)

@@ -98,7 +98,14 @@ func (s partitionStore) list(ctx context.Context) (listed listing, err error) {
 // Losses are found anew by each comparison. Only the part that the disk cannot repair goes into the metadata.
 type loss struct {
 	metadata.OffsetRange
-	object *metadata.RemoteObject // the first one that is missing; nil if the range begins with a gap between objects
+	object  *metadata.RemoteObject   // the first one that is missing; nil if the range begins with a gap between objects
+	missing []*metadata.RemoteObject // all of them
+}
+
+// within returns the part of the loss from one offset to below another.
+func (l loss) within(from, to int64) loss {
+	l.From, l.To = max(l.From, from), min(l.To, to)
+	return l
 }
 
 // isKnownTo reports whether a remote log has noted all of the loss.
@@ -116,13 +123,17 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 	var losses []loss
 	note := func(from, to int64, o *metadata.RemoteObject) {
 		last := len(losses) - 1
-		next := loss{metadata.OffsetRange{From: from, To: to}, o}
+		next := loss{OffsetRange: metadata.OffsetRange{From: from, To: to}, object: o}
+		if o != nil {
+			next.missing = append(next.missing, o)
+		}
 		followsLast := last >= 0 && losses[last].To == from
 		switch {
 		case from >= to:
 		// A restore treats known losses otherwise than new ones, so they stay apart.
 		case followsLast && losses[last].isKnownTo(remote) == next.isKnownTo(remote):
 			losses[last].To = to
+			losses[last].missing = append(losses[last].missing, next.missing...)
 		default:
 			losses = append(losses, next)
 		}
@@ -164,9 +175,11 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 // list may be late, or end early.
 func (s partitionStore) checkListed(ctx context.Context, o *metadata.RemoteObject, entry *listedObject) error {
 	switch {
+	case s.failed.isLasting(s.refOf(o)):
+		return errUnreadable
 	case entry == nil:
 		// The last byte shows that the object exists and is long enough.
-		return s.store.Read(ctx, ObjectKey(s.id, o), o.ObjectSize-1, make([]byte, 1))
+		return s.read(ctx, o, o.ObjectSize-1, make([]byte, 1))
 	case entry.size != o.ObjectSize:
 		return errDamaged
 	}
@@ -231,17 +244,19 @@ func (m *Manager) isCheckDue(p ledPartition, remote *metadata.RemoteLog, b metad
 }
 
 // checker compares partitions with the store, during one pass.
-// It reads the predecessor once for all of them, because a snapshot has the metadata of the whole cluster.
+// It reads snapshots once for all of them, because a snapshot has the metadata of the whole cluster.
 type checker struct {
 	m           *Manager
 	predecessor *metadata.Image // nil until a partition needs it
+	history     *history        // likewise
 }
 
 // check finds what the store has lost of a partition, and repairs it in the first way that works:
 //
 //  1. After a takeover, it adopts objects that the metadata had forgotten.
 //  2. It uploads again what the disk still has.
-//  3. It notes the rest as lost, which opens an incident.
+//  3. It takes the objects that an earlier metadata snapshot has for the offsets.
+//  4. It notes the rest as lost, which opens an incident.
 func (c *checker) check(ctx context.Context, p ledPartition) error {
 	m := c.m
 	// This is read first, so that a takeover during the check makes another one due.
@@ -249,29 +264,45 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 	if err := c.adopt(ctx, p); err != nil {
 		return err
 	}
+	isSuspect, err := m.scrub(ctx, p)
+	if err != nil {
+		return err
+	}
 	remote, losses, localStart, err := m.compareWithStore(ctx, p)
 	if err != nil {
 		return err
 	}
-	// The log has all that a backup needs, so a backup is replaced and never has lost ranges.
-	if remote.Backup != nil {
-		if len(losses) > 0 {
-			m.opts.Logger.Warn("the object store has lost a part of a backup, which will be made again",
-				"partition", p.log.Partition())
-			p.needsFullBackup.Store(true)
-		}
-	} else {
-		gone, onDisk := splitLosses(p.log, losses, localStart)
-		if err := m.noteLost(ctx, p, remote, gone); err != nil {
-			return err
-		}
-		err = m.beginRepair(ctx, p, remote, onDisk)
+	if remote.Backup == nil {
+		err = c.repair(ctx, p, remote, losses, localStart)
+	} else if len(losses) > 0 { // the log has all that a backup needs, so a backup never has lost ranges
+		m.opts.Logger.Warn("the object store has lost a part of a backup, which will be made again",
+			"partition", p.log.Partition())
+		p.needsFullBackup.Store(true)
 	}
 	// The check counts even if its repair has failed, so that merges go on until the next try.
 	p.checkedAt = m.opts.Now()
 	p.checkedGeneration.Store(generation)
-	p.needsCheck.Store(p.pending != nil || err != nil) // one repair may not be enough
+	p.needsCheck.Store(isSuspect || p.pending != nil || err != nil) // one repair may not be enough
 	return err
+}
+
+// repair handles the losses of a tiered partition. It notes none as lost before the earlier snapshots have been searched,
+// because an operator could then give up records that the store has.
+func (c *checker) repair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+	m := c.m
+	gone, onDisk := splitLosses(p.log, losses, localStart)
+	isRebuilt, err := c.rebuild(ctx, p, remote, gone)
+	if isRebuilt {
+		if remote, losses, localStart, err = m.compareWithStore(ctx, p); err != nil {
+			return err
+		}
+		gone, onDisk = splitLosses(p.log, losses, localStart)
+	}
+	if err == nil {
+		err = m.noteLost(ctx, p, remote, gone)
+	}
+	repairErr := m.beginRepair(ctx, p, remote, onDisk)
+	return cmp.Or(err, repairErr)
 }
 
 // compareWithStore returns a partition's remote log, its losses, and the local start offset.
@@ -304,10 +335,10 @@ func splitLosses(l *log.Log, losses []loss, localStart int64) (gone, onDisk []lo
 			border = whole.To
 		}
 		if whole.From < border {
-			gone = append(gone, loss{metadata.OffsetRange{From: whole.From, To: border}, whole.object})
+			gone = append(gone, whole.within(whole.From, border))
 		}
 		if border < whole.To {
-			onDisk = append(onDisk, loss{metadata.OffsetRange{From: border, To: whole.To}, whole.object})
+			onDisk = append(onDisk, whole.within(border, whole.To))
 		}
 	}
 	return gone, onDisk

@@ -25,10 +25,12 @@
 //	  - Committed: the controller has put it into the remote log. Its records count as the truth from now on.
 //	  - Settled: it is older than VerifyDelay, and a metadata snapshot has its offsets. Local segments may go.
 //	  - Dropped: it has expired or was replaced. A metadata snapshot may still reach it, so it stays for a restore.
-//	  - Garbage: neither the GC snapshot nor the metadata reaches it, and the controller would reject its commit.
+//	  - Garbage: neither the GC snapshot nor the metadata reaches it, the controller would reject its commit, and its
+//	    partition has no loss.
 //
-// The store may lose a committed object. The leader then uploads its records again, or notes the offsets as lost
-// (check.go). Consumers stop before lost offsets until the object is back, or an operator accepts the loss.
+// The store may lose a committed object. The leader then uploads its records again, finds them through an earlier
+// snapshot (rebuild.go), or notes the offsets as lost (check.go). A scrub finds damage that a list hides (scrub.go).
+// Consumers stop before lost offsets until the object is back, or an operator accepts the loss.
 //
 // # The states of the ownership
 //
@@ -65,7 +67,7 @@
 //     the local start offset first, and the image afterwards.
 //   - Only the controller changes a remote log. It rejects an old leader epoch, and new objects if the entries at their
 //     offsets have changed since. So an upload may be planned from an old image: at worst it becomes garbage.
-//   - An object that is garbage never comes back into a remote log.
+//   - An object that is garbage comes back into a remote log only to fill a loss.
 //   - A list of the store may be late or end early. An object that it lacks is missing only if a read says so too.
 //   - A consumer passes over missing offsets only if they are in [metadata.RemoteLog.Accepted].
 //

@@ -139,13 +139,14 @@ func (u *uploader) executeRewrite(ctx context.Context, plan rewritePlan, merge m
 // joinRoots gives many roots a common manifest. If the first is higher than all others, it is such a manifest from an
 // earlier time, and stays a root. So the height grows only slowly.
 func (u *uploader) joinRoots(ctx context.Context, roots []*metadata.RemoteObject) ([]*metadata.RemoteObject, error) {
-	byHeight := func(a, b *metadata.RemoteObject) int { return cmp.Compare(a.Height, b.Height) }
-	highest := slices.MaxFunc(roots[1:], byHeight)
+	highest := slices.MaxFunc(roots[1:], compareHeights)
 	if roots[0].Height > highest.Height {
 		return u.fold(ctx, roots[:1], roots[1:], highest.Height+1)
 	}
 	return u.fold(ctx, nil, roots, highest.Height+1)
 }
+
+func compareHeights(a, b *metadata.RemoteObject) int { return cmp.Compare(a.Height, b.Height) }
 
 // merge is a mergeFunc. It reads the local log if that has the same batches, which saves a request for each part.
 // A backup is always merged in the store, because the cleaner may have changed its log.

@@ -80,6 +80,7 @@ type Manager struct {
 	writers  sync.Pool // of *segmentWriter
 	copyPace pace.Limiter
 	damaged  damagedFrames
+	failed   failedReads
 
 	// For reads. Indexes have a cache of their own, so that the much larger blocks do not evict them.
 	blocks, indexes *cache
@@ -128,7 +129,7 @@ func New(opts Options) *Manager {
 		opts:       opts,
 		started:    opts.Now(),
 		keyChanged: make(chan struct{}, 1),
-		readers:    make(chan struct{}, max(1, s.ReaderThreads)),
+		readers:    make(chan struct{}, downloadsPerReader*max(1, s.ReaderThreads)),
 		failures:   map[string]Failure{},
 		runs:       map[string]*taskRun{},
 	}

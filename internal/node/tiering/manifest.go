@@ -26,7 +26,9 @@ type partitionStore struct {
 	topic *metadata.Topic // has the key
 	id    metadata.PartitionID
 
-	damaged *damagedFrames // notes the frames that cannot be opened; may be nil
+	// These note the reads that fail, for the next check. Both may be nil.
+	damaged *damagedFrames
+	failed  *failedReads
 }
 
 // newPartitionStore fails if the image lacks the topic.
@@ -40,7 +42,7 @@ func newPartitionStore(s objectstore.Store, image *metadata.Image, id metadata.P
 
 func (m *Manager) partitionStore(image *metadata.Image, id metadata.PartitionID) (partitionStore, error) {
 	s, err := newPartitionStore(m.opts.Store, image, id)
-	s.damaged = &m.damaged
+	s.damaged, s.failed = &m.damaged, &m.failed
 	return s, err
 }
 
@@ -64,10 +66,23 @@ func (s partitionStore) readFrame(ctx context.Context, o *metadata.RemoteObject,
 	if err != nil {
 		return nil, err
 	}
-	if err := s.store.Read(ctx, ObjectKey(s.id, o), pos, buf); err != nil {
+	if err := s.read(ctx, o, pos, buf); err != nil {
 		return nil, err
 	}
 	return s.open(f, o, buf, pos)
+}
+
+// read fills buf with bytes of an object. It notes a failure, because the store may go on listing the object.
+func (s partitionStore) read(ctx context.Context, o *metadata.RemoteObject, pos int64, buf []byte) error {
+	key := ObjectKey(s.id, o)
+	err := s.store.Read(ctx, key, pos, buf)
+	switch {
+	case isLoss(err):
+		s.damaged.add(s.refOf(o), framePlace{pos: o.IndexPos, size: o.ObjectSize - o.IndexPos})
+	case err != nil && ctx.Err() == nil:
+		s.failed.add(s.refOf(o), failedRead{key: key, place: framePlace{pos: pos, size: int64(len(buf))}})
+	}
+	return err
 }
 
 // open is [framer.open] for a frame of o.
@@ -93,7 +108,7 @@ func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObjec
 		return nil, nil, err
 	}
 	body := make([]byte, o.ObjectSize)
-	if err := s.store.Read(ctx, ObjectKey(s.id, o), 0, body); err != nil {
+	if err := s.read(ctx, o, 0, body); err != nil {
 		return nil, nil, err
 	}
 	content, err := s.open(f, o, body[o.IndexPos:], o.IndexPos)
@@ -247,7 +262,6 @@ func summarizeChildren(manifest *metadata.RemoteObject, children []*metadata.Rem
 	manifest.MaxTimestamp = first.MaxTimestamp
 	manifest.Size, manifest.Count = 0, 0
 	for _, child := range children {
-		manifest.OldestMs = min(manifest.OldestMs, child.OldestMs)
 		manifest.NewestMs = max(manifest.NewestMs, child.NewestMs)
 		manifest.MaxTimestamp = max(manifest.MaxTimestamp, child.MaxTimestamp)
 		manifest.Size += child.Size

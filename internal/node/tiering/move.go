@@ -4,22 +4,28 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Move counts the objects that [CopyStore] has to copy, or has copied.
-type Move struct{ Objects, Bytes atomic.Int64 }
+type Move struct {
+	Objects, Bytes atomic.Int64
+	Lacking        atomic.Int64 // objects that the metadata needs, and that neither store has
+}
 
 // CopyStore copies the objects that one store has and another lacks. It deletes nothing in the source, and its cluster
 // may run. The target then has a complete metadata snapshot from before the call, and the same owner. Without execute
 // it only counts. The Move is nil if the copying has not begun.
 //
 // It can be repeated, and then copies only what is new. Objects that the cluster uploads during the call may be missing
-// in the target until then.
-func CopyStore(ctx context.Context, source, target objectstore.Store, threads int, execute bool) (*Move, error) {
+// in the target until then. operatorKeys is nil on a node without a key.
+func CopyStore(ctx context.Context, source, target objectstore.Store, operatorKeys *keys.Source, threads int, execute bool) (
+	*Move, error) {
 	// The snapshots are listed first and copied last, so each one in the target has its objects.
 	from, err := readStoreView(ctx, source, allSnapshots)
 	if err != nil {
@@ -37,6 +43,10 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 		return nil, errors.New("another cluster has used the new store: choose an empty one. If this cluster has " +
 			"taken it over, copy the objects under " + dataPrefix + " with the store's own tools")
 	}
+	needed, err := readNewestImage(ctx, source, operatorKeys, from.snapshots)
+	if err != nil {
+		return nil, err
+	}
 	c := &storeCopier{source: source, target: target, threads: threads, execute: execute}
 	err = scanPartitions(ctx, source, dataPrefix, func(id metadata.PartitionID, listed listing) error {
 		objects := make([]objectstore.Object, len(listed))
@@ -47,6 +57,11 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 	})
 	if err == nil {
 		err = c.copyFolders(ctx, c.waiting...)
+	}
+	if err == nil && execute {
+		err = inParallel(sortedRemoteLogs(needed), forSmallRequests(threads), func(remote *metadata.RemoteLog) error {
+			return c.copyUnlisted(ctx, needed, remote)
+		})
 	}
 	if err != nil {
 		return &c.done, err
@@ -64,11 +79,23 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 	return &c.done, c.copyFolders(ctx, &folder{statePrefix, snapshots})
 }
 
+// readNewestImage returns the metadata of the first snapshot that is not damaged. It is empty if there is none.
+func readNewestImage(ctx context.Context, store objectstore.Store, operatorKeys *keys.Source, names []snapshotName) (
+	*metadata.Image, error) {
+	for _, n := range names {
+		if s, err := readSnapshot(ctx, store, operatorKeys, n.ref(), operatorKeys != nil); !isLoss(err) {
+			return s.image, err
+		}
+	}
+	return metadata.EmptyImage(), nil
+}
+
 type storeCopier struct {
 	source, target objectstore.Store
 	threads        int
 	execute        bool
 	done           Move
+	oneAtATime     sync.Mutex // bounds the memory for the objects of copyUnlisted
 
 	waiting []*folder // are copied together, because one partition has too few objects to keep all threads busy
 }
@@ -131,20 +158,62 @@ func (c *storeCopier) copyFolders(ctx context.Context, folders ...*folder) error
 
 func (c *storeCopier) copyObjects(ctx context.Context, objects []objectstore.Object, threads int) error {
 	return inParallel(objects, threads, func(o objectstore.Object) error {
-		if c.execute {
-			body, err := readWhole(ctx, c.source, o)
-			if errors.Is(err, objectstore.ErrNotFound) {
-				return nil // it was garbage
+		_, err := c.copyObject(ctx, o) // one that is gone was garbage
+		return err
+	})
+}
+
+// copyObject reports false if the source lacks the object.
+func (c *storeCopier) copyObject(ctx context.Context, o objectstore.Object) (isCopied bool, _ error) {
+	if c.execute {
+		body, err := readWhole(ctx, c.source, o)
+		if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooShort) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		if err := putAndReadBack(ctx, c.target, o.Key, body); err != nil {
+			return false, err
+		}
+	}
+	c.done.Objects.Add(1)
+	c.done.Bytes.Add(o.Size)
+	return true, nil
+}
+
+// copyUnlisted compares the target with a remote log, and copies what it lacks by name. A list of the source may end early.
+func (c *storeCopier) copyUnlisted(ctx context.Context, image *metadata.Image, remote *metadata.RemoteLog) error {
+	target, err := newPartitionStore(c.target, image, remote.PartitionID)
+	if err != nil {
+		return err
+	}
+	listed, err := target.list(ctx)
+	if err != nil {
+		return err
+	}
+	cursor := newCursor(remote, 0)
+	for o := cursor.next(); o != nil; o = cursor.next() {
+		err := target.checkListed(ctx, o, listed.find(o))
+		if isLoss(err) {
+			c.oneAtATime.Lock()
+			isCopied, copyErr := c.copyObject(ctx, objectstore.Object{Key: ObjectKey(remote.PartitionID, o), Size: o.ObjectSize})
+			c.oneAtATime.Unlock()
+			if copyErr != nil {
+				return copyErr
 			}
-			if err != nil {
-				return err
-			}
-			if err := putAndReadBack(ctx, c.target, o.Key, body); err != nil {
-				return err
+			if isCopied {
+				err = nil
 			}
 		}
-		c.done.Objects.Add(1)
-		c.done.Bytes.Add(o.Size)
-		return nil
-	})
+		if err == nil && o.IsManifest() {
+			err = cursor.enter(ctx, target, o)
+		}
+		if isLoss(err) {
+			c.done.Lacking.Add(1)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }

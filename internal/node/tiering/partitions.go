@@ -54,6 +54,10 @@ type leadership struct {
 	// Used only by MaintainOnce.
 	pending   *rewrite  // may be nil
 	checkedAt time.Time // the last comparison with the store; at first a random time within the interval
+	rebuiltAt time.Time // the last search for lost records in earlier metadata snapshots
+	// The last sample of the scrub, and whether it has found a new failure.
+	scrubbedAt      time.Time
+	hasFailedSample bool
 
 	// Shared by the tasks.
 	needsCheck        atomic.Bool  // a task or a consumer has missed an object

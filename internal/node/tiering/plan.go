@@ -29,7 +29,7 @@ const (
 	// maxMerges bounds the merges of one rewrite.
 	maxMerges = 16
 
-	// maxMergedAge bounds the difference between the times in a merged segment. It is the default of segment.ms.
+	// maxMergedAge bounds how long a merge delays the expiry of a segment. It is the default of segment.ms.
 	maxMergedAge = 7 * 24 * time.Hour
 	// maxMergedBackupSize is small, so that a change of a busy compacted partition is uploaded only once.
 	maxMergedBackupSize = 128 << 10
@@ -68,12 +68,12 @@ func (l mergeLimits) staysAlone(o *metadata.RemoteObject) bool {
 // that makes it large.
 func (l mergeLimits) firstRun(segments []*metadata.RemoteObject) (count int, isOpen bool) {
 	size := int64(0)
-	oldestMs, newestMs := segments[0].OldestMs, segments[0].NewestMs
 	for i, o := range segments {
-		oldestMs, newestMs = min(oldestMs, o.OldestMs), max(newestMs, o.NewestMs)
+		// Retention drops segments in their order, so a later one with older timestamps delays nothing.
+		delaysExpiry := o.NewestMs-segments[0].OldestMs > l.ageMs
 		staysAlone := l.staysAlone(o)
 		followsGap := i > 0 && o.BaseOffset != segments[i-1].EndOffset
-		cannotJoin := staysAlone || followsGap || newestMs-oldestMs > l.ageMs
+		cannotJoin := staysAlone || followsGap || delaysExpiry
 		if i > 0 && cannotJoin {
 			return i, false
 		}

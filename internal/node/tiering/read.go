@@ -2,14 +2,19 @@ package tiering
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// blocksAhead is how many blocks are downloaded ahead of a consumer.
-const blocksAhead = 6
+const (
+	// So many blocks are downloaded ahead of a consumer. The number doubles with each block that it has read to the end,
+	// so a look at one record costs little. The cache may allow fewer.
+	minBlocksAhead = 6
+	maxBlocksAhead = 36
+	// downloadsPerReader turns ReaderThreads into requests. A read of Apache Kafka streams a whole segment.
+	downloadsPerReader = 4
+)
 
 // Offsets implements [log.Remote].
 // Like the other methods of that interface it may be called with a log's lock held, so it only reads the image.
@@ -58,9 +63,9 @@ func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, principal string
 		return nil, log.ErrRemoteUnavailable // the records were deleted a moment ago, which the next read says
 	}
 	r := &reader{m: m, store: s, remote: &remote, localStart: localStart, minTimestamp: minTimestamp,
-		principal: principal, wake: l.WakeReaders, claimTimeout: claimTime}
+		principal: principal, wake: l.WakeReaders, pace: consumerPace{claimTimeout: claimTime}}
 	if r.isConsumer() {
-		r.claimTimeout = m.visits.note(position{remote.PartitionID, offset})
+		r.pace = m.visits.note(position{remote.PartitionID, offset})
 	}
 	return r.findBlock(offset)
 }
@@ -74,9 +79,9 @@ type reader struct {
 	minTimestamp int64 // [log.AnyTimestamp] for a consumer
 
 	// For the caches; see download.
-	principal    string
-	wake         func()
-	claimTimeout time.Duration
+	principal string
+	wake      func()
+	pace      consumerPace
 }
 
 func (r *reader) isConsumer() bool { return r.minTimestamp == log.AnyTimestamp }
@@ -162,10 +167,14 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 
 // release ends the use of a block. A consumer that has not read all of it will come back for the rest.
 func (r *reader) release(e *entry, block *log.RemoteBlock) {
-	if r.isConsumer() {
-		r.m.visits.expect(position{r.store.id, block.NextOffset}, r.claimTimeout)
+	isDrained, next := block.NextOffset >= block.EndOffset, r.pace
+	if isDrained && len(e.batches) > blockSize/2 {
+		next.blocksAhead = min(2*next.blocksAhead, maxBlocksAhead)
 	}
-	r.m.blocks.release(e, block.NextOffset >= block.EndOffset)
+	if r.isConsumer() {
+		r.m.visits.expect(position{r.store.id, block.NextOffset}, next)
+	}
+	r.m.blocks.release(e, isDrained)
 }
 
 // readAhead begins the downloads of the first blocks from an offset on.
@@ -173,7 +182,7 @@ func (r *reader) release(e *entry, block *log.RemoteBlock) {
 func (r *reader) readAhead(c *cursor, from int64) {
 	ahead := *r
 	ahead.wake = nil
-	left := blocksAhead
+	left := r.pace.blocksAhead
 	for o := c.next(); o != nil && left > 0 && max(from, o.BaseOffset) < r.localStart; o = c.next() {
 		if o.EndOffset <= from {
 			continue
@@ -240,7 +249,7 @@ func (r *reader) block(o *metadata.RemoteObject, b blockEntry) (*entry, error) {
 
 // download describes a frame to a cache. Clients get no detail of a failure.
 //
-// run is called on a goroutine of its own, and may outlive the request. It waits for one of the ReaderThreads.
+// run is called on a goroutine of its own, and may outlive the request. It waits until few enough downloads run.
 func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, error)) download {
 	m := r.m
 	reported := func(buf []byte) (frame, error) {
@@ -251,8 +260,10 @@ func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, e
 			f, err = run(buf)
 			<-m.readers
 		}
-		if isLoss(err) {
+		if err != nil {
 			m.requestCheck(r.store.id)
+		}
+		if isLoss(err) {
 			err = fmt.Errorf("%s: %w", partitionPrefix(r.store.id), err)
 		}
 		m.report(readTask, began, err)
@@ -261,7 +272,7 @@ func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, e
 		}
 		return f, nil
 	}
-	return download{id: id, size: size, principal: r.principal, wake: r.wake, claimTimeout: r.claimTimeout, run: reported}
+	return download{id: id, size: size, principal: r.principal, wake: r.wake, claimTimeout: r.pace.claimTimeout, run: reported}
 }
 
 // readFrame downloads a frame within the limit of the rate.

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -36,6 +38,8 @@ type Restorer struct {
 	Before time.Time
 	// AcceptMissing takes the newest snapshot even if an older one is complete.
 	AcceptMissing bool
+	// OnlyBroker, if not nil, is the id of the one broker of a drill. It gets all partitions.
+	OnlyBroker *int32
 }
 
 // Contents is what an object store has of a cluster.
@@ -44,6 +48,8 @@ type Contents struct {
 	Time  time.Time       // when that was the cluster's metadata
 	// Missing has the key of the first object of each range that the store lacks, by the names of their topics.
 	Missing map[string][]string
+	// Lost has the offsets that the image gives up for that reason, by topic and partition.
+	Lost []adminapi.RemoteLoss
 
 	// Incomplete is the key of an object that a newer snapshot needs and the store lacks, or "".
 	Incomplete     string
@@ -69,7 +75,7 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 	if len(view.snapshots) == 0 {
 		return nil, errors.New("the object store has no checkpoint of a cluster: check barnabas.remote.storage.url")
 	}
-	contents, err := r.choose(ctx, view.restorable())
+	contents, err := r.choose(ctx, view)
 	if err != nil {
 		return nil, err
 	}
@@ -84,10 +90,14 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 	last, candidates := view.snapshots[0], view.restorable()
 	contents.Oldest = time.UnixMilli(candidates[len(candidates)-1].timeMs)
 	contents.Newest = time.UnixMilli(candidates[0].timeMs)
-	disputesLast := func(c claim) bool { return c.isDispute && c.owner == last.owner }
-	contents.IsDisputed = slices.ContainsFunc(view.claims, disputesLast)
+	contents.IsDisputed = view.isDisputed(last.owner)
 	contents.IsUnstarted = last.revision == firstRevision
 	return contents, nil
+}
+
+// isDisputed reports whether two clusters from the same disks have had a claim.
+func (v storeView) isDisputed(o owner) bool {
+	return slices.ContainsFunc(v.claims, func(c claim) bool { return c.isDispute && c.owner == o })
 }
 
 // restorable returns the snapshots among which a restore chooses, the newest first. A restore writes what it has taken
@@ -103,9 +113,10 @@ func (v storeView) restorable() []snapshotName {
 // firstRevision is that of a restored cluster. One that has claimed a store or written a snapshot has a higher one.
 const firstRevision = 1
 
-// choose returns the first of the snapshots, which come newest first, whose objects are all in the store. If it finds
+// choose returns the newest of the restorable snapshots whose records are all in the store. If it finds
 // none, it returns the newest that can be read, with its Missing. The caller decides whether that is good enough.
-func (r Restorer) choose(ctx context.Context, snapshots []snapshotName) (*Contents, error) {
+func (r Restorer) choose(ctx context.Context, view storeView) (*Contents, error) {
+	snapshots := view.restorable()
 	// Of the incomplete snapshots, newest is the first that was tried, and last the latest try.
 	var newest, last *Contents
 	tried := 0
@@ -116,7 +127,7 @@ func (r Restorer) choose(ctx context.Context, snapshots []snapshotName) (*Conten
 		if isTooNew || needsMissing {
 			continue
 		}
-		contents, err := r.inspectSnapshot(ctx, n)
+		contents, err := r.inspectSnapshot(ctx, view, n)
 		// A key that is lacking for the newest snapshot is an error, so that it does not silently give an old state.
 		isUnusableFallback := newest != nil && isUnusable(err)
 		if isLoss(err) || isUnusableFallback {
@@ -163,7 +174,7 @@ func (c *Contents) firstMissing() (first string) {
 
 // inspectSnapshot compares one snapshot with the store, partition by partition.
 // It compares names and sizes, and reads the manifests. It does not find wrong bytes inside a remote segment.
-func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Contents, error) {
+func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapshotName) (*Contents, error) {
 	if n.Size > maxRestoreSize {
 		return nil, fmt.Errorf("%s: %w", n.Key, errTooLarge)
 	}
@@ -176,6 +187,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 		return nil, err
 	}
 	contents := &Contents{Image: s.image, Time: s.time, Missing: map[string][]string{}, missingSinceMs: n.timeMs}
+	earlier := r.historyOf(view, n, s.image)
 	var mu sync.Mutex
 	shortened := map[metadata.PartitionID]*metadata.RemoteLog{}
 	err = inParallel(sortedRemoteLogs(s.image), forSmallRequests(r.Threads), func(remote *metadata.RemoteLog) error {
@@ -183,10 +195,18 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 		if err != nil || len(losses) == 0 {
 			return err
 		}
+		if remote.Backup == nil {
+			if remote, losses, err = r.fillLosses(ctx, earlier, s.image, *remote, losses); err != nil {
+				return err
+			}
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		shortened[remote.PartitionID] = withoutLosses(*remote, losses)
 		topic := s.image.TopicByID(remote.TopicID).Name
+		for _, lost := range givenUp(remote, losses) {
+			contents.Lost = append(contents.Lost, adminapi.RemoteLoss{Topic: topic, Partition: remote.Partition, OffsetRange: lost})
+		}
 		for _, l := range losses {
 			contents.Missing[topic] = append(contents.Missing[topic], ObjectKey(remote.PartitionID, l.object))
 			contents.missingSinceMs = min(contents.missingSinceMs, l.object.TimeMs)
@@ -199,6 +219,9 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 	for _, keys := range contents.Missing {
 		slices.Sort(keys)
 	}
+	slices.SortStableFunc(contents.Lost, func(a, b adminapi.RemoteLoss) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	// The image is built again with the shortened remote logs, because no change of the controller makes them.
 	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
 	for record := range s.image.Records() {
@@ -242,6 +265,35 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 	return slices.DeleteFunc(losses, func(l loss) bool { return l.object == nil || l.isKnownTo(remote) }), err
 }
 
+// fillLosses returns a remote log that has the objects of earlier states in the place of its losses, and the losses that are left.
+func (r Restorer) fillLosses(ctx context.Context, earlier *history, image *metadata.Image, remote metadata.RemoteLog,
+	losses []loss) (*metadata.RemoteLog, []loss, error) {
+	s, err := newPartitionStore(r.ObjectStore, image, remote.PartitionID)
+	if err != nil {
+		return nil, nil, err
+	}
+	patches, err := earlier.findPatches(ctx, s, &remote, losses)
+	if err != nil || len(patches) == 0 {
+		return &remote, losses, err
+	}
+	for _, entries := range patches {
+		remote.Objects = replaceRange(remote.Objects, entries)
+	}
+	losses, err = r.findNewLosses(ctx, image, &remote)
+	return &remote, losses, err
+}
+
+// givenUp returns the offsets that withoutLosses gives up.
+func givenUp(remote *metadata.RemoteLog, losses []loss) (ranges []metadata.OffsetRange) {
+	if remote.Backup != nil {
+		return []metadata.OffsetRange{{From: losses[0].From, To: remote.EndOffset()}}
+	}
+	for _, l := range losses {
+		ranges = append(ranges, l.OffsetRange)
+	}
+	return ranges
+}
+
 // withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the lost ranges, and no
 // new record gets their offsets. A backup ends before the first one, because its later records could bring back deleted
 // keys.
@@ -254,10 +306,10 @@ func withoutLosses(remote metadata.RemoteLog, losses []loss) *metadata.RemoteLog
 		})
 		return &remote
 	}
-	if losses[len(losses)-1].To == remote.EndOffset() {
-		remote.CompleteMs = 0
-	}
 	for _, l := range losses {
+		if l.To == remote.EndOffset() {
+			remote.CompleteMs = 0
+		}
 		remote.Accepted = append(slices.Clip(remote.Accepted), l.OffsetRange)
 	}
 	return &remote
@@ -343,6 +395,9 @@ func (r Restorer) restoredImage(old *metadata.Image, b metadata.BucketOwnership)
 		case *metadata.PartitionsRecord:
 			record.Partitions = slices.Clone(record.Partitions)
 			for i, p := range record.Partitions {
+				if b.State == metadata.BucketReadOnly && r.OnlyBroker != nil {
+					p = &metadata.Partition{Replicas: []int32{*r.OnlyBroker}, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
+				}
 				record.Partitions[i] = restoredPartition(p)
 			}
 		}

@@ -223,7 +223,7 @@ func TestMovedStoreHasTheSameOwner(t *testing.T) {
 		want, _ = p.readAll(1000)
 		p.offload()
 		missing := len(p.objects.all) - len(target.all)
-		if move, err := CopyStore(t.Context(), p.objects, target, 2, true); err != nil || move.Objects.Load() != int64(missing) {
+		if move, err := CopyStore(t.Context(), p.objects, target, p.opts.OperatorKeys, 2, true); err != nil || move.Objects.Load() != int64(missing) {
 			t.Fatalf("round %d has copied %d of %d objects, %v", round, move.Objects.Load(), missing, err)
 		}
 	}
@@ -239,7 +239,7 @@ func TestMovedStoreHasTheSameOwner(t *testing.T) {
 	}
 	other := newTieredPartition(t, false)
 	other.copyAndCheckpoint()
-	if _, err := CopyStore(t.Context(), target, other.objects, 2, true); err == nil {
+	if _, err := CopyStore(t.Context(), target, other.objects, p.opts.OperatorKeys, 2, true); err == nil {
 		t.Error("objects were copied into the store of another cluster")
 	}
 }
@@ -304,7 +304,7 @@ func TestSecondMoveKeepsAnObjectThatTheOldStoreHasShortened(t *testing.T) {
 	key := p.segmentKey(0)
 	whole := p.objects.all[key]
 	for range 2 {
-		_, err := CopyStore(t.Context(), p.objects, target, 2, true)
+		_, err := CopyStore(t.Context(), p.objects, target, p.opts.OperatorKeys, 2, true)
 		p.must(err)
 		p.objects.all[key] = whole[:10]
 	}

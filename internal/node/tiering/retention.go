@@ -59,6 +59,7 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 		start := max(m.retainedOffset(p.log, &remote), p.log.LogStartOffset())
 		if start > remote.StartOffset || !remote.Exists {
 			changes = append(changes, p.newChange(&remote, metadata.RemoteLogRecord{StartOffset: start}))
+			defer m.logExpiry(p, &remote)
 		}
 	}
 	if len(changes) > 0 {
@@ -78,6 +79,16 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 	}
 	log.RaiseLocalStartOffsets(starts)
 	return err
+}
+
+// logExpiry logs the remote records that a partition has dropped since it had the remote log before.
+func (m *Manager) logExpiry(p ledPartition, before *metadata.RemoteLog) {
+	end := min(m.remoteLog(p.id).StartOffset, before.EndOffset())
+	if end > before.StartOffset {
+		cfg := p.log.Config()
+		m.opts.Logger.Info("remote records have expired", "partition", p.log.Partition(), "offset", before.StartOffset,
+			"end", end, "retention", cfg.RetentionAge, "retentionBytes", cfg.RetentionSize)
+	}
 }
 
 // retainedOffset returns the first offset that retention keeps, by whole entries of the remote log. Records expire even
@@ -140,18 +151,19 @@ func (m *Manager) expireInManifest(ctx context.Context, p ledPartition) error {
 	part := first.Cut(start, first.EndOffset)
 	summarizeChildren(part, kept) // Cut has only estimated the size, and has kept the times of the whole
 	defer p.log.WakeReaders()
+	defer m.logExpiry(p, &remote)
 	record := metadata.RemoteLogRecord{StartOffset: start, Objects: []*metadata.RemoteObject{part}}
 	change := p.newChange(&remote, record)
 	change.Replaces = []metadata.ObjectID{first.ID}
 	return m.commit(ctx, change)
 }
 
-// findKept returns the offset from which retention keeps a manifest, and objects that together are that part. The first
+// findKept returns the offset from which retention keeps some entries, and objects that together are that part. The first
 // is a remote segment, or a manifest that is lost. A gap may lie before it.
-func (r retention) findKept(ctx context.Context, s partitionStore, manifest *metadata.RemoteObject) (
+func (r retention) findKept(ctx context.Context, s partitionStore, entries ...*metadata.RemoteObject) (
 	start int64, kept []*metadata.RemoteObject, _ error) {
-	start = manifest.BaseOffset
-	c := newCursor(&metadata.RemoteLog{Objects: []*metadata.RemoteObject{manifest}}, 0)
+	start = entries[0].BaseOffset
+	c := newCursor(&metadata.RemoteLog{Objects: entries}, 0)
 	for o := c.next(); o != nil; o = c.next() {
 		if r.expires(o) {
 			r.size -= o.Size

@@ -204,7 +204,7 @@ func TestMoveCopiesManyPartitionsInARound(t *testing.T) {
 		addGarbage(p, 300, 2)
 		for _, most := range []int{50, 10} { // the brokers are stopped during the last run
 			wantRounds(t, most, func() {
-				_, err := CopyStore(t.Context(), distant(p.objects), distant(target), defaultThreads, true)
+				_, err := CopyStore(t.Context(), distant(p.objects), distant(target), p.opts.OperatorKeys, defaultThreads, true)
 				if err != nil || len(target.all) != len(p.objects.all) {
 					t.Errorf("%d of %d objects are copied, %v", len(target.all), len(p.objects.all), err)
 				}

@@ -66,7 +66,7 @@ func (m *Manager) Incidents() []incident.Incident {
 	}
 	cause := config.HideURLSecrets(incident.Reason(err))
 	return append(all, incident.Incident{
-		Key: "remote", Broker: new(m.opts.NodeID), Over: "Tiered storage no longer fails",
+		Key: incident.KindRemote, Broker: new(m.opts.NodeID), Over: "Tiered storage no longer fails",
 		Cause: "Tiered storage fails: " + cause + " (" + strings.Join(tasks, ", ") + ")",
 		Do: "run `barnabas remote status`, and `barnabas doctor` with this broker's server.properties on its machine; " +
 			"the records of tiered topics stay on the disks, which can fill",

@@ -105,7 +105,7 @@ const (
 	isNeeded               // a remote log or the GC snapshot reaches it
 	isRecent               // a leader may still commit it, or it is of a later owner
 	isUnknown              // it has offsets that only an earlier owner has known
-	mayBeLastCopy          // it has offsets whose object is missing
+	mayBeLastCopy          // its partition has a loss
 )
 
 // deletionRules are the facts about a partition by which its objects are deleted.
@@ -115,17 +115,16 @@ type deletionRules struct {
 	// inheritedEnds has an offset for each ancestor, by its generation. Its objects up to there have become ours.
 	// A generation that is no ancestor has no entry, so all of its objects are unknown.
 	inheritedEnds map[int32]int64
-	takesUnknown  bool   // the operator has given up the records that only earlier owners have known
-	losses        []loss // of the present remote log, without the accepted ones
+	takesUnknown  bool // the operator has given up the records that only earlier owners have known
+	hasLoss       bool // the present remote log has one that no operator has accepted
 }
 
 // decideDeletion says whether an object may be deleted. Only isGarbage says yes.
 //
 // An object of this generation is judged by its round. One of an earlier generation is judged by its offsets: the
-// metadata that took the store over may have been older than the store, and then has never listed the object. An object
-// that overlaps a loss stays in both cases, because it may be a part of a merged segment or manifest that is gone.
+// metadata that took the store over may have been older than the store, and then has never listed the object. All objects
+// stay while the partition has a loss, because each may be a part of a merged segment or manifest that is gone.
 func decideDeletion(o listedObject, r deletionRules) deletion {
-	overlaps := func(l loss) bool { return l.From < o.end && o.base < l.To }
 	mayBeCommitted := o.id.Generation == r.generation && o.id.Round >= r.floor
 	isBeyondInherited := o.id.Generation < r.generation && o.end > r.inheritedEnds[o.id.Generation]
 	switch {
@@ -135,7 +134,7 @@ func decideDeletion(o listedObject, r deletionRules) deletion {
 		return isRecent
 	case isBeyondInherited && !r.takesUnknown:
 		return isUnknown
-	case slices.ContainsFunc(r.losses, overlaps):
+	case r.hasLoss:
 		return mayBeLastCopy
 	}
 	return isGarbage
@@ -153,6 +152,8 @@ type sweep struct {
 	leftErr error           // the first failure that has left garbage, and has not stopped the sweep
 	// listedToEnd has the partitions whose last object in gcImage was listed.
 	listedToEnd map[metadata.PartitionID]bool
+	// judged has the entries of each remote log at the time when its garbage was found.
+	judged map[metadata.PartitionID][]*metadata.RemoteObject
 }
 
 // run returns an error if the sweep has to be repeated.
@@ -166,6 +167,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 		return err
 	}
 	s.gcImage, s.listedToEnd = gc.image, map[metadata.PartitionID]bool{}
+	s.judged = map[metadata.PartitionID][]*metadata.RemoteObject{}
 	view, err := readStoreView(ctx, m.opts.Store, allSnapshots)
 	if err != nil {
 		return err
@@ -249,7 +251,8 @@ func (s *sweep) inheritedEnds(id metadata.PartitionID) map[int32]int64 {
 
 // findOldSnapshots notes the snapshots before the GC snapshot as garbage.
 // Those of earlier owners stay unless the operator has given them up. So do the newest one, and the one from which
-// Refill learns where the partitions ended at the restore.
+// Refill learns where the partitions ended at the restore. While a loss is open, the first of each hour stays too: it
+// names the segments of a lost manifest, if they are put back.
 func (s *sweep) findOldSnapshots(view storeView, gc metadata.SnapshotRef) {
 	b, takesOlder := s.m.image.Load().BucketOwnership(), s.m.opts.Settings().DeleteOlderGenerations
 	i := slices.IndexFunc(view.snapshots, func(n snapshotName) bool { return n.Key == gc.Key })
@@ -258,8 +261,15 @@ func (s *sweep) findOldSnapshots(view storeView, gc metadata.SnapshotRef) {
 		s.leftErr = errShortList
 		return
 	}
-	for _, n := range view.snapshots[i+1:] {
-		isInUse := n.Key == b.Restored.Key || n.Key == b.Newest.Key
+	hasOpenLoss := false
+	for l := range s.m.image.Load().RemoteLogs() {
+		hasOpenLoss = hasOpenLoss || len(l.Lost) > 0
+	}
+	older := view.snapshots[i+1:]
+	hourOf := func(n snapshotName) int64 { return n.timeMs / time.Hour.Milliseconds() }
+	for j, n := range older {
+		isFirstOfHour := j == len(older)-1 || hourOf(older[j+1]) != hourOf(n)
+		isInUse := n.Key == b.Restored.Key || n.Key == b.Newest.Key || (hasOpenLoss && isFirstOfHour)
 		isOursToDelete := n.owner == s.own || takesOlder
 		if isOursToDelete && !isInUse {
 			s.garbage = append(s.garbage, n.Key)
@@ -278,7 +288,7 @@ func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, lis
 		inheritedEnds: s.inheritedEnds(id),
 		takesUnknown:  s.m.opts.Settings().DeleteOlderGenerations,
 	}
-	losses, err := s.markPresent(ctx, image, id, listed)
+	hasLoss, err := s.markPresent(ctx, image, id, listed)
 	if err == nil {
 		err = s.markEarlier(ctx, id, listed)
 	}
@@ -287,7 +297,8 @@ func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, lis
 		s.leftErr = cmp.Or(s.leftErr, err)
 		return ctx.Err()
 	}
-	rules.losses = losses
+	rules.hasLoss = hasLoss
+	s.judged[id] = image.RemoteLog(id).Objects
 	for _, o := range listed {
 		switch decideDeletion(o, rules) {
 		case isGarbage:
@@ -305,25 +316,21 @@ func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, lis
 	return nil
 }
 
-// markPresent marks the objects that the present remote log needs, and returns its losses.
-// These are the losses that the leader has noted, and those that the listing shows now. The leader's next check may be
-// hours away.
+// markPresent marks the objects that the present remote log needs, and reports whether it has a loss.
+// That is one that the leader has noted, or that the listing shows now. The leader's next check may be hours away.
 func (s *sweep) markPresent(ctx context.Context, image *metadata.Image, id metadata.PartitionID, listed listing) (
-	[]loss, error) {
+	hasLoss bool, _ error) {
 	remote := image.RemoteLog(id)
-	var losses []loss
-	for _, lost := range remote.Lost { // one of these may lie above the last object
-		losses = append(losses, loss{OffsetRange: lost})
-	}
+	hasLoss = len(remote.Lost) > 0 // it may lie above the last object
 	if len(remote.Objects) == 0 {
-		return losses, nil
+		return hasLoss, nil
 	}
 	store, err := s.m.partitionStore(image, id)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	found, err := store.findLosses(ctx, &remote, listed)
-	return append(losses, found...), err
+	return hasLoss || len(found) > 0, err
 }
 
 // markEarlier marks the objects that the GC snapshot needs.
@@ -371,6 +378,20 @@ func (s *sweep) deleteGarbage(ctx context.Context) error {
 	return nil
 }
 
+// mayFillLoss reports whether an object's partition has got a loss or a new manifest since it was judged. That manifest may
+// list the object in the place of a lost one. The next collection judges it anew.
+func (s *sweep) mayFillLoss(key string) bool {
+	id, _, isData := parseObjectKey(key)
+	if !isData {
+		return false
+	}
+	remote := s.m.image.Load().RemoteLog(id)
+	isNewManifest := func(o *metadata.RemoteObject) bool {
+		return o.IsManifest() && !slices.ContainsFunc(s.judged[id], func(old *metadata.RemoteObject) bool { return old.ID == o.ID })
+	}
+	return len(remote.Lost) > 0 || slices.ContainsFunc(remote.Objects, isNewManifest)
+}
+
 // deletionTries is how often a batch is tried. Some of a million deletions fail by chance, and garbage that stays is an
 // incident until the next collection.
 const deletionTries = 2
@@ -387,6 +408,7 @@ func (s *sweep) deleteBatch(ctx context.Context, keys []string) error {
 		if ownerOf(m.image.Load().BucketOwnership()) != s.own {
 			return awaitsClaim
 		}
+		keys = slices.DeleteFunc(keys, s.mayFillLoss)
 		var deleted sync.Map
 		deleteErr = inParallel(keys, forSmallRequests(m.opts.Settings().CopyThreads), func(key string) error {
 			err := m.opts.Store.Delete(ctx, key)

@@ -93,30 +93,31 @@ func TestCheckpointShowsNoSecret(t *testing.T) {
 }
 
 func TestDecideDeletion(t *testing.T) {
-	rules := deletionRules{generation: 2, floor: 5, inheritedEnds: map[int32]int64{1: 100}, losses: []loss{{OffsetRange: metadata.OffsetRange{From: 20, To: 30}}}}
+	rules := deletionRules{generation: 2, floor: 5, inheritedEnds: map[int32]int64{1: 100}}
 	for name, tt := range map[string]struct {
 		generation             int32
 		round, base, end       int64
 		isNeeded, takesUnknown bool
 		want                   deletion
 	}{
-		"of an old round":              {2, 4, 0, 10, false, false, isGarbage},
-		"needed":                       {2, 4, 0, 10, true, false, isNeeded},
-		"of the floor's round":         {2, 5, 0, 10, false, false, isRecent},
-		"of a later owner":             {3, 0, 0, 10, false, true, isRecent},
-		"inherited":                    {1, 9, 90, 100, false, false, isGarbage},
-		"beyond what was inherited":    {1, 0, 90, 101, false, false, isUnknown},
-		"that, and given up":           {1, 0, 90, 101, false, true, isGarbage},
-		"with the first lost offset":   {2, 4, 10, 21, false, false, mayBeLastCopy},
-		"with the last lost offset":    {1, 4, 29, 40, false, true, mayBeLastCopy},
-		"just before the lost offsets": {2, 4, 10, 20, false, false, isGarbage},
-		"just after the lost offsets":  {2, 4, 30, 40, false, false, isGarbage},
+		"of an old round":           {2, 4, 0, 10, false, false, isGarbage},
+		"needed":                    {2, 4, 0, 10, true, false, isNeeded},
+		"of the floor's round":      {2, 5, 0, 10, false, false, isRecent},
+		"of a later owner":          {3, 0, 0, 10, false, true, isRecent},
+		"inherited":                 {1, 9, 90, 100, false, false, isGarbage},
+		"beyond what was inherited": {1, 0, 90, 101, false, false, isUnknown},
+		"that, and given up":        {1, 0, 90, 101, false, true, isGarbage},
 	} {
 		rules.takesUnknown = tt.takesUnknown
 		o := listedObject{objectName: objectName{id: metadata.ObjectID{Generation: tt.generation, Round: tt.round}, base: tt.base, end: tt.end},
 			isNeeded: tt.isNeeded}
 		if got := decideDeletion(o, rules); got != tt.want {
 			t.Errorf("an object %s: %d, want %d", name, got, tt.want)
+		}
+		withLoss := rules
+		withLoss.hasLoss = true
+		if decideDeletion(o, withLoss) == isGarbage {
+			t.Errorf("an object %s is deleted although its partition has a loss", name)
 		}
 	}
 }

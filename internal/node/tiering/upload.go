@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
@@ -192,18 +191,62 @@ func (u *uploader) mergeInStore(ctx context.Context, parts []*metadata.RemoteObj
 			if err != nil {
 				return err
 			}
+			w.joinAborted(part, index.aborted)
 			for _, batches := range blocks {
+				if w.endsWithoutMarker() {
+					w.endBlock()
+				}
 				if err := w.add(batches); err != nil {
 					return fmt.Errorf("%s: %w: %v", ObjectKey(u.id, part), errDamaged, err)
 				}
 			}
-			w.index.aborted = append(w.index.aborted, index.aborted...)
 		}
-		// A transaction that overlaps several parts is in the index of each.
 		byLastOffset := func(a, b log.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) }
 		slices.SortFunc(w.index.aborted, byLastOffset)
-		w.index.aborted = slices.Compact(w.index.aborted)
 		return nil
+	})
+}
+
+// joinAborted adds the aborted transactions of the next part of a merge, before its batches. A consumer then gets the same
+// records from the merged segment as from its parts.
+//
+// A transaction that overlaps several parts is in the index of each, unless an unclean election has lost its marker. The offset of
+// the marker is then used again, and the transaction counts only in the parts that list it.
+func (w *segmentWriter) joinAborted(part *metadata.RemoteObject, listed []log.AbortedTxn) {
+	merged, isFirst := w.index.aborted, w.segment.Size == 0
+	type marker struct{ producerID, offset int64 }
+	open := map[marker]int{} // the index of each transaction that should go on in the part
+	for i, t := range merged {
+		if t.LastOffset >= part.BaseOffset {
+			open[marker{producerID: t.ProducerID, offset: t.LastOffset}] = i
+		}
+	}
+	for _, t := range listed {
+		key := marker{producerID: t.ProducerID, offset: t.LastOffset}
+		_, isOpen := open[key]
+		switch {
+		case t.LastOffset < part.BaseOffset, t.FirstOffset >= part.EndOffset: // the part is cut
+		case isOpen && t.FirstOffset < part.BaseOffset:
+			delete(open, key)
+		case isFirst:
+			merged = append(merged, t)
+		default:
+			t.FirstOffset = max(t.FirstOffset, part.BaseOffset)
+			merged = append(merged, t)
+		}
+	}
+	for _, i := range open {
+		merged[i].LastOffset = w.segment.EndOffset - 1
+	}
+	w.index.aborted = merged
+}
+
+// endsWithoutMarker reports whether an aborted transaction ends with the last batch, which is not its marker. The block
+// must end there. A consumer skips the producer's batches up to a marker or the end of the response, and a response has
+// batches of only one block.
+func (w *segmentWriter) endsWithoutMarker() bool {
+	return slices.ContainsFunc(w.index.aborted, func(t log.AbortedTxn) bool {
+		return t.LastOffset == w.segment.EndOffset-1 && t.ProducerID != w.lastMarker
 	})
 }
 
@@ -218,6 +261,7 @@ type segmentWriter struct {
 	object            []byte // the frames so far
 	block             []byte // the batches for the next frame
 	blockMaxTimestamp int64
+	lastMarker        int64  // the producer id of the last batch if that is a marker, else -1
 	scratch           []byte // the result of read
 }
 
@@ -225,7 +269,6 @@ func (w *segmentWriter) begin(o *metadata.RemoteObject, f framer) {
 	*w = segmentWriter{framer: f, segment: o, blockMaxTimestamp: -1,
 		object: w.object[:0], block: w.block[:0], scratch: w.scratch}
 	o.Count, o.MaxTimestamp = 1, -1
-	o.OldestMs = math.MaxInt64
 }
 
 // isFull reports whether another block might exceed maxObjectSize.
@@ -263,8 +306,9 @@ func (w *segmentWriter) add(batches []byte) error {
 		if n := len(w.epochs); n == 0 || w.epochs[n-1].Epoch != h.LeaderEpoch {
 			w.epochs = append(w.epochs, metadata.EpochStart{Epoch: h.LeaderEpoch, StartOffset: o.EndOffset})
 		}
-		if h.MaxTimestamp >= 0 {
-			o.OldestMs = min(o.OldestMs, h.MaxTimestamp)
+		w.lastMarker = -1
+		if h.IsControl() {
+			w.lastMarker = h.ProducerID
 		}
 		w.blockMaxTimestamp = max(w.blockMaxTimestamp, h.MaxTimestamp)
 		o.EndOffset = h.NextOffset()
@@ -301,8 +345,9 @@ func (w *segmentWriter) finish(nowMs int64) []byte {
 	}
 	o.NewestMs = o.MaxTimestamp
 	if o.MaxTimestamp < 0 {
-		o.OldestMs, o.NewestMs = nowMs, nowMs
+		o.NewestMs = nowMs
 	}
+	o.OldestMs = o.NewestMs
 	o.IndexPos = int64(len(w.object))
 	w.object = w.framer.appendFrame(w.object, w.index.encode())
 	return w.object

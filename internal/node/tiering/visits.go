@@ -22,9 +22,15 @@ type position struct {
 	offset    int64
 }
 
+// consumerPace is what is known of a consumer. It moves along with the position.
+type consumerPace struct {
+	claimTimeout time.Duration // how long frames wait for it
+	blocksAhead  int
+}
+
 type visit struct {
-	at           time.Time     // of the last read at the position, or of the response that ended there
-	claimTimeout time.Duration // how long frames wait for this consumer; it moves along with the position
+	at time.Time // of the last read at the position, or of the response that ended there
+	consumerPace
 }
 
 // visitLog learns how long consumers take between two fetches, so that the cache keeps their frames for that long. A
@@ -35,34 +41,34 @@ type visitLog struct {
 	recent, older map[position]visit
 }
 
-// note records a read at a position. It returns how long a frame should wait for that consumer.
-func (v *visitLog) note(p position) time.Duration {
+// note records a read at a position. It returns the pace of that consumer.
+func (v *visitLog) note(p position) consumerPace {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	last, isKnown := v.recent[p]
 	if !isKnown {
 		last, isKnown = v.older[p]
 	}
-	claimTimeout := max(last.claimTimeout, claimTime)
+	pace := consumerPace{claimTimeout: max(last.claimTimeout, claimTime), blocksAhead: max(last.blocksAhead, minBlocksAhead)}
 	pause := time.Since(last.at)
 	isBetweenFetches := isKnown && pause >= minVisitPause && pause < maxClaimTimeout
 	if isBetweenFetches {
-		claimTimeout = min(max(2*pause, claimTime), maxClaimTimeout)
+		pace.claimTimeout = min(max(2*pause, claimTime), maxClaimTimeout)
 	}
-	v.putLocked(p, claimTimeout)
-	return claimTimeout
+	v.putLocked(p, pace)
+	return pace
 }
 
 // expect records that a consumer has got the records before a position.
-func (v *visitLog) expect(p position, claimTimeout time.Duration) {
+func (v *visitLog) expect(p position, pace consumerPace) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.putLocked(p, claimTimeout)
+	v.putLocked(p, pace)
 }
 
-func (v *visitLog) putLocked(p position, claimTimeout time.Duration) {
+func (v *visitLog) putLocked(p position, pace consumerPace) {
 	if v.recent == nil || len(v.recent) >= visitsPerMap {
 		v.older, v.recent = v.recent, map[position]visit{}
 	}
-	v.recent[p] = visit{time.Now(), claimTimeout}
+	v.recent[p] = visit{at: time.Now(), consumerPace: pace}
 }
