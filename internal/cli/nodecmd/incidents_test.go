@@ -222,7 +222,7 @@ func TestLogNamesAFullDisk(t *testing.T) {
 	n := newWatched(t)
 	startWatched(t, n)
 	n.disk.full.Store(true)
-	n.says(`WARN The disk of \S+ is full.* do=.*barnabas cluster log-dirs --partitions.*after the next retention check`)
+	n.says(`WARN The disk of \S+ is full.* do=.*barnabas cluster log-dirs --partitions.*shows what can be deleted`)
 	n.disk.full.Store(false)
 	n.says(`INFO The disk of \S+ has room again`, func() { n.ahead += time.Minute })
 }

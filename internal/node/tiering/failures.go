@@ -85,6 +85,7 @@ func (s watchedStore) Delete(ctx context.Context, key string) error {
 func (m *Manager) runWatched(ctx context.Context, task string, pass step) (more bool, err error) {
 	run := &taskRun{now: m.opts.Now}
 	run.progress.Store(new(run.now()))
+	began := tenureOf(m.image.Load())
 	m.mu.Lock()
 	m.runs[task] = run
 	m.mu.Unlock()
@@ -94,10 +95,27 @@ func (m *Manager) runWatched(ctx context.Context, task string, pass step) (more 
 	m.mu.Lock()
 	delete(m.runs, task)
 	m.mu.Unlock()
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && tenureOf(m.image.Load()) == began {
 		m.report(task, *run.progress.Load(), err)
 	}
 	return more, err
+}
+
+// tenure changes when the cluster takes a store over or leaves it. Earlier failures then say nothing about the present.
+type tenure struct {
+	generation int32
+	state      metadata.BucketState
+}
+
+func tenureOf(image *metadata.Image) tenure {
+	b := image.BucketOwnership()
+	return tenure{generation: b.Generation, state: b.State}
+}
+
+func (m *Manager) forgetFailures() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.failures)
 }
 
 // report notes the result of a task that has made no progress since a time. It logs the first failure in a row.

@@ -144,7 +144,11 @@ func New(opts Options) *Manager {
 // Apply takes a new image. It must come before the logs get their roles from that image.
 // A new leader then knows all remote segments of the old one before it takes a record.
 func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
-	if old := m.image.Swap(image); old.OperatorKey() == image.OperatorKey() {
+	old := m.image.Swap(image)
+	if tenureOf(old) != tenureOf(image) {
+		m.forgetFailures()
+	}
+	if old.OperatorKey() == image.OperatorKey() {
 		return
 	}
 	// A restore needs the old key until the store has a metadata snapshot with the new one.
