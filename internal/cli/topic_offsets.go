@@ -211,7 +211,7 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, bef
 		Partition int32  `json:"partition"`
 		Start     int64  `json:"start"`
 		NewStart  int64  `json:"newStart"`
-		Remote    int64  `json:"remote"` // of the offsets in between, those that only the object store has
+		Remote    int64  `json:"remote"` // of the offsets in between, those that only the object store has; -1 if that is not known
 	}
 	rows, hasRemote := []row{}, false
 	t := newTable("TOPIC", ">PARTITION", ">START", ">NEW START", ">OFFSETS", ">ONLY REMOTE")
@@ -220,12 +220,13 @@ func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, bef
 		if err != nil {
 			return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, next.Partition)
 		}
-		r := row{Topic: topic, Partition: next.Partition, Start: start, NewStart: max(start, next.At)}
+		r := row{Topic: topic, Partition: next.Partition, Start: start, NewStart: max(start, next.At), Remote: -1}
 		if local, isListed := localStarts.Lookup(topic, next.Partition); isListed && local.Err == nil {
 			r.Remote = max(0, min(local.Offset, r.NewStart)-start)
 		}
-		rows, hasRemote = append(rows, r), hasRemote || r.Remote > 0
-		t.addRow(topic, formatNumber(r.Partition), formatNumber(start), formatNumber(r.NewStart), formatNumber(r.NewStart-start), formatNumber(r.Remote))
+		rows = append(rows, r)
+		hasRemote = hasRemote || r.Remote > 0
+		t.addRow(topic, formatNumber(r.Partition), formatNumber(start), formatNumber(r.NewStart), formatNumber(r.NewStart-start), session.OrDash(r.Remote))
 	}
 	if err := e.show(rows, t.writeTo); err != nil {
 		return err
