@@ -20,8 +20,9 @@ func (e *env) warnOfUnappliedRevocation(a *ops.Admin) {
 		return
 	}
 	brokers, isUnknown := e.findUnappliedBrokers(a)
-	if len(brokers) > 0 && pace.Sleep(e.Ctx, heartbeatWait) == nil {
-		if still, isUnknown := e.findUnappliedBrokers(a); !isUnknown {
+	if len(brokers) > 0 {
+		_ = pace.Sleep(e.Ctx, heartbeatWait) // after an interrupt the next call fails, and the first list stays
+		if still, isStillUnknown := e.findUnappliedBrokers(a); !isStillUnknown {
 			brokers = slices.DeleteFunc(brokers, func(id int32) bool { return !slices.Contains(still, id) })
 		}
 	}
