@@ -327,7 +327,7 @@ func (c *Conn) readAndMeasureRate() error {
 func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
 	c.handler.Flush()
-	if !errors.As(err, &bad) || !c.hasRequestsInFlight() || c.isUnauthenticated() {
+	if !errors.As(err, &bad) || !c.hasUnsentResponses() || c.isUnauthenticated() {
 		_ = c.flush()
 		return err
 	}
@@ -343,6 +343,13 @@ func (c *Conn) closeOnBadFrame(err error) error {
 	}
 	c.closeAfterEarlierResponses(r)
 	return c.discardInput()
+}
+
+// hasUnsentResponses reports whether a request waits for its response, or a response for the socket.
+func (c *Conn) hasUnsentResponses() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inFlight > 0 || c.unsent > 0
 }
 
 // discardInput reads and drops incoming bytes until the connection is closed. It is used after a request has decided to close

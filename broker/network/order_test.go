@@ -87,6 +87,22 @@ func TestNoRequestStartsAfterALateHangUp(t *testing.T) {
 	})
 }
 
+// The pipe has no buffer, so the response is still being written when the bad frame is parsed.
+func TestBadFrameWaitsForAResponseThatIsBeingWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _, conn := sendParked(t, protocol.KeyFetch)
+		correlations{}.Handle(h.takeStarted(t, 1)[0])
+		synctest.Wait()
+		if _, err := conn.Write([]byte{0, 0, 0, 4, 0, 1, 0, 0}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if response, err := io.ReadAll(conn); len(response) == 0 || err != nil {
+			t.Errorf("the connection has closed after %d bytes: %v", len(response), err)
+		}
+	})
+}
+
 func TestLateThrottleDelaysTheNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _, _ := sendParked(t, protocol.KeyFetch, protocol.KeyFetch)
