@@ -105,3 +105,12 @@ func formatTimestamp(ms int64) string {
 	}
 	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
+
+// droppedTable lists the records that a change removes.
+func droppedTable(dropped []ops.Dropped) *table {
+	t, now := newTable(ops.DroppedHeadings()...), time.Now()
+	for _, d := range dropped {
+		t.addRow(d.Cells(now)...)
+	}
+	return t
+}

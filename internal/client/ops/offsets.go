@@ -22,8 +22,9 @@ var errNoResponse = errors.New("no response")
 
 // ListedOffset is the response of a partition's leader to ListOffsets.
 type ListedOffset struct {
-	Offset int64 // -1 if Err is set, or if all records are older than the timestamp
-	Err    error
+	Offset      int64 // -1 if Err is set, or if all records are older than the timestamp
+	TimestampMs int64 // of the record at Offset, after a lookup by time; otherwise -1
+	Err         error
 }
 
 // ListedOffsets has an entry for each partition that was asked for, so a failure never looks like offset 0.
@@ -50,7 +51,7 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	req.ReplicaID = -1
 	req.IsolationLevel = isolation
 	for _, name := range slices.SortedFunc(slices.Values(partitions), compareTopicPartitions) {
-		listed[name] = ListedOffset{Offset: -1, Err: errNoResponse}
+		listed[name] = ListedOffset{Offset: -1, TimestampMs: -1, Err: errNoResponse}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
 		}
@@ -63,19 +64,19 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 		if shard.Err != nil {
 			for _, t := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 				for _, p := range t.Partitions {
-					listed[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ListedOffset{Offset: -1, Err: shard.Err}
+					listed[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ListedOffset{Offset: -1, TimestampMs: -1, Err: shard.Err}
 				}
 			}
 			continue
 		}
 		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
-				o := ListedOffset{Offset: p.Offset, Err: kerr.ErrorForCode(p.ErrorCode)}
+				o := ListedOffset{Offset: p.Offset, TimestampMs: p.Timestamp, Err: kerr.ErrorForCode(p.ErrorCode)}
 				if o.Err == nil && o.Offset < 0 && timestamp < 0 { // every log has a start and an end
 					o.Err = errNoResponse
 				}
 				if o.Err != nil {
-					o.Offset = -1
+					o.Offset, o.TimestampMs = -1, -1
 				}
 				listed[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = o
 			}
