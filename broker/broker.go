@@ -193,10 +193,14 @@ func (b *Broker) applyChange(d *metadata.Delta, image *metadata.Image) {
 // applyToReplicas is the part of applyChange that may wait for a data disk.
 func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	first := d.Before.Version() == 0 && !b.ready.Load()
+	if first {
+		b.node.KeepDeletedLogs(image)
+	}
 	b.applyDeltaToLocalReplicas(d, image)
 	if first {
 		b.node.SetAsideStrays(image)
 		b.node.ResumeMoves()
+		b.logs.ReleaseKept()
 	}
 	b.applyToCoordinators(d, image) // a coordinator needs the replicas of the same change
 }
@@ -253,7 +257,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 		b.shares.TopicsDeleted(ids)
 	}
 	for _, t := range d.TopicsCreated {
-		if t.Mirror != nil {
+		if t.Mirror != nil || t.UndeletedEpoch > 0 {
 			b.groups.TopicRestored(t.ID)
 		}
 	}

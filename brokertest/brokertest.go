@@ -120,6 +120,7 @@ func withDefaults(dir string, options []string) []string {
 		"group.share.assignment.interval.ms=0",
 		"group.streams.assignment.interval.ms=0",
 		"barnabas.admin.listener=",
+		"barnabas.undelete.window.ms=0",
 	}, options...)
 }
 

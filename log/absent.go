@@ -19,6 +19,15 @@ func (r *dirLoad) findMissingLogs() {
 	for _, x := range r.dir.deletions.waiting {
 		deleted[x.log.partition] = x.name == "" || deleted[x.log.partition]
 	}
+	for _, name := range r.names {
+		tp, suffix, _ := parseLogDirName(name)
+		if suffix != straySuffix || r.highWatermarks[tp] == 0 || m.logs[tp] != nil {
+			continue
+		}
+		if kept := r.dir.loadKept(name, tp.Partition); kept != nil && r.highWatermarks[tp] <= kept.EndOffset {
+			deleted[tp] = true
+		}
+	}
 	for tp, offset := range r.highWatermarks {
 		if offset == 0 || m.logs[tp] != nil || m.broken[tp] != nil || deleted[tp] {
 			continue

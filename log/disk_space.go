@@ -168,9 +168,10 @@ func (d *dataDir) totalAndFreeBytes() (total, usable int64) {
 	return -1, -1
 }
 
-// RunSpaceCheck checks the free bytes and inodes of the data directories. The background loop calls it every second.
+// RunSpaceCheck checks the free bytes and inodes of the data directories, and evicts kept logs. The background loop calls it every second.
 func (m *Manager) RunSpaceCheck() {
 	for _, d := range m.onlineDirs() {
+		d.evictKeptLogs()
 		d.checkSpace()
 	}
 }

@@ -150,13 +150,16 @@ type Manager struct {
 	nodeID    int32
 	wasClean  bool
 	// stoppedEpoch is the broker epoch in the markers of the last clean shutdown, -1 if there is none.
-	stoppedEpoch int64
-	brokerEpoch  atomic.Int64 // see NoteBrokerEpoch
-	savedMu      sync.Mutex   // a leaf lock
-	savedTails   []string     // sorted paths, guarded by savedMu; see SavedTails
-	asides       []SetAside   // guarded by savedMu; see Asides
-	staleLogs    []StaleLog   // guarded by savedMu; see StaleLogs
-	running      atomic.Bool  // startup is complete, so only disk errors take a directory offline
+	stoppedEpoch   int64
+	brokerEpoch    atomic.Int64         // see NoteBrokerEpoch
+	savedMu        sync.Mutex           // a leaf lock
+	savedTails     []string             // sorted paths, guarded by savedMu; see SavedTails
+	asides         []SetAside           // guarded by savedMu; see Asides
+	staleLogs      []StaleLog           // guarded by savedMu; see StaleLogs
+	keptLogs       map[keptKey]*KeptLog // guarded by savedMu; see KeptLogs
+	keptHolds      []keptHold           // guarded by savedMu; see HoldKept
+	holdsFoundLogs atomic.Bool          // see ReleaseKept
+	running        atomic.Bool          // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 

@@ -233,7 +233,11 @@ func (r *dirLoad) loadOne(name string) {
 		}
 		return
 	case suffix == straySuffix:
-		if path := filepath.Join(d.path, name); holdsNoData(m.opts.FS, path) && m.opts.FS.RemoveAll(path) == nil {
+		path := filepath.Join(d.path, name)
+		if kept := d.loadKept(name, tp.Partition); kept != nil {
+			m.holdsFoundLogs.Store(true)
+			m.noteKept(kept)
+		} else if holdsNoData(m.opts.FS, path) && m.opts.FS.RemoveAll(path) == nil {
 			m.opts.Logger.Info("removed a stray partition directory without records", "dir", d.path, "name", name)
 		} else if aside, isAside := m.loadAside(path, tp.Partition); isAside {
 			m.noteAside(aside)

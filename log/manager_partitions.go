@@ -231,6 +231,11 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+	return m.remove(partitions, func(*Log) string { return deleteSuffix })
+}
+
+// remove takes the logs of partitions out of service, and renames each to end in its suffix. The caller holds m.changing.
+func (m *Manager) remove(partitions []protocol.TopicPartition, suffixOf func(*Log) string) error {
 	var logs []*Log
 	var unknown error
 	for _, tp := range partitions {
@@ -255,7 +260,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 		defer m.pauseCleaning(tp)()
 		logs = append(logs, l)
 	}
-	err := m.closeAndRenameLogs(deleteSuffix, logs...)
+	err := m.closeAndRenameEach(logs, suffixOf)
 	for _, l := range logs {
 		if m.cleaner != nil {
 			err = errors.Join(err, m.cleaner.RemoveCheckpoint(l.DataDir(), l.partition))
@@ -325,7 +330,12 @@ func suffixedName(tp protocol.TopicPartition, suffix string) string {
 
 // closeAndRenameLogs closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
 // removal of deleted logs: otherwise a power cut could leave a part of their files under the old name.
-func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) {
+func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) error {
+	return m.closeAndRenameEach(logs, func(*Log) string { return suffix })
+}
+
+// closeAndRenameEach is closeAndRenameLogs with a suffix for each log.
+func (m *Manager) closeAndRenameEach(logs []*Log, suffixOf func(*Log) string) (first error) {
 	renamed := make(map[*dataDir][]*Log)
 	for _, l := range logs {
 		d := l.location.Load().dir
@@ -333,7 +343,7 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) 
 		d.noteDeleted(l.partition)
 		l.closeAndAwaitOpens()
 		l.mu.Lock()
-		err := l.retireLocked(suffix)
+		err := l.retireLocked(suffixOf(l))
 		l.mu.Unlock()
 		d.flusher.notifyWaiters(l, ErrClosed)
 		first = cmp.Or(first, err)
@@ -350,8 +360,10 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) 
 		if err := retryOnShortage(func() error { return m.opts.FS.SyncDir(d.path) }); err != nil {
 			failure := d.fail("sync the new names of logs", err)
 			first = cmp.Or(first, failure)
-		} else if suffix == deleteSuffix {
-			for _, l := range renamed[d] {
+			continue
+		}
+		for _, l := range renamed[d] {
+			if suffixOf(l) == deleteSuffix {
 				d.deletions.add(deletion{due: m.opts.Now().Add(l.config.Load().FileDeleteDelay), log: l})
 			}
 		}

@@ -37,6 +37,7 @@ const (
 	DrainedPlacement                    // its controller leaves drained brokers out when it places replicas
 	QuickRegistration                   // a restarted broker registers without waiting for the session of its previous process
 	Demotions                           // its controller demotes a broker that makes no progress; see [CheckedStore]
+	Undelete                            // it keeps deleted topics; see [UndeleteCommands]
 )
 
 // AllCapabilities returns each capability once.
@@ -78,6 +79,8 @@ var capabilities = [...]struct {
 		protocol.ErrDuplicateBrokerRegistration},
 	Demotions: {"a [half-broken broker](../guides/operations.md#half-broken-nodes) loses its leaderships and its places in ISRs", nil,
 		needsOurControllers(protocol.ErrUnsupportedVersion, "Demotions need")},
+	Undelete: {"a deleted topic can be [undeleted](../guides/undelete.md)", nil,
+		needsOurControllers(protocol.ErrInvalidRequest, "Undeleting a topic needs")},
 }
 
 func needsOurControllers(code protocol.ErrorCode, subject string) error {
@@ -93,8 +96,8 @@ func (k StoreKind) Supports(c Capability) error {
 	return capabilities[c].rejection
 }
 
-// UnsupportedCommands is embedded by a [Store] that lacks [Encryption], [TieredStorage], [Mirrors] and [OldPasswords]. It
-// rejects their commands.
+// UnsupportedCommands is embedded by a [Store] that lacks [Encryption], [TieredStorage], [Mirrors], [OldPasswords] and
+// [Undelete]. It rejects their commands.
 type UnsupportedCommands struct{}
 
 // RequireKey implements [Store].
@@ -140,4 +143,19 @@ func (UnsupportedCommands) ChangeMirror(context.Context, MirrorChange) ([]error,
 // ChangePassword implements [Store].
 func (UnsupportedCommands) ChangePassword(context.Context, PasswordChange) (int64, error) {
 	return 0, capabilities[OldPasswords].rejection
+}
+
+// UndeleteTopic implements [Store].
+func (UnsupportedCommands) UndeleteTopic(context.Context, UndeleteTopic) error {
+	return capabilities[Undelete].rejection
+}
+
+// UndeleteRecords implements [Store].
+func (UnsupportedCommands) UndeleteRecords(context.Context, []RemoteLogExtension) error {
+	return capabilities[Undelete].rejection
+}
+
+// PurgeTopics implements [Store].
+func (UnsupportedCommands) PurgeTopics(context.Context, PurgeTopics) error {
+	return capabilities[Undelete].rejection
 }

@@ -6,7 +6,8 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // topic are in ascending order.
 //
 // A topic that was deleted and created again under its name between the two images appears
-// in both TopicsDeleted and TopicsCreated, with different ids: handle deletions first.
+// in both TopicsDeleted and TopicsCreated, with different ids: handle deletions first. So does an undeleted
+// topic, with the same id.
 type Delta struct {
 	// Before and After are the two images. Before is an empty image in the first delta of
 	// a subscriber.

@@ -40,6 +40,9 @@ func (d *Draft) delta(after *Image) *Delta {
 // matched by id, or by name if the cluster has not given one of them an id.
 func (m *Image) matchingTopic(t *Topic) *Topic {
 	if same := m.topicsByID.get(t.ID); same != nil {
+		if same.UndeletedEpoch != t.UndeletedEpoch {
+			return nil // it was deleted in between, and may have another name now
+		}
 		return same
 	}
 	if named := m.topicsByName.get(t.Name); named != nil && (IsIDOfName(named.ID) || IsIDOfName(t.ID)) {

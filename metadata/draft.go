@@ -103,6 +103,12 @@ func (d *Draft) Apply(r Record) error {
 		return d.addTopic(r)
 	case *RemoveTopicRecord:
 		return d.removeTopic(r)
+	case *KeepTopicRecord:
+		return d.keepTopic(r)
+	case *UndeleteTopicRecord:
+		return d.undeleteTopic(r)
+	case *PurgeTopicRecord:
+		return d.purgeTopic(r)
 	case *PartitionsRecord:
 		return d.addPartitions(r)
 	case *PartitionChangeRecord:
@@ -226,6 +232,7 @@ func (d *Draft) addTopic(r *TopicRecord) error {
 	if d.next.topicsByName.get(r.Name) != nil || d.next.topicsByID.get(r.ID) != nil {
 		return fmt.Errorf("%w: topic %q exists", ErrRecordDoesNotFit, r.Name)
 	}
+	d.forgetDeleted(r.ID) // a mirror can bring the id of a deleted topic
 	d.putTopic(&Topic{Name: r.Name, ID: r.ID})
 	return nil
 }
@@ -293,8 +300,8 @@ func (d *Draft) removeTopic(r *RemoveTopicRecord) error {
 		}
 	}
 	d.removeRemoteLogs(t)
-	if d.next.sealed.count > 0 {
-		d.next.sealed.remove(SecretID{Type: typeObjectKey, Owner: t.ID.String()}, d.token)
+	if d.next.deleted.get(t.ID) == nil {
+		d.removeKeys(t.ID)
 	}
 	d.next.partitionCount -= len(t.Partitions)
 	if old := d.base.topicsByID.get(r.ID); old != nil {

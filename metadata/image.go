@@ -40,6 +40,11 @@ type Image struct {
 	bucket          BucketOwnership
 	newestLevel     Level // of this node
 
+	// See deleted_topic.go.
+	deleted      persistentMap[protocol.UUID, DeletedTopic]
+	deletedBytes int64
+	purged       []protocol.UUID
+
 	// See secrets.go.
 	operatorKeys *keys.Source // of this node
 	wrappedKey   []byte       // the key for secrets as it is stored; nil if the cluster has none
@@ -77,6 +82,7 @@ func EmptyImage() *Image {
 		tokens:     newPersistentMap(func(t *DelegationToken) string { return t.ID }, hashString),
 		sealed:     newPersistentMap(func(r *SealedRecord) SecretID { return r.ID }, hashComparable[SecretID]),
 		remoteLogs: newPersistentMap(func(l *RemoteLog) PartitionID { return l.PartitionID }, hashComparable[PartitionID]),
+		deleted:    newPersistentMap(func(d *DeletedTopic) protocol.UUID { return d.Topic.ID }, hashUUID),
 		intern:     newInterner(),
 	}
 }

@@ -20,8 +20,8 @@ func (m *Image) Records() iter.Seq[Record] {
 			id, _ := secretOf(r)
 			return m.sealed.get(id) != nil || yield(r)
 		}
-		_ = m.clusterRecords(yield) && m.topicRecords(yield) && m.configRecords(unlessSealed) && m.securityRecords(unlessSealed) && m.sealedRecords(yield) &&
-			m.remoteLogRecords(yield)
+		_ = m.clusterRecords(yield) && m.deletedTopicRecords(yield) && m.topicRecords(yield) && m.configRecords(unlessSealed) &&
+			m.securityRecords(unlessSealed) && m.sealedRecords(yield) && m.remoteLogRecords(yield)
 	}
 }
 
@@ -60,20 +60,34 @@ func (m *Image) clusterRecords(yield func(Record) bool) bool {
 
 func (m *Image) topicRecords(yield func(Record) bool) bool {
 	for t := range m.Topics() {
-		if !yield(&TopicRecord{t.Name, t.ID}) {
+		if !yield(t.creationRecord()) {
 			return false
 		}
 		if t.Mirror != nil && !yield(&TopicMirrorRecord{t.ID, *t.Mirror}) {
 			return false
 		}
-		for first := 0; first < len(t.Partitions); first += partitionsPerRecord {
-			chunk := t.Partitions[first:min(first+partitionsPerRecord, len(t.Partitions))]
-			if !yield(&PartitionsRecord{TopicID: t.ID, First: int32(first), Partitions: chunk}) {
+		for _, r := range t.partitionRecords() {
+			if !yield(r) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+func (t *Topic) creationRecord() Record {
+	if t.UndeletedEpoch > 0 {
+		return &UndeleteTopicRecord{Name: t.Name, ID: t.ID, LeaderEpoch: t.UndeletedEpoch}
+	}
+	return &TopicRecord{Name: t.Name, ID: t.ID}
+}
+
+func (t *Topic) partitionRecords() (records []Record) {
+	for first := 0; first < len(t.Partitions); first += partitionsPerRecord {
+		chunk := t.Partitions[first:min(first+partitionsPerRecord, len(t.Partitions))]
+		records = append(records, &PartitionsRecord{TopicID: t.ID, First: int32(first), Partitions: chunk})
+	}
+	return records
 }
 
 func (m *Image) configRecords(yield func(Record) bool) bool {

@@ -51,6 +51,9 @@ const (
 	typeLeaderEpoch     RecordType = 30
 	typeScramWithOld    RecordType = 31
 	typeDemotion        RecordType = 32
+	typeKeepTopic       RecordType = 33
+	typeUndeleteTopic   RecordType = 34
+	typePurgeTopic      RecordType = 35
 )
 
 // NoOpRecord changes nothing.

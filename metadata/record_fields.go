@@ -44,6 +44,9 @@ var recordKinds = [...]recordKind{
 	typeLeaderEpoch:     {"LeaderEpoch", 1, func() Record { return new(LeaderEpochRecord) }},
 	typeScramWithOld:    {"ScramWithOld", 1, func() Record { return &ScramCredentialRecord{ScramCredential{Old: new(OldPassword)}} }},
 	typeDemotion:        {"Demotion", 1, func() Record { return new(DemotionRecord) }},
+	typeKeepTopic:       {"KeepTopic", 1, func() Record { return new(KeepTopicRecord) }},
+	typeUndeleteTopic:   {"UndeleteTopic", 1, func() Record { return new(UndeleteTopicRecord) }},
+	typePurgeTopic:      {"PurgeTopic", 1, func() Record { return new(PurgeTopicRecord) }},
 }
 
 // anyByte is the limit for bytes whose values are not checked here.

@@ -295,6 +295,7 @@ func (d *Draft) setBucket(b BucketOwnership) {
 	if b.State != BucketLeft {
 		return
 	}
+	d.forgetObjectStore()
 	for _, l := range slices.Collect(d.next.RemoteLogs()) {
 		d.next.remoteLogs.remove(l.PartitionID, d.token)
 	}
@@ -308,7 +309,7 @@ func (d *Draft) removeRemoteLogs(t *Topic) {
 }
 
 func (d *Draft) setObjectKey(r *ObjectKeyRecord) error {
-	t := d.writableTopic(r.TopicID)
+	t := d.writableKeyOwner(r.TopicID)
 	if t == nil || (t.ObjectKey != nil && t.ObjectKey.ID() != r.Key.ID()) {
 		return fmt.Errorf("topic %s does not exist, or has another key", r.TopicID)
 	}

@@ -15,11 +15,14 @@ type ReplicaCommand struct {
 	IsNew bool
 	// Mirror changes only together with the leader epoch.
 	Mirror ReplicaMirror
+	// UndeletedEpoch is that of the [Topic].
+	UndeletedEpoch int32
 
 	// The remaining fields apply only when the replica is stopped.
 	LeaderEpoch  int32 // the controller's leader epoch for the partition; -1 stops the replica in any epoch
 	Delete       bool  // also delete the log
 	TopicDeleted bool
+	KeepsFiles   bool // the deleted topic can come back
 }
 
 // ReplicaCommands returns the commands for the replicas of one broker that follow from a change of the metadata.
@@ -31,7 +34,7 @@ func (d *Delta) ReplicaCommands(broker int32) []ReplicaCommand {
 			if p.HasReplica(broker) {
 				commands = append(commands, ReplicaCommand{
 					TopicPartition: PartitionDelta{Topic: t, Partition: int32(n)}.TopicPartition(), TopicID: t.ID,
-					ControllerEpoch: epoch, LeaderEpoch: -1, Delete: true, TopicDeleted: true,
+					ControllerEpoch: epoch, LeaderEpoch: -1, Delete: true, TopicDeleted: true, KeepsFiles: d.After.KeepsLogsOf(t.ID),
 				})
 			}
 		}
@@ -39,8 +42,8 @@ func (d *Delta) ReplicaCommands(broker int32) []ReplicaCommand {
 	for _, change := range d.Partitions {
 		p := change.After
 		c := ReplicaCommand{TopicPartition: change.TopicPartition(), TopicID: change.Topic.ID, ControllerEpoch: epoch, State: p,
-			Mirror: change.Topic.Mirror.ofReplica(change.Partition),
-			IsNew:  d.Before.Version() != 0 && (change.Before == nil || !change.Before.HasReplica(broker))}
+			Mirror: change.Topic.Mirror.ofReplica(change.Partition), UndeletedEpoch: change.Topic.UndeletedEpoch,
+			IsNew: d.Before.Version() != 0 && (change.Before == nil || !change.Before.HasReplica(broker))}
 		switch {
 		case !p.HasReplica(broker) && (change.Before == nil || !change.Before.HasReplica(broker)):
 			continue

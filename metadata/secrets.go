@@ -38,8 +38,6 @@ func secretOf(r Record) (id SecretID, sets bool) {
 		return SecretID{Type: typeTopicKeys, Owner: r.TopicID.String()}, true
 	case *ObjectKeyRecord:
 		return SecretID{Type: typeObjectKey, Owner: r.TopicID.String()}, true
-	case *RemoveTopicRecord:
-		return SecretID{Type: typeTopicKeys, Owner: r.ID.String()}, false
 	case *ScramCredentialRecord:
 		return SecretID{Type: typeScram, Owner: r.User, Name: strconv.Itoa(int(r.Mechanism))}, true
 	case *RemoveScramCredentialRecord:
@@ -130,7 +128,11 @@ func (m *Image) RotationRecords(operatorKey, secretsKey keys.Key, newSecrets ...
 	}
 	m.configRecords(add)
 	m.securityRecords(add)
-	for t := range m.Topics() {
+	topics := slices.Collect(m.Topics())
+	for _, d := range m.SortedDeletedTopics() {
+		topics = append(topics, d.Topic)
+	}
+	for _, t := range topics {
 		if t.IsEncrypted() {
 			add(&TopicKeysRecord{TopicID: t.ID, Keys: t.Cipher.Ring(), SealedOnly: t.SealedOnly})
 		}
@@ -214,7 +216,7 @@ func (d *Draft) openAndApply(r *SealedRecord) error {
 }
 
 func (d *Draft) setTopicKeys(r *TopicKeysRecord) error {
-	t := d.Topic(r.TopicID)
+	t := d.keyOwner(r.TopicID)
 	if t == nil || len(r.Keys) == 0 {
 		return errors.New("it has no topic or no key")
 	}
@@ -228,7 +230,7 @@ func (d *Draft) setTopicKeys(r *TopicKeysRecord) error {
 			return nil
 		}
 	}
-	t = d.writableTopic(r.TopicID)
+	t = d.writableKeyOwner(r.TopicID)
 	t.Cipher, t.SealedOnly = keys.NewCipher(recordsPurpose, r.Keys...), r.SealedOnly
 	return nil
 }

@@ -60,6 +60,7 @@ type Store interface {
 	TieringCommands
 	MirrorCommands
 	PasswordCommands
+	UndeleteCommands
 }
 
 // TopicCommands create topics, add partitions to them, and delete them.

@@ -29,6 +29,8 @@ type Topic struct {
 	Mirror *TopicMirror
 	// ObjectKey seals its remote segments. It is nil until a cluster with a key uploads the first one.
 	ObjectKey *keys.Key
+	// UndeletedEpoch is the leader epoch with which the partitions came back when the topic was last undeleted, or 0.
+	UndeletedEpoch int32
 }
 
 // IsEncrypted reports whether the topic exists and has a key.

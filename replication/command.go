@@ -38,12 +38,15 @@ type Command struct {
 	Adding         []int32 // the members of Replicas that a reassignment is adding
 	ISR            []int32
 	Mirror         metadata.ReplicaMirror
+	UndeletedEpoch int32 // see [metadata.Topic]
 	// IsNew is true if this broker has not hosted the replica before. If it is false and the log is missing, the log may
 	// be in a data directory that is offline.
 	IsNew bool
 
 	// TopicDeleted, for StopAndDelete, says that the whole topic is deleted.
 	TopicDeleted bool
+	// KeepsFiles, with TopicDeleted, says that the topic can come back.
+	KeepsFiles bool
 }
 
 // TopicSettings are the topic settings that apply to the topic's replicas.
@@ -57,7 +60,8 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 	commands := make([]Command, len(asked))
 	for i := range asked {
 		a, c := &asked[i], &commands[i]
-		*c = Command{TopicPartition: a.TopicPartition, TopicID: a.TopicID, ControllerEpoch: a.ControllerEpoch, IsNew: a.IsNew, TopicDeleted: a.TopicDeleted}
+		*c = Command{TopicPartition: a.TopicPartition, TopicID: a.TopicID, ControllerEpoch: a.ControllerEpoch, IsNew: a.IsNew,
+			TopicDeleted: a.TopicDeleted, KeepsFiles: a.KeepsFiles}
 		p := a.State
 		switch {
 		case p == nil && a.Delete:
@@ -78,6 +82,12 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 		c.Adding = p.Adding
 		c.ISR = p.ISR
 		c.Mirror = a.Mirror
+		c.UndeletedEpoch = a.UndeletedEpoch
 	}
 	return commands
+}
+
+// isOfSameTopic reports whether two commands can be applied together. A topic can be deleted and undeleted in one change.
+func (c *Command) isOfSameTopic(other *Command) bool {
+	return c.Topic == other.Topic && c.TopicID == other.TopicID && c.KeepsFiles == other.KeepsFiles
 }

@@ -18,11 +18,13 @@ func (m *Manager) Apply(commands []Command, settingsOf func(topic string) TopicS
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	m.settingsOf = settingsOf
-	m.createLogs(commands)
+	if !slices.ContainsFunc(commands, func(c Command) bool { return c.UndeletedEpoch > 0 && m.Get(c.Topic, c.Partition) == nil }) {
+		m.createLogs(commands) // otherwise a kept log must come first
+	}
 	var errs []error
 	for first := 0; first < len(commands); {
 		end := first + 1
-		for end < len(commands) && commands[end].Topic == commands[first].Topic && commands[end].TopicID == commands[first].TopicID {
+		for end < len(commands) && commands[end].isOfSameTopic(&commands[first]) {
 			end++
 		}
 		for i, err := range m.applyToTopic(commands[first:end], settingsOf) {
@@ -48,6 +50,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		}
 		errs[i] = err
 	}
+	m.undeleteLogs(commands)
 	m.createLogs(commands) // an earlier command may have deleted a topic of the same name
 	topic := m.hostedTopicFor(&commands[0])
 	var settings *TopicSettings
@@ -117,7 +120,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		}
 	}
 	if len(deleted) > 0 {
-		if err := m.opts.Logs.Delete(deleted...); err != nil {
+		if err := m.deleteLogs(&commands[0], deleted...); err != nil {
 			m.opts.Logger.Error("cannot delete the logs of replicas", "topic", commands[0].Topic, "partitions", len(deleted), "err", err)
 		}
 	}
@@ -207,7 +210,15 @@ func (m *Manager) deleteUnhosted(c *Command) error {
 	if c.Action != StopAndDelete || l == nil || (l.TopicID() != c.TopicID && !c.TopicID.IsZero()) {
 		return nil
 	}
-	return m.opts.Logs.Delete(c.TopicPartition)
+	return m.deleteLogs(c, c.TopicPartition)
+}
+
+// deleteLogs deletes logs of the topic of c, or keeps their files.
+func (m *Manager) deleteLogs(c *Command, partitions ...protocol.TopicPartition) error {
+	if c.KeepsFiles {
+		return m.opts.Logs.Keep(partitions...)
+	}
+	return m.opts.Logs.Delete(partitions...)
 }
 
 // createPartition opens the log of a partition that is new on this broker. If that fails, it still returns a Partition, which
@@ -292,11 +303,8 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 			return l, nil
 		}
 		// The log belongs to an earlier topic with the same name, or might, because its topic id is unreadable. In neither
-		// case is the log needed: any records of the current topic can be fetched from the leader. The directory is renamed
-		// as a stray and not deleted, because no command requested a deletion.
-		m.opts.Logger.Warn("setting aside an existing log whose topic id is different or unreadable", "topic", p.Topic,
-			"partition", p.Partition, "found", l.TopicID().String(), "expected", p.TopicID.String(), "dir", l.Dir())
-		if err := m.opts.Logs.MarkStray(p.TopicPartition); err != nil {
+		// case is the log needed: any records of the current topic can be fetched from the leader.
+		if err := m.setAside(l, p.TopicID); err != nil {
 			return nil, err
 		}
 	}
@@ -306,4 +314,11 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 		}
 	}
 	return m.opts.Logs.Create(p.TopicPartition, p.TopicID, cfg, "")
+}
+
+// setAside renames a log that is in the place of another. It is not deleted, because no command has requested that.
+func (m *Manager) setAside(l *log.Log, expected protocol.UUID) error {
+	m.opts.Logger.Warn("setting aside an existing log whose topic id is different or unreadable", "topic", l.Partition().Topic,
+		"partition", l.Partition().Partition, "found", l.TopicID().String(), "expected", expected.String(), "dir", l.Dir())
+	return m.opts.Logs.MarkStray(l.Partition())
 }

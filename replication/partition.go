@@ -88,6 +88,7 @@ type Role struct {
 	ISR            []int32
 	MinISR         int // min.insync.replicas, at most the number of replicas
 	Mirror         metadata.ReplicaMirror
+	UndeletedEpoch int32 // see [metadata.Topic]
 }
 
 // Assigned returns how many replicas the partition should have. It does not count those that a reassignment is adding.

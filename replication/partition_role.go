@@ -12,7 +12,7 @@ import (
 // applyRole applies the role that a command gives. A command that is older than the present role changes nothing.
 func (p *Partition) applyRole(c *Command, minInSyncReplicas int) error {
 	role := &Role{
-		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, Mirror: c.Mirror,
+		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, Mirror: c.Mirror, UndeletedEpoch: c.UndeletedEpoch,
 		Replicas: c.Replicas, Adding: c.Adding, ISR: c.ISR, MinISR: min(minInSyncReplicas, len(c.Replicas)),
 	}
 	if c.Action == BecomeLeader {
@@ -59,6 +59,10 @@ func (r *Role) event(now time.Time) event {
 // applies an event of one epoch to the next. Callbacks run after the lock is released, because they may call the partition.
 func (p *Partition) beginEpoch(role *Role) error {
 	leads := role.Leader == p.brokerID
+	aborts := leads && role.UndeletedEpoch > 0 && !role.Mirror.IsReadOnly()
+	if aborts {
+		p.gate.Lock()
+	}
 	p.leaderMu.Lock()
 	p.role.Store(role)
 	p.leader = nil
@@ -70,7 +74,14 @@ func (p *Partition) beginEpoch(role *Role) error {
 		err = nil // the log's own failure has been reported
 	case leads:
 		var start int64
-		if start, err = beginLogEpoch(l, role, true); err == nil {
+		start, err = beginLogEpoch(l, role, true)
+		if err == nil && aborts {
+			err = abortDeletedTransactions(l, role, p.manager.opts.Now())
+			if err != nil {
+				_ = l.BecomeFollower(role.LeaderEpoch) // the log rejects all appends; the epoch is its own
+			}
+		}
+		if err == nil {
 			p.leader = newLeader(p.brokerID, role.event(p.manager.opts.Now()), start, l.HighWatermark(), p.manager.opts.ReplicaLagMax, p.isEligible)
 		}
 	default:
@@ -78,6 +89,9 @@ func (p *Partition) beginEpoch(role *Role) error {
 	}
 	waiting := p.committed.beginEpoch(role.LeaderEpoch)
 	p.leaderMu.Unlock()
+	if aborts {
+		p.gate.Unlock()
+	}
 	for _, w := range waiting {
 		w.done(protocol.ErrNotLeaderOrFollower)
 	}

@@ -76,6 +76,24 @@ func (n *Node) MayBeInSync(id int32, epoch int64) bool {
 	return broker != nil && !broker.Fenced && !broker.InControlledShutdown && (broker.Epoch == epoch || broker.Epoch == metadata.UnknownEpoch)
 }
 
+// KeepDeletedLogs keeps the logs of topics that were deleted while this broker was down, and of those that have come back under
+// another name. It must come before the replicas are started.
+func (n *Node) KeepDeletedLogs(image *metadata.Image) {
+	var deleted []protocol.TopicPartition
+	for l := range n.opts.Logs.Logs() {
+		live := image.TopicByID(l.TopicID())
+		if image.KeepsLogsOf(l.TopicID()) && (live == nil || live.Name != l.Partition().Topic) {
+			deleted = append(deleted, l.Partition())
+		}
+	}
+	if len(deleted) == 0 {
+		return
+	}
+	if err := n.opts.Logs.Keep(deleted...); err != nil {
+		n.Logger.Error("cannot keep the logs of deleted topics", "partitions", len(deleted), "err", err)
+	}
+}
+
 // SetAsideStrays takes logs out of service if the metadata has no replica of their partition on this broker. It renames
 // them and keeps their files, which may be the last copy of the records.
 func (n *Node) SetAsideStrays(image *metadata.Image) {

@@ -15,6 +15,7 @@ func Methods() []*Info {
 		Incidents.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info,
 		RemoteSummaries.Info, OpenReplicaStream.Info, DescribeCompaction.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
+		DeletedTopics.Info(), KeptLogs.Info, UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
@@ -118,6 +119,35 @@ var (
 		Name: "remote.accept-loss", Doc: "lets consumers pass over lost offsets",
 		OnCluster: all(acl.Alter), OnTopics: acl.Delete,
 	}, RemoteLoss.changes)
+)
+
+// Deleted topics. An undelete can put records under a name that others may read, and a purge takes away the protection against a
+// principal that may delete. So both need Alter on the cluster. A protected topic also needs the permission in Filters.
+var (
+	DeletedTopics = newPaged[None](Info{
+		Name: "topic.deleted", Doc: "the topics that can be undeleted",
+		OnCluster: all(acl.Describe), Filters: []Permission{{acl.Describe, acl.TopicResource}},
+	}, nil, DeletedTopic.key)
+
+	KeptLogs = newMethod[KeptLogsQuestion, []KeptLog](Info{
+		Name: "topic.kept-logs", Doc: "reports to another broker which logs of a deleted topic this one has",
+		OnCluster: all(acl.ClusterAction),
+	}, nil)
+
+	UndeleteTopic = newMethod[TopicUndelete, UndeletePlan](Info{
+		Name: "topic.undelete", Doc: "brings a deleted topic back",
+		OnCluster: all(acl.Alter), Filters: []Permission{{acl.Write, acl.TopicResource}},
+	}, TopicUndelete.changes)
+
+	UndeleteRecords = newMethod[RecordsUndelete, RecordsUndeletePlan](Info{
+		Name: "topic.undelete-records", Doc: "brings the dropped remote records of a tiered topic back, and lifts its retention",
+		OnCluster: all(acl.Alter), Filters: []Permission{{acl.AlterConfigs, acl.TopicResource}},
+	}, RecordsUndelete.changes)
+
+	PurgeTopic = newMethod[TopicPurge, PurgeResult](Info{
+		Name: "topic.purge", Doc: "deletes the files, objects and keys of a deleted topic",
+		OnCluster: all(acl.Alter), Filters: []Permission{{acl.Delete, acl.TopicResource}},
+	}, TopicPurge.changes)
 )
 
 // The security report. Its facts name ACLs and users, so they also need Describe.

@@ -110,6 +110,8 @@ type keyRotation struct {
 	From     string `json:"from,omitempty"`
 	To       string `json:"to,omitempty"`
 	Executed bool   `json:"executed"`
+	// DeletedTopics are those whose keys the new key opens too, because they can be undeleted.
+	DeletedTopics []string `json:"deletedTopics,omitempty"`
 }
 
 func keyRotateCommand() *command {
@@ -138,6 +140,9 @@ AlterConfigs on the cluster or the topic.`,
 						return &session.Failure{What: "cannot rotate the key", Why: err.Error(), Advice: "All nodes must run, " +
 							"and have the same first key. `barnabas key status` lists them, and `barnabas cluster remove` removes one that will not come back."}
 					}
+					if r.DeletedTopics, err = findDeletedWithKeys(ctx, a); err != nil {
+						fmt.Fprintln(e.Stderr, "barnabas: warning:", e.ExplainError(err))
+					}
 				}
 				if err := a.RotateKey(ctx, metadata.KeyRotation{Topic: r.Topic, OperatorKey: r.To, ValidateOnly: !r.Executed}); err != nil {
 					return err
@@ -151,7 +156,21 @@ AlterConfigs on the cluster or the topic.`,
 	}
 }
 
+func findDeletedWithKeys(ctx context.Context, a *admin) (names []string, _ error) {
+	deleted, err := a.DeletedTopics(ctx)
+	for _, d := range deleted {
+		if d.HasKeys {
+			names = append(names, d.Name)
+		}
+	}
+	return slices.Compact(names), err
+}
+
 func (r keyRotation) writeTo(w io.Writer) (err error) {
+	if len(r.DeletedTopics) > 0 {
+		defer printLine(w, "the cluster keeps the keys of these deleted topics: %s\nto erase one, run `barnabas topic delete --purge TOPIC` before a rotation",
+			strings.Join(r.DeletedTopics, ", "))
+	}
 	uses := "would use"
 	if r.Executed {
 		uses = "now uses"

@@ -56,6 +56,7 @@ func TestBrokerThatSaysNothing(t *testing.T) {
 // $BROKER the broker's address, and $NEW a new name for each run.
 var timeoutArguments = map[string][]string{
 	"topic create": {"$NEW"}, "topic alter": {"t -c retention.ms=30d"}, "topic delete": {"gone --execute"}, "topic offsets": {"t"},
+	"topic undelete":       {"t"},
 	"topic delete-records": {"t --before-offset 0 --execute"},
 	"group describe":       {"g"}, "group offsets": {"g"}, "group reset-offsets": {"g --all-topics --to-earliest --execute"},
 	"group delete": {"gone"}, "group delete-offsets": {"gone --topic t"},

@@ -20,19 +20,23 @@ import (
 func topicCommand() *command {
 	return &command{name: "topic", summary: "list, create, describe, alter and delete topics", sub: []*command{
 		topicListCommand(), topicCreateCommand(), topicDescribeCommand(), topicAlterCommand(), topicDeleteCommand(),
-		topicOffsetsCommand(), topicDeleteRecordsCommand(),
+		topicUndeleteCommand(), topicOffsetsCommand(), topicDeleteRecordsCommand(),
 	}}
 }
 
 func topicListCommand() *command {
-	var internal bool
+	var internal, deleted bool
 	return &command{
 		name: "list", summary: "List topics", maxArgs: 0,
 		detail: "A read-only mirror is marked as such, if you have DescribeConfigs on it.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&internal, "internal", 'i', "include internal topics, such as __consumer_offsets")
+			f.Bool(&deleted, "deleted", 0, "list the deleted topics that can be undeleted instead")
 		},
 		run: func(e *env, _ []string) error {
+			if deleted {
+				return e.withAdmin(listDeletedTopics)
+			}
 			type row struct {
 				Name              string `json:"name"`
 				ID                string `json:"id"`

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -19,17 +20,19 @@ import (
 )
 
 func topicDeleteCommand() *command {
-	var ifExists, regex, execute bool
+	var ifExists, regex, purge, execute bool
 	return &command{
 		name: "delete", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Delete topics and all their records",
 		detail: `
 Each TOPIC is a name or a pattern such as 'test-*'. With a pattern, the command only lists the topics, unless --execute is
 given. A name that begins with an underscore needs a pattern that begins with one. Internal topics and _schemas must be
-named in full.`,
+named in full. 'barnabas topic undelete' brings a topic back for a while, unless --purge is given. That also purges
+the deleted topics of the same name, and needs Describe and Alter on the cluster.`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&ifExists, "if-exists", 0, "no error if a topic does not exist, or a pattern matches none")
 			f.Bool(&regex, "regex", 'r', "each TOPIC is a regular expression for whole names")
+			f.Bool(&purge, "purge", 0, "delete the files, objects and keys at once, also of a topic that is deleted already")
 			f.Bool(&execute, "execute", 'x', "make the change; needed with a pattern or a protected profile")
 		},
 		run: func(e *env, args []string) error {
@@ -41,14 +44,24 @@ named in full.`,
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				deletion := topicDeletion{ifExists: ifExists, purges: purge}
+				if purge { // first, so that a cluster that cannot purge deletes nothing
+					if deletion.kept, err = a.DeletedTopics(ctx); err != nil {
+						return err
+					}
+				}
 				if len(patterns) == 0 {
-					return a.deleteTopics(ctx, names, ifExists)
+					return deletion.run(ctx, a, names)
 				}
 				m, err := a.TopicMetadata(ctx)
 				if err != nil {
 					return err
 				}
-				matched, unmatched := matchTopics(patterns, m.Topics.Names())
+				candidates := m.Topics.Names()
+				for _, d := range deletion.kept {
+					candidates = append(candidates, d.Name)
+				}
+				matched, unmatched := matchTopics(patterns, candidates)
 				if len(unmatched) > 0 && !ifExists {
 					return &session.Failure{What: "nothing was deleted", Why: "no topic matches " + strings.Join(unmatched, ", ")}
 				}
@@ -59,7 +72,7 @@ named in full.`,
 				case !execute:
 					return e.showTopicsToDelete(all)
 				}
-				return a.deleteTopics(ctx, all, ifExists)
+				return deletion.run(ctx, a, all)
 			})
 		},
 	}
@@ -126,8 +139,14 @@ func (e *env) showTopicsToDelete(names []string) error {
 	})
 }
 
-// deleteTopics deletes topics, and prints the result for each.
-func (a *admin) deleteTopics(ctx context.Context, names []string, ifExists bool) error {
+// topicDeletion is one run of `topic delete`.
+type topicDeletion struct {
+	ifExists, purges bool
+	kept             []adminapi.DeletedTopic // from before the deletion; only for a purge
+}
+
+// run deletes topics, and prints the result for each.
+func (d topicDeletion) run(ctx context.Context, a *admin, names []string) error {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = a.TimeoutMs
 	req.TopicNames = names
@@ -142,13 +161,18 @@ func (a *admin) deleteTopics(ctx context.Context, names []string, ifExists bool)
 	}
 	deleted, errs := []string{}, []error{}
 	var lines []string
+	var purges []adminapi.TopicPurge
 	for _, t := range resp.Topics {
 		name := ""
 		if t.Topic != nil {
 			name = *t.Topic
 		}
-		if t.ErrorCode == kerr.UnknownTopicOrPartition.Code && ifExists {
-			lines = append(lines, "there is no topic "+name)
+		earlier := d.keptWithName(name)
+		if t.ErrorCode == kerr.UnknownTopicOrPartition.Code && (d.ifExists || len(earlier) > 0) {
+			purges = append(purges, earlier...)
+			if len(earlier) == 0 {
+				lines = append(lines, "there is no topic "+name)
+			}
 			continue
 		}
 		if err := ops.ResponseError(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
@@ -157,9 +181,27 @@ func (a *admin) deleteTopics(ctx context.Context, names []string, ifExists bool)
 		}
 		deleted = append(deleted, name)
 		lines = append(lines, "deleted topic "+name)
+		purges = append(purges, earlier...)
+		purges = append(purges, adminapi.TopicPurge{ID: ops.FormatTopicID(t.TopicID), Name: name})
+	}
+	result := map[string]any{"deleted": deleted}
+	if d.purges {
+		report := &purgeReport{Purged: []string{}}
+		errs = append(errs, report.purge(ctx, a, purges))
+		result["purge"] = report
+		lines = append(lines, report.lines()...)
 	}
 	if len(lines) > 0 {
-		errs = append(errs, a.env.reportDone(map[string]any{"deleted": deleted}, lines...))
+		errs = append(errs, a.env.reportDone(result, lines...))
 	}
 	return errors.Join(errs...)
+}
+
+func (d topicDeletion) keptWithName(name string) (purges []adminapi.TopicPurge) {
+	for _, t := range d.kept {
+		if t.Name == name {
+			purges = append(purges, adminapi.TopicPurge{ID: t.ID, Name: name})
+		}
+	}
+	return purges
 }

@@ -145,10 +145,11 @@ type Network struct {
 
 // Topics has the settings for the creation and deletion of topics.
 type Topics struct {
-	AutoCreateEnable         bool  `key:"auto.create.topics.enable"`
-	DeleteEnable             bool  `key:"delete.topic.enable"`
-	NumPartitions            int32 `key:"num.partitions"`
-	DefaultReplicationFactor int16 `key:"default.replication.factor"`
+	AutoCreateEnable         bool          `key:"auto.create.topics.enable"`
+	DeleteEnable             bool          `key:"delete.topic.enable"`
+	UndeleteWindow           time.Duration `key:"barnabas.undelete.window.ms"` // dynamic
+	NumPartitions            int32         `key:"num.partitions"`
+	DefaultReplicationFactor int16         `key:"default.replication.factor"`
 }
 
 // LogTimers has the settings for background work on all logs, which a topic cannot override.

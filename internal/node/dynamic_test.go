@@ -23,7 +23,7 @@ var readAtUse = []string{
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "barnabas.reassignment.bytes.per.second", "barnabas.catch.up.gently",
 	"barnabas.demote.slow.brokers",
 	"barnabas.balance", "barnabas.balance.replace.after.ms", // by balance.Balancer, at each step
-	"unclean.leader.election.enable", "barnabas.drained.brokers", tenant.RulesKey, // by the controller, in the metadata
+	"unclean.leader.election.enable", "barnabas.drained.brokers", tenant.RulesKey, metadata.UndeleteWindowKey, // by the controller, in the metadata
 	"remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
 	"remote.log.manager.copy.max.bytes.per.second", "remote.log.manager.fetch.max.bytes.per.second",
 	"group.consumer.assignment.interval.ms", "group.share.assignment.interval.ms", "group.streams.assignment.interval.ms", // by the coordinator
@@ -61,7 +61,7 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 		stored := s.store.Image().Config(metadata.BrokerResource, "")
 		return fmt.Sprint(c.Broker().Tiering, c.Broker().CruiseControl, c.GroupSettings(nil)) +
 			fmt.Sprintf("%s %+v %+v %+v %+v %d %t",
-				stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey]+stored[tenant.RulesKey], c.Broker().Network,
+				stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey]+stored[tenant.RulesKey]+stored[metadata.UndeleteWindowKey], c.Broker().Network,
 				c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
 	}
 	values := map[string]string{

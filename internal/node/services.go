@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -14,11 +15,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/node/undelete"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Service is a feature that runs beside the broker: tiered storage, mirrors, the balancer, the reports for Cruise Control,
-// the watch for incidents, or the console's statistics. The broker knows none of them. Any goroutine may call Incidents and
+// Service is a feature that runs beside the broker: tiered storage, undelete, mirrors, the balancer, the reports for Cruise
+// Control, the watch for incidents, or the console's statistics. The broker knows none of them. Any goroutine may call Incidents and
 // WriteMetrics once the broker serves, also before Run and after it.
 type Service interface {
 	// Run does the background work until ctx ends, and returns when none is left. The broker serves all that time.
@@ -72,7 +74,11 @@ func (n *Node) openServices() {
 	reporter := &cruisecontrol.Reporter{NodeID: b.NodeID, Config: b.Config, Image: b.Image, Replicas: b.Replicas, Load: b.Load,
 		Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}
 
-	n.services = []Service{n.tiering, mirrors, balancer, reporter, n.watch, n.recorder}
+	deletions := &undelete.Service{NodeID: b.NodeID, Store: n.store, Logs: n.logs, Tiering: n.tiering, Peers: parts.Peers,
+		TopicConfig: tieringCluster{n: n}.TopicConfig, ProtectedTopics: b.Config().Broker().Authorization.ProtectedTopics,
+		InCharge: n.hasLowestLiveID, Now: time.Now, Logger: n.namedLogger("undelete")}
+
+	n.services = []Service{n.tiering, deletions, mirrors, balancer, reporter, n.watch, n.recorder}
 	for _, s := range n.services {
 		s.Register(b.Methods())
 	}

@@ -32,6 +32,12 @@ type Options struct {
 	SessionTimeout time.Duration
 	// KeepsSlowBrokers is true if this node's configuration sets [DemoteSlowKey] to false. A value for the cluster overrides it.
 	KeepsSlowBrokers bool
+	// KeepsDeletedTopics is true if the store has the capability [metadata.Undelete].
+	KeepsDeletedTopics bool
+	// UndeleteWindow is this node's [metadata.UndeleteWindowKey]. A value for the cluster overrides it.
+	UndeleteWindow time.Duration
+	// RemoteDeleteDelay is for how long a deleted tiered topic is kept, if that is longer than the window.
+	RemoteDeleteDelay time.Duration
 	// LocalBroker is the broker in the same process as the controller, or -1 if there is none. It is alive as long as the
 	// controller is, and is never fenced for missing heartbeats.
 	LocalBroker int32

@@ -85,6 +85,11 @@ func (c *Controller) addTopicKey(m *metadata.Image, name string) ([]metadata.Rec
 			total += len(other.Cipher.Ring())
 		}
 	}
+	for other := range m.DeletedTopics() {
+		if other.Topic.IsEncrypted() {
+			total += len(other.Topic.Cipher.Ring())
+		}
+	}
 	switch {
 	case t == nil:
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "The topic '%s' does not exist.", name)

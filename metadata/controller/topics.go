@@ -336,6 +336,7 @@ func checkAssignment(m *metadata.Image, brokers, present []int32, replicationFac
 // DeleteTopics removes topics; see metadata.Store.
 func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) ([]metadata.Record, []metadata.DeleteTopicResult) {
 	var records []metadata.Record
+	var deleted []*metadata.Topic
 	var results, rejected []metadata.DeleteTopicResult
 	fail := func(ref metadata.TopicRef, message string) {
 		rejected = append(rejected, metadata.DeleteTopicResult{Name: ref.Name, ID: ref.ID,
@@ -375,11 +376,13 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 				fail(metadata.TopicRef{Name: t.Name, ID: t.ID}, "The provided topic name maps to an ID that was already supplied.")
 			}
 		default:
+			deleted = append(deleted, t)
 			records = append(records, &metadata.RemoveTopicRecord{ID: t.ID})
 			results = append(results, metadata.DeleteTopicResult{Name: t.Name, ID: t.ID})
 		}
 	}
-	return withMirrorDeletions(m, records), append(results, rejected...)
+	keeps, purges := c.keepDeleted(m, deleted)
+	return slices.Concat(keeps, withMirrorDeletions(m, records), purges), append(results, rejected...)
 }
 
 // resolveTopic returns the topic that ref names, nil if there is none or if ref has both a name and an id.

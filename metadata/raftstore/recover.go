@@ -170,6 +170,9 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 		switch r := r.(type) {
 		case *metadata.BrokerRecord:
 			r.Fenced = r.Fenced || r.ID != m.node
+		case *metadata.KeepTopicRecord: // a lost entry may have undeleted the topic, and its logs may have new records
+			r.LocalExpiryMs = max(r.LocalExpiryMs, time.Now().Add(keptAfterRecovery).UnixMilli())
+			r.ExpiryMs = max(r.ExpiryMs, r.LocalExpiryMs)
 		case *metadata.PartitionsRecord:
 			r.Partitions = slices.Clone(r.Partitions)
 			for i, p := range r.Partitions {
@@ -195,6 +198,9 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	m.image, _ = draft.Finish(m.image.Version())
 	return m.stateMachine.Snapshot()
 }
+
+// keptAfterRecovery is for how long a recovered cluster keeps its deleted topics.
+const keptAfterRecovery = 30 * 24 * time.Hour
 
 // recoveredPartition returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone in
 // the ISR. If the lost nodes stayed in the ISR, this node would be removed from the ISR when it registers again, and the

@@ -145,6 +145,30 @@ func (s *Store) ChangePassword(ctx context.Context, c metadata.PasswordChange) (
 	})
 }
 
+// UndeleteTopic implements metadata.Store.
+func (s *Store) UndeleteTopic(ctx context.Context, c metadata.UndeleteTopic) error {
+	_, err := runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
+		return struct{}{}, store.UndeleteTopic(ctx, c)
+	})
+	return err
+}
+
+// UndeleteRecords implements metadata.Store.
+func (s *Store) UndeleteRecords(ctx context.Context, extensions []metadata.RemoteLogExtension) error {
+	_, err := runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
+		return struct{}{}, store.UndeleteRecords(ctx, extensions)
+	})
+	return err
+}
+
+// PurgeTopics implements metadata.Store.
+func (s *Store) PurgeTopics(ctx context.Context, c metadata.PurgeTopics) error {
+	_, err := runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
+		return struct{}{}, store.PurgeTopics(ctx, c)
+	})
+	return err
+}
+
 // CreateACLs implements metadata.Store.
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
 	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]error, error) {

@@ -160,6 +160,7 @@ func (b *clusterBench) configureNode(n *cluster.Node, options *peers.BrokerOptio
 		config["log.retention.check.interval.ms"] = strconv.FormatInt(retentionCheck.Milliseconds(), 10)
 	}
 	config["log.segment.delete.delay.ms"] = strconv.FormatInt(deleteDelay.Milliseconds(), 10)
+	config["barnabas.undelete.window.ms"] = "0"
 	config["auto.leader.rebalance.enable"] = "false"
 	config["broker.session.timeout.ms"] = strconv.FormatInt(sessionTimeout.Milliseconds(), 10)
 	if b.fillBytes == 0 {

@@ -116,6 +116,7 @@ func (b *bench) options(name string) peers.BrokerOptions {
 	}
 	return peers.BrokerOptions{Dir: filepath.Join(b.dir, name), Program: program, Config: map[string]string{
 		"num.partitions":                  "1",
+		"barnabas.undelete.window.ms":     "0",
 		"log.segment.bytes":               strconv.Itoa(segmentBytes),
 		"log.segment.delete.delay.ms":     strconv.FormatInt(deleteDelay.Milliseconds(), 10),
 		"log.retention.check.interval.ms": strconv.FormatInt(retentionCheck.Milliseconds(), 10),

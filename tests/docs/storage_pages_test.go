@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
@@ -159,4 +160,27 @@ eventually holds secret cards
 halt server
 `),
 	), "kafka-1:9092")
+}
+
+func TestUndeletePageRunsAsWritten(t *testing.T) {
+	needFullRun(t)
+	testkit.NeedRoomForDeletedTopics(t)
+	t.Parallel()
+	runOnFreeAddresses(t, insert(t, parse(t, "undelete.md", ""),
+		walk.Before("barnabas topic list", brokerWithStore+`
+serve server kafka-1:9092
+barnabas topic create orders -p 1 -c remote.storage.enable=true -c local.retention.ms=1
+barnabas produce orders one two
+eventually test ! -e server-data/orders-0/00000000000000000000.log
+barnabas topic delete orders
+prints orders `),
+		walk.Before("barnabas topic undelete orders --since", `
+holds "one two" orders
+barnabas topic delete-records orders --all --execute
+`),
+		walk.Before("barnabas topic delete --purge", "holds 'one two' orders\n"),
+		walk.AtEnd(`
+test -z "$(find server-data -name 'orders-*')"
+halt server
+`)))
 }

@@ -18,6 +18,7 @@ func excusedCommands() map[string]string {
 		"it only writes": {"topic delete-records", "group delete", "group delete-offsets", "produce",
 			"tenant add", "schema register", "acl create", "user create", "user password", "user expire-old-password", "user delete", "quota set", "quota delete",
 			"token create", "token renew", "token expire", "kafka-console-producer", "kafka-producer-perf-test"},
+		"it reads one topic; TestUndelete has a wide one": {"topic undelete"},
 		"it needs no cluster": {"version", "help", "completion", "cluster plan", "user hash",
 			"profile create", "profile list", "profile show", "profile current", "profile use", "profile clear", "profile delete",
 			"cert ca", "cert server", "cert client", "cert show", "kafka-storage",

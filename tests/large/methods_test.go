@@ -86,6 +86,7 @@ func (c *fixture) calls() []call {
 		forTopics(adminapi.RemoteSummaries, c.topics.names(), times(c.topics.prefix, brokerCount*c.tiered)),
 		single(adminapi.RemoteStatus, none, times(`"owned"`, brokerCount)),
 		paged(adminapi.RemoteLosses, none),
+		paged(adminapi.DeletedTopics, none),
 		single(adminapi.SecurityFacts, none, has("CLIENTS")),
 		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
 		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),
@@ -147,6 +148,10 @@ func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 	checkCoverage(t, existing, tested, map[string]string{
 		adminapi.Statistics.Name:             "only the console may call it, and its pages do",
 		adminapi.AcceptRemoteLoss.Name:       "it only writes, one range of offsets",
+		adminapi.UndeleteTopic.Name:          "it reads one topic; TestUndelete has a wide one",
+		adminapi.UndeleteRecords.Name:        "it reads one topic",
+		adminapi.PurgeTopic.Name:             "it only writes, one topic",
+		adminapi.KeptLogs.Name:               "only brokers may call it, for one topic",
 		adminapi.PasswordSalts.Name:          "it reads one user",
 		adminapi.ChangePassword.Name:         "it only writes, one user",
 		adminapi.ExpireOldPassword.Name:      "it only writes, one user",

@@ -64,7 +64,7 @@ func (c *cost) start(kind peers.Kind, name string, config map[string]string) (*c
 	}
 	n := nodes.Nodes()[0]
 	listeners := "PLAINTEXT://" + n.Address(n.Port) + ",SSL://" + n.SpareAddress(0)
-	all := map[string]string{"num.partitions": "1", "log.segment.delete.delay.ms": "1000",
+	all := map[string]string{"num.partitions": "1", "log.segment.delete.delay.ms": "1000", "barnabas.undelete.window.ms": "0",
 		"listeners":                      listeners,
 		"advertised.listeners":           listeners,
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT",

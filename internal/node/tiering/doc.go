@@ -50,7 +50,7 @@
 // # What is deleted, and when
 //
 // Records leave the remote log of a tiered partition only by retention, DeleteRecords, an accepted loss, or the end of
-// the topic or of its tiering. This package deletes in four places:
+// the topic or of its tiering. This package deletes in five places:
 //
 //   - retention.go gives up the local records below the start offset of the remote log. They have expired or were
 //     deleted, so this needs no store.
@@ -59,7 +59,8 @@
 //   - replicas.go makes the same proof for what a follower's leader has deleted, and for segments that a log has set
 //     aside when it began again at a higher offset. It also applies the start offset to followers, without a proof.
 //   - sweep.go deletes an object that a snapshot from DeleteDelay ago does not reach, if decideDeletion agrees. It
-//     needs the result owned before each batch of deletions.
+//     needs the result owned before each batch of deletions. It spares a topic that can be undeleted.
+//   - undelete.go deletes the objects of a purged topic, with the same checks of the ownership.
 //
 // # Invariants
 //
@@ -67,7 +68,7 @@
 //     the local start offset first, and the image afterwards.
 //   - Only the controller changes a remote log. It rejects an old leader epoch, and new objects if the entries at their
 //     offsets have changed since. So an upload may be planned from an old image: at worst it becomes garbage.
-//   - An object that is garbage comes back into a remote log only to fill a loss.
+//   - An object that is garbage comes back into a remote log only to fill a loss, or by an undelete of records.
 //   - A list of the store may be late or end early. An object that it lacks is missing only if a read says so too.
 //   - A consumer passes over missing offsets only if they are in [metadata.RemoteLog.Accepted].
 //

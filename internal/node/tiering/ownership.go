@@ -387,6 +387,11 @@ func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketO
 	for l := range image.RemoteLogs() {
 		lines[partitionPrefix(l.PartitionID)] = l.EndOffset()
 	}
+	for d := range image.DeletedTopics() {
+		for _, l := range d.RemoteLogs {
+			lines[partitionPrefix(l.PartitionID)] = l.EndOffset()
+		}
+	}
 	body := []byte("inherited\n")
 	for _, prefix := range slices.Sorted(maps.Keys(lines)) {
 		body = fmt.Appendf(body, "%s %016x\n", prefix, lines[prefix])

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Garbage collection (GC) is the only deletion of objects. One broker writes a metadata snapshot as the GC snapshot,
+// Apart from a purge, garbage collection (GC) is the only deletion of objects. One broker writes a metadata snapshot as the GC snapshot,
 // waits for DeleteDelay, and deletes the objects that neither that snapshot nor the present metadata reaches. Then it
 // writes the next GC snapshot. This is safe for three reasons:
 //
@@ -282,6 +282,12 @@ func (s *sweep) findOldSnapshots(view storeView, gc metadata.SnapshotRef) {
 // The listing may be older or newer than the image. An object that was uploaded in between is safe by its round.
 func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, listed listing) error {
 	image := s.m.image.Load()
+	// All objects stay while a topic can be undeleted, and until a GC snapshot has the undeleted topic.
+	isUndeleted := s.gcImage.DeletedTopic(id.TopicID) != nil && image.TopicByID(id.TopicID) != nil
+	if image.DeletedTopic(id.TopicID) != nil || isUndeleted {
+		s.listedToEnd[id] = true
+		return nil
+	}
 	rules := deletionRules{
 		generation:    s.own.generation,
 		floor:         min(s.gcImage.BucketOwnership().Floor, image.BucketOwnership().Floor),

@@ -61,6 +61,7 @@ func brokerConfig(dir string) map[string]string {
 		"log.retention.hours":                     "-1",
 		"log.cleaner.enable":                      "false",
 		"log.segment.delete.delay.ms":             "600000",
+		"barnabas.undelete.window.ms":             "0",
 		"log.flush.offset.checkpoint.interval.ms": "500",
 		"offsets.topic.num.partitions":            "3",
 		"transaction.state.log.num.partitions":    "2",

@@ -117,7 +117,8 @@ func (n *Node) addFaultSettings(config map[string]string) {
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
 		"log.segment.bytes": "1048576", "log.index.interval.bytes": "4096", // a segment of Apache Kafka 4 has a megabyte at least
 		"log.retention.check.interval.ms": "500", "log.segment.delete.delay.ms": "500",
-		"log.cleaner.backoff.ms": "500", "log.flush.offset.checkpoint.interval.ms": "500",
+		"barnabas.undelete.window.ms": "2000",
+		"log.cleaner.backoff.ms":      "500", "log.flush.offset.checkpoint.interval.ms": "500",
 	})
 	for _, protocol := range []string{"group.consumer.", "group.streams."} { // members that have crashed keep their partitions that long
 		config[protocol+"min.session.timeout.ms"], config[protocol+"session.timeout.ms"] = "6000", "6000"

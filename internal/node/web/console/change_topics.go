@@ -58,7 +58,7 @@ func (v *pageRequest) deleteTopic() error {
 	if err != nil {
 		return err
 	}
-	c.Text, c.Destroys, c.done = fmt.Sprintf("All records of %s are deleted. This cannot be undone.", t.name), true, "/topics"
+	c.Text, c.Destroys, c.done = fmt.Sprintf("All records of %s are deleted. The console cannot undo this.", t.name), true, "/topics"
 	c.Fields = []formField{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
 	c.Command = commandLineWithArg("topic delete", t.name)
 	c.run = func() error {

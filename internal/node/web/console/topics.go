@@ -37,13 +37,15 @@ type topicRow struct {
 // topicsPage is one page of the list of topics.
 type topicsPage struct {
 	Find  string
-	Only  string // "trouble", "internal" or ""
+	Only  string // "trouble", "internal", "deleted" or ""
 	Order tableOrder
 	Later bool   // this is not the first page
 	Next  string // the address of the next page; empty: there is none
 	Rows  []topicRow
 	Sizes bool // the user may see the sizes
 	Notes []string
+
+	Deleted []deletedTopicRow // in the place of Rows
 }
 
 func (v *pageRequest) topicsPage() error {
@@ -56,6 +58,9 @@ func (v *pageRequest) topicsPage() error {
 		return err
 	}
 	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), Order: order}
+	if p.Only == "deleted" {
+		return v.deletedTopicsPage(p)
+	}
 	search := statsapi.Search{Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}
 	var names []string
 	if order.String() == "name" {
