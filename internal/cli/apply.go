@@ -119,6 +119,9 @@ func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declarati
 	if err != nil {
 		return err
 	}
+	if !o.check {
+		c.FindDropped(e.Ctx, plan)
+	}
 	if err := e.show(plan, func(w io.Writer) error { return writeApplyPlan(w, plan) }); err != nil {
 		return err
 	}
@@ -176,6 +179,9 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 	for _, entry := range plan.Undeclared {
 		fmt.Fprintln(w, "!", session.EscapeControls(entry))
 		fmt.Fprintln(w, "    a declared user has this, but the files do not, and this plan does not delete it")
+	}
+	if err := writeRetentionLoss(w, plan.RetentionLoss); err != nil {
+		return err
 	}
 	for _, note := range plan.Notes {
 		fmt.Fprintln(w, "Note:", session.EscapeControls(note))

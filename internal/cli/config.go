@@ -163,7 +163,8 @@ func configSetCommand() *command {
 func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *command {
 	var validateOnly bool
 	return &command{
-		name: name, destroys: true, controllers: true, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1, summary: summary, detail: configDetail + unitDetail,
+		name: name, destroys: true, changesSettings: true, controllers: true, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1,
+		summary: summary, detail: configDetail + unitDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
@@ -194,7 +195,7 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 func configDeleteCommand() *command {
 	var validateOnly bool
 	return &command{
-		name: "delete", destroys: true, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
+		name: "delete", destroys: true, changesSettings: true, controllers: true, args: "TYPE [NAME] KEY...", minArgs: 2,
 		maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
 		complete: []string{configTypes, "topic"},
 		flags: func(f *cmdline.FlagSet) {
@@ -219,6 +220,10 @@ func configDeleteCommand() *command {
 
 func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []ops.ConfigChange, validateOnly bool) error {
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		loss, err := a.confirmRetentionLoss(ctx, kind, []string{name}, changes)
+		if err != nil {
+			return err
+		}
 		if _, err := a.AlterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
 			return err
 		}
@@ -230,7 +235,12 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 		for _, c := range changes {
 			keys = append(keys, c.Key)
 		}
-		return e.reportDone(map[string]any{"changed": keys, "validateOnly": validateOnly},
+		type result struct {
+			Changed      []string `json:"changed"`
+			ValidateOnly bool     `json:"validateOnly"`
+			ops.RetentionLoss
+		}
+		return e.reportDone(result{Changed: keys, ValidateOnly: validateOnly, RetentionLoss: loss},
 			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const executeUsage = "make the change; without it the command only shows what it would do"
@@ -28,24 +29,32 @@ type remoteStatus struct {
 	Losses []adminapi.RemoteLoss `json:"losses"`
 	// Failures has a line for each broker whose uploads, reads or deletions have been failing for a minute.
 	Failures []string `json:"failures,omitempty"`
+	// Silent has the brokers that have not sent their failures.
+	Silent []int32 `json:"silent,omitempty"`
 }
 
-// findStoreFailures asks all brokers, because each works only on the partitions that it leads.
-func findStoreFailures(ctx context.Context, a *admin) (failures []string, _ error) {
+// readFailures asks all brokers, because each works only on the partitions that it leads.
+func (s *remoteStatus) readFailures(ctx context.Context, a *admin) error {
 	nodes, err := a.Nodes(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	incidents, err := a.Cluster().Incidents(ctx, nodes.Brokers)
+	lists, err := a.Cluster().IncidentsByBroker(ctx, nodes.Brokers)
 	if err != nil {
-		return nil, session.WrapFailure(err, "cannot ask the brokers for their failures")
+		return session.WrapFailure(err, "cannot ask the brokers for their failures")
 	}
-	for _, i := range incidents {
-		if i.Kind() == incident.KindRemote && i.Broker != nil {
-			failures = append(failures, fmt.Sprintf("broker %d: %s", *i.Broker, i.Cause))
+	for _, b := range nodes.Brokers {
+		if _, hasResponded := lists[b.ID]; !hasResponded {
+			s.Silent = append(s.Silent, b.ID)
 		}
 	}
-	return failures, nil
+	slices.Sort(s.Silent)
+	for _, i := range incident.Merge(lists) {
+		if i.Kind() == incident.KindRemote && i.Broker != nil {
+			s.Failures = append(s.Failures, fmt.Sprintf("broker %d: %s", *i.Broker, i.Cause))
+		}
+	}
+	return nil
 }
 
 func remoteStatusCommand() *command {
@@ -63,7 +72,7 @@ cannot, or if consumers stop before lost records. It needs DescribeConfigs on th
 				if s.Losses, err = a.RemoteLosses(ctx); err != nil {
 					return err
 				}
-				if s.Failures, err = findStoreFailures(ctx, a); err != nil {
+				if err := s.readFailures(ctx, a); err != nil {
 					return err
 				}
 				if err := e.show(s, s.writeTo); err != nil {
@@ -79,6 +88,9 @@ func (s remoteStatus) writeTo(w io.Writer) error {
 	writeStoreStatus(w, s.RemoteStoreStatus)
 	for _, failure := range s.Failures {
 		fmt.Fprintln(w, session.EscapeControls(failure))
+	}
+	if len(s.Silent) > 0 {
+		fmt.Fprintf(w, "%s did not respond, so failures there are not known\n", incident.NameBrokers(s.Silent))
 	}
 	if len(s.Losses) == 0 {
 		return nil
@@ -211,8 +223,8 @@ AlterConfigs and DescribeConfigs on the cluster.`,
 
 // acceptedLosses is the result of `remote accept-loss`.
 type acceptedLosses struct {
-	Losses   []adminapi.RemoteLoss `json:"losses"`
-	Executed bool                  `json:"executed"`
+	Losses   []ops.Dropped `json:"losses"`
+	Executed bool          `json:"executed"`
 }
 
 func remoteAcceptLossCommand() *command {
@@ -229,12 +241,13 @@ Delete and DescribeConfigs on the topics.`,
 				if err != nil {
 					return err
 				}
-				r.Losses = slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
-				if err := checkTopicsWithoutLosses(ctx, a, topics, r.Losses); err != nil {
+				losses := slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
+				if err := checkTopicsWithoutLosses(ctx, a, topics, losses); err != nil {
 					return err
 				}
+				r.Losses = describeLosses(ctx, a, losses)
 				if r.Executed {
-					if err := a.AcceptRemoteLosses(ctx, r.Losses); err != nil {
+					if err := a.AcceptRemoteLosses(ctx, losses); err != nil {
 						return err
 					}
 				} else if len(r.Losses) > 0 {
@@ -244,6 +257,29 @@ Delete and DescribeConfigs on the topics.`,
 			})
 		},
 	}
+}
+
+// describeLosses adds what the leaders know about lost records. The offsets are known without them.
+func describeLosses(ctx context.Context, a *admin, losses []adminapi.RemoteLoss) []ops.Dropped {
+	dropped := []ops.Dropped{}
+	if len(losses) == 0 {
+		return dropped
+	}
+	var partitions []protocol.TopicPartition
+	for _, l := range losses {
+		partitions = append(partitions, protocol.TopicPartition{Topic: l.Topic, Partition: l.Partition})
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(a.env.Timeout/2, ops.BrokerTimeout)) // a lookup among lost records may wait
+	defer cancel()
+	logs, _ := ops.ReadLogFacts(ctx, a.AsClient(), slices.Compact(partitions))
+	for _, l := range losses {
+		d := ops.DroppedRange(l.Topic, l.Partition, l.OffsetRange)
+		if facts, isKnown := logs[protocol.TopicPartition{Topic: l.Topic, Partition: l.Partition}]; isKnown {
+			d = facts.Describe(l.OffsetRange)
+		}
+		dropped = append(dropped, d)
+	}
+	return dropped
 }
 
 // checkTopicsWithoutLosses fails if one of them does not exist, so that a misspelled name does not look like success.
@@ -264,9 +300,7 @@ func (r acceptedLosses) writeTo(w io.Writer) error {
 		return err
 	}
 	if r.Executed {
-		fmt.Fprintln(w, "consumers now pass over:")
-	} else {
-		fmt.Fprintln(w, "consumers would pass over:")
+		return WriteDropped(w, "consumers now pass over", r.Losses)
 	}
-	return writeLosses(w, r.Losses)
+	return WriteDropped(w, "consumers would pass over", r.Losses)
 }

@@ -162,7 +162,8 @@ func topicAlterCommand() *command {
 		validateOnly bool
 	}
 	return &command{
-		name: "alter", destroys: true, args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Add partitions to topics and change their settings",
+		name: "alter", destroys: true, changesSettings: true, args: "TOPIC...", minArgs: 1, maxArgs: -1,
+		summary:  "Add partitions to topics and change their settings",
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Int32(&o.partitions, "partitions", 'p', "N", "new total number of partitions; must be higher than the current number")
@@ -188,6 +189,10 @@ func topicAlterCommand() *command {
 				return cmdline.Usagef("nothing to change: it needs --partitions, --config or --delete-config")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				loss, err := a.confirmRetentionLoss(ctx, kmsg.ConfigResourceTypeTopic, names, changes)
+				if err != nil {
+					return err
+				}
 				var errs []error
 				var done []string
 				if o.partitions != 0 {
@@ -214,7 +219,11 @@ func topicAlterCommand() *command {
 					if o.validateOnly {
 						done = []string{"all changes are valid; nothing was changed"}
 					}
-					errs = append(errs, e.reportDone(map[string]any{"done": done}, done...))
+					type result struct {
+						Done []string `json:"done"`
+						ops.RetentionLoss
+					}
+					errs = append(errs, e.reportDone(result{Done: done, RetentionLoss: loss}, done...))
 				}
 				return errors.Join(errs...)
 			})

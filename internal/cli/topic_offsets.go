@@ -5,13 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func topicOffsetsCommand() *command {
@@ -142,8 +147,11 @@ func topicDeleteRecordsCommand() *command {
 				if err != nil {
 					return err
 				}
+				if err := a.checkRecordDeletion(ctx, names[0], before); err != nil {
+					return err
+				}
 				if !o.execute {
-					return e.showRecordsBefore(ctx, a, names[0], before)
+					return e.showRecordsBefore(ctx, a, before)
 				}
 				return e.deleteRecords(ctx, a, names[0], before)
 			})
@@ -199,39 +207,68 @@ func findNewStarts(ctx context.Context, a *admin, topic string, only []int32, of
 	return before, nil
 }
 
-// showRecordsBefore shows what deleteRecords would delete.
-func (e *env) showRecordsBefore(ctx context.Context, a *admin, topic string, before kadm.Offsets) error {
-	starts, err := a.ListStartOffsets(ctx, topic)
+// checkRecordDeletion rejects what a broker would reject, before any partition has lost records.
+func (a *admin) checkRecordDeletion(ctx context.Context, topic string, before kadm.Offsets) error {
+	reject := func(format string, args ...any) error {
+		return &session.Failure{What: "cannot delete records of topic " + topic, Why: fmt.Sprintf(format, args...)}
+	}
+	if metadata.IsInternal(topic) {
+		return reject("it is an internal topic")
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{"cleanup.policy"}}}
+	resources, err := a.DescribeConfigs(ctx, req)
+	var mirrors map[string]metadata.MirrorState
+	if err == nil {
+		mirrors, err = a.MirrorStates(ctx, []string{topic})
+	}
+	if err != nil { // a deletion needs no DescribeConfigs
+		fmt.Fprintln(a.env.Stderr, "barnabas: warning: the settings of the topic are not checked:", session.EscapeControls(err.Error()))
+	}
+	if mirrors[topic] != "" {
+		return reject("it is a read-only mirror")
+	}
+	for _, r := range resources {
+		for i := range r.Configs {
+			if policy := ops.FormatConfigValue(&r.Configs[i]); strings.Contains(policy, "compact") && !strings.Contains(policy, "delete") {
+				return reject("it has cleanup.policy=%s", policy)
+			}
+		}
+	}
+	ends, err := a.ListEndOffsets(ctx, topic)
 	if err != nil {
 		return session.WrapFailure(err, "cannot list offsets")
 	}
-	localStarts, _ := a.ListLocalLogStartOffsets(ctx, topic) // brokers without tiered storage may not know this request
-	type row struct {
-		Topic     string `json:"topic"`
-		Partition int32  `json:"partition"`
-		Start     int64  `json:"start"`
-		NewStart  int64  `json:"newStart"`
-		Remote    int64  `json:"remote"` // of the offsets in between, those that only the object store has; -1 if that is not known
-	}
-	rows, hasRemote := []row{}, false
-	t := newTable("TOPIC", ">PARTITION", ">START", ">NEW START", ">OFFSETS", ">ONLY REMOTE")
 	for _, next := range before.Sorted() {
-		start, err := recordio.ListedOffset(starts, topic, next.Partition)
+		end, err := recordio.ListedOffset(ends, topic, next.Partition)
 		if err != nil {
 			return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, next.Partition)
 		}
-		r := row{Topic: topic, Partition: next.Partition, Start: start, NewStart: max(start, next.At), Remote: -1}
-		if local, isListed := localStarts.Lookup(topic, next.Partition); isListed && local.Err == nil {
-			r.Remote = max(0, min(local.Offset, r.NewStart)-start)
+		if next.At > end {
+			return reject("offset %d is beyond the end of partition %d, which is %d", next.At, next.Partition, end)
 		}
-		rows = append(rows, r)
-		hasRemote = hasRemote || r.Remote > 0
-		t.addRow(topic, formatNumber(r.Partition), formatNumber(start), formatNumber(r.NewStart), formatNumber(r.NewStart-start), session.OrDash(r.Remote))
 	}
-	if err := e.show(rows, t.writeTo); err != nil {
+	return nil
+}
+
+// showRecordsBefore shows what deleteRecords would delete.
+func (e *env) showRecordsBefore(ctx context.Context, a *admin, before kadm.Offsets) error {
+	kept := map[protocol.TopicPartition]metadata.OffsetRange{}
+	before.Each(func(o kadm.Offset) {
+		kept[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = metadata.OffsetRange{From: o.At, To: ops.NoEnd}
+	})
+	dropped, err := ops.FindDropped(ctx, a.AsClient(), kept)
+	if err != nil {
 		return err
 	}
-	if hasRemote {
+	if len(dropped) == 0 {
+		return e.reportDone(dropped, "there are no such records")
+	}
+	if err := e.show(dropped, func(w io.Writer) error { return WriteDropped(w, "would delete", dropped) }); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(dropped, func(d ops.Dropped) bool { return d.Remote > 0 }) {
 		fmt.Fprintln(e.Stderr, "warning: deleting remote records frees no disk; local.retention.ms decides what the disks keep")
 	}
 	fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")

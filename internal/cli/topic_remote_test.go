@@ -99,7 +99,7 @@ func TestOperatorReplacesALostStore(t *testing.T) {
 	o.run(0, "remote", "take-over", "-x")
 	o.expect("owns the store already", o.run(0, "remote", "take-over", "-x"))
 	awaitOffload(t, b, "old")
-	o.await(`would pass over:\n.*\nold +0 +0 +(0)`, "remote", "accept-loss", "old")
+	o.await(`would pass over 1 offset in 1 partition, about \d+ B.*:\n.*\nold +0 +0 +(0)`, "remote", "accept-loss", "old")
 	o.expect("consumers stop before lost records", o.run(1, "remote", "status"))
 
 	// The error waits, although the consumer has asked for no wait.
@@ -213,13 +213,19 @@ func TestRemoteStatusFailsWhileUploadsDo(t *testing.T) {
 	o.expect(": Tiered storage fails", status)
 }
 
-func TestDeleteRecordsShowsWhatOnlyTheStoreHas(t *testing.T) {
+func TestPlansShowWhatOnlyTheStoreHas(t *testing.T) {
 	b := startTiered(t, "barnabas.remote.storage.url=file://"+t.TempDir())
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "topic", "create", "old", "-p", "1")
 	o.run(0, "produce", "old", "one", "two")
 	awaitOffload(t, b, "old")
 	plan := o.run(0, "topic", "delete-records", "old", "--all")
-	o.expect("old 0 0 2 2 2 warning: deleting remote records frees no disk", strings.Join(strings.Fields(plan), " "))
+	o.expect("old 0 0 1 2 2 ", strings.Join(strings.Fields(plan), " "))
+	o.expect("warning: deleting remote records frees no disk", plan)
+
+	disable := []string{"topic", "alter", "old", "-c", "remote.storage.enable=false", "-c", "remote.log.delete.on.disable=true"}
+	o.expect("old 0 0 1 2 2 ", strings.Join(strings.Fields(o.run(1, disable...)), " "))
+	o.expect("the change drops ", o.run(1, "config", "set", "topic", "old", "retention.bytes=10"))
 	o.expect("one", o.run(0, "consume", "old", "--from-beginning", "--exit"))
+	o.expect("the change drops 2 offsets", o.run(0, append(disable, "-x")...))
 }

@@ -205,7 +205,8 @@ func TestCommandsUseControllers(t *testing.T) {
 	}{
 		{"cluster quorum" + helper, 0, "leader"},
 		{"cluster features share.version=1 --execute" + helper, 0, "share.version"},
-		{"config set cluster log.retention.ms=3600000" + helper, 0, "changed log.retention.ms"},
+		{"config set cluster log.retention.ms=3600000" + helper, 1, "the change may drop records"},
+		{"config set cluster log.retention.ms=3600000 --execute" + helper, 0, "changed log.retention.ms"},
 		{"config set cluster log.retention.ms=1000" + alice, 1, "CLUSTER_AUTHORIZATION_FAILED"}, // Alter is not AlterConfigs
 		{"config describe broker 2 --key node.id -o json" + helper, 0, `"2"`},
 		{"config describe broker 9" + helper, 1, "not a controller"},
@@ -254,7 +255,7 @@ func TestControllerAuditsTools(t *testing.T) {
 		}
 		s, stop := c.start(t, 0)
 		c.admitTool(t, s, "helper")
-		c.wantCommand(t, "config set cluster log.retention.ms=3600000 -C "+clientFile(t, "helper"), 0, "changed")
+		c.wantCommand(t, "config set cluster log.retention.ms=3600000 --execute -C "+clientFile(t, "helper"), 0, "changed")
 		c.wantCommand(t, "cluster quorum -C "+clientFile(t, "alice"), 1, "no ACL allows it Alter on the cluster")
 		stop()
 		var got []string

@@ -139,7 +139,7 @@ func (n *Node) defaultCanLoseRecords(image *metadata.Image, key, value string) b
 			return present
 		}
 		isInUse = isInUse || !slices.Contains(settings.ProtectedTopics(), t.Name)
-		canLose = canLose || apply.DefaultCanLoseRecords(key, value, from.Topic, effective)
+		canLose = canLose || ops.DefaultCanLoseRecords(key, value, from.Topic, effective)
 	}
 	return isInUse && canLose
 }

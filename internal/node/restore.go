@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
@@ -63,7 +64,7 @@ func OpenStoreForCommand(ctx context.Context, c *config.Config) (objectstore.Sto
 
 // FindExpiryByFile returns the records that the retention in this node's file would drop, although the old cluster has kept them.
 // The store has the settings of topics and of the cluster, but not the files.
-func (r *Restore) FindExpiryByFile(ctx context.Context, contents *tiering.Contents) ([]tiering.Expiry, error) {
+func (r *Restore) FindExpiryByFile(ctx context.Context, contents *tiering.Contents) ([]ops.Dropped, error) {
 	ofCluster := contents.Image.Config(metadata.BrokerResource, "")
 	settings, _ := r.config.WithDynamic(nil, ofCluster)
 	return r.FindExpiry(ctx, contents, func(topic string) *log.Config {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/owner"
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
@@ -87,12 +86,10 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 		return err
 	}
 	obstacles := []error{r.CheckEmpty()}
-	for _, e := range expiry {
-		obstacles = append(obstacles, fmt.Errorf("the retention in this file would drop %s with %s of %s, which the old cluster has kept",
-			ops.FormatCount(int(e.Offsets), "offset"), ops.FormatSize(e.Bytes), e.Topic))
-	}
 	if len(expiry) > 0 {
-		obstacles = append(obstacles, errors.New("give log.retention.ms and log.retention.bytes their old values, or -1, in the files of all nodes"))
+		_ = cli.WriteDropped(s.Stdout, "\nThe retention in this file would drop", expiry)
+		obstacles = append(obstacles, errors.New("the retention in this file would drop records that the old cluster has kept: "+
+			"give log.retention.ms and log.retention.bytes their old values, or -1, in the files of all nodes"))
 	}
 	mayDisplace := f.takeOver || f.readOnly
 	if left := tiering.SilentCheckpoints*c.Broker().RemoteCheckpointInterval - time.Since(contents.Newest); left > 0 && !mayDisplace {
@@ -165,14 +162,7 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 		fmt.Fprintf(table, "%s\t%d of %d\t%d\t%s\n", t.Name, len(times), len(t.Partitions), size, describeBound(times, c.Missing[t.Name]))
 	}
 	_ = table.Flush()
-	if len(c.Lost) > 0 {
-		fmt.Fprintln(w, "\nThese records are LOST:")
-		fmt.Fprintln(table, "TOPIC\tPARTITION\tFIRST OFFSET\tLAST OFFSET")
-		for _, l := range c.Lost {
-			fmt.Fprintf(table, "%s\t%d\t%d\t%d\n", l.Topic, l.Partition, l.From, l.To-1)
-		}
-		_ = table.Flush()
-	}
+	_ = cli.WriteDropped(w, "\nLOST are", c.Lost)
 	fmt.Fprintf(w, "\nSettings, quotas and ACLs (%d) come back", len(slices.Collect(image.ACLs())))
 	if image.OperatorKey() == "" {
 		fmt.Fprintln(w, ".\nThe cluster had no key, so its users, tokens, and passwords in dynamic settings are MISSING.")

@@ -103,7 +103,8 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	}
 
 	// A value for the cluster ends the difference, and takes effect.
-	first.command(0, "config set cluster log.retention.ms=2d")
+	odd.command(1, "config set cluster log.retention.ms=7d", "the change drops 1 offset") // it is this broker's default already
+	first.command(0, "config set cluster log.retention.ms=2d --execute")
 	testkit.Eventually(t, "a retention of two days", func() bool { return l.Config().RetentionAge == 48*time.Hour }, testkit.Within(2*time.Minute))
 	testkit.Eventually(t, "a healthy cluster",
 		func() bool { return strings.Contains(first.command(0, "cluster status"), "healthy") }, testkit.Within(2*time.Minute))

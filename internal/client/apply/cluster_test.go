@@ -179,6 +179,8 @@ func TestRecordsAreDeletedOnlyWithConfirmation(t *testing.T) {
 	wantText(t, barnabas(t, b, 1, append(args, "--confirm", "a.kept")...), "add --confirm a.full\n")
 	wantText(t, barnabas(t, b, 1, args...), "0 to create, 1 to update, 2 to delete")
 
+	wantText(t, barnabas(t, b, 1, args...), "the change drops 1 offset in 1 partition")
+
 	// A topic that does not respond may have records.
 	rule := b.AddRule(brokertest.Rule{API: "ListOffsets", Topic: "a.empty", Error: "UNKNOWN_SERVER_ERROR"})
 	wantText(t, barnabas(t, b, 1, args...), "add --confirm a.empty,a.full,a.kept\n")
@@ -332,4 +334,15 @@ quotas: [{user: shop.old, limits: {request_percentage: 1}}]`)
 			t.Errorf("%d runs; killed after %d requests, it gives:\n%s\nwant:\n%s", len(exports), i, exports[max(i, 0)], undisturbed)
 		}
 	}
+}
+
+func TestPlanShowsWhatItsSettingsDropTogether(t *testing.T) {
+	b := brokertest.Start(t, "log.retention.ms=-1")
+	records := []brokertest.Record{{Value: []byte("old"), Timestamp: time.Now().Add(-50 * time.Hour)}, {Value: []byte("new")}}
+	b.CreateTopics(brokertest.Topic{Name: "follows", Records: records}, brokertest.Topic{Name: "overrides", Records: records})
+	file := writeFile(t, "{cluster: {log.retention.ms: 1d}, topics: [{name: overrides, config: {retention.ms: 30d}}]}")
+	plan := strings.Join(strings.Fields(barnabas(t, b, 0, "apply", "-f", file)), " ")
+	wantText(t, plan, "the change drops 1 offset in 1 partition")
+	wantText(t, plan, "up to 2d old")
+	wantText(t, plan, "follows 0 0 0 1 ")
 }

@@ -95,6 +95,8 @@ type Plan struct {
 	Undeclared []string `json:"undeclared,omitempty"`
 	// HasUnknownPermissions is true if declared users may have further permissions that cannot be listed. Notes has the reasons.
 	HasUnknownPermissions bool `json:"hasUnknownPermissions,omitempty"`
+	// RetentionLoss has the records that the changes drop, also by the deletion of topics; see [Cluster.FindDropped].
+	ops.RetentionLoss
 
 	defaults map[string]string // the new defaults of topic settings, by topic key
 }
@@ -238,7 +240,7 @@ func (p *planner) planSettings() {
 func (p *planner) riskOfDefault(brokerKey, next string) string {
 	var names []string
 	for name, t := range p.state.Topics {
-		if DefaultCanLoseRecords(brokerKey, next, t.Config, t.effective) {
+		if ops.DefaultCanLoseRecords(brokerKey, next, t.Config, t.effective) {
 			names = append(names, name)
 		}
 	}

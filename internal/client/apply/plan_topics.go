@@ -71,7 +71,7 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 		if effective, decides := present.Retention[key]; decides {
 			old, exists = effective, true
 		}
-		if canLoseRecords(key, next, present.effective) {
+		if ops.SettingCanLoseRecords(key, next, present.effective) {
 			c.requireConfirmation(t.Name, "", "the new "+key+" can delete records")
 		}
 		c.settings[key] = &next
@@ -81,7 +81,7 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 		if _, isDeclared := t.Config[key]; isDeclared || !p.options.Prune.has(t.Name) || isEncryption(key, present.Config[key]) {
 			continue
 		}
-		if slices.Contains(retentionKeys, key) { // each broker may have another default
+		if ops.IsRetentionKey(key) { // each broker may have another default
 			c.requireConfirmation(t.Name, "", "the default of "+key+" can delete records")
 		}
 		c.settings[key] = nil
@@ -103,7 +103,7 @@ func (p *planner) mustPrecedeDefaults(t *Topic, present *TopicState) bool {
 	for key, next := range p.defaults {
 		_, isOwn := present.Config[key]
 		_, isDeclared := t.Config[key]
-		if !isOwn && (isDeclared || canLoseRecords(key, next, present.effective)) {
+		if !isOwn && (isDeclared || ops.SettingCanLoseRecords(key, next, present.effective)) {
 			return true
 		}
 	}

@@ -61,7 +61,7 @@ type TopicState struct {
 	Partitions int32
 	Replicas   []ReplicaCount    // of each partition
 	Config     map[string]string // its own settings
-	Retention  map[string]string // the effective values of retentionKeys
+	Retention  map[string]string // the effective values of the keys of [ops.IsRetentionKey]
 	IsEmpty    bool              // known to have no records; only read for the topics that a plan deletes
 }
 
@@ -94,7 +94,7 @@ func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State,
 		return nil, err
 	}
 	declared := d.topicNames()
-	changesRetention := slices.ContainsFunc(slices.Collect(maps.Keys(d.Settings)), func(key string) bool { return retentionDefaults[key] != "" })
+	changesRetention := slices.ContainsFunc(slices.Collect(maps.Keys(d.Settings)), func(key string) bool { return ops.RetentionKeyOf(key) != "" })
 	_, declaresGroups := d.Settings[metadata.PrincipalGroupsKey]
 	prunes := len(o.Prune) > 0
 	s, err := c.readState(ctx, parts{
@@ -208,7 +208,7 @@ func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(stri
 				if (c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isOperational(c.Name)) || isEncryption(c.Name, *c.Value) {
 					t.Config[c.Name] = *c.Value
 				}
-				if slices.Contains(retentionKeys, c.Name) {
+				if ops.IsRetentionKey(c.Name) {
 					t.Retention[c.Name] = *c.Value
 				}
 			}

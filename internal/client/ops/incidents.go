@@ -13,6 +13,12 @@ import (
 // Incidents asks each live broker for its open incidents, and merges the lists. A broker that does not respond, or rejects
 // this user, adds nothing. It fails only if no broker has sent a list, and not all of them are Apache Kafka's, which have none.
 func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) ([]incident.Incident, error) {
+	lists, err := c.IncidentsByBroker(ctx, brokers)
+	return incident.Merge(lists), err
+}
+
+// IncidentsByBroker is [Cluster.Incidents] without the merge. It has an entry for each broker that has sent its list.
+func (c *Cluster) IncidentsByBroker(ctx context.Context, brokers []Broker) (map[int32][]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	responses := map[int32][]incident.Incident{}
@@ -38,7 +44,7 @@ func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) ([]incident.I
 	if len(responses) == 0 {
 		return nil, failure
 	}
-	return incident.Merge(responses), nil
+	return responses, nil
 }
 
 func (c *Cluster) incidentsOf(ctx context.Context, b Broker) ([]incident.Incident, error) {

@@ -2,8 +2,10 @@ package tiering
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -11,16 +13,10 @@ import (
 // expiryLag is how long a cluster may still have records after they have expired.
 const expiryLag = time.Hour
 
-// Expiry is the remote records of a topic that a retention drops.
-type Expiry struct {
-	Topic          string
-	Offsets, Bytes int64
-}
-
 // FindExpiry returns what the old cluster has kept, although the settings of the new one would have dropped it by the
 // time of the snapshot. That shows a shorter retention, and not the time that has passed since. configOf returns the
 // settings of a topic. The result is in the order of the topics.
-func (r Restorer) FindExpiry(ctx context.Context, c *Contents, configOf func(topic string) *log.Config) (all []Expiry, _ error) {
+func (r Restorer) FindExpiry(ctx context.Context, c *Contents, configOf func(topic string) *log.Config) (all []ops.Dropped, _ error) {
 	for _, remote := range sortedRemoteLogs(c.Image) {
 		if remote.Backup != nil {
 			continue
@@ -40,13 +36,34 @@ func (r Restorer) FindExpiry(ctx context.Context, c *Contents, configOf func(top
 		if start <= remote.StartOffset {
 			continue
 		}
-		if len(all) == 0 || all[len(all)-1].Topic != s.topic.Name {
-			all = append(all, Expiry{Topic: s.topic.Name})
-		}
-		all[len(all)-1].Offsets += start - remote.StartOffset
-		all[len(all)-1].Bytes += size
+		d := describeRemote(s.topic.Name, remote.Partition, metadata.OffsetRange{From: remote.StartOffset, To: start}, remote.Objects)
+		d.Bytes = size
+		all = append(all, d)
 	}
 	return all, nil
+}
+
+// describeRemote adds the size and the age to offsets, from the entries of a remote log that have them. It reads no
+// manifest, so an age is known only if the range begins or ends with an entry.
+func describeRemote(topic string, partition int32, r metadata.OffsetRange, entries []*metadata.RemoteObject) ops.Dropped {
+	d := ops.DroppedRange(topic, partition, r)
+	d.Remote = r.To - r.From
+	parts := sliceObjects(entries, r.From, r.To)
+	if len(parts) == 0 {
+		return d
+	}
+	d.Bytes = 0
+	for _, o := range parts {
+		d.Bytes += o.Size
+		d.NewestMs = max(d.NewestMs, o.NewestMs)
+	}
+	if slices.ContainsFunc(entries, func(o *metadata.RemoteObject) bool { return o.BaseOffset == r.From }) {
+		d.OldestMs = parts[0].OldestMs
+	}
+	if !slices.ContainsFunc(entries, func(o *metadata.RemoteObject) bool { return o.EndOffset == r.To }) {
+		d.NewestMs = -1
+	}
+	return d
 }
 
 // findExpired returns the first offset of a remote log that retention keeps, and the size of the batches before it.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -102,7 +103,8 @@ func TestRestoreGivesUpOnlyTheRecordsOfMissingSegments(t *testing.T) {
 	p.must(err)
 	lost := metadata.OffsetRange{From: 30, To: 40}
 	accepted := c.Image.RemoteLog(ordersID).Accepted
-	if !slices.Equal(accepted, []metadata.OffsetRange{lost}) || !slices.Equal(c.Lost, []adminapi.RemoteLoss{{Topic: "orders", OffsetRange: lost}}) {
+	isDescribed := len(c.Lost) == 1 && c.Lost[0].OffsetRange == lost && c.Lost[0].Bytes > 0 && c.Lost[0].OldestMs > 0
+	if !slices.Equal(accepted, []metadata.OffsetRange{lost}) || !isDescribed {
 		t.Errorf("the restore gives up %v, and its plan names %v", accepted, c.Lost)
 	}
 }
@@ -295,14 +297,20 @@ func TestRestoreFindsWhatAShorterRetentionWouldDrop(t *testing.T) {
 	batches := p.offloadSegments(12) // eight days apart
 	c, err := p.restorer().Inspect(t.Context())
 	p.must(err)
-	for age, want := range map[time.Duration][]Expiry{
+	for age, want := range map[time.Duration][]ops.Dropped{
 		log.Forever: nil,
 		100 * day:   nil,
-		60 * day:    {{Topic: "orders", Offsets: 4, Bytes: 4 * int64(len(batches[0]))}},
+		60 * day:    {{Topic: "orders", OffsetRange: metadata.OffsetRange{To: 4}, Remote: 4, Bytes: 4 * int64(len(batches[0]))}},
 	} {
 		cfg := *p.config
 		cfg.RetentionAge = age
 		got, err := p.restorer().FindExpiry(t.Context(), c, func(string) *log.Config { return &cfg })
+		for i, d := range got {
+			if oldest := time.UnixMilli(d.OldestMs); d.OldestMs < 0 || c.Time.Sub(oldest) < age {
+				t.Errorf("a retention of %v drops records from %v on", age, oldest)
+			}
+			got[i].OldestMs, got[i].NewestMs = 0, 0
+		}
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("a retention of %v drops %v, want %v; %v", age, got, want, err)
 		}

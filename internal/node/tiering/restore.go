@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -49,7 +49,7 @@ type Contents struct {
 	// Missing has the key of the first object of each range that the store lacks, by the names of their topics.
 	Missing map[string][]string
 	// Lost has the offsets that the image gives up for that reason, by topic and partition.
-	Lost []adminapi.RemoteLoss
+	Lost []ops.Dropped
 
 	// Incomplete is the key of an object that a newer snapshot needs and the store lacks, or "".
 	Incomplete     string
@@ -204,9 +204,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 		defer mu.Unlock()
 		shortened[remote.PartitionID] = withoutLosses(*remote, losses)
 		topic := s.image.TopicByID(remote.TopicID).Name
-		for _, lost := range givenUp(remote, losses) {
-			contents.Lost = append(contents.Lost, adminapi.RemoteLoss{Topic: topic, Partition: remote.Partition, OffsetRange: lost})
-		}
+		contents.Lost = append(contents.Lost, givenUp(topic, remote, losses)...)
 		for _, l := range losses {
 			contents.Missing[topic] = append(contents.Missing[topic], ObjectKey(remote.PartitionID, l.object))
 			contents.missingSinceMs = min(contents.missingSinceMs, l.object.TimeMs)
@@ -219,7 +217,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 	for _, keys := range contents.Missing {
 		slices.Sort(keys)
 	}
-	slices.SortStableFunc(contents.Lost, func(a, b adminapi.RemoteLoss) int {
+	slices.SortStableFunc(contents.Lost, func(a, b ops.Dropped) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	// The image is built again with the shortened remote logs, because no change of the controller makes them.
@@ -283,15 +281,16 @@ func (r Restorer) fillLosses(ctx context.Context, earlier *history, image *metad
 	return &remote, losses, err
 }
 
-// givenUp returns the offsets that withoutLosses gives up.
-func givenUp(remote *metadata.RemoteLog, losses []loss) (ranges []metadata.OffsetRange) {
+// givenUp returns the records that withoutLosses gives up.
+func givenUp(topic string, remote *metadata.RemoteLog, losses []loss) (dropped []ops.Dropped) {
 	if remote.Backup != nil {
-		return []metadata.OffsetRange{{From: losses[0].From, To: remote.EndOffset()}}
+		rest := metadata.OffsetRange{From: losses[0].From, To: remote.EndOffset()}
+		return []ops.Dropped{describeRemote(topic, remote.Partition, rest, remote.Objects)}
 	}
 	for _, l := range losses {
-		ranges = append(ranges, l.OffsetRange)
+		dropped = append(dropped, describeRemote(topic, remote.Partition, l.OffsetRange, l.missing))
 	}
-	return ranges
+	return dropped
 }
 
 // withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the lost ranges, and no

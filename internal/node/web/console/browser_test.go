@@ -73,6 +73,9 @@ func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.waitFor("document.querySelector('.command').innerText.includes('-d retention.ms')")
 	alice.picture("settings")
 	alice.send("/topics/returns/settings")
+	alice.wants("Compaction can then remove records")
+	alice.run(`document.querySelector('[name=confirm]').click()`)
+	alice.send("/topics/returns/settings")
 	alice.wants("cleanup.policy", "compact")
 }
 

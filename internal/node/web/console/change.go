@@ -23,6 +23,7 @@ type changeForm struct {
 	Settings      []settingRow
 	All           bool // also show settings that have their default value
 	Hidden        []displayedError
+	Loss          *lossPreview // the records that a change of settings drops, if it waits for a confirmation
 
 	run  func() error
 	done string // the page to redirect to on success; empty means Back

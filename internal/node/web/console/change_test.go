@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"html"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -158,4 +159,25 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	alice.post("/new-topic", "name", "t")
 	alice.post("/topics/t/delete", "confirm", "other")
 	alice.wants("another name", 200, "This is not the name of the topic")
+}
+
+func TestSettingsThatDropRecordsNeedAConfirmation(t *testing.T) {
+	b := brokertest.Start(t, secured()...)
+	produce(t, asAlice(t, b), &kgo.Record{Topic: "t", Value: []byte("old"), Timestamp: time.Now().Add(-50 * time.Hour)})
+	alice := logIn(t, b, "alice", "secret")
+	const confirmation = `["retention.ms=1d"] []`
+	for _, form := range [][]string{
+		{"/topics/t/settings", "set", "retention.ms=1d"},
+		{"/topics/t/settings", "set", "retention.bytes=1"},
+		{"/topics/t/settings", "set", "retention.ms=1h", "confirm", confirmation},
+		{"/brokers/all/settings", "set", "log.retention.ms=1d"},
+	} {
+		alice.post(form[0], form[1:]...)
+		alice.wants(form[2], http.StatusOK, "The change drops 1 offset in 1 partition, about ", "up to 2d old", `name="confirm"`)
+	}
+	if out := run(t, b, "barnabas config describe topic t"); strings.Contains(out, "retention") {
+		t.Fatalf("without a confirmation:\n%s", out)
+	}
+	alice.post("/topics/t/settings", "set", "retention.ms=1d", "confirm", confirmation)
+	alice.until("/topics/t/settings", "86400000")
 }

@@ -43,14 +43,14 @@ func (c *opsClient) RequestBroker(_ context.Context, id int32, req kmsg.Request)
 	case *kmsg.OffsetFetchRequest, *kmsg.OffsetCommitRequest:
 		req.SetVersion(9) // later versions name topics by id
 	case *kmsg.ListOffsetsRequest:
-		req.SetVersion(7)
+		req.SetVersion(8) // the first that knows the local start offset
 	default:
 		req = withLatestVersion(req)
 	}
 	return sendRequest[kmsg.Response](c.cluster, id, req)
 }
 
-// RequestSharded implements ops.Client for the requests about groups and offsets.
+// RequestSharded implements ops.Client for the requests about groups, offsets and sizes.
 func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard {
 	shards, err := c.split(req)
 	if err != nil {
@@ -74,6 +74,8 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 	switch req := req.(type) {
 	case *kmsg.ListOffsetsRequest:
 		return c.splitByLeader(req)
+	case *kmsg.DescribeLogDirsRequest:
+		return c.splitByBroker(func() kmsg.Request { return new(*req) })
 	case *kmsg.OffsetCommitRequest:
 		return splitByCoordinator(c.cluster, []string{req.Group}, func(id string) string { return id },
 			func([]string) kmsg.Request { return req })
@@ -92,6 +94,20 @@ func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
 			})
 	}
 	return nil, fmt.Errorf("the console cannot split a %s request among brokers", kmsg.NameForKey(req.Key()))
+}
+
+// splitByBroker makes one request for each live broker.
+func (c *opsClient) splitByBroker(newRequest func() kmsg.Request) (shards []kgo.ResponseShard, _ error) {
+	req := withLatestVersion(kmsg.NewPtrMetadataRequest())
+	req.Topics = []kmsg.MetadataRequestTopic{} // none
+	resp, err := sendRequest[*kmsg.MetadataResponse](c.cluster, anyBroker, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range resp.Brokers {
+		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: b.NodeID}, Req: newRequest()})
+	}
+	return shards, nil
 }
 
 // splitByCoordinator makes one request for each coordinator from the entries of its groups.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -172,7 +173,7 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
-	c.run = func() error { return v.alterSettings(of, set, reset) }
+	c.run = func() error { return v.alterSettings(c, of, set, reset) }
 	c.ShowsSettings, c.All = true, v.trimmedFormValue("settings") == "all"
 	var err error
 	if c.Settings, err = v.settings(of, c.All); err != nil {
@@ -181,23 +182,46 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	return v.serveChange(c)
 }
 
-func (v *pageRequest) alterSettings(of configResource, set, reset []string) error {
+func (v *pageRequest) alterSettings(c *changeForm, of configResource, set, reset []string) error {
 	if len(set)+len(reset) == 0 {
 		return inputError("no setting is specified")
 	}
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
+	edit := ops.ConfigEdit{Kind: of.kind, Name: of.name}
 	for _, line := range set {
 		name, value, err := parseSetting(line)
 		if err != nil {
 			return err
 		}
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
+		edit.Changes = append(edit.Changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
 	}
 	for _, name := range reset {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+		edit.Changes = append(edit.Changes, ops.ConfigChange{Key: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	// A confirmation is valid only for the settings whose effect the page has shown.
+	if confirmation := fmt.Sprintf("%q %q", set, reset); v.r.PostFormValue("confirm") != confirmation {
+		loss, unknown := ops.FindRetentionLoss(v.cluster.ctx, v.cluster.newOpsClient(), []ops.ConfigEdit{edit}, time.Now())
+		if unknown != nil || !loss.IsEmpty() {
+			// After the page's deadline, the validation would fail too, and the change could never be confirmed.
+			if err := v.sendSettings(of, edit, true); err != nil && v.cluster.ctx.Err() == nil {
+				return err
+			}
+			c.Loss, c.Destroys = newLossPreview(loss, confirmation), true
+			if unknown != nil {
+				return inputError("nothing was changed, because the change may drop records: " + unknown.Error())
+			}
+			return inputError("nothing was changed, because the change drops records")
+		}
+	}
+	return v.sendSettings(of, edit, false)
+}
+
+func (v *pageRequest) sendSettings(of configResource, edit ops.ConfigEdit, validateOnly bool) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
+	for _, c := range edit.Changes {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: c.Op, Value: c.Value})
 	}
 	req := withLatestVersion(kmsg.NewPtrIncrementalAlterConfigsRequest())
-	req.Resources = append(req.Resources, resource)
+	req.Resources, req.ValidateOnly = append(req.Resources, resource), validateOnly
 	resp, err := sendRequest[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
 	if err != nil {
 		return err
@@ -205,4 +229,41 @@ func (v *pageRequest) alterSettings(of configResource, set, reset []string) erro
 	return singleResultError(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
 		return responseError(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
 	})
+}
+
+// maxDroppedRows limits a table of dropped records. Its title has the sum of all.
+const maxDroppedRows = 100
+
+// lossPreview shows what a change of settings drops, and asks for a confirmation.
+type lossPreview struct {
+	Confirmation string // the value of the field that confirms
+	Headings     []string
+	Tables       []droppedTable
+}
+
+type droppedTable struct {
+	Title string
+	Rows  [][]string
+	More  int // rows that are left out
+}
+
+func newLossPreview(loss ops.RetentionLoss, confirmation string) *lossPreview {
+	p, now := &lossPreview{Confirmation: confirmation}, time.Now()
+	for _, heading := range ops.DroppedHeadings() {
+		heading = strings.TrimPrefix(heading, ">")
+		p.Headings = append(p.Headings, heading[:1]+strings.ToLower(heading[1:]))
+	}
+	add := func(title string, dropped []ops.Dropped) {
+		if len(dropped) == 0 {
+			return
+		}
+		t := droppedTable{Title: title + ops.SummarizeDropped(dropped, now), More: max(0, len(dropped)-maxDroppedRows)}
+		for _, d := range dropped[:len(dropped)-t.More] {
+			t.Rows = append(t.Rows, d.Cells(now))
+		}
+		p.Tables = append(p.Tables, t)
+	}
+	add("The change drops ", loss.Dropped)
+	add("Compaction can then remove records among ", loss.Compacted)
+	return p
 }
