@@ -66,6 +66,9 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				}
 				err = e.show(elections, func(w io.Writer) error { return writeElections(w, elections) })
 				if err == nil && !execute && len(elections) > 0 {
+					if unclean {
+						fmt.Fprintln(e.Stderr, "warning: the records that a new leader lacks are lost")
+					}
 					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 				}
 				return err

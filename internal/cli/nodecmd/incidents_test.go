@@ -21,6 +21,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -49,10 +50,19 @@ type watched struct {
 type fillableDisk struct {
 	log.OS
 	full atomic.Bool
+	// room, if it is not 0, is how many bytes the segments in the directory may take before the disk is full.
+	room atomic.Int64
 }
 
 func (d *fillableDisk) Usage(name string) (total, usable int64, err error) {
-	if d.full.Load() {
+	var used int64
+	segments, _ := filepath.Glob(filepath.Join(name, "*-0", "*.log"))
+	for _, path := range segments {
+		if info, err := os.Stat(path); err == nil {
+			used += info.Size()
+		}
+	}
+	if room := d.room.Load(); d.full.Load() || (room > 0 && used > room) {
 		return 1 << 40, 0, nil
 	}
 	return d.OS.Usage(name)
@@ -179,7 +189,7 @@ func TestLogNamesIncidentsOfACluster(t *testing.T) {
 	dead, read, other := nodes[controller-1], nodes[controller%3], nodes[(controller+1)%3]
 
 	read.ahead = 10 * time.Minute
-	read.says(`WARN The clock of this machine is (9m5\ds|10m0s) ahead of that of the controller.* do=.*timedatectl`)
+	read.says(`WARN The clock of this machine is (9m5\ds|10m0s) ahead of that of the controller.* do=.*NTP`)
 
 	dead.stop()
 	read.says(fmt.Sprintf(`INFO The controller has moved from node %d .* do=.*barnabas cluster status`, controller))
@@ -283,6 +293,9 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left\. ` +
 		`Consumers are stuck in 1 partition .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
 	n.command(0, "cluster status --wait 1m", `Broker 1: A consumer is stuck: group "billing"`)
+	stuck := n.advice(incident.KindStuck)
+	stuck.with("GROUP", "billing").run("group describe", 0, "kgo-")
+	stuck.run("consume", 0, "order")
 	if degraded := n.server.Problems(); !slices.Contains(degraded, "A consumer is stuck") {
 		t.Errorf("/readyz has %q, and must name no group or topic", degraded)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -133,7 +134,9 @@ func TestLostKeyOfACommandIsReportedUntilARotationSavesTheCluster(t *testing.T) 
 	if problems := strings.Join(n.server.Problems(), "\n"); !strings.Contains(problems, "key") {
 		t.Errorf("/readyz would show %q", problems)
 	}
-	n.command(0, "key rotate --execute")
+	lostKey := n.advice(incident.KindStart)
+	lostKey.run("key rotate", 0)
+	lostKey.awaitEnd()
 	n.command(0, "cluster status")
 	n.command(0, "cluster can-restart 1")
 	n.stop()

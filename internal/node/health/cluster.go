@@ -125,8 +125,8 @@ func findTopicsWithoutKey(image *metadata.Image) []finding {
 	}
 	return []finding{{key: "keyless", over: "No topic waits for a key any more",
 		cause: "The cluster has no key, so " + incident.Count(count, "topic that must be encrypted takes", "topics that must be encrypted take") + " no records",
-		do: "start all nodes with barnabas.encryption.key.file, and see `barnabas key status`; " +
-			"or accept records in clear with `barnabas config set cluster barnabas.encryption=false`, and likewise for a topic that sets it"}}
+		do: "start all nodes with barnabas.encryption.key.file; " +
+			"or accept records in clear with barnabas.encryption=false, for the cluster and for each topic that sets it"}}
 }
 
 // checkQuorum finds that the node is cut off from the metadata. All stores have the same kind of incident for that.
@@ -201,7 +201,7 @@ func (w *Watch) checkClockSkew(now func() time.Time) []finding {
 		w.clock.found = []finding{{key: "clock", over: "The clocks of this machine and of the controller agree again",
 			cause: fmt.Sprintf("The clock of this machine is %v %s that of the controller, node %d: records, certificates and tokens expire at wrong times",
 				skew.Round(time.Second), direction, q.LeaderID),
-			do: "run `timedatectl` on both machines, and `sudo timedatectl set-ntp true` on the one that is wrong"}}
+			do: "synchronize the clocks of both machines with NTP"}}
 	}
 	return w.clock.found
 }

@@ -35,11 +35,11 @@ func (w *Watch) checkDirs() (found []finding) {
 
 // No command in these deletes a record without a confirmation.
 const (
-	fewerSegmentsAdvice = "for a tiered topic, check `barnabas remote status` and lower local.retention.ms; " +
+	fewerSegmentsAdvice = "for a tiered topic, check `barnabas remote status`, and keep less on the disks with " +
+		"`barnabas config set topic TOPIC local.retention.ms=1h`; " +
 		"for another, `barnabas topic delete-records TOPIC --before-time -24h` shows what can be deleted"
 	freeSpaceAdvice  = "`barnabas cluster log-dirs --partitions` shows the sizes; " + fewerSegmentsAdvice
-	freeInodesAdvice = "each segment takes four inodes; `du --inodes` in the directory finds the partitions with the most, " +
-		"and a higher segment.ms or segment.bytes makes fewer; " + fewerSegmentsAdvice
+	freeInodesAdvice = "each segment takes four inodes, and a higher segment.ms or segment.bytes makes fewer; " + fewerSegmentsAdvice
 )
 
 // nearlyFullPercent is the usage from which a disk gets a notice.
@@ -112,7 +112,8 @@ func (w *Watch) checkCertificates(now time.Time) []finding {
 		return nil
 	}
 	which, end := fmt.Sprintf("The certificate %s of listener %s", first.Subject, first.Listener), first.NotAfter.UTC().Format(time.RFC3339)
-	const do = "replace the file of ssl.keystore.location, which needs no restart; if `barnabas cert server HOST` created the old certificate, run it again"
+	const do = "replace the file of ssl.keystore.location, which needs no restart; " +
+		"for a certificate of the development authority, run `barnabas cert server HOST --force` where you created the old one"
 	if now.Before(first.NotAfter) {
 		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end,
 			do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}

@@ -38,10 +38,10 @@ func (w *Watch) checkSettingsDrift() (found []finding) {
 		tentative: true, over: "The settings of the other brokers are known",
 		cause: fmt.Sprintf("Settings cannot be compared: broker %d does not know those of brokers %v (broker %d: %s)",
 			w.NodeID, ids, ids[0], incident.Reason(r.Unheard[ids[0]])),
-		do: "start these brokers, or `barnabas cluster remove` those that are lost for good; with ACLs, the brokers' user needs DescribeConfigs on the cluster"}
+		do: "start these brokers, or remove one that is lost for good with `barnabas cluster remove BROKER`; " +
+			"with ACLs, the brokers' user needs DescribeConfigs on the cluster"}
 	if r.Waiting {
 		f.cause += ". Until it does, it deletes nothing by the retention in its own file, and its disks can fill"
-		f.do += ". Values that `barnabas config set cluster` gives to log.cleanup.policy and log.retention.ms apply at once"
 	}
 	return append(found, f)
 }
