@@ -308,6 +308,11 @@ func (l *Log) fail(op string, err error) error {
 	return l.takeOffline(&StorageError{Dir: dir.path, Op: op, Err: err})
 }
 
+// TakeOffline takes the log out of service until the next start, because an operation on it has failed.
+func (l *Log) TakeOffline(operation string, err error) {
+	_ = l.takeOffline(&StorageError{Dir: l.DataDir(), Op: operation, Err: err})
+}
+
 // takeOffline takes this log out of service, but not its data directory. It does nothing if the log has already failed.
 // The next start checks the log's files.
 func (l *Log) takeOffline(failure *StorageError) error {

@@ -25,10 +25,13 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	image := n.store.Image()
-	if !image.BucketOwnership().IsRestored() || image.Broker(n.NodeID()) != nil {
+	if !image.BucketOwnership().IsRestored() {
 		return nil
 	}
-	err := n.store.CatchUp(ctx)
+	var err error
+	if image.Broker(n.NodeID()) == nil {
+		err = n.store.CatchUp(ctx)
+	}
 	if err == nil {
 		err = n.tiering.Refill(ctx)
 	}

@@ -255,7 +255,7 @@ type checker struct {
 //
 //  1. After a takeover, it adopts objects that the metadata had forgotten.
 //  2. It uploads again what the disk still has.
-//  3. It takes the objects that an earlier metadata snapshot has for the offsets.
+//  3. It takes the objects that an earlier metadata snapshot has for the offsets, or remote segments that none names.
 //  4. It notes the rest as lost, which opens an incident.
 func (c *checker) check(ctx context.Context, p ledPartition) error {
 	m := c.m
@@ -272,8 +272,9 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 	if err != nil {
 		return err
 	}
+	hasMore := false
 	if remote.Backup == nil {
-		err = c.repair(ctx, p, remote, losses, localStart)
+		hasMore, err = c.repair(ctx, p, remote, losses, localStart)
 	} else if len(losses) > 0 { // the log has all that a backup needs, so a backup never has lost ranges
 		m.opts.Logger.Warn("the object store has lost a part of a backup, which will be made again",
 			"partition", p.log.Partition())
@@ -282,27 +283,27 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 	// The check counts even if its repair has failed, so that merges go on until the next try.
 	p.checkedAt = m.opts.Now()
 	p.checkedGeneration.Store(generation)
-	p.needsCheck.Store(isSuspect || p.pending != nil || err != nil) // one repair may not be enough
+	p.needsCheck.Store(isSuspect || hasMore || p.pending != nil || err != nil) // one repair may not be enough
 	return err
 }
 
-// repair handles the losses of a tiered partition. It notes none as lost before the earlier snapshots have been searched,
-// because an operator could then give up records that the store has.
-func (c *checker) repair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+// repair handles the losses of a tiered partition. It notes none as lost before the search of the store has ended,
+// because an operator could then give up records that the store has. It reports whether that search goes on.
+func (c *checker) repair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) (bool, error) {
 	m := c.m
 	gone, onDisk := splitLosses(p.log, losses, localStart)
-	isRebuilt, err := c.rebuild(ctx, p, remote, gone)
+	isRebuilt, hasMore, err := c.rebuild(ctx, p, remote, gone)
 	if isRebuilt {
 		if remote, losses, localStart, err = m.compareWithStore(ctx, p); err != nil {
-			return err
+			return hasMore, err
 		}
 		gone, onDisk = splitLosses(p.log, losses, localStart)
 	}
-	if err == nil {
+	if err == nil && !hasMore {
 		err = m.noteLost(ctx, p, remote, gone)
 	}
 	repairErr := m.beginRepair(ctx, p, remote, onDisk)
-	return cmp.Or(err, repairErr)
+	return hasMore, cmp.Or(err, repairErr)
 }
 
 // compareWithStore returns a partition's remote log, its losses, and the local start offset.

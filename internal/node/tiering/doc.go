@@ -29,7 +29,7 @@
 //	    partition has no loss.
 //
 // The store may lose a committed object. The leader then uploads its records again, finds them through an earlier
-// snapshot (rebuild.go), or notes the offsets as lost (check.go). A scrub finds damage that a list hides (scrub.go).
+// snapshot (rebuild.go) or by their own indexes (salvage.go), or notes the offsets as lost (check.go). A scrub finds damage that a list hides (scrub.go).
 // Consumers stop before lost offsets until the object is back, or an operator accepts the loss.
 //
 // # The states of the ownership

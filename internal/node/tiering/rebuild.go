@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -13,7 +14,7 @@ import (
 
 // A manifest is only an index, and a merged segment has the records of its parts. If the store loses one, the objects
 // that it replaced may still be there. An earlier metadata snapshot names them, and proves that they were committed.
-// Their keys alone would not: an upload that was never committed can have other records at the same offsets.
+// Without such a snapshot, salvage.go reads the segments themselves.
 
 const (
 	// maxEarlierStates bounds the snapshots with which the losses of one partition are compared. An object needs two as a rule.
@@ -29,6 +30,8 @@ type history struct {
 	needsSeal    bool
 	witness      string         // the key of a snapshot that the store should serve
 	names        []snapshotName // the newest first
+	bucket       metadata.BucketOwnership
+	disputed     map[int32]bool // the generations that two clusters have had
 
 	mu     sync.Mutex
 	images map[string]*metadata.Image // by key; nil for a snapshot that cannot be used
@@ -93,14 +96,24 @@ func searchesFor(losses []loss, next int) (all []search) {
 	return all
 }
 
-// findPatches returns what earlier states have of the losses of a tiered partition, in the order of the offsets.
-func (h *history) findPatches(ctx context.Context, s partitionStore, remote *metadata.RemoteLog, losses []loss) (
-	[]patch, error) {
+// findPatches returns what the store has of the losses of a tiered partition, in the order of the offsets. It may stop when it has
+// found limit segments that no snapshot names, and then reports that.
+func (h *history) findPatches(ctx context.Context, s partitionStore, remote *metadata.RemoteLog, losses []loss, limit int) (
+	_ []patch, hasMore bool, _ error) {
 	listed, err := s.list(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	var found []*metadata.RemoteObject
+	found, err := h.findInSnapshots(ctx, s, remote, losses, listed)
+	if err == nil {
+		found, hasMore, err = h.salvageRest(ctx, s, remote, losses, listed, found, limit)
+	}
+	return splitAtGaps(found), hasMore, err
+}
+
+// findInSnapshots returns the entries that earlier states have for losses, in no order.
+func (h *history) findInSnapshots(ctx context.Context, s partitionStore, remote *metadata.RemoteLog, losses []loss, listed listing) (
+	found []*metadata.RemoteObject, err error) {
 	states := map[int]*metadata.RemoteLog{} // by the index of the snapshot; nil if that is of no use
 	for open := searchesFor(losses, 0); len(open) > 0; {
 		lost := open[0]
@@ -130,7 +143,7 @@ func (h *history) findPatches(ctx context.Context, s partitionStore, remote *met
 			open = append(searchesFor(left, i+1), open...)
 		}
 	}
-	return splitAtGaps(found), nil
+	return found, nil
 }
 
 // remoteLog returns an earlier state of a remote log, or nil if the snapshot has none.
@@ -209,66 +222,79 @@ func (s partitionStore) findIntactParts(ctx context.Context, remote *metadata.Re
 
 // readHistory lists the earlier states of this cluster.
 func (m *Manager) readHistory(ctx context.Context) (*history, error) {
-	listed, err := listSnapshots(ctx, m.opts.Store, allSnapshots)
+	view, err := readStoreView(ctx, m.opts.Store, allSnapshots)
 	image := m.image.Load()
 	b := image.BucketOwnership()
 	return &history{store: m.opts.Store, operatorKeys: m.opts.OperatorKeys, needsSeal: image.OperatorKey() != "",
-		witness: b.Newest.Key, names: earlierSnapshots(listed, b)}, err
+		witness: b.Newest.Key, names: earlierSnapshots(view.snapshots, b), bucket: b, disputed: view.disputedGenerations()}, err
+}
+
+func (v storeView) disputedGenerations() map[int32]bool {
+	disputed := map[int32]bool{}
+	for _, c := range v.claims {
+		disputed[c.generation] = disputed[c.generation] || c.isDispute
+	}
+	return disputed
 }
 
 // historyOf returns the states up to that of a snapshot. It has none if two clusters have had the snapshot's claim.
 func (r Restorer) historyOf(view storeView, n snapshotName, image *metadata.Image) *history {
-	h := &history{store: r.ObjectStore, operatorKeys: r.OperatorKeys, needsSeal: r.OperatorKeys != nil, witness: n.Key}
+	h := &history{store: r.ObjectStore, operatorKeys: r.OperatorKeys, needsSeal: r.OperatorKeys != nil, witness: n.Key,
+		bucket: image.BucketOwnership(), disputed: view.disputedGenerations()}
 	if !view.isDisputed(n.owner) {
 		h.names = earlierSnapshots(view.snapshots, image.BucketOwnership())
 	}
 	return h
 }
 
-// rebuild fills losses that the disk lacks with the objects of earlier states, and reports whether it has found any.
+// rebuild fills losses that the disk lacks with other objects of the store. It reports whether it has found any, and whether
+// the next check has to go on.
 //
 // The controller accepts only new objects, so each patch gets a new manifest. A garbage collection deletes no object of
 // a partition that has a loss, or that has got a new manifest since it was judged.
 func (c *checker) rebuild(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss) (
-	isChanged bool, err error) {
+	isChanged, hasMore bool, err error) {
 	m := c.m
 	noted := losses[:min(len(losses), maxLostRanges)]
 	hasNewLoss := slices.ContainsFunc(noted, func(l loss) bool { return !l.isKnownTo(remote) })
 	isDue := hasNewLoss || m.hasPassed(m.opts.Settings().CheckInterval, p.rebuiltAt)
 	if len(losses) == 0 || !isDue {
-		return false, nil
+		return false, false, nil
 	}
 	if c.history == nil {
 		h, err := m.readHistory(ctx)
 		if err != nil {
-			return false, err
+			return false, false, err
 		}
 		c.history = h
 	}
 	u, err := m.newUploader(ctx, p.id)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
-	patches, err := c.history.findPatches(ctx, u.partitionStore, remote, losses)
+	patches, hasMore, err := c.history.findPatches(ctx, u.partitionStore, remote, losses, segmentsPerRepair)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
 	p.rebuiltAt = m.opts.Now()
+	if hasMore {
+		p.rebuiltAt = time.Time{}
+	}
 	if len(patches) == 0 {
-		return false, nil
+		return false, false, nil
 	}
 	next := remote.Objects
 	for _, entries := range patches {
 		manifests, err := u.fold(ctx, nil, entries, slices.MaxFunc(entries, compareHeights).Height+1)
 		if err != nil {
-			return false, err
+			return false, false, err
 		}
 		next = replaceRange(next, manifests)
 	}
 	if err := m.commit(ctx, p.changeTo(remote, next)); err != nil {
-		return false, err
+		return false, false, err
 	}
-	m.opts.Logger.Warn("the object store has lost objects, whose records were found through an earlier checkpoint",
+	m.opts.Logger.Warn("the object store has lost objects, whose records were found in other objects",
 		"partition", p.log.Partition(), "offset", patches[0][0].BaseOffset, "ranges", len(patches))
-	return true, nil
+	return true, hasMore, nil
 }

@@ -16,12 +16,15 @@ import (
 // Refill writes the backups of a restored cluster into the logs that wait for this broker. It must come before the
 // broker registers, with the newest metadata. It removes nothing, and goes on where an earlier call has ended. Tiered
 // partitions need nothing: their leaders continue after the remote logs.
+//
+// If a backup is damaged, only its partition goes offline. Each later start tries that log again.
 func (m *Manager) Refill(ctx context.Context) error {
 	image := m.image.Load()
 	b := image.BucketOwnership()
-	if !b.IsRestored() || image.Broker(m.opts.NodeID) != nil {
+	if !b.IsRestored() {
 		return nil
 	}
+	hasRegistered := image.Broker(m.opts.NodeID) != nil
 	waiting := slices.DeleteFunc(sortedRemoteLogs(image), func(l *metadata.RemoteLog) bool {
 		// An unclean election may choose any replica, and one that downloads nothing would be the first to register.
 		p := image.TopicByID(l.TopicID).Partition(l.Partition)
@@ -29,7 +32,7 @@ func (m *Manager) Refill(ctx context.Context) error {
 		mayLead := p.InISR(m.opts.NodeID) || mayBeElected
 		// Only a leader uploads. Once the partition has had one, replication fills the other replicas.
 		hasHadLeader := l.Objects[len(l.Objects)-1].ID.Generation == b.Generation
-		needsRefill := l.Backup != nil && !hasHadLeader && mayLead
+		needsRefill := l.Backup != nil && !hasHadLeader && mayLead && (!hasRegistered || m.isHalfFilled(image, l))
 		return !needsRefill
 	})
 	if len(waiting) == 0 {
@@ -53,11 +56,26 @@ func (m *Manager) Refill(ctx context.Context) error {
 			return err
 		}
 		r := refill{partitionStore: s, m: m, restored: restored.image, remote: l}
-		if err := r.run(ctx); err != nil {
+		err = r.run(ctx)
+		if isLoss(err) {
+			r.log.TakeOffline("restore the backup", err)
+			return nil
+		}
+		if err != nil {
 			return fmt.Errorf("%s-%d: %w", r.topic.Name, l.Partition, err)
 		}
 		return nil
 	})
+}
+
+// isHalfFilled reports whether this broker has a log of a partition that ends before its backup, and has never had a leader's record.
+func (m *Manager) isHalfFilled(image *metadata.Image, backup *metadata.RemoteLog) bool {
+	l := m.opts.Logs.Get(protocol.TopicPartition{Topic: image.TopicByID(backup.TopicID).Name, Partition: backup.Partition})
+	if l == nil || l.Err() != nil || l.TopicID() != backup.TopicID || l.LogEndOffset() >= backup.EndOffset() {
+		return false
+	}
+	lastEpoch, _ := epochAt(backup, backup.EndOffset()-1)
+	return l.EpochForOffset(l.LogEndOffset()-1) <= lastEpoch
 }
 
 // refill is the work of [Manager.Refill] for one partition.

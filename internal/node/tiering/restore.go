@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -263,14 +264,14 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 	return slices.DeleteFunc(losses, func(l loss) bool { return l.object == nil || l.isKnownTo(remote) }), err
 }
 
-// fillLosses returns a remote log that has the objects of earlier states in the place of its losses, and the losses that are left.
+// fillLosses returns a remote log that has other objects of the store in the place of its losses, and the losses that are left.
 func (r Restorer) fillLosses(ctx context.Context, earlier *history, image *metadata.Image, remote metadata.RemoteLog,
 	losses []loss) (*metadata.RemoteLog, []loss, error) {
 	s, err := newPartitionStore(r.ObjectStore, image, remote.PartitionID)
 	if err != nil {
 		return nil, nil, err
 	}
-	patches, err := earlier.findPatches(ctx, s, &remote, losses)
+	patches, _, err := earlier.findPatches(ctx, s, &remote, losses, math.MaxInt)
 	if err != nil || len(patches) == 0 {
 		return &remote, losses, err
 	}

@@ -48,6 +48,33 @@ func TestUncleanElectionAfterARestoreFindsTheRecords(t *testing.T) {
 	}
 }
 
+func TestDamagedBackupTakesOnlyItsPartitionOffline(t *testing.T) {
+	p, restored := restoreCompacted(t, "prices"), newTieredPartition(t, false)
+	object := p.objects.all[ObjectKey(idOf(p.log), p.remote().Objects[0])]
+	object[0] ^= 1
+	restored.opts.NodeID, restored.opts.Store = 0, p.objects
+	restored.Apply(nil, p.image.Load())
+	wantOffline := func(want bool, end int64) {
+		t.Helper()
+		p.must(restored.Refill(t.Context()))
+		if l := restored.opts.Logs.Get(p.log.Partition()); (l.Err() != nil) != want || l.LogEndOffset() != end {
+			t.Fatalf("the log ends at %d, with %v", l.LogEndOffset(), l.Err())
+		}
+	}
+	restart := func() {
+		logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{"/data"}, NoBackground: true, FS: restored.disk.AfterKill()})
+		p.must(err)
+		restored.opts.Logs = logs
+	}
+	wantOffline(true, 0)
+	restored.record(&metadata.BrokerRecord{})
+	restart()
+	wantOffline(true, 0) // it must not lead with a part of the records
+	object[0] ^= 1
+	restart()
+	wantOffline(false, 3)
+}
+
 func TestLoweredCommitsReplaceTheirCopy(t *testing.T) {
 	p := restoreCompacted(t, metadata.OffsetsTopic)
 	p.record(&metadata.BrokerRecord{}, &metadata.PartitionChangeRecord{TopicID: p.log.TopicID(), Leader: new(int32(0))})
