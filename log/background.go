@@ -72,6 +72,10 @@ func (m *Manager) runBackground(ctx context.Context) {
 		}
 		m.RunDeletions()
 		next := time.Now().Add(time.Minute)
+		if m.hasKeptLogs() {
+			m.evictKeptLogs()
+			next = time.Now().Add(evictionInterval)
+		}
 		for i := range tasks {
 			t := &tasks[i]
 			if now := time.Now(); !t.next.After(now) {

@@ -264,19 +264,32 @@ func (d *dataDir) hasRoomForKept() bool {
 	return !lacksBytes && !lacksInodes
 }
 
-// evictionSteps bounds the syncs of one eviction.
-const evictionSteps = 32
+const (
+	// evictionInterval is so short that writes cannot use up the room beside kept logs between two checks.
+	evictionInterval = 50 * time.Millisecond
+	// evictionSteps bounds the syncs of one eviction.
+	evictionSteps = 32
+)
+
+func (m *Manager) hasKeptLogs() bool {
+	m.savedMu.Lock()
+	defer m.savedMu.Unlock()
+	return len(m.keptLogs) > 0
+}
+
+func (m *Manager) evictKeptLogs() {
+	for _, d := range m.onlineDirs() {
+		d.evictKeptLogs()
+	}
+}
 
 // evictKeptLogs deletes kept logs while the disk runs short, those of the oldest deletion first. After a write has failed for
 // lack of space it deletes all: a quota does not show in the free space.
 func (d *dataDir) evictKeptLogs() {
 	m, full := d.manager, d.space.fullErr.Load()
-	m.savedMu.Lock()
-	hasNone := len(m.keptLogs) == 0
-	m.savedMu.Unlock()
 	hasFailedWrite := full != nil && full.Err != nil
 	isShort := func() bool { return hasFailedWrite || (!m.holdsFoundLogs.Load() && !d.hasRoomForKept()) }
-	if hasNone || !isShort() {
+	if !isShort() {
 		return
 	}
 	logs := slices.DeleteFunc(m.KeptLogs(), func(k *KeptLog) bool { return k.dir != d })

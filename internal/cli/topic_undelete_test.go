@@ -242,7 +242,7 @@ func awaitCollections(t *testing.T, b *brokertest.Broker) {
 	testkit.Eventually(t, "three garbage collections", func() bool { return round() > first+3 })
 }
 
-func TestObjectsOfADeletedTopicStayUntilThePurge(t *testing.T) {
+func TestObjectsOfADeletedTopicStayUntilItExpires(t *testing.T) {
 	store := t.TempDir()
 	b := startTiered(t, keepsDeleted(t), "barnabas.remote.storage.url=file://"+store, "barnabas.remote.storage.delete.delay.ms=1",
 		"barnabas.remote.storage.snapshot.interval.ms=100")
@@ -254,6 +254,10 @@ func TestObjectsOfADeletedTopicStayUntilThePurge(t *testing.T) {
 	awaitCollections(t, b)
 	o.expect("BROKERS 0 0 2 2 2 ", strings.Join(strings.Fields(o.run(0, "topic", "undelete", "old", "-x")), " "))
 	o.expectCommitted("old", "0=one 1=two")
+
+	o.run(0, "config", "set", "cluster", "barnabas.undelete.window.ms=1")
+	o.run(0, "topic", "delete", "old")
+	testkit.Eventually(t, "the deletion of the objects", func() bool { return countObjects(store) == 0 })
 }
 
 func TestPurgeDeletesFilesAndObjectsAtOnce(t *testing.T) {

@@ -8,14 +8,14 @@ import (
 	"fmt"
 	"maps"
 	"math/rand"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/faultystore"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
@@ -25,18 +25,15 @@ const (
 )
 
 // TestUndelete deletes and undeletes an encrypted topic with transactions: plainly, across a restart of all nodes, and with one
-// broker down. Then it purges the topic.
+// broker down. Then it purges the topic, and lets another one expire.
 func TestUndelete(t *testing.T) {
 	for name, tiering := range map[string]time.Duration{"local": 0, "tiered": 2 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			c := cluster.Start(t, cluster.Options{Brokers: 3, Encrypted: true, Tiering: tiering, Random: rand.New(rand.NewSource(1))})
-			u := undeleteRun{T: t, c: c}
-			settings := map[string]*string{}
-			if tiering > 0 {
-				settings["local.retention.ms"] = new("1")
+			if c.Store != nil {
+				c.Store.Hold(faultystore.Chances{})
 			}
-			u.must(c.CreateTopic(undeletedTopic, undeletedPartitions, settings))
-			u.must(c.WaitForReplicas())
+			u := undeleteRun{T: t, c: c}
 			u.run()
 		})
 	}
@@ -65,7 +62,9 @@ func (u *undeleteRun) command(args ...string) {
 
 func (u *undeleteRun) run() {
 	nodes := u.c.Nodes()
-	u.want = map[string]string{}
+	u.must(u.c.CreateTopic("bystander", 1, nil))
+	u.command("produce", "bystander", "stays")
+	u.create()
 	u.cycle(func() {})
 	u.cycle(func() {
 		u.must(u.c.StopNodes(nodes...))
@@ -79,19 +78,53 @@ func (u *undeleteRun) run() {
 	u.compare()
 
 	u.command("topic", "delete", "--purge", undeletedTopic)
-	for _, n := range nodes {
-		if left := n.Partitions(undeletedTopic + "-*"); len(left) > 0 {
-			u.Errorf("broker %d still has %d directories, such as %s", n.ID, len(left), left[0])
-		}
+	u.awaitErasure()
+
+	u.create()
+	u.write()
+	u.command("config", "set", "cluster", "barnabas.undelete.window.ms=5000")
+	u.command("topic", "delete", undeletedTopic)
+	u.awaitErasure()
+}
+
+func (u *undeleteRun) create() {
+	settings := map[string]*string{}
+	if u.c.Store != nil {
+		settings["local.retention.ms"] = new("1")
 	}
+	u.must(u.c.CreateTopic(undeletedTopic, undeletedPartitions, settings))
+	u.must(u.c.WaitForReplicas())
+	u.want = map[string]string{}
+}
+
+// awaitErasure waits until no broker has a directory of the topic, and the store only the objects of other topics.
+func (u *undeleteRun) awaitErasure() {
+	began := time.Now()
+	u.must(u.c.WaitFor("the files to go", func(context.Context) error {
+		for _, n := range u.c.Nodes() {
+			if left := n.Partitions(undeletedTopic + "-*"); len(left) > 0 {
+				return fmt.Errorf("broker %d still has %d directories, such as %s", n.ID, len(left), left[0])
+			}
+		}
+		return nil
+	}))
 	if u.c.Store != nil {
 		u.must(u.c.WaitForObjects())
 	}
+	u.Logf("nothing is left after %.1f s", time.Since(began).Seconds())
 }
 
-// cycle commits one transaction, aborts one and leaves one open, each with a record in every partition. It then deletes the topic,
-// calls between, and undeletes the topic.
+// cycle writes, deletes the topic, calls between, and undeletes the topic.
 func (u *undeleteRun) cycle(between func()) {
+	u.write()
+	u.command("topic", "delete", undeletedTopic)
+	between()
+	u.command("topic", "undelete", undeletedTopic, "--execute")
+	u.compare()
+}
+
+// write commits one transaction, aborts one and leaves one open, each with a record in every partition.
+func (u *undeleteRun) write() {
 	u.rounds++
 	producer, err := kgo.NewClient(u.c.ClientOptions("producer", kgo.TransactionalID("undelete"), kgo.TransactionTimeout(10*time.Minute))...)
 	u.must(err)
@@ -115,23 +148,20 @@ func (u *undeleteRun) cycle(between func()) {
 			}
 		}
 	}
-	u.command("topic", "delete", undeletedTopic)
-	between()
-	u.command("topic", "undelete", undeletedTopic, "--execute")
-	u.compare()
 }
 
-// awaitOffload waits until the first records of most partitions are only in the object store.
+// awaitOffload waits until the first records of each partition have left the disk of its leader.
 func (u *undeleteRun) awaitOffload() {
-	u.must(u.c.WaitFor("the first segments to leave the disks", func(context.Context) error {
-		local := 0
-		for _, dir := range u.c.Nodes()[0].Partitions(undeletedTopic + "-*") {
-			if _, err := os.Stat(filepath.Join(dir, "00000000000000000000.log")); err == nil {
-				local++
+	u.must(u.c.WaitFor("the first segments to leave the disks", func(ctx context.Context) error {
+		starts, err := u.c.Admin.ListLocalLogStartOffsets(ctx, undeletedTopic)
+		offloaded := 0
+		starts.Each(func(o kadm.ListedOffset) {
+			if o.Err == nil && o.Offset > 0 {
+				offloaded++
 			}
-		}
-		if local > undeletedPartitions/2 {
-			return fmt.Errorf("%d are left", local)
+		})
+		if offloaded < undeletedPartitions {
+			return errors.Join(err, fmt.Errorf("%d partitions have", offloaded))
 		}
 		return nil
 	}))
@@ -143,6 +173,7 @@ func (u *undeleteRun) compare() {
 	ends := map[int32]int64{}
 	u.must(u.c.WaitFor("the ends of the logs", func(ctx context.Context) error {
 		listed, err := u.c.Admin.ListEndOffsets(ctx, undeletedTopic)
+		clear(ends)
 		for p, o := range listed[undeletedTopic] {
 			ends[p] = o.Offset
 		}
@@ -152,17 +183,26 @@ func (u *undeleteRun) compare() {
 		kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond))...)
 	u.must(err)
 	defer consumer.Close()
-	ctx, cancel := context.WithTimeout(u.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(u.Context(), time.Minute)
 	defer cancel()
-	got := map[string]string{}
+	got, last := map[string]string{}, map[int32]int64{}
 	for len(ends) > 0 && ctx.Err() == nil {
-		for _, r := range consumer.PollFetches(ctx).Records() {
+		fetches := consumer.PollFetches(ctx)
+		fetches.EachError(func(_ string, p int32, err error) { u.Logf("partition %d: %v", p, err) })
+		for _, r := range fetches.Records() {
+			last[r.Partition] = r.Offset
 			if !r.Attrs.IsControl() {
 				got[fmt.Sprint(r.Partition, "@", r.Offset)] = string(r.Key)
 			}
 			if r.Offset+1 >= ends[r.Partition] {
 				delete(ends, r.Partition)
 			}
+		}
+	}
+	if len(ends) > 0 {
+		stable, _ := u.c.Admin.ListCommittedOffsets(u.Context(), undeletedTopic)
+		for p, end := range ends {
+			u.Logf("partition %d was read up to %d, and ends at %d; its last stable offset is %+v", p, last[p], end, stable[undeletedTopic][p])
 		}
 	}
 	if len(ends) > 0 || !maps.Equal(got, u.want) {

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"flag"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -8,9 +9,12 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+var lossHistories = flag.Int("loss-histories", 8, "how many histories TestRecordsOutliveTheLossOfAnyObjects tries")
 
 // loseCheckpoints deletes all metadata snapshots but the newest.
 func (p *tieredPartition) loseCheckpoints() {
@@ -33,43 +37,77 @@ func (p *tieredPartition) uploadSuperseded() {
 	p.elect()
 }
 
-// Any objects disappear, checkpoints too, or the bucket goes back in time. The oracle is the segments that are left of those that
-// the partition had. The store also has uploads of superseded records, and the segments of deleted ones.
+// readCommitted returns each batch that a reader of committed records gets, by its offset. The batch of an aborted transaction
+// is "aborted". Each producer has one transaction.
+func (p *tieredPartition) readCommitted() map[int64]string {
+	p.t.Helper()
+	p.emptyCaches()
+	defer p.running.Wait()
+	all := map[int64]string{}
+	for offset := p.log.LogStartOffset(); offset < p.log.HighWatermark(); {
+		data, err := p.log.ReadForClient(offset, 1, log.UpToLastStable, true, "reader")
+		if log.AwaitPending(p.t.Context(), err) {
+			continue
+		}
+		p.must(err)
+		if data.Region.Size() == 0 {
+			break
+		}
+		batch, err := data.Region.AppendOpened(nil)
+		data.Region.Release()
+		p.must(err)
+		h, err := protocol.ParseBatch(batch)
+		p.must(err)
+		all[h.BaseOffset] = string(batch)
+		if slices.ContainsFunc(data.AbortedTransactions, func(t log.AbortedTransaction) bool { return t.ProducerID == h.ProducerID }) {
+			all[h.BaseOffset] = "aborted"
+		}
+		offset = data.NextOffset
+	}
+	return all
+}
+
+// Any objects disappear, checkpoints too, or the bucket goes back in time. The store also has uploads of superseded records, the
+// segments of deleted ones, and transactions that span segments.
 func TestRecordsOutliveTheLossOfAnyObjects(t *testing.T) {
-	for range 12 {
+	for range *lossHistories {
 		seed := rand.Uint64()
 		t.Log("seed", seed)
 		r := rand.New(rand.NewPCG(seed, 0))
 		p := newTieredPartition(t, r.IntN(2) == 0)
-		var batches [][]byte
 		var earlier map[string][]byte
 		for round := range 4 {
-			batches = append(batches, p.offloadSegments(3+r.IntN(8))...)
+			producer := protocol.Producer{ID: int64(round)}
+			p.append(protocol.BatchOptions{Producer: &producer, Transactional: true}, protocol.Record{Timestamp: p.now.UnixMilli()})
+			p.produceSegment()
+			p.endTransaction(producer, r.IntN(2) == 0)
+			p.offloadSegments(3 + r.IntN(8))
 			if round == 2 {
 				earlier = maps.Clone(p.objects.all)
 			}
 			p.uploadSuperseded()
 		}
-		batches = append(batches, p.offloadSegments(1)...)
-		segments, _ := p.keys()
-		start := r.IntN(4)
-		p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: int64(start)})
+		p.offloadSegments(1)
+		start := r.Int64N(4)
+		p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: start})
+		truth, segments := p.readCommitted(), map[string]*metadata.RemoteObject{}
+		p.must(Walk(t.Context(), p.objects, p.image.Load(), p.remote(), func(o *metadata.RemoteObject) error {
+			if !o.IsManifest() {
+				segments[ObjectKey(ordersID, o)] = o
+			}
+			return nil
+		}))
 
 		goesBack, share := r.IntN(3) == 0, 2+r.IntN(6)
 		newest := p.objects.list(statePrefix)[0].Key
 		for _, key := range slices.Sorted(maps.Keys(p.objects.all)) {
-			isLost := r.IntN(share) == 0 || (!slices.Contains(segments, key) && r.IntN(2) == 0)
+			isLost := r.IntN(share) == 0 || (segments[key] == nil && r.IntN(2) == 0)
 			if goesBack {
 				isLost = earlier[key] == nil
 			}
 			if isLost && key != newest && !strings.HasPrefix(key, ownerPrefix) {
 				delete(p.objects.all, key)
-			}
-		}
-		var want []byte
-		for i := start; i < len(segments); i++ {
-			if p.objects.all[segments[i]] != nil {
-				want = append(want, batches[i]...)
+				delete(segments, key)
 			}
 		}
 		p.checkNow()
@@ -78,7 +116,20 @@ func TestRecordsOutliveTheLossOfAnyObjects(t *testing.T) {
 		}
 		_, err := p.sweep()
 		p.must(err)
-		p.wantRecords(want)
+
+		got := p.readCommitted()
+		for offset, batch := range got {
+			if batch != truth[offset] {
+				t.Fatalf("offset %d has %q, and had %q", offset, batch, truth[offset])
+			}
+		}
+		for key, o := range segments {
+			for offset := max(start, o.BaseOffset); offset < o.EndOffset; offset++ {
+				if got[offset] == "" {
+					t.Fatalf("offset %d is lost, although the store had %s", offset, key)
+				}
+			}
+		}
 	}
 }
 

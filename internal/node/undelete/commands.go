@@ -18,12 +18,12 @@ import (
 
 const (
 	// peerTimeout is how long a broker has for its report.
-	peerTimeout = 5 * time.Second
+	peerTimeout = 3 * time.Second
 	// commitTimeout bounds the time from the reports to the change of the metadata. holdTime is well above it.
 	commitTimeout = 30 * time.Second
 	holdTime      = 2 * time.Minute
 	// purgeWait is how long a purge waits for the deletion of the objects.
-	purgeWait = 5 * time.Second
+	purgeWait = 3 * time.Second
 )
 
 func (s *Service) listDeleted(_ context.Context, may adminapi.Filter, _ adminapi.None) (all []adminapi.DeletedTopic, _ error) {
