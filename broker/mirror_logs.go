@@ -6,13 +6,14 @@ import (
 )
 
 // mirrorLogConfig returns the settings for the logs of a mirror topic. A topic that has stopped copying may hold the only copy of
-// its records, so nothing is deleted from it. A copied retention may be out of date, so the source's log start offset takes its place.
+// its records, so nothing is deleted from it. A copied retention may be out of date, so the source's log start offset takes its place,
+// unless the topic does not follow that offset.
 func mirrorLogConfig(c log.Config, m *metadata.TopicMirror, values map[string]string) *log.Config {
 	c.Mirror = true
-	if values["retention.ms"] == m.Settings["retention.ms"] {
+	if values["retention.ms"] == m.Settings["retention.ms"] && !m.KeepsOlder {
 		c.RetentionAge = -1
 	}
-	if values["retention.bytes"] == m.Settings["retention.bytes"] {
+	if values["retention.bytes"] == m.Settings["retention.bytes"] && !m.KeepsOlder {
 		c.RetentionSize = -1
 	}
 	if m.State != metadata.Mirroring {

@@ -30,9 +30,9 @@ type Mirror struct {
 	// Ignored has patterns of topics for which offsets and positions do not wait.
 	Ignored []string `json:"ignored,omitempty"`
 
-	Paused  bool     `json:"paused"`
-	Closed  bool     `json:"closed"`            // the whole mirror was promoted or failed over, so it takes no new topics
-	Deleted []string `json:"deleted,omitempty"` // topics that were deleted here, and are not created again
+	Paused  bool          `json:"paused"`
+	Closed  bool          `json:"closed"`            // the whole mirror was promoted or failed over, so it takes no new topics
+	Deleted []DeletedCopy `json:"deleted,omitempty"` // at most one for each name
 	// Dropped has the topics that were deleted to be copied anew, and do not exist yet. Clients cannot take their names
 	// unless the mirror is closed.
 	Dropped []string `json:"dropped,omitempty"`
@@ -44,6 +44,35 @@ type Mirror struct {
 	AheadUntilMs int64 `json:"-"`
 	// Kept has the own settings of topics that are being copied anew, by "topic/key".
 	Kept map[string]string `json:"-"`
+	// LastCommand is the last command of an operator that has defined the mirror, or has changed the states of its topics.
+	LastCommand MirrorCommand `json:"lastCommand,omitzero"`
+}
+
+// DeletedCopy is a topic of a mirror that was deleted here. The mirror does not create it again. It does copy a later
+// topic of the source with the same name.
+type DeletedCopy struct {
+	Name string        `json:"name"`
+	ID   protocol.UUID `json:"id"`
+	// WasWritable says that the topic was deleted after its switch. The undoing of a switch takes that deletion back too.
+	WasWritable bool `json:"wasWritable,omitempty"`
+}
+
+// Creates reports whether the mirror creates a selected topic of the source that this cluster lacks.
+func (m *Mirror) Creates(id protocol.UUID) bool {
+	return !m.Closed && !slices.ContainsFunc(m.Deleted, func(d DeletedCopy) bool { return d.ID == id })
+}
+
+// MirrorCommand identifies one run of a command such as `barnabas mirror undo`, which sends many changes.
+type MirrorCommand struct {
+	ID int64 `json:"id"` // random, and not 0
+	// Version rises with each new Mirror.LastCommand. In a [MirrorChange], it is the one that the command saw when it began.
+	Version int64 `json:"version"`
+}
+
+// IsOvertaken reports whether another command has changed the mirror since c began. c must then end, because its
+// operator has decided on a state that is gone.
+func (c MirrorCommand) IsOvertaken(last MirrorCommand) bool {
+	return last.ID != c.ID && last.Version > c.Version
 }
 
 // TopicMirror is what the metadata knows of a topic that is or was a mirror. It is immutable.
@@ -66,6 +95,9 @@ type TopicMirror struct {
 	StaleKeys string `json:"staleKeys,omitempty"`
 	// Fence has the latest changes of ACLs by which the mirror has revoked a write permission, oldest first.
 	Fence []FenceEntry `json:"fence,omitempty"`
+	// KeepsOlder says that the topic had a longer retention than the source when a failback made it the copy. Its own
+	// retention then deletes its old records, and the source's log start offset does not.
+	KeepsOlder bool `json:"keepsOlder,omitempty"`
 
 	SinceMs  int64             `json:"-"` // when it became a mirror, or last stopped being writable
 	Settings map[string]string `json:"-"` // as last taken from the source; a topic setting that differs is the target's own
@@ -113,6 +145,9 @@ func (f FenceEntry) IsRestorable(switchedMs int64) bool {
 func (t *Topic) IsMirror() bool {
 	return t != nil && t.Mirror != nil && t.Mirror.State != MirrorWritable
 }
+
+// IsOpened reports whether the topic has left its source and has taken writes, and no failback has truncated it since.
+func (m *TopicMirror) IsOpened() bool { return m.State == MirrorWritable || m.State == MirrorDraining }
 
 // BelongsTo reports whether the topic exists and is part of a mirror, in any state.
 func (t *Topic) BelongsTo(mirror string) bool {
@@ -197,7 +232,7 @@ const (
 // Changes of topics. [TopicMirror.StateAfter] says which state allows those after the first two.
 const (
 	SyncTopics    MirrorOp = "sync-topics" // creates them, adds partitions, takes over settings
-	ReverseTopics MirrorOp = "reverse"     // a writable topic with the source's id becomes MirrorFailed
+	ReverseTopics MirrorOp = "reverse"     // a writable topic with the source's id becomes MirrorDraining
 
 	FailTopics     MirrorOp = "fail"
 	RestartTopics  MirrorOp = "restart"
@@ -205,7 +240,8 @@ const (
 	PromoteTopics  MirrorOp = "promote"  // Values has PartitionMirror.End
 	FailOverTopics MirrorOp = "failover" // Losses has what is known of the source
 	OpenTopics     MirrorOp = "open"     // Values has PartitionMirror.End, and Losses the aborted transactions
-	ReturnTopics   MirrorOp = "return"   // takes a switch back
+	DrainTopics    MirrorOp = "drain"    // ends the writes of clients, before a switch is taken back
+	ReturnTopics   MirrorOp = "return"   // takes a switch back; Values may have the source's leader epochs
 
 	RaiseEpochs   MirrorOp = "raise-epochs"   // Values has the source's leader epochs
 	NoteCaughtUp  MirrorOp = "note-caught-up" // Values has PartitionMirror.CaughtUpMs
@@ -222,6 +258,8 @@ type MirrorChange struct {
 	Topics       []MirrorTopicChange `json:"topics,omitempty"`
 	ACLs         []ACL               `json:"-"`
 	ValidateOnly bool                `json:"-"`
+	// Command is zero for the changes that brokers make by themselves. The change is rejected if it is overtaken.
+	Command MirrorCommand `json:"-"`
 }
 
 // MirrorTopicChange is a topic's part of a [MirrorChange].
@@ -243,4 +281,8 @@ type MirrorTopicChange struct {
 	Partitions int32             `json:"-"`
 	Replicas   int16             `json:"-"`
 	Settings   map[string]string `json:"-"`
+
+	// Only for ReverseTopics. OwnKeys has the settings that keep this cluster's values.
+	OwnKeys    []string `json:"-"`
+	KeepsOlder bool     `json:"-"`
 }

@@ -48,11 +48,17 @@ func (r *MirrorRecord) codeFields(c *codec) {
 	codeList(c, &r.Ignored, 1, c.string)
 	c.bool(&r.Paused)
 	c.bool(&r.Closed)
-	codeList(c, &r.Deleted, 1, c.string)
+	codeList(c, &r.Deleted, 18, func(d *DeletedCopy) {
+		c.string(&d.Name)
+		c.uuid(&d.ID)
+		c.bool(&d.WasWritable)
+	})
 	codeList(c, &r.Dropped, 1, c.string)
 	codeInteger(c, &r.Barrier)
 	c.stringMap(&r.Kept)
 	codeInteger(c, &r.AheadUntilMs)
+	codeInteger(c, &r.LastCommand.ID)
+	codeInteger(c, &r.LastCommand.Version)
 }
 
 func (r *RemoveMirrorRecord) codeFields(c *codec) { c.string(&r.Name) }
@@ -77,6 +83,7 @@ func (r *TopicMirrorRecord) codeFields(c *codec) {
 		c.bool(&f.IsDeny)
 		codeInteger(c, &f.AtMs)
 	})
+	c.bool(&r.KeepsOlder)
 	codeInteger(c, &r.SinceMs)
 	c.stringMap(&r.Settings)
 	codeList(c, &r.Partitions, 7, func(p *PartitionMirror) {

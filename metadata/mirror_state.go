@@ -4,11 +4,11 @@ package metadata
 //
 //	              promote, failover                  open
 //	mirroring ───────────────────────▶ switching ────────────▶ writable
-//	  │   ▲                             ▲     │                    │
-//	  │   │ restart            failover │     │ return             │ return
-//	  │   └────────── failed ───────────┘     │                    │
-//	  └─── fail ────▶  │  ▲ ◀─────────────────┴────────────────────┘
-//	              drop │  └── reverse: a topic that another site has taken over
+//	  │   ▲                             ▲     │                 │    ▲
+//	  │   │ restart            failover │     │ return    drain │    │ failover
+//	  │   └────────── failed ───────────┘     │                 ▼    │
+//	  └─── fail ────▶  │ ◀────────────────────┴──── return ──── draining ◀── reverse: a topic that another site has
+//	              drop │                                                     taken over
 //	                   ▼
 //	     deleted, and created again as mirroring
 //
@@ -24,6 +24,9 @@ const (
 	MirrorFailed MirrorState = "failed-read-only"
 	// MirrorSwitching topics are being made writable: open transactions are aborted, and committed offsets are lowered.
 	MirrorSwitching MirrorState = "switching-read-only"
+	// MirrorDraining topics were writable, and are about to follow the source again. They reject records, but take the
+	// markers of their open transactions. They have lost nothing yet, so a failover makes them writable as they were.
+	MirrorDraining MirrorState = "draining-read-only"
 	// MirrorWritable topics are like any other.
 	MirrorWritable MirrorState = "writable"
 )
@@ -33,6 +36,7 @@ const (
 func (m *TopicMirror) StateAfter(op MirrorOp) (next MirrorState, ok bool) {
 	isMirroring, hasFailed := m.State == Mirroring, m.State == MirrorFailed
 	isSwitching, isWritable := m.State == MirrorSwitching, m.State == MirrorWritable
+	isDraining := m.State == MirrorDraining
 	switch op {
 	case FailTopics:
 		return MirrorFailed, isMirroring
@@ -43,12 +47,17 @@ func (m *TopicMirror) StateAfter(op MirrorOp) (next MirrorState, ok bool) {
 	case PromoteTopics:
 		return MirrorSwitching, isMirroring
 	case FailOverTopics:
+		if isDraining {
+			return MirrorWritable, true
+		}
 		isPromoting := isSwitching && m.Planned // the source may be lost during a promotion
 		return MirrorSwitching, isMirroring || hasFailed || isPromoting
 	case OpenTopics:
 		return MirrorWritable, isSwitching
+	case DrainTopics:
+		return MirrorDraining, isWritable
 	case ReturnTopics:
-		return MirrorFailed, isSwitching || isWritable
+		return MirrorFailed, isSwitching || isDraining
 
 	// These keep the state.
 	case RaiseEpochs:

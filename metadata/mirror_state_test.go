@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var mirrorOpsOfTopics = []MirrorOp{FailTopics, RestartTopics, DropTopics, PromoteTopics, FailOverTopics, OpenTopics, ReturnTopics,
+var mirrorOpsOfTopics = []MirrorOp{FailTopics, RestartTopics, DropTopics, PromoteTopics, FailOverTopics, OpenTopics, DrainTopics, ReturnTopics,
 	RaiseEpochs, NoteCaughtUp, NoteHole, NoteStaleKeys, NoteLateWrite, RestoreWrites, SyncTopics, DeleteMirror}
 
 type mirrorSteps = map[MirrorOp]MirrorState
@@ -23,9 +23,10 @@ var mirrorStateTable = []struct {
 	{TopicMirror{State: MirrorSwitching, Planned: true}, mirrorSteps{OpenTopics: MirrorWritable, ReturnTopics: MirrorFailed,
 		FailOverTopics: MirrorSwitching}},
 	{TopicMirror{State: MirrorSwitching}, mirrorSteps{OpenTopics: MirrorWritable, ReturnTopics: MirrorFailed}},
-	{TopicMirror{State: MirrorWritable, Planned: true}, mirrorSteps{ReturnTopics: MirrorFailed, NoteLateWrite: MirrorWritable,
+	{TopicMirror{State: MirrorWritable, Planned: true}, mirrorSteps{DrainTopics: MirrorDraining, NoteLateWrite: MirrorWritable,
 		RestoreWrites: MirrorWritable}},
-	{TopicMirror{State: MirrorWritable}, mirrorSteps{ReturnTopics: MirrorFailed, NoteLateWrite: MirrorWritable,
+	{TopicMirror{State: MirrorDraining}, mirrorSteps{ReturnTopics: MirrorFailed, FailOverTopics: MirrorWritable}},
+	{TopicMirror{State: MirrorWritable}, mirrorSteps{DrainTopics: MirrorDraining, NoteLateWrite: MirrorWritable,
 		RestoreWrites: MirrorWritable}},
 }
 
@@ -58,7 +59,7 @@ func TestEveryMirrorStateLeadsToEveryOther(t *testing.T) {
 				}
 			}
 		}
-		if len(reached) != 4 {
+		if len(reached) != 5 {
 			t.Errorf("from %+v, a topic reaches only %v", tt.from, reached)
 		}
 	}

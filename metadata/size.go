@@ -107,8 +107,11 @@ func (m *Mirror) Bytes() int64 {
 		return 0
 	}
 	size := entryBytes + textBytes(m.Name, m.From, m.SourceCluster) + ConfigBytes("", m.Client) + ConfigBytes("", m.Kept)
-	for _, list := range [][]string{m.Topics, m.Groups, m.Positions, m.Ignored, m.Deleted, m.Dropped} {
+	for _, list := range [][]string{m.Topics, m.Groups, m.Positions, m.Ignored, m.Dropped} {
 		size += textBytes(list...) + int64(len(list))*itemBytes
+	}
+	for _, d := range m.Deleted {
+		size += textBytes(d.Name) + 2*itemBytes
 	}
 	return size
 }

@@ -35,6 +35,8 @@ func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	switch {
 	case r.Mirror.IsReadOnly():
 		return metadata.ErrMirrorTopic
+	case r.Mirror.State == metadata.MirrorDraining && origin == log.OriginClient:
+		return metadata.ErrMirrorTopic // markers pass, so that each open transaction ends as its coordinator has decided
 	case r.Mirror.State == metadata.MirrorSwitching && origin == log.OriginClient:
 		return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The topic is a mirror that is being made writable.") // producers retry
 	}

@@ -52,7 +52,9 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	// as durable as that record, also in a topic that is not durable itself.
 	internaltopic.AppendAndWait(p, batch, opts, h.opts.StateDurability(), func(err error) {
 		if err == metadata.ErrMirrorTopic { //nolint:errorlint // this very error, not others with its code
-			err = nil // only the source ends transactions in a mirror, and the coordinator would retry for ever
+			// The transaction has no record there: a topic rejects markers only after it has drained; see metadata.MirrorDraining.
+			// The coordinator would retry for ever.
+			err = nil
 		}
 		if err == nil && tp.Topic == group.OffsetsTopic {
 			h.opts.Groups.TransactionCompleted(tp.Partition, m.ProducerID, m.Commit)

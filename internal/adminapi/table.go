@@ -23,9 +23,9 @@ func Methods() []*Info {
 		ResumeMirror.Info, ThrottleMirror.Info, IgnoreMirrorTopics.Info, CloseMirror.Info, ListMirror.Info(), SyncMirror.Info(),
 		ProbeMirror.Info, MirrorOffsetsAge.Info, MirrorPeerOffsetsAge.Info, MirrorPeerSkips.Info(), InspectMirrorGroups.Info(),
 		InspectMirror.Info, CompareMirror.Info, PlanMirrorTruncations.Info, SettleMirror.Info, ApplyMirrorTruncations.Info,
-		CopyMirrorOffsets.Info, LowerMirrorOffsets.Info,
+		CopyMirrorOffsets.Info, LowerMirrorOffsets.Info, CompareMirrorSites.Info(),
 		FailMirrorTopics.Info, RestartMirrorTopics.Info, DropMirrorTopics.Info, PromoteMirrorTopics.Info,
-		FailOverMirrorTopics.Info, OpenMirrorTopics.Info, ReturnMirrorTopics.Info, RestoreMirrorWrites.Info,
+		FailOverMirrorTopics.Info, OpenMirrorTopics.Info, DrainMirrorTopics.Info, ReturnMirrorTopics.Info, RestoreMirrorWrites.Info,
 	}
 }
 
@@ -256,7 +256,7 @@ var (
 	DeleteMirror   = mirrorChange("delete", "deletes a mirror")
 	PauseMirror    = mirrorChange("pause", "pauses a mirror")
 	ResumeMirror   = mirrorChange("resume", "resumes a mirror")
-	CloseMirror    = mirrorChange("close", "makes a mirror take no new topics")
+	CloseMirror    = mirrorTopicChange("close", "makes a mirror take no new topics")
 	ThrottleMirror = newMethod[mirrorapi.Rate, None](mirrorRow("throttle", "limits the rate of a mirror"), auditMirrorRate)
 
 	IgnoreMirrorTopics = newMethod[mirrorapi.Ignored, None](
@@ -295,6 +295,8 @@ var (
 	LowerMirrorOffsets     = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
 	ApplyMirrorTruncations = newMethod[mirrorapi.Truncations, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorTruncations)
 
+	CompareMirrorSites = newPaged[mirrorapi.Comparison](mirrorRow("compare-sites", "lists how the topics, logs and groups of the two clusters differ"),
+		nil, mirrorapi.Part.Key)
 	InspectMirrorGroups = newPaged[mirrorapi.Topics](mirrorRow("inspect-groups", "says how much groups read after a failover"),
 		nil, func(g mirrorapi.Group) string { return g.Name })
 )
@@ -307,6 +309,7 @@ var (
 	PromoteMirrorTopics  = mirrorTopicChange("promote", "begins the promotion of topics")
 	FailOverMirrorTopics = mirrorTopicChange("failover", "begins the failover of topics")
 	OpenMirrorTopics     = mirrorTopicChange("open", "makes switching topics writable")
-	ReturnMirrorTopics   = mirrorTopicChange("return", "takes a promotion or a failover back, and makes the topics read-only")
+	DrainMirrorTopics    = mirrorTopicChange("drain", "makes writable topics reject records, while their open transactions end")
+	ReturnMirrorTopics   = mirrorTopicChange("return", "takes a promotion or a failover back, so that the topics can be truncated")
 	RestoreMirrorWrites  = mirrorTopicChange("restore-writes", "restores the write permissions that the mirror has revoked")
 )

@@ -55,6 +55,10 @@ func addSaveFlags(f *cmdline.FlagSet, o *mirrorctl.SaveOptions) {
 	f.Bool(&o.InClear, "save-in-clear", 0, "save the records of encrypted topics too, although the files are not encrypted")
 }
 
+func addAcceptFlag(f *cmdline.FlagSet, accepted *mirrorctl.Accepted) {
+	f.Strings((*[]string)(accepted), "accept", 0, "NAME", "name or pattern of the topics and groups in which the clusters may differ; may be repeated")
+}
+
 // withMirror calls fn with a client for the mirror of a name, and with its status. Without a name, fn gets the status of all.
 func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*mirrorctl.Client, []mirrorapi.Report) error) error {
 	cl, err := e.Connect()
@@ -118,6 +122,7 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			f.Bool(&c.command.Replace, "replace", 0, "give an existing mirror these addresses, this login and these options")
 			f.Bool(&c.command.Reverse, "reverse", 0, "fail back: topics that the source has taken over from this cluster become its copies")
 			addSaveFlags(f, &c.save)
+			addAcceptFlag(f, &c.command.Accept)
 			c.addTo(f)
 		},
 		run: func(e *env, args []string) error {
@@ -144,6 +149,8 @@ func (c *mirrorCreateFlags) parse(topics []string) (err error) {
 		return cmdline.Usagef("--group and --no-groups exclude each other")
 	case c.command.Reverse && c.execute && c.save.Dir == "", !c.command.Reverse && c.save != mirrorctl.SaveOptions{}:
 		return cmdline.Usagef("--reverse and --save-to need each other")
+	case !c.command.Reverse && len(c.command.Accept) > 0:
+		return cmdline.Usagef("--accept needs --reverse")
 	case m.ACLs && !c.noGroups && len(m.Groups) == 0:
 		return cmdline.Usagef("--acls needs --group or --no-groups: the source decides who may use the groups that match, also this cluster's own")
 	case !c.noGroups && !slices.ContainsFunc(m.Groups, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") }):
@@ -167,25 +174,50 @@ func parseMirrorRate(text string) (int64, error) {
 }
 
 func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
+	if c.execute {
+		if err := c.save.Check(); err != nil {
+			return err
+		}
+	}
 	r, err := client.Send(e.Ctx, c.command)
-	if err != nil {
+	if err != nil && !slices.ContainsFunc(r.Differences, isUnaccepted) {
 		return err
 	}
+	logs := e.logFactsFor(client, r, !c.execute)
 	if len(r.Skipped) > 0 {
 		err = errors.New("some topics cannot be copied: fix that, or leave them out with --exclude")
-	} else if c.execute && c.command.Reverse {
-		var cut mirrorapi.Report
-		if cut, err = client.Recopy(e.Ctx, nil, c.save); err != nil {
+	} else if err == nil && c.execute && c.command.Reverse {
+		var givenUp mirrorapi.Report
+		if givenUp, err = client.Recopy(e.Ctx, mirrorctl.FailbackOptions{SaveOptions: c.save}); err != nil {
 			err = fmt.Errorf("it exists, and the same command with --replace finishes the failback: %w", err)
 		}
-		r.Notes = append(r.Notes, cut.Notes...)
+		r.Notes = append(r.Notes, givenUp.Notes...)
+		r.TopicStates = withPartitionsOf(r.TopicStates, givenUp.TopicStates)
 	}
 	if err == nil && c.execute {
 		if err = client.AwaitTopics(e.Ctx, nil); err != nil {
 			err = fmt.Errorf("it exists and keeps trying, but %w", err)
 		}
 	}
-	return e.showMirrorResult(r, writeMirrorCreation, c.execute, mirrorActivity(r), err)
+	write := func(w io.Writer, r mirrorapi.Report) {
+		writeMirrorCreation(w, r)
+		if c.command.Reverse {
+			writeGivenUp(w, r.TopicStates, logs)
+		}
+	}
+	return e.showMirrorResult(r, write, c.execute, mirrorActivity(r), err)
+}
+
+// withPartitionsOf replaces the estimates in the plan of a failback with the truncations that were executed.
+func withPartitionsOf(planned, executed []mirrorapi.Topic) []mirrorapi.Topic {
+	led := map[string][]mirrorapi.Partition{}
+	for _, t := range executed {
+		led[t.Name] = t.Led
+	}
+	for i, t := range planned {
+		planned[i].Led = led[t.Name]
+	}
+	return planned
 }
 
 func mirrorListCommand() *command {

@@ -36,7 +36,7 @@ func abbreviateNames(names []string) string {
 
 // showMirrorResult prints a plan or a result, also that of a command that has failed halfway, and returns the failure.
 func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrorapi.Report), executed bool, done string, failure error) error {
-	if failure != nil && len(r.TopicStates)+len(r.Notes) == 0 {
+	if failure != nil && len(r.TopicStates)+len(r.Notes)+len(r.Differences) == 0 {
 		return failure
 	}
 	if !executed {
@@ -47,6 +47,7 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 		if len(r.TopicStates) > 0 {
 			write(b, r)
 		}
+		writeDifferences(b, r)
 		writeSkipped(b, r)
 		for _, note := range r.Notes {
 			printLine(b, "%s", note)
@@ -67,7 +68,7 @@ func writeSkipped(w io.Writer, r mirrorapi.Report) {
 
 // mirrorActivity says whether a mirror copies its topics. A topic of a plan has no state if it is new.
 func mirrorActivity(r mirrorapi.Report) string {
-	idle := len(r.In(metadata.MirrorFailed, metadata.MirrorSwitching, metadata.MirrorWritable))
+	idle := len(r.In(metadata.MirrorFailed, metadata.MirrorSwitching, metadata.MirrorDraining, metadata.MirrorWritable))
 	if idle == 0 {
 		return "the mirror " + r.Name + " is copying"
 	}
@@ -206,13 +207,13 @@ func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
 	if len(r.Ignored) > 0 {
 		printLine(w, "the offsets of groups do not wait for %s", strings.Join(r.Ignored, " "))
 	}
-	if failedOver := slices.DeleteFunc(r.In(metadata.MirrorWritable), func(t mirrorapi.Topic) bool { return t.Planned }); len(failedOver) > 0 {
+	if failedOver := slices.DeleteFunc(r.In(metadata.MirrorWritable), lacksLoss); len(failedOver) > 0 {
 		printLine(w, "failed over at %s: %s; `barnabas mirror failover %s` shows each partition",
 			formatTimestamp(failedOver[0].SwitchedMs), describeLoss(failedOver), r.Name)
 	}
 	writeSkipped(w, r)
-	for _, name := range r.Deleted {
-		printLine(w, "%s was deleted here, and is not copied", name)
+	for _, deleted := range r.Deleted {
+		printLine(w, "%s was deleted here, and is not copied", deleted.Name)
 	}
 	writeLeftOut(w, r)
 }
@@ -316,6 +317,9 @@ func comparisonOf(t mirrorapi.Topic) string {
 	return comparedEqual
 }
 
+// lacksLoss reports whether a topic has become writable without a failover: by a promotion, or because its failback was given up.
+func lacksLoss(t mirrorapi.Topic) bool { return t.IsOpened() && (t.Planned || t.SwitchedMs == 0) }
+
 // describeLoss adds up what a failover loses.
 func describeLoss(topics []mirrorapi.Topic) string {
 	var missing int64
@@ -336,7 +340,7 @@ func describeLoss(topics []mirrorapi.Topic) string {
 }
 
 func writeFailover(w io.Writer, r mirrorapi.Report) {
-	topics := slices.DeleteFunc(slices.Clone(r.TopicStates), func(t mirrorapi.Topic) bool { return t.Planned && t.State == metadata.MirrorWritable })
+	topics := slices.DeleteFunc(slices.Clone(r.TopicStates), lacksLoss)
 	printLine(w, "%s: %s", ops.FormatCount(len(topics), "topic"), describeLoss(topics))
 	writeFailoverWarnings(w, r)
 	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "COMPLETE UNTIL", "ABORTED TRANSACTIONS")
@@ -380,7 +384,11 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		if copiedMs > 0 {
 			last = fmt.Sprintf(", and its last record came %v ago", max(0, time.Since(time.UnixMilli(copiedMs))).Round(time.Second))
 		}
-		printLine(w, "warning: the source still responds%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
+		advice := "`barnabas mirror undo` ends a rehearsal"
+		if len(r.Opened()) == 0 {
+			advice = "`barnabas mirror promote` instead of this command would wait for all records, and " + advice
+		}
+		printLine(w, "warning: the source still responds%s: %s", last, advice)
 	}
 	var unread int64
 	var notCopied []string
@@ -413,38 +421,4 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
-}
-
-func writeFailback(w io.Writer, r mirrorapi.Report) {
-	t := newTable("TOPIC", ">PARTITION", "GIVES UP", "THEN")
-	var givenUp, toSave int64
-	var waiting []string
-	for _, topic := range r.TopicStates {
-		if problem := topic.PartitionProblem(); problem != "" {
-			waiting = append(waiting, topic.Name+" has to wait: "+problem)
-			continue
-		}
-		for _, p := range topic.Led {
-			lost, then := "nothing", "goes on at offset "+formatNumber(p.Truncation.Offset)
-			if count := p.End - p.GivesUpFrom(); count > 0 {
-				lost = fmt.Sprintf("offsets %d to %d", p.GivesUpFrom(), p.End-1)
-				givenUp += count
-				if p.MustSave() {
-					toSave += count
-				}
-			}
-			if topic.Anew {
-				then = "is deleted with its committed offsets, and copied anew"
-			}
-			if p.Truncation.Rejection != "" {
-				then = "is rejected: " + p.Truncation.Rejection
-			}
-			t.addRow(topic.Name, formatNumber(p.Partition), lost, then)
-		}
-	}
-	printLine(w, "%s: %d offsets are given up, of which %d need --save-to", ops.FormatCount(len(r.TopicStates), "topic"), givenUp, toSave)
-	for _, line := range waiting {
-		printLine(w, "%s", line)
-	}
-	_ = t.writeTo(w) // w is buffered, and its Flush reports the error
 }

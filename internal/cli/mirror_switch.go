@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
@@ -25,10 +26,12 @@ func mirrorPromoteCommand() *command {
 		detail: `
 Stop the producers at the source first. The command waits until no transaction is open and both sides end with the same
 batch, and copies the offsets of groups once more. Until the mirror is deleted, a later record at the source is an
-incident. After an interruption, run the command again: it copies what is new, and compares again.`,
+incident. After an interruption, run the command again: it copies what is new, and compares again.
+The command is rejected if the clusters differ in a way that waiting does not end, unless --accept names that topic or group.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&o.Still, "still", 0, "DURATION", "how long the source must have taken no record")
 			f.Bool(&o.AcceptStaleKeys, "accept-stale-keys", 0, "promote compacted topics that may have keys which the source has deleted")
+			addAcceptFlag(f, &o.Accept)
 			addRestoreFlag(f, &o)
 			m.addTo(f)
 		},
@@ -75,17 +78,18 @@ again. Later it shows what the failover has lost.`,
 }
 
 func mirrorUndoCommand() *command {
-	c := failbackCommand("undo", (*mirrorctl.Client).PlanUndo, (*mirrorctl.Client).Undo)
+	c := failbackCommand("undo", (*mirrorctl.Client).PlanUndo, (*mirrorctl.Client).Undo, true)
 	c.summary = "take a promotion or a failover back, and let the topics follow the source again"
 	c.detail = `
 The topics become read-only, and give up what was written here. If that is more than the markers of a failover, it is
 first saved as log segments, which needs --save-to and Read on the topics. The command then waits until the groups have
-the source's offsets again. After an interruption, run it again.`
+the source's offsets again. After an interruption, run it again.
+The command is rejected if a topic of the source would not be copied afterwards, unless --accept names it.`
 	return c
 }
 
 func mirrorRecopyCommand() *command {
-	c := failbackCommand("recopy", (*mirrorctl.Client).PlanRecopy, (*mirrorctl.Client).Recopy)
+	c := failbackCommand("recopy", (*mirrorctl.Client).PlanRecopy, (*mirrorctl.Client).Recopy, false)
 	c.summary = "save what failed topics must give up, and let them follow the source again"
 	c.detail = `
 A partition is truncated where its log parts from the source's. Where that is not enough, the topic is deleted and copied
@@ -95,31 +99,36 @@ interruption, run the command again.`
 	return c
 }
 
+// failbackFunc plans or executes a failback.
+type failbackFunc func(*mirrorctl.Client, context.Context, mirrorctl.FailbackOptions) (mirrorapi.Report, error)
+
 // failbackCommand returns a command that makes topics follow the source again.
-func failbackCommand(name string,
-	plan func(*mirrorctl.Client, context.Context, mirrorctl.Selection) (mirrorapi.Report, error),
-	execute func(*mirrorctl.Client, context.Context, mirrorctl.Selection, mirrorctl.SaveOptions) (mirrorapi.Report, error),
-) *command {
+func failbackCommand(name string, plan, execute failbackFunc, comparesClusters bool) *command {
 	var m mirrorFlags
-	var save mirrorctl.SaveOptions
+	var o mirrorctl.FailbackOptions
 	return &command{
 		name: name, args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1,
 		flags: func(f *cmdline.FlagSet) {
-			addSaveFlags(f, &save)
+			addSaveFlags(f, &o.SaveOptions)
+			if comparesClusters {
+				addAcceptFlag(f, &o.Accept)
+			}
 			m.addTo(f)
 		},
 		run: func(e *env, args []string) error {
+			o.Selection = m.selection(args[1:])
 			return e.withMirror(name, args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
-				if !m.execute {
-					r, err := plan(c, e.Ctx, m.selection(args[1:]))
-					return e.showMirrorResult(r, writeFailback, false, "", err)
+				run := plan
+				if m.execute {
+					run = execute
 				}
-				r, err := execute(c, e.Ctx, m.selection(args[1:]), save)
+				r, err := run(c, e.Ctx, o)
 				done := "the topics follow the source again"
 				if len(r.TopicStates) == 0 {
 					done = "there was nothing to do"
 				}
-				return e.showMirrorResult(r, writeFailback, true, done, err)
+				logs := e.logFactsFor(c, r, !m.execute)
+				return e.showMirrorResult(r, func(w io.Writer, r mirrorapi.Report) { writeFailback(w, r, logs) }, m.execute, done, err)
 			})
 		},
 	}

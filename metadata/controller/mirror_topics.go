@@ -74,7 +74,7 @@ func (d *mirrorDecision) passBarrier() error {
 
 func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metadata.Record, error) {
 	switch {
-	case d.mirror.Closed || slices.Contains(d.mirror.Deleted, change.Name):
+	case !d.mirror.Creates(change.ID):
 		return nil, invalidRequest("The mirror no longer creates it.")
 	case change.ID.IsZero() || metadata.IsIDOfName(change.ID):
 		return nil, invalidRequest("It has no topic id at the source.")
@@ -102,11 +102,18 @@ func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metad
 		return nil, err
 	}
 	d.mirror.Kept = kept
+	d.forgetDeleted(func(earlier metadata.DeletedCopy) bool { return earlier.Name == change.Name })
 	d.mirror.Dropped = slices.DeleteFunc(slices.Clone(d.mirror.Dropped), func(name string) bool { return name == change.Name })
 	return append(records, &metadata.TopicMirrorRecord{TopicID: change.ID, TopicMirror: metadata.TopicMirror{
 		Mirror: d.mirror.Name, State: metadata.Mirroring, Version: d.version, SinceMs: d.c.opts.Now().UnixMilli(),
 		Settings: change.Settings, Partitions: d.emptyPartitions(int(change.Partitions)),
 	}}), nil
+}
+
+func (d *mirrorDecision) forgetDeleted(matches func(metadata.DeletedCopy) bool) {
+	if slices.ContainsFunc(d.mirror.Deleted, matches) {
+		d.mirror.Deleted = slices.DeleteFunc(slices.Clone(d.mirror.Deleted), matches)
+	}
 }
 
 func (d *mirrorDecision) emptyPartitions(count int) []metadata.PartitionMirror {
@@ -162,9 +169,25 @@ func (d *mirrorDecision) reverseTopic(t *metadata.Topic, change metadata.MirrorT
 		return nil, invalidRequest("The topic '%s' has another id, is tiered, or is a mirror already.", change.Name)
 	}
 	next := metadata.TopicMirror{Mirror: d.mirror.Name, SinceMs: d.c.opts.Now().UnixMilli(), Reason: "it has not been compared with its new source yet",
-		Differs: true, Settings: maps.Clone(here), Partitions: make([]metadata.PartitionMirror, len(t.Partitions))}
+		Differs: true, Settings: map[string]string{}, KeepsOlder: change.KeepsOlder}
+	if t.Mirror != nil {
+		next.Partitions = t.Mirror.Partitions // a failover may make the topic writable as it was
+	}
+	next.Partitions = withAllPartitions(next.Partitions, t)
+
+	// A setting counts as copied if it equals that in next.Settings. The first round then gives it the source's value.
+	maps.Copy(next.Settings, here)
 	maps.DeleteFunc(next.Settings, func(key, _ string) bool { return change.Settings[key] == "" })
-	return d.enter(metadata.MirrorFailed, t, next, 1), nil
+	for _, key := range change.OwnKeys {
+		next.Settings[key] = change.Settings[key]
+	}
+	return d.enter(metadata.MirrorDraining, t, next, 1), nil
+}
+
+// withAllPartitions adds entries for the partitions that a topic has got while it was writable.
+func withAllPartitions(known []metadata.PartitionMirror, t *metadata.Topic) []metadata.PartitionMirror {
+	added := metadata.PartitionMirror{Loss: metadata.PartitionLoss{SourceEnd: -1}}
+	return slices.Concat(known, slices.Repeat([]metadata.PartitionMirror{added}, len(t.Partitions)-len(known)))
 }
 
 // changeTopic changes a topic of the mirror whose version has been checked.
@@ -195,6 +218,10 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
 		return d.dropTopic(t), nil
 	case metadata.PromoteTopics, metadata.FailOverTopics:
+		if state == metadata.MirrorWritable {
+			next.Reason = ""
+			return d.enter(state, t, next, 1), nil
+		}
 		d.beginSwitch(&next, t, change, op == metadata.PromoteTopics)
 		return d.enter(state, t, next, mirrorEpochMargin), nil
 	case metadata.OpenTopics:
@@ -205,9 +232,12 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 			p.Loss.Aborted, p.Loss.FirstAborted = loss.Aborted, loss.FirstAborted
 		}
 		return d.enter(state, t, next, 1), nil
+	case metadata.DrainTopics:
+		next.Reason, next.Partitions = change.Reason, withAllPartitions(next.Partitions, t)
+		return d.enter(state, t, next, 1), nil
 	case metadata.ReturnTopics:
 		d.rollBackSwitch(&next, t, change.Reason)
-		return d.enter(state, t, next, 1), nil
+		return d.enter(state, t, next, raiseAbove(t, change.Values)), nil
 	case metadata.RaiseEpochs:
 		return raiseEpochs(t, change.Values), nil
 	case metadata.NoteCaughtUp:
@@ -230,7 +260,7 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 func (d *mirrorDecision) checkTopicChange(op metadata.MirrorOp, t *metadata.Topic, change metadata.MirrorTopicChange) error {
 	for n, value := range change.Values {
 		isPartition := n >= 0 && int(n) < len(t.Mirror.Partitions)
-		isTooHigh := op == metadata.RaiseEpochs && value > maxSourceEpoch
+		isTooHigh := (op == metadata.RaiseEpochs || op == metadata.ReturnTopics) && value > maxSourceEpoch
 		if !isPartition || value < 0 || isTooHigh {
 			return invalidRequest("The value %d for partition %d of '%s' is out of range.", value, n, t.Name)
 		}
@@ -242,7 +272,7 @@ func (d *mirrorDecision) checkTopicChange(op metadata.MirrorOp, t *metadata.Topi
 		return invalidRequest("The step '%s' needs the end of each partition of '%s'.", op, t.Name)
 	case op == metadata.DropTopics && slices.ContainsFunc(d.m.Brokers(), isFenced):
 		return invalidRequest("A topic can be copied anew only while all brokers run.")
-	case op == metadata.ReturnTopics && isTiered:
+	case op == metadata.DrainTopics && isTiered:
 		return invalidRequest("The topic '%s' is tiered, and records in the object store cannot be truncated.", t.Name)
 	}
 	return nil
@@ -266,11 +296,12 @@ func (d *mirrorDecision) beginSwitch(next *metadata.TopicMirror, t *metadata.Top
 // rollBackSwitch removes a promotion or a failover from next. The logs keep their records until a command truncates
 // them.
 func (d *mirrorDecision) rollBackSwitch(next *metadata.TopicMirror, t *metadata.Topic, reason string) {
-	if next.State == metadata.MirrorWritable {
+	if next.State == metadata.MirrorDraining {
+		d.forgetDeleted(func(deleted metadata.DeletedCopy) bool { return deleted.WasWritable })
 		next.SinceMs = d.c.opts.Now().UnixMilli() // the source's offsets replace those that groups have committed here so far
 	}
 	next.Reason, next.Planned, next.SwitchedMs = reason, false, 0
-	next.Partitions = make([]metadata.PartitionMirror, len(t.Partitions)) // a writable topic may have got more
+	next.Partitions = make([]metadata.PartitionMirror, len(t.Partitions))
 	for n, p := range t.Mirror.Partitions {
 		next.Partitions[n].CaughtUpMs = p.CaughtUpMs
 	}
@@ -288,6 +319,16 @@ func (d *mirrorDecision) enter(state metadata.MirrorState, t *metadata.Topic, ne
 		}
 	}
 	return records
+}
+
+// raiseAbove returns by how much the leader epochs of a topic must rise to pass the source's. A failover may follow before the
+// topic has copied anything, and its margin must count from there.
+func raiseAbove(t *metadata.Topic, sourceEpochs map[int32]int64) int32 {
+	raise := int32(1)
+	for n, epoch := range sourceEpochs {
+		raise = max(raise, int32(epoch)+1-t.Partitions[n].LeaderEpoch)
+	}
+	return raise
 }
 
 func raiseEpochs(t *metadata.Topic, sourceEpochs map[int32]int64) (records []metadata.Record) {

@@ -25,6 +25,10 @@ func (c *Controller) ChangeMirror(m *metadata.Image, cmd metadata.MirrorChange, 
 	if old != nil {
 		d.mirror = *old
 	}
+	last, isBound := d.mirror.LastCommand, cmd.Command.ID != 0
+	if isBound && cmd.Command.IsOvertaken(last) {
+		return nil, nil, invalidRequest("Another command has changed the mirror '%s'.", cmd.Mirror.Name)
+	}
 	switch cmd.Op {
 	case metadata.PutMirror:
 		records, results, err = d.put(cmd)
@@ -55,6 +59,10 @@ func (c *Controller) ChangeMirror(m *metadata.Image, cmd metadata.MirrorChange, 
 	}
 	if err != nil || cmd.ValidateOnly {
 		return nil, results, err
+	}
+	// A command counts even if it has found nothing to change: a failover confirms that the topics must stay writable.
+	if cmd.Op == metadata.PutMirror || (isBound && cmd.Command.ID != last.ID) {
+		d.mirror.LastCommand = metadata.MirrorCommand{ID: cmd.Command.ID, Version: max(version, last.Version+1)}
 	}
 	if !reflect.DeepEqual(old, &d.mirror) {
 		records = append(records, &metadata.MirrorRecord{Mirror: d.mirror})
@@ -138,16 +146,23 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 	records := removals
 	for _, mirror := range m.Mirrors() {
 		next, readOnly := *mirror, map[string]bool{}
+		var deleted []metadata.DeletedCopy
 		for _, r := range removals {
 			removal, ok := r.(*metadata.RemoveTopicRecord)
 			if !ok {
 				continue
 			}
 			if t := m.TopicByID(removal.ID); t.BelongsTo(mirror.Name) {
-				next.Deleted = append(slices.Clip(next.Deleted), t.Name)
+				deleted = append(deleted, metadata.DeletedCopy{Name: t.Name, ID: t.ID, WasWritable: t.Mirror.IsOpened()})
 				readOnly[t.Name] = t.IsMirror()
 			}
 			next.Barrier = m.Version() + 1 // any topic may have the id of a topic of the source, after a move in the other direction
+		}
+		if len(deleted) > 0 {
+			next.Deleted = append(slices.DeleteFunc(slices.Clone(next.Deleted), func(earlier metadata.DeletedCopy) bool {
+				_, isDeletedAgain := readOnly[earlier.Name]
+				return isDeletedAgain
+			}), deleted...)
 		}
 		records = append(records, removeCopiedACLs(m, mirror.Name, readOnly)...)
 		if !reflect.DeepEqual(mirror, &next) {

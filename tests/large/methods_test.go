@@ -98,6 +98,7 @@ func (c *fixture) calls() []call {
 		single(adminapi.ProbeMirror, mirror, times("true", brokerCount)),
 		single(adminapi.MirrorOffsetsAge, mirror, times(`"ageMs"`, brokerCount)),
 		paged(adminapi.InspectMirrorGroups, mirrorapi.Topics{Mirror: mirrorName}, each(c.mirroredGroups, 1)),
+		paged(adminapi.CompareMirrorSites, mirrorapi.Comparison{Mirror: mirrorName}, each(c.failed, brokerCount)),
 		mirrorStep(adminapi.InspectMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
 		mirrorStep(adminapi.CompareMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
 		mirrorStep(adminapi.PlanMirrorTruncations, c.failed, times(ledPartition, c.failed.count)),

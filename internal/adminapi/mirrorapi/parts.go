@@ -11,6 +11,8 @@ type Part struct {
 	Skipped *Skipped `json:"skipped,omitempty"`
 	Note    *Note    `json:"note,omitempty"`
 	LeftOut string   `json:"leftOut,omitempty"`
+
+	Difference *Difference `json:"difference,omitempty"`
 }
 
 // Skipped is an entry of Report.Skipped.
@@ -37,6 +39,8 @@ func (p Part) Key() string {
 		return head + "s" + p.Skipped.Topic
 	case p.LeftOut != "":
 		return head + "l" + p.LeftOut
+	case p.Difference != nil:
+		return head + "d" + p.Difference.key()
 	case p.Note != nil:
 		return fmt.Sprintf("%sn%010d", head, p.Note.Index)
 	}
@@ -61,7 +65,10 @@ func Split(reports ...Report) (parts []Part) {
 		for _, topic := range r.LeftOut {
 			parts = append(parts, Part{Mirror: r.Name, LeftOut: topic})
 		}
-		r.TopicStates, r.GroupStates = nil, nil
+		for i := range r.Differences {
+			parts = append(parts, Part{Mirror: r.Name, Difference: &r.Differences[i]})
+		}
+		r.TopicStates, r.GroupStates, r.Differences = nil, nil, nil
 		r.Skipped, r.Notes, r.LeftOut = nil, nil, nil
 		parts = append(parts, Part{Mirror: r.Name, Head: &r})
 	}
@@ -90,6 +97,8 @@ func Join(parts []Part) (reports []Report) {
 			r.Skipped[p.Skipped.Topic] = p.Skipped.Reason
 		case p.LeftOut != "":
 			r.LeftOut = append(r.LeftOut, p.LeftOut)
+		case p.Difference != nil:
+			r.Differences = append(r.Differences, *p.Difference)
 		case p.Note != nil:
 			r.Notes = append(r.Notes, p.Note.Text)
 		}

@@ -22,6 +22,8 @@ type Report struct {
 	Holds           []Hold            `json:"holds,omitempty"`
 	Problems        []string          `json:"problems,omitempty"` // they name no topic and no group
 	Notes           []string          `json:"notes,omitempty"`
+	// Differences is set in the plans and the results of switches and failbacks.
+	Differences []Difference `json:"differences,omitempty"`
 	// SourceResponds is set in the plan of a failover, if the source has just responded to a request.
 	SourceResponds bool `json:"sourceResponds,omitempty"`
 	// Coordinators is the number of partitions of __consumer_offsets, and Coordinated are those that a step has
@@ -57,7 +59,7 @@ type Topic struct {
 	Replicas       int         `json:"replicas"`
 	PartitionCount int         `json:"partitionCount"`
 	Led            []Partition `json:"partitions"`     // those whose leaders have responded; none once the topic is writable
-	Ends           []End       `json:"ends,omitempty"` // only once the topic is writable
+	Ends           []End       `json:"ends,omitempty"` // only while the topic is writable or draining
 }
 
 // Partition is the state of a mirror partition at its leader.
@@ -111,22 +113,46 @@ type Truncation struct {
 	Offset int64 `json:"offset"`          // the new log end offset
 	Empty  bool  `json:"empty,omitempty"` // the log also starts there
 	Anew   bool  `json:"anew,omitempty"`  // the whole topic is deleted and created again
+	// Start is the source's log start offset. The log deletes the records below it when it copies again. It is 0 if the
+	// topic keeps its older records.
+	Start int64 `json:"start,omitempty"`
+	// SourceEpoch is the leader epoch at the source.
+	SourceEpoch int32 `json:"sourceEpoch,omitempty"`
+	// HasOnlyOlder says that the source may never have had the records below Start, or that this cluster was their source.
+	HasOnlyOlder bool `json:"hasOnlyOlder,omitempty"`
 	// HasOnlyCopy says that the source may lack records that are given up. The markers of a failover do not count.
 	HasOnlyCopy bool   `json:"hasOnlyCopy,omitempty"`
 	Rejection   string `json:"rejection,omitempty"` // why the topic cannot follow the source again
 }
 
-// GivesUpFrom returns the first offset that the truncation removes. All up to End follow.
-func (p Partition) GivesUpFrom() int64 {
-	if p.Truncation.Anew || p.Truncation.Empty {
-		return p.Start
+// Kept returns the offsets that the partition keeps when it follows the source again. The range may be empty.
+func (p Partition) Kept() metadata.OffsetRange {
+	from, to := max(p.Start, p.Truncation.Start), min(p.End, p.Truncation.Offset)
+	if p.Truncation.Anew || p.Truncation.Empty || to <= p.Start {
+		return metadata.OffsetRange{From: p.Start, To: p.Start}
 	}
-	return p.Truncation.Offset
+	return metadata.OffsetRange{From: min(from, to), To: to}
 }
 
-// MustSave reports whether the truncation may be made only after its records are saved.
-func (p Partition) MustSave() bool {
-	return p.GivesUpFrom() < p.End && (p.Truncation.Anew || p.Truncation.HasOnlyCopy)
+// GivenUp is a range of offsets that a partition gives up.
+type GivenUp struct {
+	metadata.OffsetRange
+	IsOlder  bool // it lies before the kept offsets
+	MustSave bool // it may be given up only after it is saved
+}
+
+// GivesUp returns what the partition gives up at the start of its log, and at the end.
+func (p Partition) GivesUp() (all []GivenUp) {
+	kept := p.Kept()
+	if p.Start < kept.From {
+		older := metadata.OffsetRange{From: p.Start, To: kept.From}
+		all = append(all, GivenUp{OffsetRange: older, IsOlder: true, MustSave: p.Truncation.HasOnlyOlder})
+	}
+	if kept.To < p.End {
+		newer := metadata.OffsetRange{From: kept.To, To: p.End}
+		all = append(all, GivenUp{OffsetRange: newer, MustSave: p.Truncation.Anew || p.Truncation.HasOnlyCopy})
+	}
+	return all
 }
 
 // Group is the state of a group's copied offsets.
@@ -243,7 +269,7 @@ func (t Topic) PartitionProblem() string {
 
 // CopiedEnds returns the ends of the partitions: those that a switch has noted, or else those that it would note now.
 func (t Topic) CopiedEnds() []End {
-	if t.State == metadata.MirrorWritable {
+	if t.IsOpened() {
 		return t.Ends
 	}
 	var ends []End
@@ -260,8 +286,11 @@ func (r Report) In(states ...metadata.MirrorState) []Topic {
 
 // ReadOnly returns the topics that take no writes.
 func (r Report) ReadOnly() []Topic {
-	return r.In(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorSwitching)
+	return r.In(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorSwitching, metadata.MirrorDraining)
 }
+
+// Opened returns the topics for which [metadata.TopicMirror.IsOpened] holds.
+func (r Report) Opened() []Topic { return r.In(metadata.MirrorWritable, metadata.MirrorDraining) }
 
 // Summary has the sums of a [Report].
 type Summary struct {
@@ -334,6 +363,10 @@ func mergeOne(reports []Report) Report {
 	all := Report{Mirror: reports[0].Mirror, Skipped: map[string]string{}}
 	topics, groups, holds := map[string]Topic{}, map[string]Group{}, map[string]Hold{}
 	for _, r := range reports {
+		if r.LastCommand.Version > all.LastCommand.Version {
+			all.Mirror = r.Mirror // the other brokers are behind
+		}
+		all.Differences = append(all.Differences, r.Differences...)
 		for _, t := range r.TopicStates {
 			known := topics[t.Name]
 			if known.Version > t.Version {
@@ -363,6 +396,7 @@ func mergeOne(reports []Report) Report {
 		all.Coordinators = max(all.Coordinators, r.Coordinators)
 		all.Coordinated = union(all.Coordinated, r.Coordinated)
 	}
+	all.Differences = inOrder(all.Differences)
 	all.TopicStates = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
 	all.GroupStates = slices.SortedFunc(maps.Values(groups), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
 	all.Holds = slices.SortedFunc(maps.Values(holds), func(a, b Hold) int { return strings.Compare(a.What, b.What) })

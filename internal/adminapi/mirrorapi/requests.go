@@ -54,6 +54,15 @@ type Skip struct {
 type Topics struct {
 	Mirror string                       `json:"mirror"`
 	Topics []metadata.MirrorTopicChange `json:"topics"`
+	// Command binds a change to the state in which its command began.
+	Command metadata.MirrorCommand `json:"command,omitzero"`
+}
+
+// Comparison asks a broker for the differences in the partitions that it leads, and in the groups that it coordinates.
+type Comparison struct {
+	Mirror string `json:"mirror"`
+	// LastKnown says that the broker does not ask the source, and uses what it remembers of it.
+	LastKnown bool `json:"lastKnown,omitempty"`
 }
 
 // Truncations says where to truncate the partitions of topics.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,36 @@ type Client struct {
 	Wait    time.Duration // how long a step is tried again
 	// Waiting is called periodically with the reason why a step has not succeeded yet. It may be nil.
 	Waiting func(reason error)
+
+	// command is set in the copy that runs a command; see begin. Its Version is -1 until the first list.
+	command *metadata.MirrorCommand
+}
+
+// ErrOvertaken ends a command whose mirror another command has changed.
+var ErrOvertaken = errors.New("another command has changed the mirror since this one began: see `barnabas mirror describe`")
+
+var errCoordinatorMissing = errors.New("a partition of __consumer_offsets has no leader, or is being loaded")
+
+// begin returns a client for one run of a command. The command belongs to the state that its first list finds. Each later
+// list checks that no other command has changed that state, and so does the controller with each change.
+func (c *Client) begin() *Client {
+	bound := *c
+	bound.command = &metadata.MirrorCommand{ID: 1 + rand.Int64N(1<<52), Version: -1}
+	return &bound
+}
+
+// checkNotOvertaken takes the mirror of a list.
+func (c *Client) checkNotOvertaken(m metadata.Mirror) error {
+	if c.command == nil {
+		return nil
+	}
+	if c.command.Version < 0 {
+		c.command.Version = m.LastCommand.Version
+	}
+	if c.command.IsOvertaken(m.LastCommand) {
+		return finalError{ErrOvertaken}
+	}
+	return nil
 }
 
 // Selection has names or patterns of topics. Those that begin with "!" leave topics out. Without others, it begins with
@@ -155,9 +186,22 @@ func commandFor(op metadata.MirrorOp, topics []mirrorapi.Topic, value func(mirro
 // change sends a change of topics to the controller, unless there are none.
 //
 // The controller decides for each topic. After an error some may have changed, so the caller lists them again.
-func (c *Client) change(ctx context.Context, command Command) (err error) {
-	if len(command.Topics) > 0 {
-		_, err = c.Send(ctx, command)
+func (c *Client) change(ctx context.Context, command Command) error {
+	if len(command.Topics) == 0 {
+		return nil
+	}
+	return c.sendBound(ctx, command)
+}
+
+// sendBound sends a change as a part of the running command. From then on, all commands that began earlier are overtaken.
+func (c *Client) sendBound(ctx context.Context, command Command) error {
+	command.Command = *c.command
+	_, err := c.Send(ctx, command)
+	if err == nil {
+		return nil
+	}
+	if _, listErr := c.list(ctx, nil); errors.Is(listErr, ErrOvertaken) {
+		return listErr
 	}
 	return err
 }
@@ -177,7 +221,7 @@ func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, e
 	case len(r.TopicStates) < len(command.Topics):
 		return r, errors.New("the state of a topic has changed")
 	case len(r.Coordinated) < r.Coordinators:
-		return r, errors.New("a partition of __consumer_offsets has no leader, or is being loaded")
+		return r, errCoordinatorMissing
 	}
 	return r, nil
 }
@@ -200,6 +244,8 @@ func withoutProblems(topics []mirrorapi.Topic) (ready []mirrorapi.Topic, err err
 
 // finalError is an error that a retry does not fix.
 type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
 
 // rejectf returns an error that ends Client.retry at once.
 func rejectf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
@@ -236,6 +282,9 @@ func (c *Client) list(ctx context.Context, selection Selection) (mirrorapi.Repor
 	r, err := c.sendToAll(ctx, commandFor(List, nil, nil))
 	if err != nil {
 		return r, err
+	}
+	if err := c.checkNotOvertaken(r.Mirror); err != nil {
+		return mirrorapi.Report{}, err
 	}
 	for _, pattern := range selection {
 		pattern = strings.TrimPrefix(pattern, "!")

@@ -2,7 +2,8 @@
 // failback. It prints nothing.
 //
 // Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run
-// again after an interruption, and two commands cannot mix their steps.
+// again after an interruption, and two commands cannot mix their steps. A command also belongs to the state in which it
+// began, and ends if another one has changed the mirror since; see [metadata.MirrorCommand].
 package mirrorctl
 
 import (
@@ -20,22 +21,25 @@ import (
 // The steps that each broker executes for the partitions that it leads, or the groups that it coordinates.
 const (
 	List             metadata.MirrorOp = "list"
-	Sync             metadata.MirrorOp = "sync"          // copies topics, settings and ACLs now; one broker is enough
-	Inspect          metadata.MirrorOp = "inspect"       // lists open transactions
-	Compare          metadata.MirrorOp = "compare"       // says why partitions cannot be promoted
-	Settle           metadata.MirrorOp = "settle"        // aborts open transactions, and says where the copied batches end
-	CopyOffsets      metadata.MirrorOp = "copy-offsets"  // for topics that still copy, it only checks that this can be done
-	LowerOffsets     metadata.MirrorOp = "lower-offsets" // to the ends in Values
-	PlanTruncations  metadata.MirrorOp = "plan-cuts"     // says what partitions must give up to follow the source again
-	ApplyTruncations metadata.MirrorOp = "apply-cuts"    // truncates them, and says whether their followers have done so too
+	Sync             metadata.MirrorOp = "sync"               // copies topics, settings and ACLs now; one broker is enough
+	CompareSites     metadata.MirrorOp = "compare-sites"      // lists the differences of the two clusters
+	CompareLastKnown metadata.MirrorOp = "compare-last-known" // does so without asking the source
+	Inspect          metadata.MirrorOp = "inspect"            // lists open transactions
+	Compare          metadata.MirrorOp = "compare"            // says why partitions cannot be promoted
+	Settle           metadata.MirrorOp = "settle"             // aborts open transactions, and says where the copied batches end
+	CopyOffsets      metadata.MirrorOp = "copy-offsets"       // for topics that still copy, it only checks that this can be done
+	LowerOffsets     metadata.MirrorOp = "lower-offsets"      // to the ends in Values
+	PlanTruncations  metadata.MirrorOp = "plan-cuts"          // says what partitions must give up to follow the source again
+	ApplyTruncations metadata.MirrorOp = "apply-cuts"         // truncates them, and says whether their followers have done so too
 )
 
 // Command is a step, or a change for the controller.
 type Command struct {
 	metadata.MirrorChange
-	Replace     bool // the mirror may exist
-	Reverse     bool // writable topics with the source's ids become mirrors
-	InClear     bool // encrypted ones too; see SaveOptions
+	Replace     bool     // the mirror may exist
+	Reverse     bool     // writable topics with the source's ids become mirrors
+	InClear     bool     // encrypted ones too; see SaveOptions
+	Accept      Accepted // for Reverse
 	Truncations map[string]map[int32]mirrorapi.Truncation
 }
 
@@ -46,9 +50,10 @@ var (
 		metadata.DeleteMirror: adminapi.DeleteMirror,
 		metadata.PauseMirror:  adminapi.PauseMirror,
 		metadata.ResumeMirror: adminapi.ResumeMirror,
-		metadata.CloseMirror:  adminapi.CloseMirror,
 	}
 	TopicChanges = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Topics, adminapi.None]{
+		metadata.CloseMirror:    adminapi.CloseMirror,
+		metadata.DrainTopics:    adminapi.DrainMirrorTopics,
 		metadata.FailTopics:     adminapi.FailMirrorTopics,
 		metadata.RestartTopics:  adminapi.RestartMirrorTopics,
 		metadata.DropTopics:     adminapi.DropMirrorTopics,
@@ -71,7 +76,7 @@ var (
 // call calls the method of the command.
 func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Report, err error) {
 	name := mirrorapi.Name{Mirror: c.Mirror.Name}
-	topics := mirrorapi.Topics{Mirror: c.Mirror.Name, Topics: c.Topics}
+	topics := mirrorapi.Topics{Mirror: c.Mirror.Name, Topics: c.Topics, Command: c.Command}
 	switch {
 	case c.Op == metadata.PutMirror:
 		return c.put(ctx, to)
@@ -81,6 +86,8 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 		return oneReport(adminapi.ListMirror.All(ctx, to, name))
 	case c.Op == Sync:
 		return oneReport(adminapi.SyncMirror.All(ctx, to, name))
+	case c.Op == CompareSites, c.Op == CompareLastKnown:
+		return oneReport(adminapi.CompareMirrorSites.All(ctx, to, mirrorapi.Comparison{Mirror: c.Mirror.Name, LastKnown: c.Op == CompareLastKnown}))
 	case c.Op == ApplyTruncations:
 		return adminapi.ApplyMirrorTruncations.Call(ctx, to, mirrorapi.Truncations{Topics: topics, Truncations: c.Truncations})
 	case Steps[c.Op].Info != nil:
@@ -100,7 +107,8 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 	return r, err
 }
 
-// put returns what the mirror would copy. It creates the mirror unless that is a dry run or a topic cannot be copied.
+// put returns what the mirror would copy. It creates the mirror unless that is a dry run, a topic cannot be copied, or a
+// difference is not accepted.
 //
 // The plan is asked for first even with --execute, because only its response has pages.
 func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, error) {
@@ -110,7 +118,11 @@ func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, 
 	if err != nil {
 		return r, err
 	}
+	r.Differences = policy(reversalPolicy).judge(r, r.Differences, nil, c.Accept)
 	if c.ValidateOnly || len(r.Skipped) > 0 {
+		return r, nil
+	}
+	if err := checkAccepted(r.Differences); err != nil {
 		return r, err
 	}
 	_, err = adminapi.PutMirror.Call(ctx, to, d)

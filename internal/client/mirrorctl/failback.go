@@ -18,8 +18,10 @@ import (
 // failback makes topics follow the source again, from any state:
 //
 //  1. It plans, and rejects what cannot be done, before it changes anything.
-//  2. The topics become "failed", in which neither the source nor a client changes them. It plans again.
-//  3. It saves what the partitions give up.
+//  2. The topics stop: neither the source nor a client adds records. Those that were writable become "draining" until
+//     their transactions have ended, and the others "failed". It plans again.
+//  3. It saves what the partitions give up, at both ends of their logs. Only then do draining topics become "failed": until
+//     then, a failover makes them writable as they were.
 //  4. It truncates them, and lowers the committed offsets. Where that is not enough, it deletes the topic.
 //  5. The topics become "mirroring".
 //
@@ -32,44 +34,65 @@ type failback struct {
 	saveTo    SaveOptions
 	// renewsStaleKeys says that a topic with metadata.TopicMirror.StaleKeys is copied anew.
 	renewsStaleKeys bool
+	// policy judges the differences of the clusters, before anything is changed. It is nil for the repair of single topics.
+	policy   policy
+	accepted Accepted
 
 	// What earlier tries have done.
 	first    map[string]mirrorapi.Topic // the plan of each topic before its truncation
-	saved    map[string]bool            // ranges of offsets, with the version of their topic
+	saved    map[savedRange]int64       // the end of each range
 	followed map[string]bool            // topics that have reached step 5
 	notes    []string
+	// differences is the result of the policy. It stays once hasBegun says that the command has passed it.
+	differences []mirrorapi.Difference
+	hasBegun    bool
+}
+
+// savedRange names offsets that are in a file, by the first one.
+type savedRange struct {
+	topicID   string
+	partition int32
+	from      int64
+}
+
+// FailbackOptions are the choices of an undo or a recopy.
+type FailbackOptions struct {
+	Selection Selection
+	SaveOptions
+	Accept Accepted // only for an undo
 }
 
 func isNotMirroring(t mirrorapi.Topic) bool { return t.State != metadata.Mirroring }
 
 // recopy is the failback of the topics that the selection names, or else of those that have failed or may have stale
 // keys.
-func (c *Client) recopy(selection Selection, o SaveOptions) *failback {
+func (c *Client) recopy(o FailbackOptions) *failback {
 	wants := func(t mirrorapi.Topic) bool {
 		hasStaleKeys := t.State == metadata.Mirroring && t.StaleKeys != ""
-		return selection.namesTopics() || t.State == metadata.MirrorFailed || hasStaleKeys
+		hasStopped := t.State == metadata.MirrorFailed || t.State == metadata.MirrorDraining
+		return o.Selection.namesTopics() || hasStopped || hasStaleKeys
 	}
-	return &failback{Client: c, selection: selection, wants: wants, saveTo: o, renewsStaleKeys: true,
+	return &failback{Client: c, selection: o.Selection, wants: wants, saveTo: o.SaveOptions, renewsStaleKeys: true,
 		reason: "`barnabas mirror recopy` has stopped it"}
 }
 
 // undo is the failback of the selected topics that do not follow the source.
-func (c *Client) undo(selection Selection, o SaveOptions) *failback {
-	return &failback{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
+func (c *Client) undo(o FailbackOptions) *failback {
+	return &failback{Client: c, selection: o.Selection, wants: isNotMirroring, saveTo: o.SaveOptions, policy: undoPolicy, accepted: o.Accept,
 		reason: "`barnabas mirror undo` has stopped it"}
 }
 
 // PlanRecopy says what topics must give up in order to follow the source again: those that the selection names, or else
 // all that have failed or may have stale keys.
-func (c *Client) PlanRecopy(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
-	return c.recopy(selection, SaveOptions{}).plan(ctx)
+func (c *Client) PlanRecopy(ctx context.Context, o FailbackOptions) (mirrorapi.Report, error) {
+	return c.recopy(o).plan(ctx)
 }
 
 // Recopy executes the plan of PlanRecopy.
 //
 // It does not wait for the new copy, which can take hours.
-func (c *Client) Recopy(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
-	back := c.recopy(selection, o)
+func (c *Client) Recopy(ctx context.Context, o FailbackOptions) (mirrorapi.Report, error) {
+	back := c.begin().recopy(o)
 	r, err := back.run(ctx)
 	if len(back.followed) > 0 && len(r.Groups) > 0 {
 		r.Notes = append(r.Notes, "until the topics have caught up, groups may be ahead of their results, "+
@@ -79,16 +102,17 @@ func (c *Client) Recopy(ctx context.Context, selection Selection, o SaveOptions)
 }
 
 // PlanUndo says what the selected topics must give up in order to be mirrors again after a promotion or a failover.
-func (c *Client) PlanUndo(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
-	return c.undo(selection, SaveOptions{}).plan(ctx)
+func (c *Client) PlanUndo(ctx context.Context, o FailbackOptions) (mirrorapi.Report, error) {
+	return c.undo(o).plan(ctx)
 }
 
 // Undo executes the plan of PlanUndo. It then waits until the groups have the source's offsets again: a group that has
 // run here has offsets whose results were just given up.
 //
 // It fails if that takes longer than c.Wait. A later call waits again, although it finds no topic to change.
-func (c *Client) Undo(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
-	r, err := c.undo(selection, o).run(ctx)
+func (c *Client) Undo(ctx context.Context, o FailbackOptions) (mirrorapi.Report, error) {
+	c = c.begin()
+	r, err := c.undo(o).run(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -102,9 +126,12 @@ func (c *Client) Undo(ctx context.Context, selection Selection, o SaveOptions) (
 	began := time.Now()
 	var notes []string
 	err = c.retry(ctx, func() (err error) {
-		notes, err = c.checkGroupsFollow(ctx, selection, began)
+		notes, err = c.checkGroupsFollow(ctx, o.Selection, began)
 		return err
 	})
+	if errors.Is(err, ErrOvertaken) {
+		return r, err
+	}
 	if err != nil {
 		return r, fmt.Errorf("the topics follow the source, but a group that has run here would skip work after another failover; "+
 			"run the command again to wait for the groups: %w", err)
@@ -174,11 +201,16 @@ func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
 	if err != nil {
 		return r, err
 	}
+	if w.policy != nil && !w.hasBegun {
+		if w.differences, err = w.Client.differences(ctx, r, w.policy, w.selection, w.accepted); err != nil {
+			return mirrorapi.Report{}, err
+		}
+	}
 	topics := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool {
 		return !w.selection.has(t.Name) || !w.wants(t) || w.followed[t.Name]
 	})
 	planned, err := w.step(ctx, commandFor(PlanTruncations, topics, nil))
-	r = mirrorapi.Report{Mirror: r.Mirror, TopicStates: planned.TopicStates}
+	r = mirrorapi.Report{Mirror: r.Mirror, TopicStates: planned.TopicStates, Differences: w.differences}
 	for i := range r.TopicStates {
 		// A topic is deleted as a whole, so one partition decides for all.
 		t := &r.TopicStates[i]
@@ -196,7 +228,10 @@ func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
 // A topic that has reached step 5 is not taken again by a later try, even if the selection names it. The result has the
 // notes on all files, also after an error.
 func (w *failback) run(ctx context.Context) (r mirrorapi.Report, err error) {
-	w.first, w.saved, w.followed = map[string]mirrorapi.Topic{}, map[string]bool{}, map[string]bool{}
+	w.first, w.saved, w.followed = map[string]mirrorapi.Topic{}, map[savedRange]int64{}, map[string]bool{}
+	if err := w.saveTo.Check(); err != nil {
+		return r, err
+	}
 	err = w.retry(ctx, func() (err error) {
 		r, err = w.try(ctx)
 		return err
@@ -212,48 +247,48 @@ func (w *failback) run(ctx context.Context) (r mirrorapi.Report, err error) {
 }
 
 // remember keeps the first plan of a topic for the result. A later try finds the topic truncated, with nothing to give
-// up.
+// up. The plan of a draining topic is replaced by the one that is executed.
 func (w *failback) remember(t mirrorapi.Topic) {
-	if _, ok := w.first[t.Name]; !ok {
+	if known, ok := w.first[t.Name]; !ok || known.State == metadata.MirrorDraining {
 		w.first[t.Name] = t
 	}
 }
 
-// try takes each topic as far as it can go now.
+// try takes each topic as far as it can go now. A writable topic needs three passes: it is drained, it is saved and becomes
+// failed, and it is truncated. Each pass has a new plan.
 func (w *failback) try(ctx context.Context) (mirrorapi.Report, error) {
-	r, err := w.checkedPlan(ctx)
-	if err != nil {
-		return r, err
-	}
-
-	// No topic of the plan is rejected. Those that could be planned stop now, and are planned again.
+	const passes = 3
 	isRunning := func(t mirrorapi.Topic) bool { return t.State != metadata.MirrorFailed }
-	if ready, _ := withoutProblems(r.TopicStates); slices.ContainsFunc(ready, isRunning) {
-		if err := w.stop(ctx, mirrorapi.Report{TopicStates: ready}); err != nil {
+	for pass := 1; ; pass++ {
+		r, err := w.checkedPlan(ctx)
+		if err != nil {
 			return r, err
 		}
-		if r, err = w.checkedPlan(ctx); err != nil {
-			return r, err
-		}
-	}
-	// Only the plan of a failed topic is sure to stay true.
-	ready, unplanned := withoutProblems(r.TopicStates)
-	if slices.ContainsFunc(ready, isRunning) {
-		unplanned = errors.New("a topic has not stopped yet")
-	}
-	ready = slices.DeleteFunc(ready, isRunning)
 
-	// The first error here ends the try before any topic is cut.
-	for _, t := range ready {
-		w.remember(t)
-		if err := w.saveTopic(ctx, t); err != nil {
+		// No topic of the plan is rejected. The first error in saving ends the try before any topic is cut.
+		ready, unplanned := withoutProblems(r.TopicStates)
+		for _, t := range (mirrorapi.Report{TopicStates: ready}).In(metadata.MirrorDraining, metadata.MirrorFailed) {
+			w.remember(t)
+			if err := w.saveTopic(ctx, t); err != nil {
+				return r, err
+			}
+		}
+		if slices.ContainsFunc(ready, isRunning) && pass < passes {
+			if err := w.stop(ctx, mirrorapi.Report{TopicStates: ready}); err != nil {
+				return r, err
+			}
+			continue
+		}
+
+		// Only the plan of a failed topic is sure to stay true.
+		if slices.ContainsFunc(ready, isRunning) {
+			unplanned = errors.New("a topic has not stopped yet")
+		}
+		if err := w.truncateOrDelete(ctx, slices.DeleteFunc(ready, isRunning)); err != nil {
 			return r, err
 		}
+		return r, unplanned
 	}
-	if err := w.truncateOrDelete(ctx, ready); err != nil {
-		return r, err
-	}
-	return r, unplanned
 }
 
 // checkedPlan returns the plan, and a rejection if it is not allowed for one of the topics.
@@ -262,11 +297,15 @@ func (w *failback) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
 	if err != nil {
 		return r, err
 	}
+	if err := checkAccepted(r.Differences); err != nil {
+		return r, err
+	}
 	for _, t := range r.TopicStates {
 		if err := checkTruncations(t, w.saveTo); err != nil {
 			return r, err
 		}
 	}
+	w.hasBegun = true
 	return r, nil
 }
 
@@ -280,25 +319,29 @@ func checkTruncations(t mirrorapi.Topic, o SaveOptions) error {
 		return rejectf("%s is encrypted, and the files would not be: add --save-in-clear", t.Name)
 	}
 	for _, p := range t.Led {
-		switch {
-		case p.Truncation.Rejection != "":
+		if p.Truncation.Rejection != "" {
 			return rejectf("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Truncation.Rejection)
-		case p.MustSave() && o.Dir == "":
-			return rejectf("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
-				"`barnabas mirror undo` or `barnabas mirror recopy` needs --save-to", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
+		}
+		for _, given := range p.GivesUp() {
+			if given.MustSave && o.Dir == "" && p.Problem == "" {
+				return rejectf("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
+					"`barnabas mirror undo` or `barnabas mirror recopy` needs --save-to", given.From, given.To-1, t.Name, p.Partition)
+			}
 		}
 	}
 	return nil
 }
 
-// stop makes topics failed.
+// stop takes each topic one state nearer to "failed".
 //
-// A failed topic takes no batch from either side, and nothing is deleted from it. So its plan stays true, however long
-// the saving takes.
+// A failed or draining topic takes no record from either side, and no retention applies to it. So its plan stays true,
+// however long the saving takes.
 func (w *failback) stop(ctx context.Context, r mirrorapi.Report) error {
+	sourceEpoch := func(p mirrorapi.Partition) int64 { return int64(p.Truncation.SourceEpoch) }
 	for _, command := range []Command{
 		commandFor(metadata.FailTopics, r.In(metadata.Mirroring), nil),
-		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorWritable), nil),
+		commandFor(metadata.DrainTopics, r.In(metadata.MirrorWritable), nil),
+		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorDraining), sourceEpoch),
 	} {
 		for i := range command.Topics {
 			command.Topics[i].Reason, command.Topics[i].IsStopped = w.reason, true
@@ -310,24 +353,28 @@ func (w *failback) stop(ctx context.Context, r mirrorapi.Report) error {
 	return nil
 }
 
-// saveTopic saves what the partitions of a topic give up, if there is a directory for it.
+// saveTopic saves what the partitions of a topic give up, if there is a directory for it. Older records that came from the
+// source, and that the source has deleted since, are not saved: a mirror deletes those all the time.
 //
-// A range is saved once for each version of its topic's state. A command that is run again saves it again, to a new
-// file.
+// An offset is saved once, because a stopped log does not change while the command is not overtaken. A command that is run
+// again saves it again, to a new file.
 func (w *failback) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
 	for _, p := range t.Led {
-		what := fmt.Sprintf("the offsets %d to %d of %s-%d", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
-		key := fmt.Sprint(what, " ", t.Version)
-		isToSave := w.saveTo.Dir != "" && p.GivesUpFrom() < p.End
-		if !isToSave || w.saved[key] {
-			continue
+		for _, given := range p.GivesUp() {
+			key := savedRange{topicID: t.ID, partition: p.Partition, from: given.From}
+			isToSave := w.saveTo.Dir != "" && (given.MustSave || !given.IsOlder)
+			if !isToSave || w.saved[key] >= given.To {
+				continue
+			}
+			rest := metadata.OffsetRange{From: max(given.From, w.saved[key]), To: given.To}
+			what := fmt.Sprintf("the offsets %d to %d of %s-%d", rest.From, rest.To-1, t.Name, p.Partition)
+			file, err := w.save(ctx, w.saveTo.Dir, t, p, rest)
+			if err != nil {
+				return fmt.Errorf("cannot save %s: %w", what, err)
+			}
+			w.saved[key] = given.To
+			w.notes = append(w.notes, what+" are saved in "+file)
 		}
-		file, err := w.save(ctx, w.saveTo.Dir, t, p)
-		if err != nil {
-			return fmt.Errorf("cannot save %s: %w", what, err)
-		}
-		w.saved[key] = true
-		w.notes = append(w.notes, what+" are saved in "+file)
 	}
 	return nil
 }

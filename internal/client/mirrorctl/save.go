@@ -22,20 +22,32 @@ type SaveOptions struct {
 	InClear bool   // also those of encrypted topics
 }
 
-// save writes the batches that a partition gives up to a new file, in the format of a log segment.
+// Check creates the directory, and fails unless a file can be written there. A command calls it before it stops a topic.
+func (o SaveOptions) Check() error {
+	if o.Dir == "" {
+		return nil
+	}
+	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return rejectf("cannot write to --save-to: %w", err)
+	}
+	probe, err := os.MkdirTemp(o.Dir, ".probe")
+	if err != nil {
+		return rejectf("cannot write to --save-to: %w", err)
+	}
+	return os.Remove(probe)
+}
+
+// save writes batches that a partition gives up to a new file, in the format of a log segment.
 //
 // It reads them as a consumer does, so it needs Read on the topic. It returns when the file is on the disk.
 func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
-	p mirrorapi.Partition) (name string, err error) {
+	p mirrorapi.Partition, offsets metadata.OffsetRange) (name string, err error) {
 	id, err := protocol.ParseUUID(t.ID)
 	if err != nil || metadata.InvalidTopicName(t.Name) != "" {
 		return "", finalError{errors.New("the topic has an invalid name or id")}
 	}
-	if p.HighWatermark < p.End {
+	if p.HighWatermark < offsets.To {
 		return "", errors.New("they are not on enough replicas to be read")
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", finalError{err}
 	}
 	own, err := os.MkdirTemp(dir, fmt.Sprintf("%.200s-%d.", t.Name, p.Partition)) // an earlier file is never overwritten
 	if err != nil {
@@ -46,15 +58,15 @@ func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
 			_ = os.RemoveAll(own)
 		}
 	}()
-	path := filepath.Join(own, fmt.Sprintf("%020d.log", p.GivesUpFrom()))
+	path := filepath.Join(own, fmt.Sprintf("%020d.log", offsets.From))
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return "", finalError{err}
 	}
 	defer file.Close() //nolint:errcheck // Sync reports a failed write
-	for next := p.GivesUpFrom(); next < p.End; {
+	for next := offsets.From; next < offsets.To; {
 		var batches []byte
-		if batches, next, err = c.fetch(ctx, id, p, next); err != nil {
+		if batches, next, err = c.fetch(ctx, id, p, next, offsets.To); err != nil {
 			return "", err
 		}
 		if _, err := file.Write(batches); err != nil {
@@ -73,11 +85,11 @@ func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
 	return file.Name(), nil
 }
 
-// fetch returns at least one whole batch, and the offset after the last.
+// fetch returns at least one whole batch, and the offset after the last. It stops at the first batch that reaches end.
 //
 // It reads uncommitted, so the file has aborted and open transactions too, with their markers.
 func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Partition,
-	offset int64) (batches []byte, next int64, err error) {
+	offset, end int64) (batches []byte, next int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	req, asked := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
@@ -97,7 +109,7 @@ func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Par
 		batches, err = resp.RecordBatches, kerr.ErrorForCode(resp.ErrorCode)
 	}
 	// The last batch may be truncated.
-	for err == nil {
+	for err == nil && next < end {
 		h, parseErr := protocol.ParseRecordBatch(batches[size:])
 		if parseErr != nil || h.Size() > len(batches)-size {
 			break

@@ -31,7 +31,8 @@ type SwitchOptions struct {
 
 	// Only for a promotion.
 	Still           time.Duration // how long the source must have taken no record
-	AcceptStaleKeys bool          // see metadata.TopicMirror.StaleKeys
+	Accept          Accepted
+	AcceptStaleKeys bool // see metadata.TopicMirror.StaleKeys
 }
 
 // PlanPromotion compares the selected topics with the source.
@@ -52,8 +53,8 @@ func (c *Client) PlanPromotion(ctx context.Context, o SwitchOptions) (mirrorapi.
 
 // compare returns the selected topics. Those that are read-only have a problem unless they end where the source's do.
 //
-// A topic that is writable already is not compared, and is returned as the metadata has it. So a command that has
-// opened some topics can be run again.
+// A topic that is writable already is returned as the metadata has it. So a command that has opened some topics can be
+// run again. The report also has the differences that waiting does not remove.
 func (c *Client) compare(ctx context.Context, o SwitchOptions) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, o.Selection)
 	if err != nil {
@@ -64,14 +65,32 @@ func (c *Client) compare(ctx context.Context, o SwitchOptions) (mirrorapi.Report
 			return mirrorapi.Report{}, err
 		}
 	}
+	if r.Differences, err = c.promotionDifferences(ctx, r, o); err != nil {
+		return mirrorapi.Report{}, err
+	}
 	compared, err := c.step(ctx, commandFor(Compare, r.ReadOnly(), nil))
 	if err != nil {
 		return mirrorapi.Report{}, err
 	}
 	copyFences(compared.TopicStates, r.TopicStates)
 	r.TopicStates = append(compared.TopicStates, r.In(metadata.MirrorWritable)...)
-	r.Notes = compared.Notes
 	return r, nil
+}
+
+// promotionDifferences needs the source, unless all topics have been promoted: it may then be shut down.
+func (c *Client) promotionDifferences(ctx context.Context, r mirrorapi.Report, o SwitchOptions) ([]mirrorapi.Difference, error) {
+	if isPromoted(r) {
+		responds, err := adminapi.ProbeMirror.Call(ctx, c.anyBroker(), mirrorapi.Name{Mirror: c.Name})
+		if err != nil || !responds {
+			return nil, err
+		}
+	}
+	return c.differences(ctx, r, promotionPolicy, o.Selection, o.Accept)
+}
+
+// isPromoted reports whether a promotion of the whole mirror has ended.
+func isPromoted(r mirrorapi.Report) bool {
+	return r.Closed && !slices.ContainsFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return t.State != metadata.MirrorWritable || !t.Planned })
 }
 
 // copyFences gives topics the fences that they have in a list. The responses of steps have none.
@@ -92,6 +111,8 @@ func checkPromotable(t mirrorapi.Topic, isPaused bool, o SwitchOptions) error {
 		return differs(t)
 	case t.State == metadata.MirrorSwitching && !t.Planned:
 		return rejectf("a failover of %s has begun: use `barnabas mirror failover` or `barnabas mirror undo`", t.Name)
+	case t.State == metadata.MirrorDraining:
+		return rejectf("%s is on its way back to the source: use `barnabas mirror undo` or `barnabas mirror failover`", t.Name)
 	case isPaused:
 		return rejectf("the mirror is paused: use `barnabas mirror resume`")
 	case t.StaleKeys != "" && !o.AcceptStaleKeys:
@@ -110,6 +131,7 @@ func differs(t mirrorapi.Topic) error {
 //
 // It can be run again after an interruption at any point, and then trusts nothing that the earlier run has checked.
 func (c *Client) Promote(ctx context.Context, o SwitchOptions) (r mirrorapi.Report, err error) {
+	c = c.begin()
 	if err := c.rollBackInterruptedPromotion(ctx, o); err != nil {
 		return r, err
 	}
@@ -183,6 +205,9 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 		if err != nil {
 			return r, err
 		}
+		if err := checkAccepted(r.Differences); err != nil {
+			return r, err
+		}
 		_, err = withoutProblems(r.ReadOnly())
 		return r, err
 	}
@@ -203,12 +228,23 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 	if err := pace.Sleep(ctx, o.Still); err != nil {
 		return first, err
 	}
-	if err := c.sync(ctx, o.Selection); err != nil {
+	needed := slices.Clone(o.Selection)
+	for _, d := range first.Differences {
+		if d.Kind == mirrorapi.OtherTopic { // it is accepted, and cannot be copied
+			needed = append(needed, "!"+d.Topic)
+		}
+	}
+	if err := c.sync(ctx, needed); err != nil {
 		return first, err
 	}
 	second, err := compare()
 	if err != nil {
 		return second, err
+	}
+	for _, d := range second.Differences {
+		if d.Kind == mirrorapi.TopicOnlyAtSource && second.Creates(d.SourceID) {
+			return second, fmt.Errorf("%s is not copied yet", d.Topic)
+		}
 	}
 	if !reflect.DeepEqual(ends, commandFor(CopyOffsets, second.In(metadata.Mirroring), endOf)) {
 		return second, errors.New("the source still takes records")
@@ -219,18 +255,26 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 func endOf(p mirrorapi.Partition) int64 { return p.End }
 
 // PlanFailover says what the topics lack, which transactions are open, how much the groups read, and whether the source
-// responds. For a topic that is writable already, it says what its switch has noted.
+// responds. For a topic that is writable already, it says what its switch has noted, and what was written and committed here
+// since. It compares with what the brokers remember of the source.
 func (c *Client) PlanFailover(ctx context.Context, o SwitchOptions) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, o.Selection)
 	if err != nil {
 		return r, err
 	}
-	inspected, err := c.step(ctx, commandFor(Inspect, r.ReadOnly(), nil))
+	// Nothing blocks a failover, so it goes on without the comparison.
+	if compared, err := c.sendToAll(ctx, commandFor(CompareLastKnown, nil, nil)); err != nil {
+		r.Notes = append(r.Notes, "warning: the clusters could not be compared: "+err.Error())
+	} else {
+		r.Differences = policy(failoverPolicy).judge(r, compared.Differences, o.Selection, nil)
+		r.Notes = append(r.Notes, rehearsalNotes(r)...)
+	}
+	inspected, err := c.step(ctx, commandFor(Inspect, r.In(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorSwitching), nil))
 	if err != nil {
 		return mirrorapi.Report{}, err
 	}
 	copyFences(inspected.TopicStates, r.TopicStates)
-	r.TopicStates = append(inspected.TopicStates, r.In(metadata.MirrorWritable)...)
+	r.TopicStates = append(inspected.TopicStates, r.Opened()...)
 	r.GroupStates, r.Holds = nil, nil
 	if len(inspected.TopicStates) == 0 {
 		return r, nil
@@ -240,6 +284,19 @@ func (c *Client) PlanFailover(ctx context.Context, o SwitchOptions) (mirrorapi.R
 	}
 	r.SourceResponds, err = adminapi.ProbeMirror.Call(ctx, c.anyBroker(), mirrorapi.Name{Mirror: c.Name})
 	return r, err
+}
+
+// rehearsalNotes warns if clients have used topics since an earlier failover. Only the operator knows whether they were tests.
+func rehearsalNotes(r mirrorapi.Report) []string {
+	topics := situationOf(r).topics
+	for _, d := range r.Differences {
+		t := topics[d.Topic]
+		if isOwn := d.Kind == mirrorapi.NewerHere || d.Kind == mirrorapi.OtherOffset; isOwn && t.SwitchedMs > 0 && t.IsOpened() {
+			return []string{"warning: clients have used this cluster since the failover of " + time.UnixMilli(t.SwitchedMs).UTC().Format(time.RFC3339) +
+				"; if that was a rehearsal, its records stay, and the offsets of its groups must be reset before they start"}
+		}
+	}
+	return nil
 }
 
 // inspectGroups returns the groups that have offsets in topics.
@@ -256,6 +313,7 @@ func (c *Client) inspectGroups(ctx context.Context, topics []mirrorapi.Topic) ([
 //
 // It needs no response from the source. A topic that is not ready within c.Wait stays switching, and the error names it.
 func (c *Client) Failover(ctx context.Context, o SwitchOptions) (plan mirrorapi.Report, err error) {
+	c = c.begin()
 	err = c.retry(ctx, func() (err error) {
 		if plan, err = c.PlanFailover(ctx, o); err != nil {
 			return err
@@ -266,7 +324,7 @@ func (c *Client) Failover(ctx context.Context, o SwitchOptions) (plan mirrorapi.
 		return plan, err
 	}
 	after, err := c.finishSwitch(ctx, o, false)
-	plan.TopicStates, plan.Notes = after.TopicStates, after.Notes
+	plan.TopicStates, plan.Notes = after.TopicStates, append(plan.Notes, after.Notes...)
 	return plan, err
 }
 
@@ -294,7 +352,8 @@ func (c *Client) failOverListed(ctx context.Context, selection Selection) error 
 		_, ok := t.StateAfter(metadata.FailOverTopics)
 		return !ok
 	})
-	return c.change(ctx, withLosses(commandFor(metadata.FailOverTopics, topics, nil), topics))
+	// The change is sent even without topics, because it ends an undo that still waits for the source.
+	return c.sendBound(ctx, withLosses(commandFor(metadata.FailOverTopics, topics, nil), topics))
 }
 
 // withLosses adds the losses of topics to the command that was made for them.
@@ -309,11 +368,11 @@ func withLosses(command Command, topics []mirrorapi.Topic) Command {
 }
 
 // closeIfAll makes the mirror take no new topics, unless the switch leaves some topics out.
-func (c *Client) closeIfAll(ctx context.Context, selection Selection) (err error) {
-	if len(selection) == 0 {
-		_, err = c.Send(ctx, commandFor(metadata.CloseMirror, nil, nil))
+func (c *Client) closeIfAll(ctx context.Context, selection Selection) error {
+	if len(selection) > 0 {
+		return nil
 	}
-	return err
+	return c.sendBound(ctx, commandFor(metadata.CloseMirror, nil, nil))
 }
 
 // finishSwitch opens the switching topics, and restores permissions. It returns the selected topics as they are
@@ -348,7 +407,7 @@ func (c *Client) finishSwitch(ctx context.Context, o SwitchOptions, isPlanned bo
 		}
 		return checkAllWritable(r)
 	})
-	if waiting := len(r.In(metadata.MirrorSwitching)); err != nil && waiting > 0 {
+	if waiting := len(r.In(metadata.MirrorSwitching)); err != nil && waiting > 0 && !errors.Is(err, ErrOvertaken) {
 		err = fmt.Errorf("%d of %d topics are not writable yet; run the command again, or `barnabas mirror undo`: %w",
 			waiting, len(r.TopicStates), err)
 	}

@@ -91,6 +91,7 @@ type conditions struct {
 	// copied.
 	offsetsReadMs int64
 	hasStaleKeys  bool // the metadata says so already
+	keepsOlder    bool // see metadata.TopicMirror.KeepsOlder
 	// beforeSkip is called before the log's end passes offsets that the source has deleted or compacted; see hold.go.
 	beforeSkip func()
 }
@@ -233,6 +234,9 @@ func (c *copier) confirm(l localLog, atMs int64, now conditions) error {
 // those records after a failover. A start offset therefore counts only when the groups have offsets that were read
 // after it was seen.
 func (c *copier) followStart(l localLog, now conditions) error {
+	if now.keepsOlder {
+		return nil
+	}
 	// A start offset that waits is not replaced by a newer one. With a source that deletes all the time, none would
 	// ever become old enough.
 	if c.nextStart <= l.LocalStartOffset() || now.offsetsReadMs > now.nowMs {

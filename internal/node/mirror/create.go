@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // shortTombstoneLife is the delete.retention.ms below which the plan warns: a first copy or a break can easily take
@@ -78,9 +76,6 @@ func (c *creation) plan(ctx context.Context) (err error) {
 		return err
 	}
 	c.view, err = c.source.refresh(ctx, true)
-	if errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%w; it may expect TLS or a login, see --from-config", err)
-	}
 	if err != nil {
 		return fmt.Errorf("broker %d cannot reach the source: %w", c.NodeID, err)
 	}
@@ -148,8 +143,11 @@ func replacementNotes(old, next *metadata.Mirror) (notes []string) {
 	noteIf(!slices.Equal(old.Positions, next.Positions),
 		fmt.Sprintf("--positions changes from %q to %q", old.Positions, next.Positions))
 	noteIf(old.ReplicationFactor != next.ReplicationFactor, "new topics get another replication factor")
-	noteIf(len(old.Deleted) > 0,
-		"topics that were deleted here are copied again, if they match: "+strings.Join(old.Deleted, ", "))
+	var deleted []string
+	for _, d := range old.Deleted {
+		deleted = append(deleted, d.Name)
+	}
+	noteIf(len(deleted) > 0, "topics that were deleted here are copied again, if they match: "+strings.Join(deleted, ", "))
 	noteIf(old.Closed, "new topics of the source are copied again")
 	noteIf(old.Paused && !old.Closed, "it stays paused until `barnabas mirror resume`")
 	return notes
@@ -257,7 +255,11 @@ func (c *creation) planTopics(ctx context.Context) error {
 		}
 		c.report.TopicStates = append(c.report.TopicStates, c.describePlanned(change, descriptions[name]))
 	}
-	c.noteDiscardedRecords(ctx, states)
+	if c.Reverse {
+		if err := c.planReversal(ctx, states); err != nil {
+			return err
+		}
+	}
 	positions := slices.DeleteFunc(names, func(name string) bool { return rankOf(m, name) != positionsRank })
 	if len(positions) > 1 {
 		c.notef("%d topics count as having positions, and do not wait for each other: "+
@@ -295,7 +297,7 @@ func (c *creation) planTopic(change metadata.MirrorTopicChange, theirs mirrorapi
 	case t.IsEncrypted() && !c.InClear:
 		return errors.New("it is encrypted, and the files with the records that it gives up would not be: add --save-in-clear")
 	}
-	c.reversed = append(c.reversed, change)
+	c.reversed = append(c.reversed, c.withOwnRetention(change))
 	return nil
 }
 
@@ -323,38 +325,4 @@ func (c *creation) describePlanned(change metadata.MirrorTopicChange, d describe
 			row.Name, life)
 	}
 	return row
-}
-
-// noteDiscardedRecords says how much each reversed partition has beyond the point at which the source took it over.
-//
-// It is an estimate from the ends that the source's switch has noted. The topics still take writes here, so the exact
-// truncation is planned only when they are read-only.
-func (c *creation) noteDiscardedRecords(ctx context.Context, states map[string]mirrorapi.TopicState) {
-	asked, isReversed := map[protocol.TopicPartition]bool{}, map[string]bool{}
-	for _, change := range c.reversed {
-		isReversed[change.Name] = true
-		for n := range min(len(states[change.Name].Ends), len(c.image.Topic(change.Name).Partitions)) {
-			asked[protocol.TopicPartition{Topic: change.Name, Partition: int32(n)}] = true
-		}
-	}
-	brokers := peers{pool: c.Peers}
-	defer brokers.close()
-	ends := c.listLocalOffsets(ctx, &brokers, c.image, asked, readUncommitted)
-	for i, row := range c.report.TopicStates {
-		if !isReversed[row.Name] {
-			continue
-		}
-		c.report.TopicStates[i].Reason = "it becomes read-only here, and gives up the records that the source lacks"
-		if c.Config().Topic(c.image.Config(metadata.TopicResource, row.Name)).Compact {
-			c.report.TopicStates[i].Reason += "; if there are any, it is saved whole and copied anew, because it is compacted"
-		}
-		for n, from := range states[row.Name].Ends {
-			tp := protocol.TopicPartition{Topic: row.Name, Partition: int32(n)}
-			if end, ok := ends[tp]; ok && end > from {
-				c.notef("%v gives up the offsets %d to %d", tp, from, end-1)
-			} else if !ok && asked[tp] {
-				c.notef("%v has no reachable leader, so it is unknown what it gives up", tp)
-			}
-		}
-	}
 }

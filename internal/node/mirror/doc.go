@@ -6,7 +6,7 @@
 //     response. It has no clock, goroutine or connection, and a simulation steps it;
 //   - copies the offsets of the groups that the broker coordinates (groups.go), but only when all topics have what the
 //     source had when these offsets were read (hold.go);
-//   - executes its part of an operator's command (steps.go).
+//   - executes its part of an operator's command (steps.go), which begins with a comparison of the two clusters (compare.go).
 //
 // On one broker, it also creates topics, and copies their settings and ACLs (topics.go, acls.go).
 //

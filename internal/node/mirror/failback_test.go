@@ -71,7 +71,7 @@ func TestRehearsalIsSavedAndUndone(t *testing.T) {
 	target.deleteRecords(2) // as Kafka Streams does
 	source.write("real")
 
-	contains(t, target.run("mirror undo m"), "offsets 2 to 3")
+	hasRow(t, target.run("mirror undo m"), "orders 0 2 3 2")
 	target.rejects("mirror undo m -x", "needs --save-to")
 	equal(t, "read-only after the rejection", target.topic("orders").IsMirror(), false)
 	dir := t.TempDir()
@@ -89,7 +89,7 @@ func TestUndoIsRejectedWhileTheSourceFollows(t *testing.T) {
 	west.awaitEqual(east)
 	west.run("mirror failover m -x")
 	east.write("b", "c")
-	contains(t, east.run("mirror create m orders --reverse --from "+west.Bootstrap()), "orders-0 gives up the offsets 1 to 2")
+	hasRow(t, east.run("mirror create m orders --reverse --from "+west.Bootstrap()), "orders 0 1 2 2")
 	east.run(createLine(west, "orders --reverse --save-to "+t.TempDir()))
 	west.rejects("mirror undo m -x", "neither would take writes")
 }
@@ -350,6 +350,9 @@ func TestSecondPromotionNamesLateRecords(t *testing.T) {
 	target.run("mirror promote m --still 0s -x")
 	source.write("late")
 	target.awaitPrinted("mirror promote m --still 0s -x", "warning: orders: in partition 0, the source has got records")
+	target.rejects("mirror promote m --still 0s -x", "only the source has the offsets 3 to 3 of orders-0")
+	source.Stop()
+	target.run("mirror promote m --still 0s -x")
 }
 
 func TestTransientSourceErrorDoesNotPreventAnUndo(t *testing.T) {

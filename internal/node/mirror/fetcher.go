@@ -353,6 +353,7 @@ func (f *fetcher) conditionsOf(p *fetched) conditions {
 		limit:         p.presentLimit(),
 		offsetsReadMs: f.link.allOffsetsReadMs(),
 		hasStaleKeys:  t.IsMirror() && t.Mirror.StaleKeys != "",
+		keepsOlder:    t.IsMirror() && t.Mirror.KeepsOlder,
 		beforeSkip:    func() { f.link.noteSkip(p.Topic) },
 	}
 }

@@ -53,7 +53,8 @@ type reading struct {
 type readGroup struct {
 	mirrorapi.Group // as it will be reported; the commit completes it
 	offsets         []sourceOffset
-	// leftOver has the offsets that clients have committed here, as in a rehearsal, and that the source lacks.
+	// leftOver has the offsets that the source lacks: it has deleted them, or clients have committed them here, as in a
+	// rehearsal.
 	leftOver []group.MirroredOffset
 	settings map[string]string
 }
@@ -118,7 +119,8 @@ func (l *link) takesOffsets(t *metadata.Topic, v *view) bool {
 		return false
 	}
 	isAtSource := v.topics[t.Name] != nil && v.topics[t.Name].TopicID == t.ID
-	return isAtSource && (t.Mirror.State == metadata.Mirroring || t.Mirror.Planned)
+	isPromoted := t.Mirror.Planned && t.Mirror.State != metadata.MirrorDraining
+	return isAtSource && (t.Mirror.State == metadata.Mirroring || isPromoted)
 }
 
 // readGroups reads the groups that this broker coordinates, with their offsets in the topics of only, or in all if that
@@ -129,9 +131,10 @@ func (l *link) takesOffsets(t *metadata.Topic, v *view) bool {
 func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int32]int64) *reading {
 	m := l.mirror.Load()
 	r := &reading{atMs: l.nowMs(), image: l.Metadata.Image(), groups: map[string]*readGroup{}}
+	copied, own := l.presentOffsets(r.image, v, only)
 	listed, listErr := l.source.listGroups(ctx, v, m.Groups)
 	if listErr == nil {
-		listErr = l.addUnlistedGroups(ctx, v, listed)
+		listErr = l.addUnlistedGroups(ctx, v, listed, sortedKeys(copied))
 	}
 	var topicErr error
 	if len(listed) > 0 {
@@ -151,9 +154,8 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 
 	// A group is kept if it has offsets in copied topics, or if the plans have to warn of it.
 	gaps, absent := newGaps(m, v), map[string]bool{}
-	var own map[string][]group.MirroredOffset
-	if readErr == nil { // otherwise the source may have offsets that it has not sent
-		own = l.ownOffsets(r.image, v, only)
+	if readErr != nil { // the source may have offsets that it has not sent
+		copied, own = nil, nil
 	}
 	for name, all := range offsets {
 		g := &readGroup{Group: mirrorapi.Group{Name: name, IsShare: listed[name].isShare(),
@@ -170,9 +172,12 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 				absent[o.Topic] = true
 			}
 		}
+		// A group that exists only here keeps the offsets that its clients have committed.
+		present := copied[name]
 		if isAtSource := len(all) > 0 || !listed[name].isUnlisted; isAtSource {
-			g.leftOver = withoutPartitionsOf(own[name], all)
+			present = append(present, own[name]...)
 		}
+		g.leftOver = withoutPartitionsOf(present, all)
 		if len(g.offsets)+len(g.leftOver)+len(g.Lacks) > 0 {
 			r.groups[name] = g
 		} else if len(all) == 0 && readErr == nil {
@@ -185,21 +190,23 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 	return r
 }
 
-// ownOffsets returns, by group, the partitions of read-only topics in which a client has committed the offset here.
-func (l *link) ownOffsets(image *metadata.Image, v *view, only map[string]map[int32]int64) map[string][]group.MirroredOffset {
-	own := map[string][]group.MirroredOffset{}
+// presentOffsets returns, by group, the partitions of read-only topics that have a committed offset here: those that the
+// mirror has copied, and those that a client has committed.
+func (l *link) presentOffsets(image *metadata.Image, v *view, only map[string]map[int32]int64) (copied, own map[string][]group.MirroredOffset) {
+	copied, own = map[string][]group.MirroredOffset{}, map[string][]group.MirroredOffset{}
 	for _, o := range l.Groups.CommittedOffsets() {
-		if o.IsMirrored {
-			continue
-		}
 		t := image.Topic(o.Topic)
 		isWanted := l.takesOffsets(t, v) && (only == nil || only[o.Topic] != nil)
-		if isWanted && t.IsMirror() {
-			tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-			own[o.Group] = append(own[o.Group], group.MirroredOffset{TopicPartition: tp, SinceMs: t.Mirror.SinceMs})
+		if !isWanted || !t.IsMirror() {
+			continue
 		}
+		to, tp := own, protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+		if o.IsMirrored {
+			to = copied
+		}
+		to[o.Group] = append(to[o.Group], group.MirroredOffset{TopicPartition: tp, SinceMs: t.Mirror.SinceMs})
 	}
-	return own
+	return copied, own
 }
 
 // withoutPartitionsOf removes those of own in whose partitions the source has an offset.
@@ -217,19 +224,21 @@ func withoutPartitionsOf(own []group.MirroredOffset, theirs []sourceOffset) []gr
 // isAwaited reports whether a topic that this cluster lacks will be created, and offsets wait for it.
 func isAwaited(m *metadata.Mirror, v *view, topic string) bool {
 	isSelected := v.topics[topic] != nil && selects(m, topic)
-	return isSelected && willGetRecords(m, nil, topic) && !mirrorapi.Matches(m.Ignored, topic)
+	return isSelected && willGetRecords(m, nil, v, topic) && !mirrorapi.Matches(m.Ignored, topic)
 }
 
-// addUnlistedGroups adds the groups of the last round that no broker of the source has listed.
+// addUnlistedGroups adds the groups that no broker of the source has listed, if they were in the last round or are among
+// those that have copied offsets here.
 //
 // Such a group may only be on its way to another coordinator. It is forgotten when its coordinator says that it has no
 // offsets. Until then it holds the log start offsets back.
-func (l *link) addUnlistedGroups(ctx context.Context, v *view, listed map[string]sourceGroup) error {
+func (l *link) addUnlistedGroups(ctx context.Context, v *view, listed map[string]sourceGroup, copied []string) error {
 	l.mu.Lock()
 	known := l.groups
 	l.mu.Unlock()
 	patterns := l.mirror.Load().Groups
-	unlisted := slices.DeleteFunc(sortedKeys(known), func(name string) bool {
+	names := slices.Compact(slices.Sorted(slices.Values(append(sortedKeys(known), copied...))))
+	unlisted := slices.DeleteFunc(names, func(name string) bool {
 		_, isListed := listed[name]
 		return isListed || !mirrorapi.Matches(patterns, name)
 	})
@@ -353,6 +362,7 @@ func (l *link) commit(ctx context.Context, r *reading, isAll bool) error {
 		errs[i] = l.commitGroup(ctx, r, groups[i], ends, &shares[i])
 	})
 	settingsErr := l.copyGroupSettings(ctx, groups)
+	l.rememberOffsets(r)
 
 	// A group that could not be written keeps its earlier report.
 	failure := cmp.Or(errs...)
@@ -426,7 +436,10 @@ func (l *link) commitGroup(ctx context.Context, r *reading, g *readGroup, ends m
 	} else {
 		g.InUse, err = l.commitOffsets(g.Name, offsets)
 	}
-	// The group would skip the records below a left-over offset. Their results were discarded by the failback.
+	// The group would skip the records below a left-over offset. A source that deletes or hides a whole topic also sends no
+	// offsets for it, and these stay with the copy. The wait for the results has read a view that is newer than the offsets.
+	v := l.source.view.Load()
+	g.leftOver = slices.DeleteFunc(g.leftOver, func(o group.MirroredOffset) bool { return !l.takesOffsets(image.Topic(o.Topic), v) })
 	if len(g.leftOver) > 0 && !g.InUse && err == nil {
 		g.InUse, err = l.Groups.DeleteMirrored(g.Name, g.leftOver)
 	}

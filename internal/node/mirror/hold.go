@@ -241,7 +241,8 @@ func (l *link) hasStateChanged(before *metadata.Image) bool {
 //   - It copies, or is yet to be created: its ends are returned.
 //   - It has failed: it would never reach them, which is a lasting hold.
 //   - It has been switched: it has no ends to reach, and is a lasting hold if the source has got records since.
-//   - It was deleted here, or the mirror is closed and lacks it: the operator has given it up.
+//   - It was deleted here, or the mirror is closed and lacks it: the operator has given it up. A promotion rejects that
+//     difference unless it is accepted.
 func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicPartition]int64, error) {
 	v, err := l.source.refresh(ctx, false) // a result may be in a topic or a partition that is new
 	if err != nil {
@@ -257,11 +258,13 @@ func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicParti
 	leaders := map[protocol.TopicPartition]leader{}
 	for _, name := range chooseTopics(m, v) {
 		t := image.Topic(name)
-		isHere, willCopy := t.BelongsTo(l.name), willGetRecords(m, t, name)
+		isHere, willCopy := t.BelongsTo(l.name), willGetRecords(m, t, v, name)
 		isSame := isHere && t.ID == v.topics[name].TopicID
 		switch {
 		case !counts(name), !willCopy && !isSame:
 			continue
+		case isHere && t.Mirror.State == metadata.MirrorDraining:
+			return nil, &hold{topic: name, reason: "it does not copy yet", isLasting: true}
 		case isHere && (t.Mirror.State == metadata.MirrorFailed || !isSame):
 			return nil, &hold{topic: name, reason: "it has failed", isLasting: true}
 		case isHere && willCopy && len(v.topics[name].Partitions) < len(t.Partitions):
@@ -290,7 +293,7 @@ func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicParti
 		// A topic that has been switched gets no more records. Results that the source has there beyond its end never
 		// arrive.
 		t := image.Topic(tp.Topic)
-		if willGetRecords(m, t, tp.Topic) {
+		if willGetRecords(m, t, v, tp.Topic) {
 			ends[tp] = o.Offset
 		} else if _, isLate := lateRecordsFrom(t, tp.Partition, o); isLate {
 			return nil, &hold{topic: tp.Topic, reason: "it no longer copies, and the source has more", isLasting: true}
@@ -300,12 +303,12 @@ func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicParti
 }
 
 // willGetRecords reports whether a selected topic of the source is copied, now or later. t is this cluster's topic with
-// its name.
-func willGetRecords(m *metadata.Mirror, t *metadata.Topic, name string) bool {
+// its name. Unless t belongs to the mirror, the view must have the topic.
+func willGetRecords(m *metadata.Mirror, t *metadata.Topic, v *view, name string) bool {
 	if t.BelongsTo(m.Name) {
-		return t.Mirror.State == metadata.Mirroring || t.Mirror.State == metadata.MirrorFailed
+		return t.Mirror.State != metadata.MirrorSwitching && t.Mirror.State != metadata.MirrorWritable
 	}
-	return !m.Closed && !slices.Contains(m.Deleted, name)
+	return m.Creates(v.topics[name].TopicID)
 }
 
 // checkHiddenTopics returns a *hold for a topic that the source no longer lists, unless the source says that it is
@@ -315,7 +318,7 @@ func (l *link) checkHiddenTopics(ctx context.Context, image *metadata.Image, v *
 	m := l.mirror.Load()
 	req := &kmsg.MetadataRequest{Version: metadataVersion}
 	for _, t := range topicsOf(image, l.name) {
-		if v.topics[t.Name] == nil && counts(t.Name) && willGetRecords(m, t, t.Name) {
+		if v.topics[t.Name] == nil && counts(t.Name) && willGetRecords(m, t, v, t.Name) {
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
 		}
 	}

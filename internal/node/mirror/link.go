@@ -73,6 +73,7 @@ type link struct {
 	skipped       map[string]string          // why topics of the source are not created or updated
 	groups        map[string]mirrorapi.Group // written only with committing held too
 	groupSettings map[string]described
+	lastOffsets   map[string]map[string][]sourceOffset // by topic and group; replaced whole
 	lastRound     completeRound
 	failures      map[string]failure // by task
 	holds         map[rank]hold      // by what waits

@@ -30,6 +30,7 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.ListMirror, command(s, s.list))
 	adminapi.HandlePaged(mux, adminapi.SyncMirror, command(s, s.syncNow))
 	adminapi.HandlePaged(mux, adminapi.InspectMirrorGroups, command(s, s.groupsAtEnds))
+	adminapi.HandlePaged(mux, adminapi.CompareMirrorSites, command(s, s.compareSites))
 	adminapi.Handle(mux, adminapi.ApplyMirrorTruncations, command(s, s.applyTruncations))
 	for op, method := range mirrorctl.MirrorChanges {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Name) (adminapi.None, error) {
@@ -38,7 +39,9 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	}
 	for op, method := range mirrorctl.TopicChanges {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Topics) (adminapi.None, error) {
-			return s.changeForTool(ctx, changeOf(op, in.Mirror, in.Topics))
+			c := changeOf(op, in.Mirror, in.Topics)
+			c.Command = in.Command
+			return s.changeForTool(ctx, c)
 		}))
 	}
 	for op, method := range mirrorctl.Steps {

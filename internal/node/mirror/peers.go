@@ -88,16 +88,17 @@ func (p *peers) close() {
 
 func (l *link) localOffsets(ctx context.Context, image *metadata.Image, partitions map[protocol.TopicPartition]bool,
 	isolation int8) map[protocol.TopicPartition]int64 {
-	return l.listLocalOffsets(ctx, &l.peers, image, partitions, isolation)
+	return l.listLocalOffsets(ctx, &l.peers, image, partitions, log.TimestampLatest, isolation)
 }
 
 // listLocalOffsets asks the leaders of this cluster for high watermarks, or with readCommitted for last stable offsets.
+// With log.TimestampEarliest it asks for log start offsets.
 // The partitions of a leader that does not respond are missing.
 //
 // A new leader is left out until it has caught up with its epoch, because its high watermark may be too low. An offset
 // that was lowered to it would make its group repeat work for no reason.
 func (s *Service) listLocalOffsets(ctx context.Context, brokers *peers, image *metadata.Image,
-	partitions map[protocol.TopicPartition]bool, isolation int8) map[protocol.TopicPartition]int64 {
+	partitions map[protocol.TopicPartition]bool, timestamp int64, isolation int8) map[protocol.TopicPartition]int64 {
 	found, remote := map[protocol.TopicPartition]int64{}, map[int32]map[protocol.TopicPartition]int32{}
 	for tp := range partitions {
 		if p := image.Partition(tp); p.Leader != s.NodeID {
@@ -108,14 +109,18 @@ func (s *Service) listLocalOffsets(ctx context.Context, brokers *peers, image *m
 		if err != nil || !l.partition.IsCaughtUp() {
 			continue
 		}
-		found[tp] = l.HighWatermark()
-		if isolation == readCommitted {
+		switch {
+		case timestamp == log.TimestampEarliest:
+			found[tp] = l.LogStartOffset()
+		case isolation == readCommitted:
 			found[tp] = l.LastStableOffset()
+		default:
+			found[tp] = l.HighWatermark()
 		}
 	}
 	delete(remote, metadata.NoLeader)
 	for leader, epochs := range remote {
-		resp, err := listOffsetsRequest(epochs, log.TimestampLatest, isolation).RequestWith(ctx, brokers.of(leader))
+		resp, err := listOffsetsRequest(epochs, timestamp, isolation).RequestWith(ctx, brokers.of(leader))
 		if err != nil {
 			continue
 		}

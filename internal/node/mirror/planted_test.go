@@ -55,9 +55,13 @@ var plantedBugs = []plantedBug{
 		"TestRehearsalIsSavedAndUndone"},
 
 	{"failback: the lost tail stays", "truncation.go", "min(common, theirEnd, ourEnd)", "min(common, ourEnd)", ""},
-	{"failback: a compacted log is truncated", "truncation.go", "isCompacted && common", "false && common", ""},
+	{"failback: a compacted log is truncated", "truncation.go", "rules.isCompacted && common", "false && common", ""},
 	{"failback: both sites become copies", "steps.go", "theirs.SourceCluster == s.image.ClusterID()", "false",
 		"TestUndoIsRejectedWhileTheSourceFollows"},
+	{"failback: a transaction loses its marker", "steps.go", "p.topic.Mirror.State == metadata.MirrorDraining &&", "false &&",
+		"TestInterruptedUndoAbortsNoCommittedTransaction"},
+	{"failback: a command outlives its state", "../../client/mirrorctl/client.go", "command.Command = *c.command", "",
+		"TestWaitingUndoDoesNotTakeALaterFailoverBack"},
 }
 
 // plant returns the file with the bug in it, by its path.

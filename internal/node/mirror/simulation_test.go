@@ -341,7 +341,7 @@ func (h *history) fetch(maxBytes int) error {
 // saving it.
 func (h *history) recopy(anew bool) (mirrorapi.Truncation, error) {
 	s, t := h.source, h.target
-	truncation, err := planTruncation(t, s, s.compacted)
+	truncation, err := planTruncation(t, s, truncationRules{isCompacted: s.compacted})
 	truncation.Anew = truncation.Anew || anew
 	before := t.from(s.start)
 	h.copier.reconnect()

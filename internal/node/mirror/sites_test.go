@@ -83,6 +83,17 @@ func contains(t *testing.T, text, want string) {
 	}
 }
 
+// hasRow checks that a line of a table begins with these cells.
+func hasRow(t *testing.T, text, cells string) {
+	t.Helper()
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(strings.Join(strings.Fields(line), " ")+" ", cells+" ") {
+			return
+		}
+	}
+	t.Fatalf("no row begins with %q in:\n%s", cells, text)
+}
+
 func (s *site) connect(options ...kgo.Opt) *kgo.Client {
 	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(s.Addresses()...), adminapi.ClientOption(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))...))

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -338,6 +339,9 @@ func (s *source) refresh(ctx context.Context, withPermissions bool) (v *view, er
 		v = newView(address, resp)
 		s.view.Store(v)
 		return v, nil
+	}
+	if errors.Is(err, io.EOF) { // a broker closes the connection of a client that lacks either
+		err = fmt.Errorf("%w; the source may expect TLS or a login, see --from-config of `barnabas mirror create`", err)
 	}
 	return nil, err
 }

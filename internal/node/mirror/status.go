@@ -92,9 +92,9 @@ func describeTopic(m *metadata.Mirror, t *metadata.Topic) mirrorapi.Topic {
 		PartitionCount: len(t.Partitions), Ends: endsOf(t)}
 }
 
-// endsOf returns what the switch of a topic has noted, or nil while the topic is read-only.
+// endsOf returns what the switch of a topic has noted, or nil unless the topic is writable or draining.
 func endsOf(t *metadata.Topic) (ends []mirrorapi.End) {
-	if t.IsMirror() {
+	if !t.Mirror.IsOpened() {
 		return nil
 	}
 	for n, p := range t.Mirror.Partitions {
@@ -189,9 +189,10 @@ func hideNames(r *mirrorapi.Report, may adminapi.Filter) {
 			return p != "*" && isHidden(resource(strings.TrimPrefix(p, "!")))
 		})
 	}
-	for _, list := range []*[]string{&r.Topics, &r.Positions, &r.Ignored, &r.Deleted, &r.Dropped, &r.LeftOut} {
+	for _, list := range []*[]string{&r.Topics, &r.Positions, &r.Ignored, &r.Dropped, &r.LeftOut} {
 		*list = shown(*list, acl.Topic)
 	}
+	r.Deleted = slices.DeleteFunc(slices.Clone(r.Deleted), func(d metadata.DeletedCopy) bool { return isHidden(acl.Topic(d.Name)) })
 	r.Groups = shown(r.Groups, acl.Group)
 	maps.DeleteFunc(r.Skipped, func(name, _ string) bool { return isHidden(acl.Topic(name)) })
 	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return isHidden(acl.Topic(t.Name)) })
@@ -242,6 +243,9 @@ func topicIncident(mirror string, t mirrorapi.Topic) (cause, do string) {
 	case t.State == metadata.MirrorSwitching:
 		return "A mirror topic no longer copies, and is not writable yet: " + t.Name,
 			"if the command was interrupted, run `barnabas mirror promote` or `barnabas mirror failover` again, or `barnabas mirror undo`"
+	case t.State == metadata.MirrorDraining:
+		return "A mirror topic no longer takes writes, and does not copy yet: " + t.Name,
+			"if the command was interrupted, `barnabas mirror recopy " + mirror + "` shows how it ends; `barnabas mirror failover` makes the topic writable again"
 	case t.Reason != "":
 		return fmt.Sprintf("A producer has written to the old cluster: %s: %s", t.Name, t.Reason),
 			"move that producer, and send those records again; `barnabas mirror delete " + mirror + "` ends the watch"

@@ -25,7 +25,9 @@ import (
 //
 //	promote   compare, copy-offsets, compare, [promote], compare, settle, copy-offsets, [open]
 //	failover  inspect, [failover], settle, lower-offsets, [open]
-//	failback  plan-cuts, [fail or return], plan-cuts, apply-cuts, lower-offsets, [restart or drop]
+//	failback  plan-cuts, [fail, return or drain], plan-cuts, [return], plan-cuts, apply-cuts, lower-offsets, [restart or drop]
+//
+// All begin with the comparison in compare.go.
 //
 // A step hardly waits. It starts what is needed, and reports a problem until that is done; the command asks again.
 type step struct {
@@ -184,7 +186,7 @@ func (s *step) settle(ctx context.Context, p ledPartition) error {
 		return errors.New("the copy has lost records")
 	}
 	// The log start offset may have waited for the offsets of groups, which a promotion copies next.
-	if start := min(s.values[p.topic.Name][n], p.HighWatermark); start > p.Start {
+	if start := min(s.values[p.topic.Name][n], p.HighWatermark); start > p.Start && !m.KeepsOlder {
 		if err := p.log.raiseStart(start); err != nil {
 			return err
 		}
@@ -258,11 +260,6 @@ func (s *step) compare(ctx context.Context) error {
 		}
 		theirs := sourceOffsets{start: starts[tp].Offset, stable: stable[tp].Offset, end: ends[tp].Offset}
 		p.SourceStart, p.SourceEnd = theirs.start, theirs.end
-		if theirs.start < p.Start {
-			s.report.Notes = append(s.report.Notes,
-				fmt.Sprintf("only the source has the offsets %d to %d of %v: this cluster has deleted them",
-					theirs.start, p.Start-1, tp))
-		}
 		if len(v.topics[tp.Topic].Partitions) != len(p.topic.Partitions) {
 			return errors.New("the source has another number of partitions")
 		}
@@ -400,13 +397,13 @@ func (s *step) planTruncations(ctx context.Context) error {
 	}
 
 	// After a switch, the source may have become the copy of this cluster. Only it can say so.
-	var writable []string
-	for _, t := range s.report.In(metadata.MirrorWritable) {
-		if v.topics[t.Name] != nil {
-			writable = append(writable, t.Name)
+	var switched []string
+	for _, t := range s.report.TopicStates {
+		if v.topics[t.Name] != nil && (t.IsOpened() || t.KeepsOlder) {
+			switched = append(switched, t.Name)
 		}
 	}
-	states, err := s.source.topicStates(ctx, v.from, writable)
+	states, err := s.source.topicStates(ctx, v.from, switched)
 	if err != nil {
 		return fmt.Errorf("cannot ask the source whether it follows this cluster: %w", err)
 	}
@@ -423,15 +420,15 @@ func (s *step) planTruncations(ctx context.Context) error {
 	// Each pass takes every partition up to its next question about an epoch. One request then asks for all of them.
 	for isOpen := true; isOpen; isOpen = logs.sendCollectedQueries() {
 		s.eachLed(func(p ledPartition) error {
-			truncation, err := s.planPartition(p, v, logs)
+			truncation, err := s.planPartition(p, v, logs, states[p.topic.Name])
 			if err != nil {
 				return err // the truncation means nothing then, and the command must not reject it
 			}
 			p.Truncation = truncation
 			p.Truncation.Rejection = s.reasonToRejectTruncation(p, states[p.topic.Name])
-			// A read-only log takes no marker, so it would never learn that the transaction was committed.
-			if !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
-				return errors.New("a transaction is open: stop the applications that write here")
+			// A failed topic takes no marker, so it would never learn that the transaction was committed.
+			if p.topic.Mirror.State == metadata.MirrorDraining && p.log.LastStableOffset() < p.log.LogEndOffset() {
+				return errors.New("a transaction is open, or its end is not replicated: stop the applications that write here")
 			}
 			return nil
 		})
@@ -441,7 +438,7 @@ func (s *step) planTruncations(ctx context.Context) error {
 
 // planPartition is planTruncation, after the cases in which the whole topic must be copied anew. Partitions cannot be removed,
 // so those that were added here are such a case.
-func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrorapi.Truncation, error) {
+func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs, atSource mirrorapi.TopicState) (mirrorapi.Truncation, error) {
 	t := p.topic
 	if theirs := v.topics[t.Name]; theirs != nil {
 		isOtherTopic := theirs.TopicID != t.ID || len(theirs.Partitions) < len(t.Partitions)
@@ -454,12 +451,17 @@ func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrora
 		return mirrorapi.Truncation{}, err
 	}
 	// The registry cannot follow a truncation, but reads its topic again when that is copied anew.
-	isCompacted := p.log.Config().Compact || t.Name == metadata.SchemasTopic
-	truncation, err := planTruncation(p.log, logs.of(p.name(), at), isCompacted)
+	rules := truncationRules{isCompacted: p.log.Config().Compact || t.Name == metadata.SchemasTopic, keepsOlder: t.Mirror.KeepsOlder}
+	if n := int(p.Partition.Partition); n < len(atSource.Ends) {
+		rules.takenOverAt = atSource.Ends[n]
+	}
+	truncation, err := planTruncation(p.log, logs.of(p.name(), at), rules)
+	truncation.SourceEpoch = at.epoch
 
 	// A log is emptied if the source has deleted the batches that would show where the logs part. So the source may
 	// never have had its records.
-	truncation.HasOnlyCopy = truncation.HasOnlyCopy || (truncation.Empty && t.Mirror.Differs)
+	truncation.HasOnlyOlder = t.Mirror.Differs || t.Mirror.KeepsOlder
+	truncation.HasOnlyCopy = truncation.HasOnlyCopy || (truncation.Empty && truncation.HasOnlyOlder)
 	return truncation, err
 }
 

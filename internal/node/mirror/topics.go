@@ -201,7 +201,7 @@ func (l *link) topicsToSync(image *metadata.Image, v *view, withSettings bool) [
 	l.mu.Unlock()
 	names := slices.DeleteFunc(chooseTopics(m, v), func(name string) bool {
 		t := image.Topic(name)
-		return t.BelongsTo(l.name) || !willGetRecords(m, t, name)
+		return t.BelongsTo(l.name) || !willGetRecords(m, t, v, name)
 	})
 	for _, t := range topicsOf(image, l.name) {
 		theirs := v.topics[t.Name]

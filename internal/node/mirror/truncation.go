@@ -2,17 +2,25 @@ package mirror
 
 import "github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 
+// truncationRules is what planTruncation has to know of a topic.
+type truncationRules struct {
+	isCompacted bool
+	keepsOlder  bool // see metadata.TopicMirror.KeepsOlder
+	// takenOverAt is where the source has begun to write its own records, or 0 if that is not known.
+	takenOverAt int64
+}
+
 // planTruncation decides what a log has to give up in order to follow the source again. It changes nothing.
 //
 // The result is one of three:
 //
 //   - a truncation at the end of the common batches, which may remove nothing;
-//   - an empty log that starts where the source can serve it, if no common batch is left;
+//   - an empty log that starts where the source can serve it, if no common batch is left and the log does not keep older records;
 //   - a new copy of the whole topic, if leader epochs do not show where the logs part, or a truncation cannot restore
 //     the values of keys.
 //
 // The plan stays true only while the log does not change, so a command makes it again after the topic has failed.
-func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Truncation, error) {
+func planTruncation(l localLog, source sourceLog, rules truncationRules) (mirrorapi.Truncation, error) {
 	anew := mirrorapi.Truncation{Anew: true}
 	sourceStart, _, err := source.bounds()
 	if err != nil {
@@ -23,7 +31,14 @@ func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.T
 		return anew, err
 	}
 	start, end := l.LocalStartOffset(), l.LogEndOffset()
-	if isCompacted && common < end {
+
+	// A source that has deleted all common batches has deleted their leader epochs too. Only its switch still knows where
+	// the logs part.
+	keepsOlder := rules.keepsOlder && rules.takenOverAt > start && common > start
+	if keepsOlder && common <= sourceStart {
+		common = min(common, rules.takenOverAt)
+	}
+	if rules.isCompacted && common < end {
 		return anew, nil // the records that are given up may have replaced earlier ones
 	}
 	if start < common && common < end {
@@ -35,6 +50,9 @@ func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.T
 
 	// The log can be truncated at common. A file is needed unless only the markers of a failover follow.
 	truncation := mirrorapi.Truncation{Offset: common}
+	if !rules.keepsOlder {
+		truncation.Start = sourceStart
+	}
 	if common < end {
 		if truncation.HasOnlyCopy, err = l.hasRecordsFrom(max(common, start)); err != nil {
 			return truncation, err
@@ -45,6 +63,7 @@ func planTruncation(l localLog, source sourceLog, isCompacted bool) (mirrorapi.T
 	// instead.
 	wasWritable := l.LatestEpoch() > source.leaderEpoch()
 	switch {
+	case keepsOlder: // the copier fills a hole before the source's log start
 	case common <= start && wasWritable: // clients may have deleted records here that the source still has
 		truncation.Offset, truncation.Empty = sourceStart, true
 	case common <= max(start, sourceStart):

@@ -42,7 +42,7 @@ func (s mirrorSection) StateOf(t mirrorapi.Topic) chip {
 		return chip{Text: string(t.State)}
 	case t.State == metadata.MirrorFailed:
 		return chip{string(t.State), "bad"}
-	case t.State == metadata.MirrorSwitching:
+	case t.State == metadata.MirrorSwitching, t.State == metadata.MirrorDraining:
 		return chip{string(t.State), "warn"}
 	case s.Paused:
 		return chip{"paused", "warn"}
