@@ -37,7 +37,7 @@ func leftOutTopics(m *metadata.Mirror, v *view) []string {
 }
 
 // usualPositions has the usual names of the topic in which Kafka Connect keeps the positions of its source connectors.
-var usualPositions = []string{"*connect*offset*", "*[-_.]offsets", "mm2-offsets.*"}
+var usualPositions = []string{"*connect*offset*", `*[\-_.]offsets`, "mm2-offsets.*"}
 
 // usualChangelogs has the name that Kafka Streams gives to the topic of a store.
 var usualChangelogs = []string{"*-changelog"}
