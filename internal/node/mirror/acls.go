@@ -45,7 +45,9 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	}
 
 	names := map[acl.ResourceType][]string{}
+	l.aclVersions = map[string]int64{}
 	for _, t := range topicsOf(l.Metadata.Image(), l.name) {
+		l.aclVersions[t.Name] = t.Mirror.Version
 		if !l.isTrusted(t.Name) {
 			names[acl.TopicResource] = append(names[acl.TopicResource], t.Name)
 		}
@@ -75,6 +77,14 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	delete(names, acl.GroupResource)
 	topicsErr := send(metadata.SyncTopicACLs)
 	return cmp.Or(topicsErr, err)
+}
+
+// areACLsDue reports whether a topic is new or has another state since the mirror last read the source's ACLs. A topic
+// that is copied anew has lost its ACLs, but has the same name and id. A failover ends the copying of ACLs, so a topic
+// must not wait for the next round with settings.
+func (l *link) areACLsDue() bool {
+	hasChanged := func(t *metadata.Topic) bool { return l.aclVersions[t.Name] != t.Mirror.Version }
+	return l.mirror.Load().ACLs && slices.ContainsFunc(topicsOf(l.Metadata.Image(), l.name), hasChanged)
 }
 
 // maxAbsentGroups bounds the groups that keep their copied ACLs although the source no longer lists them.

@@ -58,6 +58,8 @@ type link struct {
 
 	hurriesUntilNs atomic.Int64 // Unix time; see hurry
 
+	aclVersions map[string]int64 // the versions of the topics at the last syncACLs; only refreshLoop uses it
+
 	limiter pace.Limiter // for the bytes of all fetchers
 	// hasStartWaiting says that a log start offset waits for offsetsReadMs to rise; see startLoop.
 	hasStartWaiting atomic.Bool
@@ -252,7 +254,7 @@ func (l *link) refresh(ctx context.Context, withSettings bool) bool {
 		err = errors.New("some topics of the source cannot be created or updated here")
 	}
 	l.note(copyTopics, err)
-	if withSettings {
+	if withSettings || l.areACLsDue() {
 		l.note(copyACLs, l.syncACLs(ctx, v))
 	}
 	l.watchPromoted(ctx, v)

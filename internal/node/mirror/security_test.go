@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -200,6 +201,24 @@ func startWithACLs(t *testing.T, groups ...string) (source, target *site) {
 func TestGroupWithoutNameDoesNotHoldUpACLs(t *testing.T) {
 	_, target := startWithACLs(t, "", "named")
 	testkit.Eventually(t, "the ACL", func() bool { return len(slices.Collect(inspect.Store(target.Broker).Image().ACLs())) == 1 }, withinTimeout())
+}
+
+// A failover ends the copying of ACLs, so a topic that waited for the next round with settings could stay without them.
+func TestTopicThatIsCopiedAnewGetsItsACLsAtOnce(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
+	source.allow(anonymous, acl.TopicResource, "orders", acl.All)
+	source.allow("User:shop", acl.TopicResource, "orders", acl.Read)
+	source.run("topic create orders --config cleanup.policy=compact")
+	must(0, source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("order")}).FirstErr())
+	target.run(createLine(source, "orders --acls --no-groups --refresh 1h"))
+	target.awaitEqual(source)
+	target.awaitACLs("User:shop", "ALLOW READ")
+
+	target.run("mirror failover m -x")
+	must(0, target.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("rehearsal")}).FirstErr())
+	contains(t, target.run("mirror undo m -x --save-to "+t.TempDir()), "copied anew")
+	target.awaitACLs("User:shop", "ALLOW READ")
 }
 
 func TestExpandedACLsAreBoundedInBytes(t *testing.T) {
