@@ -407,6 +407,11 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 		printLine(w, "warning: check the offsets of these groups before they start, because they may not be the source's: %s",
 			abbreviateNames(notCopied))
 	}
+	if positions := connectorPositions(r); len(positions) > 0 {
+		printLine(w, "warning: source connectors resume at earlier positions, which are in %s; a connector whose source cannot go back, "+
+			"such as Debezium for PostgreSQL, then skips changes or fails: see docs/guides/second-site.md#restart-debezium-after-a-failover",
+			abbreviateNames(positions))
+	}
 	var stale []string
 	for _, t := range r.TopicStates {
 		if t.StaleKeys != "" {
@@ -421,4 +426,17 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
+}
+
+// connectorPositions returns the topics of a failover in which source connectors may keep their positions.
+func connectorPositions(r mirrorapi.Report) (names []string) {
+	for _, t := range r.TopicStates {
+		// HasPositions also marks the changelogs of Kafka Streams, whose input can be read again.
+		isChangelog := strings.HasSuffix(t.Name, "-changelog") && !mirrorapi.Matches(r.Positions, t.Name)
+		isPromoted := t.Planned && t.State == metadata.MirrorWritable
+		if t.HasPositions && !isChangelog && !isPromoted {
+			names = append(names, t.Name)
+		}
+	}
+	return names
 }

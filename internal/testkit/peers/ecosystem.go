@@ -8,9 +8,11 @@ import (
 
 const (
 	connect       = "4.3.1" // Kafka Connect and MirrorMaker 2
+	debezium      = "3.7.1.Final"
 	flink         = "2.2.0" // maven/flink.xml has the version of its connector
 	groupExporter = "0.5.5"
 	kaskade       = "5.1.0"
+	spark         = "4.3.0"
 )
 
 // StartConnectWorker starts a worker of Kafka Connect in distributed mode, which has the file connectors. Its configuration and
@@ -56,6 +58,30 @@ func (c *Cache) JavaFlink(source string) (classPath string, err error) {
 		return "", err
 	}
 	return c.javaProgram(libs, flink, source)
+}
+
+// JavaDebezium is [Cache.JavaConnect] with Debezium's connector for PostgreSQL.
+func (c *Cache) JavaDebezium(source string) (classPath string, err error) {
+	libs, err := c.maven("debezium-"+debezium, "debezium.xml", debezium)
+	if err != nil {
+		return "", err
+	}
+	classPath, err = c.JavaConnect(source)
+	return classPath + ":" + filepath.Join(libs, "*"), err
+}
+
+// JavaSpark is [Cache.JavaStreams] for a program that runs Apache Spark, with its connector for Kafka. Spark's jars are those of PySpark.
+func (c *Cache) JavaSpark(source string) (classPath string, err error) {
+	packages, err := c.pip("pyspark-"+spark, "", nil, "pyspark=="+spark)
+	if err != nil {
+		return "", err
+	}
+	connector, err := c.maven("spark-kafka-"+spark, "spark.xml", spark)
+	if err != nil {
+		return "", err
+	}
+	classPath, err = c.javaProgram(filepath.Join(packages, "pyspark", "jars"), spark, source)
+	return classPath + ":" + filepath.Join(connector, "*"), err
 }
 
 // StartGroupExporter starts prometheus-kafka-consumer-group-exporter for the broker at addr. It reads __consumer_offsets from the

@@ -76,7 +76,12 @@ var list = []tool{
 // onRequest are tools that `make test-peers` does not use. [Install] installs them only by their names.
 var onRequest = []tool{
 	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
+
+	{"PostgreSQL", "postgresql", file(PostgreSQLPrograms + "/postgres")}, // Debezium reads it
 }
+
+// PostgreSQLPrograms is a pattern for the directories in which Debian keeps the programs of each version of PostgreSQL.
+const PostgreSQLPrograms = "/usr/lib/postgresql/*/bin"
 
 // Names of tools that are not programs, for Need.
 const (

@@ -19,6 +19,7 @@ var foreign = strings.Fields(`
 	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ NewMessageHasherSHA256 onMessageDelivered
 	barnabas.incidents barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
 	normalize.schemas hostPath subPath podSecurityContext.runAsUser
+	schema.history.internal.kafka.bootstrap.servers snapshot.mode
 `)
 
 func TestPagesNameOnlyWhatExists(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // occasion says why an application starts or stops. The guides have other steps for each.
@@ -73,7 +75,7 @@ func (t tally) lacking(inputs []int) (numbers []int) {
 	return numbers
 }
 
-var applicationNames = []string{"streams", "streams-protocol", "connect", "share", "flink"}
+var applicationNames = []string{"streams", "streams-protocol", "connect", "share", "flink", "debezium", "spark"}
 
 // chosenApplications installs and compiles what the applications of the flag need. It starts nothing, and only keeps t.
 func chosenApplications(t *testing.T, cache *peers.Cache) (all []application, err error) {
@@ -102,6 +104,7 @@ func newApplication(t *testing.T, cache *peers.Cache, name string) (a applicatio
 		j.classPath, err = cache.JavaStreams(version, sources+"Totals.java")
 	case "connect":
 		a, j.mainClass, j.group = &connect{job: j}, "ConnectWorker", "connect-sink"
+		j.sharesInput = true
 		j.classPath, err = cache.JavaConnect(sources + "ConnectWorker.java")
 	case "share":
 		a, j.mainClass = &share{j}, "ShareWorker"
@@ -109,6 +112,17 @@ func newApplication(t *testing.T, cache *peers.Cache, name string) (a applicatio
 	case "flink":
 		a, j.mainClass = &flink{job: j}, "FlinkJob"
 		j.classPath, err = cache.JavaFlink(sources + "FlinkJob.java")
+	case "debezium":
+		a, j.mainClass, j.group = &debezium{job: j}, "ConnectWorker", ""
+		j.output, j.sharesInput = debeziumPrefix+".public.numbers", true
+		if err := tools.Install(t.Output(), "PostgreSQL", "curl"); err != nil {
+			return nil, err
+		}
+		j.classPath, err = cache.JavaDebezium(sources + "ConnectWorker.java")
+	case "spark":
+		a, j.mainClass, j.group = &spark{job: j}, "SparkJob", ""
+		j.jvmOptions = sparkJVM
+		j.classPath, err = cache.JavaSpark(sources + "SparkJob.java")
 	default:
 		err = fmt.Errorf("%q is none of %v", name, applicationNames)
 	}
@@ -118,9 +132,12 @@ func newApplication(t *testing.T, cache *peers.Cache, name string) (a applicatio
 // job is what the applications share: they read numbers from one topic, and write the same numbers to another.
 type job struct {
 	t                    *testing.T
-	name, group          string
+	name                 string
+	group                string // empty if it commits no offsets
 	input, output        string
+	sharesInput          bool // both sites read the same input, which is outside Kafka
 	classPath, mainClass string
+	jvmOptions           []string
 	jvms                 map[*site]*jvm
 }
 
@@ -130,7 +147,7 @@ func (j *job) dirAt(s *site) string { return filepath.Join(s.dir, j.name) }
 
 func (j *job) jvmAt(s *site) *jvm {
 	if j.jvms[s] == nil {
-		j.jvms[s] = startJVM(j.t, j.dirAt(s), j.classPath, j.mainClass, j.input, j.output)
+		j.jvms[s] = startJVM(j.t, j.dirAt(s), j.classPath, slices.Concat(j.jvmOptions, []string{j.mainClass, j.input, j.output})...)
 	}
 	return j.jvms[s]
 }
@@ -366,23 +383,24 @@ func (c *connect) start(at *site, why occasion) {
 	c.jvmAt(at).start(worker, client,
 		withPrefix("producer.", client), withPrefix("consumer.", client), withPrefix("admin.", client))
 	if why == atFirstSite {
-		c.addConnector(at, "source", map[string]string{
+		addConnector(c.jvmAt(at), at.restPort, "source", map[string]string{
 			"connector.class": "FileStreamSource", "file": c.sourceFile, "topic": c.output, "exactly.once.support": "required",
 		})
-		c.addConnector(at, "sink", map[string]string{
+		addConnector(c.jvmAt(at), at.restPort, "sink", map[string]string{
 			"connector.class": "FileStreamSink", "file": sinkFile, "topics": c.output,
 		})
 	}
 }
 
-func (c *connect) addConnector(at *site, name string, config map[string]string) {
+func addConnector(worker *jvm, restPort int, name string, config map[string]string) {
+	t := worker.t
 	body, err := json.Marshal(config)
-	check(c.t, err)
-	testkit.Eventually(c.t, "the connector "+name, func() error {
-		c.jvmAt(at).checkRuns()
-		url := fmt.Sprintf("http://127.0.0.1:%d/connectors/%s/config", at.restPort, name)
-		req, err := http.NewRequestWithContext(c.t.Context(), http.MethodPut, url, bytes.NewReader(body))
-		check(c.t, err)
+	check(t, err)
+	testkit.Eventually(t, "the connector "+name, func() error {
+		worker.checkRuns()
+		url := fmt.Sprintf("http://127.0.0.1:%d/connectors/%s/config", restPort, name)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, url, bytes.NewReader(body))
+		check(t, err)
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {

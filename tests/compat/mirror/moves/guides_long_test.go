@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/tests/internal/markdown"
 )
 
 // guide is the name of a page in docs/guides.
@@ -27,10 +29,27 @@ func guideFor(why occasion) guide {
 // a guide has to be changed here too.
 func (g guide) says(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/guides/" + string(g))
-	check(t, err)
-	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), text) {
+	if !strings.Contains(strings.Join(strings.Fields(g.read(t)), " "), text) {
 		t.Errorf("%s no longer says %q", g, text)
 	}
 	return text
+}
+
+// script returns the commands of the page's block "sh NAME". The block must not be indented.
+func (g guide) script(t *testing.T, name string) string {
+	t.Helper()
+	for _, b := range markdown.Blocks(g.read(t)) {
+		if b.Kind == markdown.Code && b.Lines[0] == "```sh "+name {
+			return strings.Join(b.Lines[1:len(b.Lines)-1], "\n")
+		}
+	}
+	t.Fatalf("%s has no script %s", g, name)
+	return ""
+}
+
+func (g guide) read(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../../docs/guides/" + string(g))
+	check(t, err)
+	return string(page)
 }

@@ -30,7 +30,7 @@ type jvm struct {
 	ended    chan struct{}
 }
 
-func startJVM(t *testing.T, dir, classPath string, mainAndArgs ...string) *jvm {
+func startJVM(t *testing.T, dir, classPath string, optionsMainAndArgs ...string) *jvm {
 	check(t, os.MkdirAll(dir, 0o755))
 	log, err := os.Create(filepath.Join(dir, "log"))
 	check(t, err)
@@ -39,7 +39,7 @@ func startJVM(t *testing.T, dir, classPath string, mainAndArgs ...string) *jvm {
 		"-XX:-UsePerfData", "-Djava.io.tmpdir=" + dir, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
 		"--add-opens=java.base/java.util=ALL-UNNAMED", "--add-opens=java.base/java.lang=ALL-UNNAMED", // for Flink
-		"-cp", classPath}, mainAndArgs)...)
+		"-cp", classPath}, optionsMainAndArgs)...)
 	cmd.Dir, cmd.Stderr = dir, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	j := &jvm{t: t, dir: dir, replies: make(chan struct{}, 1), ended: make(chan struct{})}

@@ -188,7 +188,8 @@ func (m *move) createMirror(line string) {
 	m.awaitMirror(began)
 }
 
-// awaitMirror waits until the mirror has no problem, and each application has offsets that the first site had after a time.
+// awaitMirror waits until the mirror has no problem, and each application has offsets that the first site had after a time. An
+// application without a group needs the records of that time.
 func (m *move) awaitMirror(since time.Time) {
 	testkit.Eventually(m.t, "the mirror", func() error {
 		m.checkApplicationsRun()
@@ -200,6 +201,10 @@ func (m *move) awaitMirror(since time.Time) {
 		check(m.t, json.Unmarshal([]byte(stdout), &reports))
 		isFollowing := reports[0].Summary().Problems == 0
 		for _, a := range m.applications {
+			if a.common().group == "" {
+				isFollowing = isFollowing && hasRecordsOf(reports[0], since)
+				continue
+			}
 			isCopied := func(g mirrorapi.Group) bool { return g.Name == a.common().group && g.CopiedMs >= since.UnixMilli() }
 			isFollowing = isFollowing && slices.ContainsFunc(reports[0].GroupStates, isCopied)
 		}
@@ -209,6 +214,15 @@ func (m *move) awaitMirror(since time.Time) {
 		}
 		return nil
 	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
+}
+
+// hasRecordsOf reports whether all topics of a mirror have the records that the source had at a time.
+func hasRecordsOf(r mirrorapi.Report, at time.Time) bool {
+	isBehind := func(p mirrorapi.Partition) bool { return p.CaughtUpMs < at.UnixMilli() }
+	lacksRecords := func(t mirrorapi.Topic) bool {
+		return len(t.Led) < t.PartitionCount || slices.ContainsFunc(t.Led, isBehind)
+	}
+	return len(r.TopicStates) > 0 && !slices.ContainsFunc(r.TopicStates, lacksRecords)
 }
 
 // breakLinks cuts the first site off for a while. The mirror must come back without help.
@@ -242,7 +256,10 @@ func (m *move) loseFirstSite(random *rand.Rand) {
 }
 
 func (m *move) failOver() {
-	m.second.run(siteGuide.says(m.t, "barnabas mirror failover east"))
+	plan := m.second.run(siteGuide.says(m.t, "barnabas mirror failover east"))
+	if slices.ContainsFunc(m.applications, isDebezium) && !strings.Contains(plan, "Debezium") {
+		m.t.Error("the plan does not warn of connectors whose source cannot go back")
+	}
 	m.operate(siteGuide.says(m.t, "barnabas mirror failover east --execute"))
 	m.feedOnce(m.second, 30) // an offset beyond the copy would skip these
 	for _, a := range m.applications {
@@ -307,12 +324,14 @@ func (m *move) promote() {
 
 func isShareGroup(a application) bool { return a.common().name == "share" }
 
+func isDebezium(a application) bool { return a.common().name == "debezium" }
+
 // checkExact compares the results after a planned move with all inputs. An application without transactions may have repeated work
 // at the first site, which before shows.
 func (m *move) checkExact(a application, fed []int, before map[string]tally) {
-	if c, isConnect := a.(*connect); isConnect { // the first site has also read the lines of the rehearsals
+	if a.common().sharesInput { // the first site has also read the inputs of the rehearsals
 		var err error
-		fed, err = c.inputs(m.second)
+		fed, err = a.inputs(m.second)
 		check(m.t, err)
 	}
 	for name, after := range m.readResults(a, m.second) {

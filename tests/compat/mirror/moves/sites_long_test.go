@@ -3,6 +3,7 @@
 package moves
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -142,4 +143,18 @@ func (s *site) run(line string) string {
 		s.t.Fatalf("%s at %s: %v\n%s%s", line, s.name, err, stdout, stderr)
 	}
 	return stdout + stderr
+}
+
+// runScript runs a script of a guide against this site, in a directory. Each of its commands must succeed.
+func (s *site) runScript(dir, script string) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), *waitTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-e", "-c", `barnabas() { "$0" "$@" --timeout 2m; }; `+script, s.program)
+	cmd.Dir, cmd.WaitDelay = dir, time.Second
+	cmd.Env = append(os.Environ(), "no_proxy=127.0.0.1", "BARNABAS_BOOTSTRAP="+s.forOperators)
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		s.t.Fatalf("%s\nat %s: %v\n%s", script, s.name, err, output)
+	}
 }
