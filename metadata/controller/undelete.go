@@ -44,7 +44,8 @@ func (c *Controller) keepDeleted(m *metadata.Image, topics []*metadata.Topic) (k
 	nowMs, size := c.opts.Now().UnixMilli(), m.DeletedBytes()
 	var added []*metadata.DeletedTopic
 	for _, t := range topics {
-		if metadata.IsInternal(t.Name) || t.IsMirror() {
+		isCopy := t.Mirror != nil && !t.Mirror.IsOpened() // a draining topic has records that its source lacks
+		if metadata.IsInternal(t.Name) || isCopy {
 			continue
 		}
 		d := &metadata.DeletedTopic{Topic: t, Config: m.Config(metadata.TopicResource, t.Name)}

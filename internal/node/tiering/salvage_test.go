@@ -37,9 +37,9 @@ func (p *tieredPartition) uploadSuperseded() {
 	p.elect()
 }
 
-// readCommitted returns each batch that a reader of committed records gets, by its offset. The batch of an aborted transaction
+// committedBatches returns each batch that a reader of committed records gets, by its offset. The batch of an aborted transaction
 // is "aborted". Each producer has one transaction.
-func (p *tieredPartition) readCommitted() map[int64]string {
+func (p *tieredPartition) committedBatches() map[int64]string {
 	p.t.Helper()
 	p.emptyCaches()
 	defer p.running.Wait()
@@ -90,7 +90,7 @@ func TestRecordsOutliveTheLossOfAnyObjects(t *testing.T) {
 		p.offloadSegments(1)
 		start := r.Int64N(4)
 		p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: start})
-		truth, segments := p.readCommitted(), map[string]*metadata.RemoteObject{}
+		truth, segments := p.committedBatches(), map[string]*metadata.RemoteObject{}
 		p.must(Walk(t.Context(), p.objects, p.image.Load(), p.remote(), func(o *metadata.RemoteObject) error {
 			if !o.IsManifest() {
 				segments[ObjectKey(ordersID, o)] = o
@@ -117,7 +117,7 @@ func TestRecordsOutliveTheLossOfAnyObjects(t *testing.T) {
 		_, err := p.sweep()
 		p.must(err)
 
-		got := p.readCommitted()
+		got := p.committedBatches()
 		for offset, batch := range got {
 			if batch != truth[offset] {
 				t.Fatalf("offset %d has %q, and had %q", offset, batch, truth[offset])
