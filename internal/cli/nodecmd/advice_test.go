@@ -180,13 +180,14 @@ var testsOfAdvice = map[string]string{
 	"keyAdvice: key rotate":                                   "TestLostKeyOfACommandIsReportedUntilARotationSavesTheCluster",
 	"logControllerMove: cluster status":                       "", // an event, and no incident
 	"lossIncidents: remote accept-loss":                       "TestAdviceForAFailingAndALostStore",
+	"Incidents: mirror describe":                              "TestAdviceForAMirror",
+	"topicIncident: mirror delete":                            "TestAdviceForAMirror",
+	"topicIncident: mirror failover":                          "TestAdviceForAMirror",
+	"topicIncident: mirror recopy":                            "TestAdviceForAMirror",
+	"topicIncident: mirror undo":                              "TestAdviceForAMirror",
 
-	// These only show something, for a half-broken node. Such a node needs root; see tests/faults/gray.
-	"checkController: cluster quorum": "",
-	"checkQuorum: cluster status":     "",
-	"faultFinding: dmesg":             "",
-	"faultFinding: iostat":            "",
-	"faultFinding: vmstat":            "",
+	// A half-broken node needs root. Each case in tests/faults/gray runs this command at another broker.
+	"checkQuorum: cluster status": "",
 }
 
 func TestEachSuggestedCommandHasATest(t *testing.T) {
@@ -219,13 +220,12 @@ func TestEachSuggestedCommandHasATest(t *testing.T) {
 	}
 }
 
-// suggestedCommands returns the beginning of each command in the sources that write advice, after its declaration. It leaves
-// out the mirror's, whose situations need two clusters.
+// suggestedCommands returns the beginning of each command in the sources that write advice, after its declaration.
 func suggestedCommands(t *testing.T) (all []string) {
 	sources := []string{"../../../broker/drift/compare.go", "../../node/next_start.go"}
 	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		folder := filepath.Base(filepath.Dir(path))
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || folder == "mirror" {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		text, err := os.ReadFile(path)

@@ -43,9 +43,9 @@ func faultFinding(role string, id int32, fault *metadata.Fault, now time.Time, e
 	}
 	const returns = "; it gets its roles back by itself"
 	do := map[metadata.Cause]string{
-		metadata.CauseStalledDisk: "check that disk with `dmesg` and `iostat -x 1` on the node's machine",
-		metadata.CauseSlowDisk:    "check that disk with `iostat -x 1` on the node's machine, and the limits of its volume",
-		metadata.CausePaused:      "check the CPU limit, the swapping and the steal time of the node's machine with `vmstat 1`",
+		metadata.CauseStalledDisk: "check that disk, and the kernel's log on the node's machine",
+		metadata.CauseSlowDisk:    "check the load on that disk, and the limits of its volume",
+		metadata.CausePaused:      "check the CPU limit, the swapping and the steal time of the node's machine",
 		metadata.CauseUnreachable: "check the firewall in front of the node's " + listener + ", its advertised address and its certificate",
 		metadata.CauseIsolated:    "check the node's routes and firewall, and its login at the " + listener + " of the others",
 		metadata.CauseStale:       "check the node's log, and its connections to the controllers",
@@ -72,7 +72,7 @@ func (w *Watch) checkController(ctx context.Context) (found []finding) {
 		}
 		return []finding{{key: incident.KindCommit,
 			cause: fmt.Sprintf("%s has not committed a write within %v, so leaders, ISRs and ACLs may not change", subject, refreshTimeout),
-			do:    "check the disks of the controllers, and the network between them; `barnabas cluster quorum` shows which are behind"}}
+			do:    "check the disks of the controllers, and the network between them"}}
 	}
 	machineCauses := []metadata.Cause{metadata.CauseStalledDisk, metadata.CauseSlowDisk, metadata.CausePaused}
 	for _, voter := range checkup.VoterFaults {

@@ -78,6 +78,12 @@ func (s *Service) compareSites(ctx context.Context, in mirrorapi.Comparison) ([]
 
 	// This cluster is read first. Its log start offsets follow the source's, so the other order could find them ahead.
 	source, here := sitesOf(&st.report.Mirror, st.image, v)
+	for name, t := range here.Topics {
+		if !st.image.Topic(name).BelongsTo(st.name) {
+			t.ID = protocol.UUID{} // an undeleted topic has the source's id, but it is no copy any more
+			here.Topics[name] = t
+		}
+	}
 	st.readOwnLogs(here)
 	err = st.forGroups(func() (err error) {
 		here.Groups = st.readOwnOffsets()

@@ -242,10 +242,11 @@ func topicIncident(mirror string, t mirrorapi.Topic) (cause, do string) {
 			"`barnabas mirror recopy " + mirror + "` shows what it must give up to follow the source again"
 	case t.State == metadata.MirrorSwitching:
 		return "A mirror topic no longer copies, and is not writable yet: " + t.Name,
-			"if the command was interrupted, run `barnabas mirror promote` or `barnabas mirror failover` again, or `barnabas mirror undo`"
+			"if the command was interrupted, run it again; `barnabas mirror undo " + mirror + "` shows the way back"
 	case t.State == metadata.MirrorDraining:
 		return "A mirror topic no longer takes writes, and does not copy yet: " + t.Name,
-			"if the command was interrupted, `barnabas mirror recopy " + mirror + "` shows how it ends; `barnabas mirror failover` makes the topic writable again"
+			"if the command was interrupted, `barnabas mirror recopy " + mirror + "` shows how it ends; " +
+				"`barnabas mirror failover " + mirror + "` makes the topic writable again"
 	case t.Reason != "":
 		return fmt.Sprintf("A producer has written to the old cluster: %s: %s", t.Name, t.Reason),
 			"move that producer, and send those records again; `barnabas mirror delete " + mirror + "` ends the watch"
