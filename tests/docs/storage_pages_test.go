@@ -182,5 +182,5 @@ barnabas topic delete-records orders --all --execute
 		walk.AtEnd(`
 test -z "$(find server-data -name 'orders-*')"
 halt server
-`)))
+`)), "kafka-1:9092")
 }
