@@ -148,7 +148,7 @@ func (u topicUndeletion) incompleteCount() (n int) {
 }
 
 func (u topicUndeletion) writeTo(w io.Writer) error {
-	printLine(w, "topic %s, id %s, deleted at %s\n", u.Deleted.Name, u.Deleted.ID, formatTimestamp(u.Deleted.DeletedMs))
+	printLine(w, "topic %s, id %s, deleted at %s", u.Deleted.Name, u.Deleted.ID, formatTimestamp(u.Deleted.DeletedMs))
 	t := newTable(">PARTITION", ">START", ">END", ">OFFSETS", ">ONLY REMOTE", "FROM BROKERS", "")
 	for _, p := range u.Partitions {
 		t.addRow(formatNumber(p.Partition), formatNumber(p.From), formatNumber(p.To), formatNumber(p.To-p.From), formatNumber(p.Remote),
