@@ -60,8 +60,8 @@ func (s *Service) WriteMetrics(*exposition.Writer, bool) {}
 // no other.
 func (s *Service) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.repeat(ctx, "cannot forget deleted topics that have expired", s.forgetExpired) })
-	tasks.Go(func() { s.repeat(ctx, "cannot delete the objects of a purged topic", s.deletePurgedObjects) })
+	tasks.Go(func() { s.repeat(ctx, "expiry", s.forgetExpired) })
+	tasks.Go(func() { s.repeat(ctx, "purge of objects", s.deletePurgedObjects) })
 	for pace.Sleep(ctx, checkInterval) == nil {
 		s.deleteKeptLogs()
 	}
@@ -69,7 +69,7 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // repeat runs a task whenever this broker is in charge.
-func (s *Service) repeat(ctx context.Context, failure string, task func(context.Context) error) {
+func (s *Service) repeat(ctx context.Context, name string, task func(context.Context) error) {
 	pause := checkInterval
 	for pace.Sleep(ctx, pause) == nil {
 		pause = checkInterval
@@ -77,7 +77,7 @@ func (s *Service) repeat(ctx context.Context, failure string, task func(context.
 			continue
 		}
 		if err := task(ctx); err != nil && ctx.Err() == nil {
-			s.Logger.Warn(failure, "err", err)
+			s.Logger.Warn("the cleanup of deleted topics has failed", "task", name, "err", err)
 			pause = retryInterval
 		}
 	}
