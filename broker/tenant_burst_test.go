@@ -50,8 +50,9 @@ func TestTenantIsStoppedNearItsStoredBytes(t *testing.T) {
 			if taken := accepted * c.cost; taken < limit/2 || taken > limit+c.cost {
 				t.Fatalf("%d batches were accepted, which take %d bytes", accepted, taken)
 			}
-			// A measurement finds the same cost. The estimate may have been one batch ahead of it.
-			for range 2 {
+			// A measurement finds the same cost. The estimate may have been ahead of it, because it counts twice what was
+			// written during a measurement in the background.
+			for accepted*c.cost <= limit+c.cost {
 				inspect.Broker(b).MeasureTenants(t.Context())
 				if !isAccepted() {
 					return

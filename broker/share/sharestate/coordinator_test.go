@@ -198,11 +198,12 @@ func TestStatesSimulation(t *testing.T) {
 			m.mu.Lock()
 			m.fails = fails
 			m.mu.Unlock()
-			if err := callWhenLoaded(t, func(done func(error)) { c.Write(k, u, done) }); (err != nil) != fails {
-				t.Fatal(fails, err)
-			}
-			if !fails {
+			// The failure may meet a snapshot that the pruning writes, and this write then succeeds.
+			err := callWhenLoaded(t, func(done func(error)) { c.Write(k, u, done) })
+			if err == nil {
 				*w = next
+			} else if !fails {
+				t.Fatal(err)
 			}
 		default:
 			s, err := read(t, c, k, 1)
