@@ -45,14 +45,17 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	}
 
 	names := map[acl.ResourceType][]string{}
-	l.aclVersions = map[string]int64{}
+	versions := map[string]int64{}
 	for _, t := range topicsOf(l.Metadata.Image(), l.name) {
-		l.aclVersions[t.Name] = t.Mirror.Version
+		versions[t.Name] = t.Mirror.Version
 		if !l.isTrusted(t.Name) {
 			names[acl.TopicResource] = append(names[acl.TopicResource], t.Name)
 		}
 	}
 	slices.Sort(names[acl.TopicResource])
+	l.mu.Lock()
+	l.aclVersions = versions
+	l.mu.Unlock()
 
 	// The controller gets the whole wanted set, and finds the difference itself. Two brokers in charge then do no harm.
 	send := func(op metadata.MirrorOp) (err error) {
@@ -83,7 +86,10 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 // that is copied anew has lost its ACLs, but has the same name and id. A failover ends the copying of ACLs, so a topic
 // must not wait for the next round with settings.
 func (l *link) areACLsDue() bool {
-	hasChanged := func(t *metadata.Topic) bool { return l.aclVersions[t.Name] != t.Mirror.Version }
+	l.mu.Lock()
+	versions := l.aclVersions
+	l.mu.Unlock()
+	hasChanged := func(t *metadata.Topic) bool { return versions[t.Name] != t.Mirror.Version }
 	return l.mirror.Load().ACLs && slices.ContainsFunc(topicsOf(l.Metadata.Image(), l.name), hasChanged)
 }
 

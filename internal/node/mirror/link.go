@@ -58,8 +58,6 @@ type link struct {
 
 	hurriesUntilNs atomic.Int64 // Unix time; see hurry
 
-	aclVersions map[string]int64 // the versions of the topics at the last syncACLs; only refreshLoop uses it
-
 	limiter pace.Limiter // for the bytes of all fetchers
 	// hasStartWaiting says that a log start offset waits for offsetsReadMs to rise; see startLoop.
 	hasStartWaiting atomic.Bool
@@ -76,6 +74,7 @@ type link struct {
 	groups        map[string]mirrorapi.Group // written only with committing held too
 	groupSettings map[string]described
 	lastOffsets   map[string]map[string][]sourceOffset // by topic and group; replaced whole
+	aclVersions   map[string]int64                     // of the topics, at the last syncACLs; replaced whole
 	lastRound     completeRound
 	failures      map[string]failure // by task
 	holds         map[rank]hold      // by what waits
