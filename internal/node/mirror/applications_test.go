@@ -45,7 +45,8 @@ func TestShareGroupsAndTheSettingsOfGroupsComeAlong(t *testing.T) {
 	target.awaitPrinted("config describe group workers", "read_committed")
 
 	source.run("group reset-offsets workers -t orders --to-offset 2 -x")
-	contains(t, target.run("mirror promote m --still 0s -x"), "a share group")
+	contains(t, target.run("mirror promote m"), "a share group") // the first round after the promotion forgets it
+	target.run("mirror promote m --still 0s -x")
 	contains(t, target.run("group describe workers"), "total lag 1")
 }
 
