@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -29,7 +30,7 @@ func (n *watched) awaitEndOffset(topic string, end int64) {
 func (n *watched) changeMirrorTopic(op metadata.MirrorOp) {
 	n.t.Helper()
 	store := n.server.Store()
-	n.await("the change "+string(op), func() bool { // the mirror may change the version meanwhile
+	n.await("the change "+string(op), func() bool { // the controller rejects it if a broker has changed the version
 		topic := metadata.MirrorTopicChange{Name: "orders", Version: store.Image().Topic("orders").Mirror.Version, Reason: "a test"}
 		results, err := store.ChangeMirror(n.t.Context(),
 			metadata.MirrorChange{Op: op, Mirror: metadata.Mirror{Name: "east"}, Topics: []metadata.MirrorTopicChange{topic}})
@@ -83,6 +84,7 @@ func TestAdviceForAMirror(t *testing.T) {
 
 // A topic that was failed over has records of its own, so it is kept like any other. It comes back outside the mirror.
 func TestDeletedTopicOfAMirrorComesBackAndIsNotOverwritten(t *testing.T) {
+	testkit.NeedRoomForDeletedTopics(t)
 	t.Parallel()
 	_, west := newMirrored(t)
 	west.command(0, "mirror failover east --execute")
