@@ -9,8 +9,8 @@
 //  1. When this broker becomes the leader of a partition, the runtime reads the partition into a new machine. Then it waits
 //     until everything that it has read is replicated. Until then requests are rejected with COORDINATOR_LOAD_IN_PROGRESS.
 //  2. Each event goes to the machine under the lock of the partition. Responses that depend on no record are sent at once.
-//  3. The records that the machine returns are queued. At most one append of a partition is under way, and what is queued
-//     during that time forms the next batch. So many small writes share an append, and a single write is appended at once.
+//  3. The records that the machine returns are queued, and all that is queued forms the next batch. A batch does not wait for
+//     the replication of earlier ones, up to maxAppends. So each write takes one round trip to the followers.
 //  4. The machine is notified of the outcome of each write when the batch is replicated, or has failed, and only then it returns
 //     the responses that depend on the write.
 //  5. When another broker becomes the leader, all unfinished writes fail and all requests fail with
@@ -22,7 +22,7 @@
 // had committed.
 //
 // Invariant: each write gets exactly one outcome, and outcomes are delivered in the order in which the machine returned
-// the writes.
+// the writes. After an append has failed, no other begins before the machine has that outcome.
 //
 // A failed write may still have left its records in the log. A machine's decisions must be correct in either case.
 package coordinator

@@ -82,11 +82,11 @@ type Storage interface {
 
 	// Append appends one batch to a partition that this broker leads, and calls done exactly once, possibly before Append
 	// returns. The callback gets either an error or, once the high watermark has passed the batch, the offset of the first
-	// record. At most one Append of a partition is under way.
+	// record. Calls for one partition do not overlap, but several may wait for their outcomes, which can come in any order.
 	//
 	// The error is ErrRequestTimedOut or ErrNotEnoughReplicasAfterAppend if the batch is in the log but was not replicated
-	// within the timeout. After ErrNotLeaderOrFollower, the next leader may or may not have the batch. After any other
-	// error the batch is not in the log.
+	// within the timeout. After ErrNotLeaderOrFollower, the next leader may or may not have the batch. If the log
+	// rejects the batch, done is called before Append returns.
 	Append(a Append, done func(firstOffset int64, err error))
 }
 
@@ -96,7 +96,7 @@ type Append struct {
 	// The leader epoch in which the coordinator made its decision; the storage rejects the batch in a later epoch.
 	LeaderEpoch int32
 	// Batch may be empty. Append then only waits until everything in the partition is replicated. The storage may use the
-	// bytes until it calls done.
+	// bytes until Append returns.
 	Batch   []byte
 	Timeout time.Duration // longest wait for replication; 0: as long as this broker leads the partition
 

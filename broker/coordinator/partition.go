@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -40,14 +39,13 @@ type Partition[M Machine[W], W Write] struct {
 
 	// Invariant: queue and inFlight are empty unless the status is active. The writes in inFlight are older than those in
 	// queue.
-	queue     []W  // writes that are not appended yet
-	inFlight  []W  // writes in the batch that is being appended
-	appending bool // Invariant: at most one append is under way, so outcomes arrive in the order of the writes
-	effects   []func()
-	replies   []func()
-	working   bool // Invariant: one goroutine at a time works on the queues, see drainQueues
+	queue    []W                 // writes that are not appended yet
+	inFlight []*appendedBatch[W] // in the order of the log
+	effects  []func()
+	replies  []func()
+	working  bool // Invariant: one goroutine at a time works on the queues, see drainQueues
 
-	// These belong to the append that is under way, which uses them without mu.
+	// These belong to the goroutine that works on the queues, which uses them without mu.
 	builder protocol.BatchBuilder // encodes the records of the current append into the field batch
 	batch   []byte
 }
@@ -182,16 +180,18 @@ func (p *Partition[M, W]) drainQueues() {
 // broker has the only replica, an append completes at once. With this order, the markers of a transaction and the record
 // that completes it are then written before the producer gets its response, so its next transaction need not wait.
 func (p *Partition[M, W]) processQueuedLocked() bool {
+	p.deliverOutcomesLocked()
 	effects, replies := p.effects, p.replies
 	p.effects, p.replies = nil, nil
-	p.callUnlocked(effects)
+	p.callUnlocked(effects...)
 	appended := p.appendLocked()
-	p.callUnlocked(replies)
+	p.deliverOutcomesLocked()
+	p.callUnlocked(replies...)
 	return appended || len(effects)+len(replies) > 0
 }
 
 // callUnlocked releases p.mu, calls the functions, and locks p.mu again.
-func (p *Partition[M, W]) callUnlocked(list []func()) {
+func (p *Partition[M, W]) callUnlocked(list ...func()) {
 	if len(list) > 0 {
 		p.mu.Unlock()
 		callAll(list)
@@ -199,122 +199,14 @@ func (p *Partition[M, W]) callUnlocked(list []func()) {
 	}
 }
 
-// appendLocked appends writes from the front of the queue, as many as fit into one batch. It reports false if there is
-// nothing to append, or an append is under way. It releases the lock during the append.
-func (p *Partition[M, W]) appendLocked() bool {
-	if p.appending || len(p.queue) == 0 || p.status != active {
-		return false
-	}
-	r := p.runtime
-	p.appending = true
-	p.mu.Unlock()
-	defer p.mu.Lock()
-	maxBytes := r.opts.Storage.MaxBatchBytes(p.id)
-	p.mu.Lock()
-	if p.status != active { // it resigned while the lock was released, which failed the queued writes
-		p.mu.Unlock()
-		return true
-	}
-	a, err := p.takeNextBatchLocked(maxBytes)
-	p.mu.Unlock()
-	if err == nil && p.builder.Count() > 0 {
-		r.stats.appends.Add(1)
-		a.Batch, err = p.builder.Finish()
-		p.batch = a.Batch
-	}
-	if err != nil {
-		p.onAppended(-1, err)
-		return true
-	}
-	r.opts.Storage.Append(a, p.onAppended)
-	return true
-}
-
-// takeNextBatchLocked moves the writes for the next batch from p.queue to p.inFlight, and adds their records to p.builder.
-func (p *Partition[M, W]) takeNextBatchLocked(maxBytes int) (Append, error) {
-	opts := p.runtime.opts
-	size, n := protocol.BatchOverhead, 0
-	for _, w := range p.queue {
-		_, bytes := w.Size()
-		alone := w.Transaction() != nil
-		size += bytes
-		if n > 0 && (alone || size > maxBytes) {
-			break
-		}
-		n++
-		if alone {
-			break
-		}
-	}
-	p.inFlight = append(p.inFlight[:0], p.queue[:n]...)
-	p.queue = slices.Delete(p.queue, 0, n)
-	a := Append{Partition: p.id, LeaderEpoch: p.LeaderEpoch(), Timeout: opts.Timeout}
-	batch := protocol.BatchOptions{LeaderEpoch: a.LeaderEpoch, Codec: opts.Codec}
-	if t := p.inFlight[0].Transaction(); t != nil {
-		a.Verification, batch.Transactional, batch.Producer = t.Verification, true, &t.Producer
-	}
-	if cap(p.batch) > 1<<20 {
-		p.batch = nil // do not keep the memory of a very large batch
-	}
-	p.builder.Reset(p.batch[:0], batch)
-	for _, w := range p.inFlight {
-		if err := w.AppendTo(&p.builder); err != nil {
-			return a, err
-		}
-	}
-	return a, nil
-}
-
-// onAppended notifies the machine of the outcome of the append that has just ended.
-func (p *Partition[M, W]) onAppended(offset int64, err error) {
-	r := p.runtime
-	p.mu.Lock()
-	p.appending = false
-	if p.status != active { // it resigned during the append, and has failed the writes
-		p.mu.Unlock()
-		return
-	}
-	// The writes of one batch share its outcome. Their records are consecutive, which gives the offset of each write.
-	reload, records := false, 0
-	transactional := p.inFlight[0].Transaction() != nil
-	for _, w := range p.inFlight {
-		n, _ := w.Size()
-		a := p.machine.Written(w, offset+int64(records), err)
-		p.queueActionsLocked(a)
-		records += n
-		reload = reload || a.Reload
-	}
-	clear(p.inFlight)
-	p.inFlight = p.inFlight[:0]
-	if reload {
-		// The queued writes were decided on state that differs from the log, so they must not be appended.
-		p.replies = append(p.replies, p.failWritesLocked(err)...)
-		p.dropMachineLocked(loading)
-	}
-	p.mu.Unlock()
-	if err != nil && records > 0 {
-		r.stats.appendsFailed.Add(1)
-		// Do not warn about a leader change, or about a write that belongs to a client's transaction. Both can fail in
-		// normal operation.
-		if !transactional && CodeOf(err) != protocol.ErrNotLeaderOrFollower && r.failures.Allow() {
-			r.opts.Logger.Warn("cannot write the state of a coordinator", "topic", r.opts.Topic, "partition", p.id, "err", err)
-		}
-	}
-	if reload {
-		r.mu.Lock()
-		if !r.closed {
-			r.beginLoadLocked()
-			r.running.Go(p.load)
-		}
-		r.mu.Unlock()
-	}
-	p.drainQueues()
-}
-
 // failWritesLocked fails all unfinished writes with err, including any new writes that the machine returns in response. It
 // returns the resulting replies.
 func (p *Partition[M, W]) failWritesLocked(err error) (replies []func()) {
-	unfinished := slices.Concat(p.inFlight, p.queue)
+	var unfinished []W
+	for _, b := range p.inFlight {
+		unfinished = append(unfinished, b.writes...)
+	}
+	unfinished = append(unfinished, p.queue...)
 	for len(unfinished) > 0 {
 		a := p.machine.Written(unfinished[0], -1, err)
 		unfinished = append(unfinished[1:], a.Writes...)

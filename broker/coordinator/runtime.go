@@ -123,7 +123,7 @@ func (r *Runtime[M, W]) Idle() bool {
 	return !slices.ContainsFunc(r.Partitions(), func(p *Partition[M, W]) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return p.status == loading || p.working || p.appending || len(p.queue)+len(p.effects) > 0
+		return p.status == loading || p.working || len(p.inFlight)+len(p.queue)+len(p.effects) > 0
 	})
 }
 

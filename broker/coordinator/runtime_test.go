@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -24,8 +23,14 @@ type topic struct {
 	mu         sync.Mutex
 	batches    [][]byte
 	replicated int // so many of them
-	pending    func(int64, error)
-	appended   bool // pending is for a batch, not for a wait
+	pending    []pendingAppend
+	rejects    bool // the next batch
+}
+
+// pendingAppend waits for its outcome.
+type pendingAppend struct {
+	batches int // of the log after the append
+	done    func(int64, error)
 }
 
 func (s *topic) PartitionCount() int32   { return 1 }
@@ -45,33 +50,34 @@ func (s *topic) Load(_ context.Context, _ int32, fn func([]byte) error) error {
 
 func (s *topic) Append(a Append, done func(int64, error)) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.pending != nil {
-		s.t.Error("two appends are under way")
+	if s.rejects && len(a.Batch) > 0 {
+		s.rejects = false
+		s.mu.Unlock()
+		done(-1, protocol.ErrNotEnoughReplicas)
+		return
 	}
-	if s.appended = len(a.Batch) > 0; s.appended {
+	defer s.mu.Unlock()
+	if len(a.Batch) > 0 {
 		s.batches = append(s.batches, slices.Clone(a.Batch))
 	}
-	s.pending = done
+	s.pending = append(s.pending, pendingAppend{batches: len(s.batches), done: done})
 }
 
-// end ends the append that is under way.
-func (s *topic) end(err error) {
+// end ends one of the appends that are under way: the oldest for index 0.
+func (s *topic) end(index int, err error) {
 	s.mu.Lock()
-	done := s.pending
-	s.pending = nil
-	if done == nil {
+	if len(s.pending) == 0 {
 		s.mu.Unlock()
 		return
 	}
-	switch {
-	case err == nil:
-		s.replicated = len(s.batches)
-	case s.appended && !errors.Is(err, protocol.ErrRequestTimedOut): // it is not in the log
-		s.batches = s.batches[:len(s.batches)-1]
+	index %= len(s.pending)
+	a := s.pending[index]
+	s.pending = slices.Delete(s.pending, index, index+1)
+	if err == nil {
+		s.replicated = max(s.replicated, a.batches)
 	}
 	s.mu.Unlock()
-	done(0, err)
+	a.done(0, err)
 }
 
 // numbers is a [Machine] with a number for each key.
@@ -222,11 +228,13 @@ func simulate(t *testing.T, r *rand.Rand, eager bool) {
 				done()
 			}
 		case n < 17:
-			s.end(nil)
+			s.end(r.IntN(3), nil)
 		case n == 17:
-			s.end(protocol.ErrRequestTimedOut)
+			s.end(r.IntN(3), protocol.ErrRequestTimedOut)
 		case n == 18:
-			s.end(protocol.ErrNotEnoughReplicas)
+			s.mu.Lock()
+			s.rejects = true
+			s.mu.Unlock()
 		default:
 			c.Close()
 			if responded != asked {
@@ -260,11 +268,61 @@ func TestEventsAreKeptDuringLoad(t *testing.T) {
 		}
 		written := false
 		c.Deliver(0, &setNumber{key: "key", value: 7, done: func(err error) { written = err == nil }})
-		s.end(nil)
+		s.end(0, nil)
 		synctest.Wait()
-		s.end(nil)
+		s.end(0, nil)
 		if !written {
 			t.Error("the event is lost")
+		}
+	})
+}
+
+// startNumbers returns a loaded topic, a function that writes a number, and the numbers whose writes have succeeded.
+func startNumbers(t *testing.T) (s *topic, set func(int), written *[]int) {
+	s, written = &topic{t: t}, new([]int)
+	c := newNumbers(s, true)
+	t.Cleanup(c.Close)
+	c.BecomeLeader(0, 1)
+	synctest.Wait()
+	s.end(0, nil)
+	synctest.Wait()
+	return s, func(value int) {
+		c.Do("key", &setNumber{key: "key", value: value, done: func(err error) {
+			if err == nil {
+				*written = append(*written, value)
+			}
+		}})
+	}, written
+}
+
+func TestAppendsOverlapAndEndInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, set, written := startNumbers(t)
+		for value := range maxAppends + 3 {
+			set(value)
+		}
+		s.end(1, nil)
+		if len(s.batches) != maxAppends || len(*written) != 0 {
+			t.Fatalf("%d batches and the responses %v before the first outcome", len(s.batches), *written)
+		}
+		s.end(0, nil)
+		if len(s.batches) != maxAppends+1 || !slices.Equal(*written, []int{0, 1}) {
+			t.Errorf("%d batches and the responses %v after it", len(s.batches), *written)
+		}
+	})
+}
+
+func TestNothingIsAppendedBehindARejectedBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, set, written := startNumbers(t)
+		set(1)
+		s.rejects = true
+		set(2)
+		set(3)
+		s.end(0, nil)
+		synctest.Wait()
+		if len(s.batches) != 1 || !slices.Equal(*written, []int{1}) {
+			t.Errorf("%d batches, and the writes %v have succeeded", len(s.batches), *written)
 		}
 	})
 }

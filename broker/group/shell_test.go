@@ -161,14 +161,16 @@ func TestFiltersOfTheCaller(t *testing.T) {
 	})
 }
 
-// slowStorage appends from a goroutine of its own, as a broker with replicas does.
+// slowStorage reports each outcome from a goroutine of its own, as a broker with replicas does.
 type slowStorage struct {
 	*memoryStorage
 	wg gosync.WaitGroup
 }
 
 func (s *slowStorage) Append(w coordinator.Append, done func(int64, error)) {
-	s.wg.Go(func() { s.memoryStorage.Append(w, done) })
+	s.memoryStorage.Append(w, func(offset int64, err error) {
+		s.wg.Go(func() { done(offset, err) })
+	})
 }
 
 // Everything at once, for the race detector: every request gets one response, and the log
