@@ -91,7 +91,8 @@ var (
 // supports, unless its row says otherwise.
 //
 // Requests of one connection do not overlap, unless their row says Pipelined. That is safe for Produce: a request has been
-// verified and appended before the next one is, and then waits only for its acknowledgement.
+// appended before the next one is, and then waits only for its acknowledgement. Multiplexed has an effect only on connections
+// of other brokers.
 //
 //nolint:funlen // a table with one row for each API
 func apiTable() []api {
@@ -132,13 +133,13 @@ func apiTable() []api {
 			needs: needs(mayWriteTxn, mayWriteIdempotently, mayWriteTopic)},
 		{API: network.API{Key: protocol.KeyOffsetForLeaderEpoch},
 			handle: func(h *handlers, r *network.Request) { h.fetches.HandleOffsetForLeaderEpoch(r) }, needs: needs(mayActAsBroker, mayDescribeTopic)},
-		{API: network.API{Key: protocol.KeyAddPartitionsToTxn}, handle: func(h *handlers, r *network.Request) {
+		{API: network.API{Key: protocol.KeyAddPartitionsToTxn, Multiplexed: true}, handle: func(h *handlers, r *network.Request) {
 			h.transactions.HandleAddPartitionsToTxn(r)
 		}, needs: needs(mayWriteTxn, mayWriteTopic, mayActAsBroker)},
 		{API: network.API{Key: protocol.KeyAddOffsetsToTxn},
 			handle: func(h *handlers, r *network.Request) { h.transactions.HandleAddOffsetsToTxn(r) }, needs: needs(mayWriteTxn, mayReadGroup)},
 		{API: network.API{Key: protocol.KeyEndTxn}, handle: func(h *handlers, r *network.Request) { h.transactions.HandleEndTxn(r) }, needs: needs(mayWriteTxn)},
-		{API: network.API{Key: protocol.KeyWriteTxnMarkers},
+		{API: network.API{Key: protocol.KeyWriteTxnMarkers, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.transactions.HandleWriteTxnMarkers(r) }, needs: needs(mayAlterCluster, mayActAsBroker)},
 		{API: network.API{Key: protocol.KeyTxnOffsetCommit},
 			handle: func(h *handlers, r *network.Request) { h.transactions.HandleTxnOffsetCommit(r) }, needs: needs(mayWriteTxn, mayReadGroup, mayReadTopic)},
@@ -219,15 +220,15 @@ func apiTable() []api {
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleShareAcknowledge(r) }, needs: needs(mayReadGroup, mayReadTopic)},
 		{API: network.API{Key: protocol.KeyRemoveRaftVoter},
 			handle: func(h *handlers, r *network.Request) { h.admin.HandleRemoveRaftVoter(r) }, needs: needs(mayAlterCluster)},
-		{API: network.API{Key: protocol.KeyInitializeShareGroupState},
+		{API: network.API{Key: protocol.KeyInitializeShareGroupState, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleInitializeShareGroupState(r) }, needs: needs(mayActAsBroker)},
-		{API: network.API{Key: protocol.KeyReadShareGroupState},
+		{API: network.API{Key: protocol.KeyReadShareGroupState, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupState(r) }, needs: needs(mayActAsBroker)},
-		{API: network.API{Key: protocol.KeyWriteShareGroupState},
+		{API: network.API{Key: protocol.KeyWriteShareGroupState, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleWriteShareGroupState(r) }, needs: needs(mayActAsBroker)},
-		{API: network.API{Key: protocol.KeyDeleteShareGroupState},
+		{API: network.API{Key: protocol.KeyDeleteShareGroupState, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupState(r) }, needs: needs(mayActAsBroker)},
-		{API: network.API{Key: protocol.KeyReadShareGroupStateSummary},
+		{API: network.API{Key: protocol.KeyReadShareGroupStateSummary, Multiplexed: true},
 			handle: func(h *handlers, r *network.Request) { h.shares.HandleReadShareGroupStateSummary(r) }, needs: needs(mayActAsBroker)},
 		{API: network.API{Key: protocol.KeyStreamsGroupHeartbeat}, handle: func(h *handlers, r *network.Request) {
 			h.groupAPIs.HandleStreamsGroupHeartbeat(r)

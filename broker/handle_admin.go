@@ -36,6 +36,10 @@ func (b *Broker) registerMethods() {
 		func(_ context.Context, _ adminapi.Filter, in metadata.CompactionRequest) ([]metadata.ReplicaCompaction, error) {
 			return b.Replicas.DescribeCompaction(in), nil
 		})
+	adminapi.Handle(&b.methods, adminapi.Multiplex, func(ctx context.Context, _ adminapi.Filter, _ adminapi.None) (adminapi.None, error) {
+		ctx.Value(requestKey{}).(*network.Request).Conn.Multiplex()
+		return adminapi.None{}, nil
+	})
 	adminapi.Handle(&b.methods, adminapi.OpenReplicaStream,
 		func(ctx context.Context, _ adminapi.Filter, in adminapi.ReplicaStream) (adminapi.None, error) {
 			return adminapi.None{}, b.fetches.OpenStream(ctx.Value(requestKey{}).(*network.Request), in)

@@ -106,7 +106,7 @@ func (c *Conn) request(ctx context.Context, request kmsg.Request, reuse *reusedB
 	defer stop()
 	var response kmsg.Response
 	var err error
-	if !c.renewAt.IsZero() && time.Now().After(c.renewAt) {
+	if c.isRenewalDue() {
 		err = c.logIn(ctx)
 	}
 	if err == nil {
@@ -118,6 +118,8 @@ func (c *Conn) request(ctx context.Context, request kmsg.Request, reuse *reusedB
 	}
 	return response, nil
 }
+
+func (c *Conn) isRenewalDue() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
 
 // LowerVersion lowers the version of a request to the highest that the other broker serves. Request does this by itself.
 func (c *Conn) LowerVersion(request kmsg.Request) error {
@@ -167,7 +169,11 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 	if len(body) < 4 || int32(binary.BigEndian.Uint32(body)) != c.correlationID {
 		return nil, errors.New("the response belongs to another request")
 	}
-	body = body[4:]
+	return c.decodeResponse(request, body[4:])
+}
+
+// decodeResponse decodes what follows the correlation id in the response to a request.
+func (c *Conn) decodeResponse(request kmsg.Request, body []byte) (kmsg.Response, error) {
 	response := request.ResponseKind()
 	response.SetVersion(request.GetVersion())
 	if response.IsFlexible() && response.Key() != int16(kmsg.ApiVersions) {

@@ -62,7 +62,7 @@ func (s *Session) Client() limit.Client {
 // later, from other goroutines. A request sees the effects of all earlier ones, because it starts only when they have their
 // responses (Conn.awaitStart). Only requests of one [API.Pipelined] API overlap, and may finish in any order. Responses are
 // sent in request order, as Kafka clients expect: a response waits in the queue until all earlier ones are ready, is then
-// moved to the output buffer (Conn.out), and is sent by writeLoop.
+// moved to the output buffer (Conn.out), and is sent by writeLoop. Another broker can waive that order with [Conn.Multiplex].
 //
 // Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held.
 type Conn struct {
@@ -109,7 +109,7 @@ type Conn struct {
 	start        int // buf[start:end] has been read and not been parsed
 	end          int
 	clientID     string // the client id of the last request; cached because it rarely changes
-	lastAPI      *API   // of the last request, or nil. Invariant: every request that waits for its response is of this API
+	lastAPI      *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
 	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
 	readFn       func(fd uintptr) bool
 	readN        int
@@ -126,7 +126,8 @@ type Conn struct {
 	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
 	convertedSince atomic.Int64 // Server.coarseNow when converted last rose from 0
 
-	ending atomic.Bool // a request is closing the connection, so no further request starts
+	multiplexed atomic.Bool // see Multiplex
+	ending      atomic.Bool // a request is closing the connection, so no further request starts
 
 	send writerState // used only by the goroutine that has set the writing flag
 

@@ -87,6 +87,9 @@ func (c *Conn) markResponded(r *Request) {
 	c.held += held
 	r.done = true
 	r.onClose = nil
+	if c.isUnordered(r.API) {
+		c.moveToHeadLocked(r)
+	}
 	if c.head == r {
 		c.moveResponsesToOutputLocked()
 		if c.inline != r {

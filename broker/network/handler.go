@@ -48,6 +48,9 @@ type API struct {
 	// request starts only when all earlier ones of its connection have theirs. The handler of a pipelined API must apply the
 	// effects of the requests in order, and must call [Conn.Mute] for an exceeded quota before it returns.
 	Pipelined bool
+	// Multiplexed means that, after [Conn.Multiplex], a request may start while requests of such APIs wait, and that its response
+	// may overtake theirs. The handler should not block.
+	Multiplexed bool
 	// Repeatable means that the server may drop a response for which there is no memory, and handle the request again when
 	// there is. It is for APIs that describe stored state. The handler must respond before it returns, must have no effect
 	// that a second run changes, and should block only in [Request.Await].

@@ -21,11 +21,10 @@ func keyOf(frame []byte) int16 {
 }
 
 // awaitStart waits until the connection's next request, which has the given API key, may start: all earlier requests have
-// their responses, unless the API is [API.Pipelined], and no quota mutes the connection. The quota comes second, because an
+// their responses, unless it may overlap with them, and no quota mutes the connection. The quota comes second, because an
 // earlier request may still exceed it.
 func (c *Conn) awaitStart(key int16) error {
-	mayOverlap := c.lastAPI != nil && c.lastAPI.Pipelined && c.lastAPI.Key == key
-	if !mayOverlap && c.hasRequestsInFlight() {
+	if !c.mayOverlap(key) && c.hasRequestsInFlight() {
 		if err := c.awaitEarlierRequests(key); err != nil {
 			return err
 		}
@@ -35,6 +34,40 @@ func (c *Conn) awaitStart(key int16) error {
 		return nil
 	}
 	return c.waitWhileMuted()
+}
+
+// mayOverlap reports whether a request with the given API key may start while earlier ones wait for their responses.
+func (c *Conn) mayOverlap(key int16) bool {
+	if c.isUnordered(c.lastAPI) {
+		return c.isUnordered(c.handler.API(key))
+	}
+	return c.lastAPI != nil && c.lastAPI.Pipelined && c.lastAPI.Key == key
+}
+
+// Multiplex lets requests of [API.Multiplexed] APIs overlap from now on, and sends each of their responses when it is ready.
+// The caller must have checked that the peer is a broker.
+func (c *Conn) Multiplex() { c.multiplexed.Store(true) }
+
+// IsMultiplexed reports whether [Conn.Multiplex] has been called. A request that is held then delays no other.
+func (c *Conn) IsMultiplexed() bool { return c.multiplexed.Load() }
+
+func (c *Conn) isUnordered(a *API) bool { return a != nil && a.Multiplexed && c.IsMultiplexed() }
+
+// moveToHeadLocked makes r the first request of the queue, so that its response waits for no other.
+func (c *Conn) moveToHeadLocked(r *Request) {
+	if c.head == r {
+		return
+	}
+	before := c.head
+	for before.next != r {
+		before = before.next
+	}
+	before.next = r.next
+	if c.tail == r {
+		c.tail = before
+	}
+	r.next = c.head
+	c.head = r
 }
 
 func (c *Conn) hasRequestsInFlight() bool {

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -13,7 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// parksRequests is a Handler that leaves the responses to the test. Only Produce is pipelined.
+// parksRequests is a Handler that leaves the responses to the test. Only Produce is pipelined, and only WriteTxnMarkers
+// is multiplexed.
 type parksRequests struct {
 	noRequests
 	started chan *Request
@@ -25,7 +27,7 @@ func (h parksRequests) Connect(*Conn) ConnHandler { return h }
 func (h parksRequests) Handle(r *Request)         { h.started <- r }
 
 func (parksRequests) API(key int16) *API {
-	return &API{Key: key, OwnDecoder: true, Pipelined: key == protocol.KeyProduce}
+	return &API{Key: key, OwnDecoder: true, Pipelined: key == protocol.KeyProduce, Multiplexed: key == protocol.KeyWriteTxnMarkers}
 }
 
 // takeStarted returns the requests that have started since the last call, once the server has nothing more to do.
@@ -74,6 +76,29 @@ func TestOnlyRequestsOfOnePipelinedAPIOverlap(t *testing.T) {
 				r.ReplyNothing()
 			}
 		}
+	})
+}
+
+func TestOnlyMultiplexedResponsesOvertake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const markers, fetch = protocol.KeyWriteTxnMarkers, protocol.KeyFetch
+		h, _, conn := sendParked(t, markers, markers, markers, markers, markers, fetch, markers)
+		first := h.takeStarted(t, 1)[0]
+		first.Conn.Multiplex()
+		first.ReplyNothing()
+		started := h.takeStarted(t, 4)
+		for _, i := range []int{1, 3, 0, 2} {
+			h.takeStarted(t, 0)
+			r := started[i]
+			r.Encoded = r.BeginResponse(false)
+			r.ReplyEncoded()
+			var response [8]byte
+			if _, err := io.ReadFull(conn, response[:]); err != nil || int(binary.BigEndian.Uint32(response[4:])) != i+1 {
+				t.Fatalf("the response to request %d is %x: %v", i+1, response, err)
+			}
+		}
+		h.takeStarted(t, 1)[0].ReplyNothing()
+		h.takeStarted(t, 1)[0].ReplyNothing()
 	})
 }
 

@@ -51,7 +51,8 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, OnResponse: completeShareStateCalls,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
-		}})
+		},
+		Conversation: func(call *shareStateCall) any { return call.key.Group }})
 	return h
 }
 

@@ -13,7 +13,7 @@ import (
 func Methods() []*Info {
 	return []*Info{
 		Incidents.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info,
-		RemoteSummaries.Info, OpenReplicaStream.Info, DescribeCompaction.Info,
+		RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), KeptLogs.Info, UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
@@ -84,6 +84,13 @@ var (
 // frames of [protocol.StreamVersion].
 var OpenReplicaStream = newMethod[ReplicaStream, None](Info{
 	Name: "replication.open-stream", Doc: "turns the connection into a stream on which a leader sends records to a follower",
+	OnCluster: all(acl.ClusterAction),
+}, nil)
+
+// Multiplex lets the later requests of its connection overlap, and their responses come in any order. That holds for the
+// verifications and markers of transactions, and for the states of share groups.
+var Multiplex = newMethod[None, None](Info{
+	Name: "connection.multiplex", Doc: "lets the requests of another broker on this connection overlap",
 	OnCluster: all(acl.ClusterAction),
 }, nil)
 

@@ -2,10 +2,13 @@ package brokerclient
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -19,10 +22,14 @@ type SenderOptions[T any] struct {
 	// Together reports whether the next item may share a request with the items already taken, of which there is at least
 	// one. If Together is nil, any items may share a request.
 	Together func(taken []T, next *T) bool
+	// Conversation returns a comparable key for what an item belongs to, such as its transaction. If it is set, the requests
+	// to a Barnabas broker are multiplexed, and each has the items of one conversation.
+	Conversation func(*T) any
 }
 
-// Sender sends requests of one kind to other brokers. At most one request to each broker is under
-// way. Items that are added in that time go into the next request together.
+// Sender sends requests of one kind to other brokers. On a multiplexed connection no request waits for the response to
+// another. Otherwise at most one request to each broker is under way, and items that are added in that time go into the next
+// request together. Either way, the items of a conversation are sent in order.
 type Sender[T any] struct {
 	opts SenderOptions[T]
 	p    *Pool
@@ -35,11 +42,23 @@ type Sender[T any] struct {
 // sendQueue has the items that wait to be sent to one broker.
 //
 // Invariant: sending is true exactly while one goroutine sends from the queue. During that time only that goroutine uses
-// conn.
+// the connection. At most one of conn and multiplexed is set.
 type sendQueue[T any] struct {
-	waiting []T
-	sending bool
-	conn    *Connection
+	waiting     []T
+	sending     bool
+	conn        *Connection
+	multiplexed *interbroker.MultiplexedConn
+}
+
+// disconnect drops the connection. Requests that are under way on a multiplexed one go on.
+func (q *sendQueue[T]) disconnect() {
+	if q.conn != nil {
+		q.conn.Close()
+	}
+	if q.multiplexed != nil {
+		q.multiplexed.Retire()
+	}
+	q.conn, q.multiplexed = nil, nil
 }
 
 // maxItems bounds the items of one request.
@@ -83,8 +102,8 @@ func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 		n := min(len(q.waiting), maxItems)
 		if n == 0 {
 			q.sending, q.waiting = false, nil
-			if s.closed && q.conn != nil {
-				q.conn.Close()
+			if s.closed {
+				q.disconnect()
 			}
 			s.mu.Unlock()
 			return
@@ -97,34 +116,95 @@ func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 		items := slices.Clone(q.waiting[:n])
 		q.waiting = slices.Delete(q.waiting, 0, n)
 		s.mu.Unlock()
-		response, err := s.roundTrip(broker, q, items)
-		s.opts.OnResponse(items, response, err)
+		if unsent, err := s.send(broker, q, items); err != nil {
+			s.opts.OnResponse(unsent, nil, err)
+		}
 	}
 }
 
-// roundTrip sends one request and returns the response. The other broker may have closed a connection that was idle. If a
-// request fails on an existing connection, roundTrip repeats it on a new one.
-func (s *Sender[T]) roundTrip(broker int32, q *sendQueue[T], items []T) (kmsg.Response, error) {
+// send sends the items, and has their responses delivered. With an error it returns the items that have no result. The other
+// broker may have closed a connection that was idle, so a failure on an existing connection is followed by a new one.
+func (s *Sender[T]) send(broker int32, q *sendQueue[T], items []T) (unsent []T, err error) {
 	ctx, cancel := context.WithTimeout(s.p.Ctx, requestTimeout)
 	defer cancel()
-	if q.conn != nil {
-		if response, err := q.conn.Request(ctx, s.opts.Request(items)); err == nil {
-			return response, nil
+	if q.conn != nil || q.multiplexed != nil {
+		items, err = s.sendConnected(ctx, q, items)
+		if err == nil {
+			return nil, nil
 		}
-		q.conn.Close()
-		q.conn = nil
 	}
+	if err := s.connect(ctx, broker, q); err != nil {
+		return items, err
+	}
+	return s.sendConnected(ctx, q, items)
+}
+
+// connect opens the queue's connection, and multiplexes it if the other broker agrees.
+func (s *Sender[T]) connect(ctx context.Context, broker int32, q *sendQueue[T]) error {
 	conn, err := s.p.Connect(ctx, broker)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	response, err := conn.Request(ctx, s.opts.Request(items))
-	if err != nil {
-		conn.Close() // if the other broker does not support the request, the connection is still open
-		return nil, err
+	if s.opts.Conversation == nil {
+		q.conn = &conn
+		return nil
 	}
-	q.conn = &conn
-	return response, nil
+	_, err = adminapi.Multiplex.Call(ctx, conn, adminapi.None{})
+	var rejected *adminapi.Error
+	switch {
+	case err == nil:
+		multiplexed := conn.Multiplex(requestTimeout)
+		q.multiplexed = multiplexed
+		s.p.wg.Go(func() { multiplexed.ReadResponses(s.p.Ctx) })
+	case errors.Is(err, adminapi.ErrNotSupported), errors.As(err, &rejected):
+		q.conn = &conn
+	default:
+		conn.Close()
+		return err
+	}
+	return nil
+}
+
+// sendConnected is one attempt of send. After an error the queue has no connection.
+func (s *Sender[T]) sendConnected(ctx context.Context, q *sendQueue[T], items []T) (unsent []T, _ error) {
+	if q.multiplexed == nil {
+		response, err := q.conn.Request(ctx, s.opts.Request(items))
+		if err != nil {
+			q.disconnect() // if the other broker does not support the request, the connection is still open
+			return items, err
+		}
+		s.opts.OnResponse(items, response, nil)
+		return nil, nil
+	}
+	conversations := s.byConversation(items)
+	for i, together := range conversations {
+		call, err := q.multiplexed.Send(s.opts.Request(together))
+		if err != nil {
+			q.disconnect()
+			return slices.Concat(conversations[i:]...), err
+		}
+		s.p.wg.Go(func() {
+			response, err := call.Wait()
+			s.opts.OnResponse(together, response, err)
+		})
+	}
+	return nil, nil
+}
+
+// byConversation groups the items, and keeps the order within each group.
+func (s *Sender[T]) byConversation(items []T) (groups [][]T) {
+	indexes := map[any]int{}
+	for i := range items {
+		key := s.opts.Conversation(&items[i])
+		index, ok := indexes[key]
+		if !ok {
+			index = len(groups)
+			indexes[key] = index
+			groups = append(groups, nil)
+		}
+		groups[index] = append(groups[index], items[i])
+	}
+	return groups
 }
 
 // Close closes the idle connections. Requests in flight continue until they finish or the broker's context is cancelled.
@@ -133,8 +213,8 @@ func (s *Sender[T]) Close() {
 	defer s.mu.Unlock()
 	s.closed = true
 	for _, q := range s.peers {
-		if !q.sending && q.conn != nil {
-			q.conn.Close()
+		if !q.sending {
+			q.disconnect()
 		}
 	}
 }
