@@ -62,6 +62,7 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 
 // Close implements [network.ConnHandler].
 func (c *client) Close() {
+	c.produces.AwaitAppends()
 	c.h.telemetry.Forget(c.conn.ID())
 	c.h.shares.CloseConnection(c.conn.ID())
 	if id := c.Follower.Load(); id > 0 && c.h.Ctx.Err() == nil {

@@ -19,7 +19,8 @@ import (
 // produce is one Produce request, from decoding to its response.
 //
 // The request either joins the connection's current [coalescedRequests] of requests that are appended together, or [produce.appendAll] appends
-// its records at once. If a partition cannot be acknowledged yet, [produce.parkUntilAcked] parks the request. The response is then
+// its records, after the verification of its transaction (see detached.go).
+// If a partition cannot be acknowledged yet, [produce.parkUntilAcked] parks the request. The response is then
 // sent by the last acknowledgement ([produce.onAck]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
 // value goes back to the pool only if its request was never parked.
 type produce struct {
@@ -41,7 +42,8 @@ type produce struct {
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
 
-	schemaDeadline time.Time // when to stop waiting for the schema registry; zero until the first lookup
+	coordinatorResult chan verifyResult // nil unless the coordinator has been asked
+	schemaDeadline    time.Time         // when to stop waiting for the schema registry; zero until the first lookup
 }
 
 // produceWait is one partition that has been written and not yet replicated or synced.
@@ -72,11 +74,16 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		return
 	}
 	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)))
-	if p.c.joinRun(p) {
+	if c.lastDetached() == nil && c.joinRun(p) {
 		return
 	}
-	p.c.Flush()
-	p.appendAll()
+	c.Flush()
+	checked := p.check()
+	if !memory.IsReserved() && c.detach(p, checked) {
+		return
+	}
+	c.AwaitAppends()
+	p.appendAll(checked)
 }
 
 func (p *produce) release() {
@@ -96,11 +103,17 @@ func (p *produce) release() {
 	produces.Put(p)
 }
 
-// appendAll appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
-func (p *produce) appendAll() {
+// checkedRequest is the result of the checks that concern the whole request.
+type checkedRequest struct {
+	image *metadata.Image
+	// err fails every partition: a batch is malformed or has an unknown codec, or the transaction cannot be verified.
+	err       error
+	deniedTxn bool // see produce.transactionDenied
+}
+
+// check checks the request as a whole, and starts the verification of its transaction. produce.appendAll must follow.
+func (p *produce) check() checkedRequest {
 	image := p.h.Image()
-	// requestErr fails every partition of the request: a batch is malformed or has an unknown codec, or the transaction
-	// cannot be verified.
 	requestErr := p.checkBatchHeaders()
 	if requestErr == nil && p.r.Version >= 3 && p.r.Version < 7 {
 		requestErr = p.checkCodecs(image)
@@ -112,6 +125,13 @@ func (p *produce) appendAll() {
 	if isInTransaction && !deniedTxn {
 		requestErr = p.verifyTransaction(image)
 	}
+	return checkedRequest{image: image, err: requestErr, deniedTxn: deniedTxn}
+}
+
+// appendAll appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
+func (p *produce) appendAll(checked checkedRequest) {
+	p.awaitCoordinator()
+	image, requestErr := checked.image, checked.err
 	var counts appendCounts
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
@@ -120,7 +140,7 @@ func (p *produce) appendAll() {
 		}
 		topic, name, id, rejection := p.findAuthorizedTopic(image, asked)
 		p.resp.AddTopic(name, id)
-		if deniedTxn {
+		if checked.deniedTxn {
 			rejection = protocol.ErrTransactionalIDAuthorizationFailed
 		}
 		for i := range asked.Partitions {

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"golang.org/x/sync/semaphore"
 )
 
 // Options of the handlers.
@@ -32,13 +33,15 @@ type Handlers struct {
 	logs          *log.Manager
 	verify        func(txn.Write, []protocol.TopicPartition, func(protocol.ErrorCode, []protocol.TopicPartition))
 	mayBeReplaced func() bool
+	detachedBytes *semaphore.Weighted // see maxDetachedBytes
 
 	removeKnownSchemas func(context.Context, string, map[schemaid.Name]bool) error
 }
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, logs: opts.Logs, verify: opts.Verify, mayBeReplaced: opts.MayBeReplaced, removeKnownSchemas: opts.RemoveKnownSchemas}
+	return &Handlers{Context: c, logs: opts.Logs, verify: opts.Verify, mayBeReplaced: opts.MayBeReplaced, removeKnownSchemas: opts.RemoveKnownSchemas,
+		detachedBytes: semaphore.NewWeighted(maxDetachedBytes)}
 }
 
 // Connection is the state that Produce keeps for one connection. Only the goroutine that reads the connection uses it.
@@ -47,6 +50,8 @@ type Connection struct {
 	conn   *network.Conn
 	run    *coalescedRequests // requests to append together, or nil
 	target cachedPartition
+
+	detached []chan struct{} // one for each detached request, oldest first; closed after its append
 }
 
 // Connect returns the state of a new connection.

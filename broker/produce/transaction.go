@@ -24,8 +24,8 @@ type verifiedPartition struct {
 }
 
 // verifyTransaction checks, for all transactional batches of the request, whether their partitions are in the producer's
-// transaction (KIP-890). It asks the coordinator at most once. verificationOf returns the result for each partition. The
-// caller must call endVerifications after the last append. An error applies to the whole request.
+// transaction (KIP-890). It asks the coordinator at most once. After awaitCoordinator, verificationOf returns the result for
+// each partition. The caller must call endVerifications after the last append. An error applies to the whole request.
 func (p *produce) verifyTransaction(image *metadata.Image) error {
 	producer := txn.NoProducer
 	var unopened []protocol.TopicPartition
@@ -82,7 +82,7 @@ func (v *verifiedPartition) startVerification(hosted *replication.Partition, pro
 }
 
 // verifyWithCoordinator asks the transaction coordinator about the partitions in which the producer has no open transaction yet.
-// It notes an error for each partition that the producer must not write to.
+// It does not wait for the response.
 func (p *produce) verifyWithCoordinator(producer txn.Producer, unopened []protocol.TopicPartition) {
 	w := txn.Write{ID: string(p.req.TransactionalID), Producer: producer}
 	if p.r.Version >= firstOfTransactionVersion2 {
@@ -90,21 +90,32 @@ func (p *produce) verifyWithCoordinator(producer txn.Producer, unopened []protoc
 	} else if !p.h.Config().Broker().Transaction.PartitionVerificationEnable {
 		return
 	}
-	type verifyResult struct {
-		code    protocol.ErrorCode
-		missing []protocol.TopicPartition
-	}
 	results := make(chan verifyResult, 1)
+	p.coordinatorResult = results
 	p.h.verify(w, unopened, func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
-		results <- verifyResult{code, missing}
+		results <- verifyResult{code: code, missing: missing}
 	})
+}
+
+// verifyResult is the response of a transaction's coordinator.
+type verifyResult struct {
+	code    protocol.ErrorCode
+	missing []protocol.TopicPartition
+}
+
+// awaitCoordinator waits for the response to verifyWithCoordinator, if that was called. It notes an error for each partition
+// that the producer must not write to.
+func (p *produce) awaitCoordinator() {
+	if p.coordinatorResult == nil {
+		return
+	}
 	var got verifyResult
-	// The coordinator nearly always responds immediately. While this waits, the connection reads no further requests.
 	select {
-	case got = <-results:
+	case got = <-p.coordinatorResult:
 	case <-p.r.Context().Done():
 		got.code = protocol.ErrNotCoordinator
 	}
+	p.coordinatorResult = nil
 	isMissing := make(map[protocol.TopicPartition]bool, len(got.missing))
 	for _, m := range got.missing {
 		isMissing[m] = true
