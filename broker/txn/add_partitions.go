@@ -1,6 +1,10 @@
 package txn
 
-import "github.com/barnabas-broker/barnabas/protocol"
+import (
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
 
 // addPartitionsEvent adds partitions to a transaction, or verifies that they are in it. Adding the first partition starts the
 // transaction.
@@ -11,84 +15,87 @@ type addPartitionsEvent struct {
 	partitions    []protocol.TopicPartition
 	clientVersion int16 // the client's transaction version (KIP-890)
 	verify        bool  // only check that the partitions are in the transaction; do not add them
-	// waitForPrevious makes the event wait while the previous transaction is being completed. Otherwise it fails with
-	// CONCURRENT_TRANSACTIONS, and the client retries.
+	// waitForPrevious makes the event wait for earlier writes, and for the markers of the previous transaction. Otherwise it
+	// fails with CONCURRENT_TRANSACTIONS, and the sender retries.
 	waitForPrevious bool
 	// reply receives one error code for all partitions. When verifying, it also receives the partitions that are not in the
 	// transaction.
 	reply func(code protocol.ErrorCode, missing []protocol.TopicPartition)
 }
 
-// deferredAdd is an addPartitionsEvent that waits for a write or for the previous transaction to complete.
-type deferredAdd struct {
-	addPartitionsEvent
-	sinceMs int64
-}
-
-// maxDeferMs bounds how long an addPartitionsEvent waits. By then its sender has long given up.
-const maxDeferMs = 10_000
-
-// expireDeferred fails the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
-// try again.
-func (c *core) expireDeferred(t *transaction) {
-	for len(t.deferred) > 0 && c.nowMs-t.deferred[0].sinceMs > maxDeferMs {
-		e := t.deferred[0]
-		t.deferred = t.deferred[1:]
-		c.reply(func() { e.reply(protocol.ErrConcurrentTransactions, nil) })
-	}
-}
-
 func (c *core) addPartitions(e addPartitionsEvent) {
 	respond := func(code protocol.ErrorCode) { c.reply(func() { e.reply(code, nil) }) }
 	t := c.get(e.id)
-	switch {
-	case c.unloaded:
+	if c.unloaded {
 		respond(protocol.ErrNotCoordinator)
 		return
-	case t == nil:
+	}
+	if t == nil {
 		respond(protocol.ErrInvalidProducerIDMapping)
 		return
-	case e.verify && t.state == Ongoing && t.producerID == e.producerID && t.epoch == e.producerEpoch && t.partitions.hasAll(e.partitions):
+	}
+	awaitsMarkers := t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch)
+	switch {
+	case t.hasCommitted(&e):
 		// This is safe even during a write. If the write ends the transaction, the marker makes the partition reject later
 		// batches.
-		c.verifyPartitions(t, &e)
-		return
-	case t.writing || (t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch)):
-		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
-		// previous transaction completes.
-		if e.waitForPrevious {
-			t.deferred = append(t.deferred, deferredAdd{e, c.nowMs})
-			return
-		}
-		respond(protocol.ErrConcurrentTransactions)
-		return
-	case t.producerID != e.producerID:
-		respond(protocol.ErrInvalidProducerIDMapping)
-		return
-	case t.epoch != e.producerEpoch:
-		respond(protocol.ErrProducerFenced)
-		return
-	case t.state.isPrepared():
-		respond(protocol.ErrConcurrentTransactions)
-		return
-	case e.verify:
-		c.verifyPartitions(t, &e)
-		return
-	case t.state == Ongoing && t.partitions.hasAll(e.partitions):
 		respond(protocol.None)
-		return
+	case !e.waitForPrevious && (awaitsMarkers || len(t.pending) > 0):
+		respond(protocol.ErrConcurrentTransactions)
+	case awaitsMarkers || t.isBusy():
+		c.deferRequest(t, e, func() { e.reply(protocol.ErrConcurrentTransactions, nil) })
+	default:
+		code, missing := c.decideAddition(t, &e)
+		t.whenCommitted(func(failure protocol.ErrorCode) {
+			if failure != protocol.None {
+				code, missing = failure, nil
+			}
+			c.reply(func() { e.reply(code, missing) })
+		})
 	}
-	next := t.idState
-	if t.state != Ongoing {
-		next.state, next.startMs, next.partitions = Ongoing, c.nowMs, nil
+}
+
+// hasCommitted reports whether the replicated state already grants the request. An addition that follows a decision is for
+// the next transaction.
+func (t *transaction) hasCommitted(e *addPartitionsEvent) bool {
+	if !e.verify && t.state != Ongoing {
+		return false
 	}
-	next.partitions = next.partitions.with(e.partitions...)
-	next.clientVersion = e.clientVersion
-	if code := c.admit(t, next.partitions); code != protocol.None {
-		respond(code)
-		return
+	s := t.committed()
+	isProducer := s.producerID == e.producerID && s.epoch == e.producerEpoch
+	return isProducer && s.state == Ongoing && t.addedPartitions(s).hasAll(e.partitions)
+}
+
+// decideAddition applies the request to the newest state, and returns the response that holds once that state is replicated.
+func (c *core) decideAddition(t *transaction, e *addPartitionsEvent) (_ protocol.ErrorCode, missing []protocol.TopicPartition) {
+	switch {
+	case t.producerID != e.producerID:
+		return protocol.ErrInvalidProducerIDMapping, nil
+	case t.epoch != e.producerEpoch:
+		return protocol.ErrProducerFenced, nil
+	case t.state.isPrepared():
+		return protocol.ErrConcurrentTransactions, nil
+	case e.verify && t.state != Ongoing:
+		return protocol.None, e.partitions
+	case e.verify:
+		return protocol.None, slices.DeleteFunc(slices.Clone(e.partitions), t.addedPartitions(&t.idState).has)
 	}
-	c.write(t, next, respond)
+	if t.state != Ongoing || !t.partitions.hasAll(e.partitions) {
+		next := t.idState
+		if t.state != Ongoing {
+			next.state, next.startMs, next.partitions = Ongoing, c.nowMs, t.reservedPartitions()
+		}
+		next.partitions = next.partitions.with(e.partitions...)
+		next.clientVersion = e.clientVersion
+		if code := c.admit(t, next.partitions); code != protocol.None {
+			return code, nil
+		}
+		c.write(t, next)
+	}
+	if slices.Contains(e.partitions, t.reserved) {
+		t.reserved = protocol.TopicPartition{}
+	}
+	return protocol.None, nil
 }
 
 // isNextProducerEpoch reports whether producerID and epoch are the values that the producer will use for its next transaction, which
@@ -98,14 +105,4 @@ func (t *transaction) isNextProducerEpoch(producerID int64, epoch int16) bool {
 		return producerID == t.nextProducerID && epoch == 0
 	}
 	return producerID == t.producerID && epoch == t.epoch
-}
-
-func (c *core) verifyPartitions(t *transaction, e *addPartitionsEvent) {
-	var missing []protocol.TopicPartition
-	for _, p := range e.partitions {
-		if t.state != Ongoing || !t.partitions.has(p) {
-			missing = append(missing, p)
-		}
-	}
-	c.reply(func() { e.reply(protocol.None, missing) })
 }

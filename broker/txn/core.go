@@ -3,7 +3,6 @@ package txn
 import (
 	"math"
 
-	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -56,14 +55,12 @@ type transaction struct {
 	owner        string // see budget.go
 	countedBytes int64  // what the account has for this id
 
-	// Invariant: once the first record is written, idState is the content of a replicated record. A change is made on a copy,
-	// which core.write installs when its record is replicated.
+	// Invariant: idState is the content of the last pending write, or else of the last replicated record. No write follows a
+	// decision before the decision is replicated and all its markers are written.
 	idState
-
-	// Invariant: while the field writing is true, a record of this id is being written and no other state change may start.
-	// deferred holds the events that wait for the end of the write, or for the markers.
-	writing  bool
-	deferred []deferredAdd
+	pending  []*write // records that are not replicated yet, oldest first
+	deferred []deferredRequest
+	reserved protocol.TopicPartition // see reservation.go; zero if there is none, or once it is added
 
 	// Invariant: unmarked is empty unless the state is a Prepare state. The Complete record is written only when it is
 	// empty. These fields are not stored, so the next coordinator sends all markers again.
@@ -81,6 +78,7 @@ type core struct {
 	transactions     map[string]*transaction
 	retrying         map[*transaction]struct{} // transactions with a failed marker or completion record
 	decisions        int64
+	deferrals        int64
 	unloaded         bool
 
 	nowMs int64 // the time of the event that step is processing
@@ -89,19 +87,11 @@ type core struct {
 
 // actions is the result of a step. The caller carries them out in the order of the fields.
 type actions struct {
-	writes  []*write
-	markers []markerRequest
-	retry   bool // send a retryMarkersEvent after a pause
-	replies []func()
-}
-
-// write is one record to append. The function finish receives the outcome.
-type write struct {
-	key, value  []byte // a nil value is a tombstone
-	previous    []byte // the value of previousHeader; nil for a tombstone
-	owner       string // see coordinator.OwnerHeaders
-	timestampMs int64
-	finish      func(protocol.ErrorCode)
+	writes    []*write
+	markers   []markerRequest
+	retry     bool            // send a retryMarkersEvent after a pause
+	deadlines []deadlineEvent // send each after maxDeferral
+	replies   []func()
 }
 
 // markerRequest asks the caller to write the same commit or abort marker to several partitions.
@@ -128,6 +118,11 @@ type (
 	}
 	// retryMarkersEvent resends the markers that could not be written.
 	retryMarkersEvent struct{}
+	// deadlineEvent ends the wait of a deferred request.
+	deadlineEvent struct {
+		id     string
+		number int64
+	}
 	// abortTimedOutEvent aborts the transactions that have exceeded their timeout.
 	abortTimedOutEvent struct{}
 	// forceTimeoutEvent aborts one transaction as if it had exceeded its timeout.
@@ -161,7 +156,9 @@ func (c *core) handle(event any) {
 	case endTxnEvent:
 		c.endTransaction(e)
 	case writtenEvent:
-		e.write.finish(e.code)
+		c.onWritten(e)
+	case deadlineEvent:
+		c.expireDeferred(e)
 	case markerWrittenEvent:
 		c.onMarkersWritten(e)
 	case retryMarkersEvent:
@@ -185,45 +182,10 @@ func (c *core) handle(event any) {
 
 func (c *core) reply(f func()) { c.out.replies = append(c.out.replies, f) }
 
-// write stores the argument next as the new state of the transactional id. The state takes effect when the record is
-// replicated; if the write fails, the old state remains. In both cases the callback receives the outcome.
-func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)) {
-	next.lastUpdateMs = c.nowMs
-	t.writing = true
-	c.out.writes = append(c.out.writes, &write{
-		key: appendKey(nil, t.id), value: appendValue(nil, &next), previous: appendPrevious(nil, &next), owner: t.owner, timestampMs: c.nowMs,
-		finish: func(code protocol.ErrorCode) {
-			t.writing = false
-			if code == protocol.None {
-				t.idState = next
-			}
-			c.recount(t)
-			if t.epoch == noID && code != protocol.None {
-				c.remove(t) // its first record was never written
-			}
-			then(coordinator.WriteCode(code))
-			c.resumeDeferred(t)
-		},
-	})
-}
-
-// resumeDeferred handles the deferred events of t in order. It stops while t has a write in progress or is waiting for its markers.
-func (c *core) resumeDeferred(t *transaction) {
-	for len(t.deferred) > 0 && !t.writing && (!t.state.isPrepared() || c.unloaded) {
-		e := t.deferred[0].addPartitionsEvent
-		t.deferred = t.deferred[1:]
-		c.handle(e)
-	}
-	if len(t.deferred) == 0 {
-		t.deferred = nil
-	}
-}
-
 // unload responds to all waiting requests. The core is not used after that.
 func (c *core) unload() {
 	c.unloaded = true
 	for _, t := range c.transactions {
-		t.writing = false
 		c.resumeDeferred(t)
 	}
 }
@@ -231,7 +193,7 @@ func (c *core) unload() {
 // get returns the transaction with the given transactional id. It returns nil if the id is unknown or its first record has
 // not been written yet.
 func (c *core) get(id string) *transaction {
-	if t := c.transactions[id]; t != nil && t.epoch != noID {
+	if t := c.transactions[id]; t != nil && t.committed().epoch != noID {
 		return t
 	}
 	return nil

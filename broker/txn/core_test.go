@@ -21,6 +21,9 @@ type world struct {
 	records []*write
 	markers []string
 
+	deadlines    []deadlineEvent
+	lastResponse string // to an InitProducerId or EndTxn, also if it has waited
+
 	holdWrites  bool
 	holdMarkers bool
 	held        []any // events
@@ -36,6 +39,9 @@ func (w *world) step(event any) {
 	for _, rec := range out.writes {
 		w.records = append(w.records, rec)
 		w.log = append(w.log, describeRecord(w.t, rec.key, rec.value))
+	}
+	w.deadlines = append(w.deadlines, out.deadlines...)
+	for _, rec := range out.writes {
 		w.later(w.holdWrites, writtenEvent{write: rec})
 	}
 	for _, m := range out.markers {
@@ -101,6 +107,7 @@ func (w *world) init(id string, pid int64, epoch int16) string {
 			return
 		}
 		response = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
+		w.lastResponse = response
 	}
 	w.step(e)
 	return response
@@ -117,6 +124,7 @@ func (w *world) end(id string, pid int64, epoch int16, commit bool, version int1
 			return
 		}
 		response = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
+		w.lastResponse = response
 	}
 	w.step(e)
 	return response
@@ -165,7 +173,7 @@ func (w *world) expectLog(want ...string) {
 	w.log = nil
 }
 
-// The lives and the records are Apache Kafka 4.3.1's.
+// The lives and the records are Apache Kafka 4.3.1's, apart from the wait of InitProducerId and the reserved partition.
 func TestProducerOfTransactionVersion2(t *testing.T) {
 	w := newWorld(t)
 	w.expect("unknown id", w.end("tx", 1, 0, true, 2), "49 pid -1 e-1")
@@ -178,7 +186,9 @@ func TestProducerOfTransactionVersion2(t *testing.T) {
 	w.expect("commit again, while it is pending", w.end("tx", 1, 0, true, 2), "51 pid -1 e-1")
 	w.expect("abort while it is pending", w.end("tx", 1, 0, false, 2), "51 pid -1 e-1")
 	w.expect("next transaction while it is pending", w.add("tx", 1, 1, 2, "orders-0"), "51")
-	w.expect("init while it is pending", w.init("tx", -1, -1), "51 pid -1 e-1")
+	w.expect("init while it is pending", w.init("tx", -1, -1), "no response")
+	w.step(w.deadlines[0])
+	w.expect("init at its deadline", w.lastResponse, "51 pid -1 e-1")
 	w.release()
 	w.expect("commit again", w.end("tx", 1, 0, true, 2), "0 pid 1 e1")
 	w.expect("abort after it", w.end("tx", 1, 0, false, 2), "48 pid -1 e-1")
@@ -192,7 +202,7 @@ func TestProducerOfTransactionVersion2(t *testing.T) {
 	w.nowMs++
 	w.expect("abort of nothing", w.end("tx", 1, 2, false, 2), "0 pid 1 e3")
 	w.expect("its beginning", fmt.Sprint(w.core.transactions["tx"].startMs), fmt.Sprint(w.nowMs))
-	w.expectLog("tx 1 e1 [orders-0]", "tx 3 e2 [orders-0]", "tx 5 e2 []", "tx 3 e3 []", "tx 5 e3 []")
+	w.expectLog("tx 1 e1 [__consumer_offsets-29 orders-0]", "tx 3 e2 [orders-0]", "tx 5 e2 []", "tx 3 e3 []", "tx 5 e3 []")
 	want := []string{
 		"__consumer_offsets-29 pid 1 e1 commit true coordinator 7 v2", "orders-0 pid 1 e1 commit true coordinator 7 v2",
 		"orders-0 pid 1 e2 commit false coordinator 7 v2",
@@ -207,8 +217,7 @@ func TestNewProducerFencesTheOldOne(t *testing.T) {
 	w.init("tx", -1, -1)
 	w.add("tx", 1, 0, 2, "orders-0")
 	w.log = nil
-	w.expect("B begins", w.init("tx", -1, -1), "51 pid -1 e-1")
-	w.expect("B again", w.init("tx", -1, -1), "0 pid 1 e2")
+	w.expect("B begins", w.init("tx", -1, -1), "0 pid 1 e2")
 	w.expect("A adds", w.add("tx", 1, 0, 2, "orders-0"), "90")
 	w.expect("A verifies", w.verify("tx", 1, 0, "orders-0"), "90 missing 0")
 	w.expect("A commits", w.end("tx", 1, 0, true, 2), "90 pid -1 e-1")
@@ -254,8 +263,7 @@ func TestProducerBeginsAnewWithItsTransactionOpen(t *testing.T) {
 	w := newWorld(t)
 	w.init("tx", -1, -1)
 	w.add("tx", 1, 0, 2, "orders-0")
-	w.expect("first", w.init("tx", 1, 0), "51 pid -1 e-1")
-	w.expect("again", w.init("tx", 1, 0), "0 pid 1 e1")
+	w.expect("first", w.init("tx", 1, 0), "0 pid 1 e1")
 	w.expect("the response was lost", w.init("tx", 1, 0), "0 pid 1 e1")
 }
 
@@ -352,11 +360,10 @@ func TestPatientRequestsDoNotPileUp(t *testing.T) {
 	w.end("tx", 1, 0, true, 2)
 	var responses []protocol.ErrorCode
 	for range 100 {
-		w.nowMs += 1000
 		w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), waitForPrevious: true,
 			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { responses = append(responses, code) }})
 	}
-	w.step(abortTimedOutEvent{})
+	w.step(w.deadlines[88])
 	if n := len(w.core.transactions["tx"].deferred); n > 11 || len(responses) != 100-n || responses[0] != protocol.ErrConcurrentTransactions {
 		t.Errorf("%d of 100 requests still wait, the responses are %v", n, responses)
 	}
@@ -450,20 +457,16 @@ func TestLoadedDecisionIsCompleted(t *testing.T) {
 }
 
 // The EndTxn response gives the new epoch while markers are still on their way to other brokers. A producer that aborts at once, under that
-// epoch, must get an error that it can retry, not PRODUCER_FENCED.
+// epoch, waits for them, and must not get PRODUCER_FENCED.
 func TestAbortJustAfterACommitIsNotFenced(t *testing.T) {
 	w := newWorld(t)
 	w.init("a", -1, -1)
 	w.add("a", 1, 0, epochBump, "t-0")
 	w.holdMarkers = true
 	w.end("a", 1, 0, true, epochBump)
-	if got := w.end("a", 1, 1, false, epochBump); !strings.HasPrefix(got, fmt.Sprint(int16(protocol.ErrConcurrentTransactions), " ")) {
-		t.Errorf("an abort before the markers are written gets %q", got)
-	}
+	w.expect("before the markers are written", w.end("a", 1, 1, false, epochBump), "no response")
 	w.release()
-	if got := w.end("a", 1, 1, false, epochBump); !strings.HasPrefix(got, "0 ") {
-		t.Errorf("an abort after that gets %q", got)
-	}
+	w.expect("after that", w.lastResponse, "0 pid 1 e2")
 }
 
 // A coordinator that takes over recognizes the same retries (KAFKA-20357), and fences the same producers.

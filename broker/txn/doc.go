@@ -9,7 +9,8 @@
 //
 // A decision is written to __transaction_state, in Apache Kafka's record schemas, and replicated before the producer
 // gets its response and before a marker is sent. Each marker is sent again until it has been written; only then can the
-// producer's next transaction begin.
+// producer's next transaction begin. Its requests wait for that at the coordinator. Records of one id may be appended before
+// earlier ones are replicated; see pending.go.
 //
 // Every request method takes a done function and calls it exactly once, now or later, from any goroutine and with no
 // lock of this package held; done must not block. The caller authorizes requests, creates the topic and finds the

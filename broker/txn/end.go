@@ -14,19 +14,28 @@ type endTxnEvent struct {
 }
 
 func (c *core) endTransaction(e endTxnEvent) {
-	respond := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	t := c.get(e.id)
+	if c.unloaded {
+		c.reply(rejection(e.reply, protocol.ErrNotCoordinator))
+		return
+	}
+	if t == nil {
+		c.reply(rejection(e.reply, protocol.ErrInvalidProducerIDMapping))
+		return
+	}
+	// The EndTxn response carries the new epoch and is sent before all markers are written. So the producer may already end its
+	// next transaction.
+	endsNext := t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch)
 	switch {
-	case c.unloaded:
-		respond(producerErrorResult(protocol.ErrNotCoordinator))
-	case t == nil:
-		respond(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
-	case t.writing:
-		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
+	case e.clientVersion < epochBump && len(t.pending) > 0:
+		// Such a request never waits: it may be a retry, and could then end the next transaction.
+		c.reply(rejection(e.reply, protocol.ErrConcurrentTransactions))
 	case e.clientVersion < epochBump:
-		c.endWithoutEpochBump(t, &e, respond)
+		c.endWithoutEpochBump(t, &e, c.responder(t, e.reply))
+	case endsNext || t.isBusy():
+		c.deferRequest(t, e, rejection(e.reply, protocol.ErrConcurrentTransactions))
 	default:
-		c.endWithEpochBump(t, &e, respond)
+		c.endWithEpochBump(t, &e, c.responder(t, e.reply))
 	}
 }
 
@@ -55,19 +64,13 @@ func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, respond func(pro
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
 		(e.producerID == t.producerID || (e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch))
-	// The EndTxn response carries the new epoch and is sent before all markers are written, so the producer may already be
-	// using that epoch.
-	isNext := isCurrent || (t.nextProducerID != noID && e.producerID == t.nextProducerID && e.producerEpoch == 0)
 	switch {
-	// The producer already ends its next transaction, while the markers of this one are outstanding.
-	case t.state.isPrepared() && isNext:
-		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case e.producerID != t.producerID && !(isRepeated && t.state.isCompleted()):
 		respond(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.state == Ongoing && isCurrent:
 		c.prepareEnd(t, e, respond)
 		// The request is a retry. It succeeds only when the markers are written, and only if it asks for the same outcome.
-	case t.state.isPrepared() && isRepeated:
+	case t.state.isPrepared() && (isRepeated || isCurrent):
 		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	// A retry asks for the same outcome, so the coordinator has aborted this transaction after its timeout. Applications recover
 	// from PRODUCER_FENCED with a new producer, but not from INVALID_TXN_STATE (KAFKA-20785).
@@ -103,13 +106,8 @@ func (c *core) respondAlreadyEnded(t *transaction, e *endTxnEvent, respond func(
 	}
 	next := t.idState
 	next.rotateProducerID(e.fresh)
-	c.write(t, next, func(code protocol.ErrorCode) {
-		if code != protocol.None {
-			respond(producerErrorResult(code))
-			return
-		}
-		respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
-	})
+	c.write(t, next)
+	respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
 }
 
 // rotateProducerID gives the producer another id, because its epochs have run out.
@@ -143,12 +141,8 @@ func (c *core) prepareEnd(t *transaction, e *endTxnEvent, respond func(producerR
 			result.producerID, result.producerEpoch = next.nextProducerID, 0
 		}
 	}
-	c.writeDecision(t, next, func(code protocol.ErrorCode) {
-		if code != protocol.None {
-			result = producerErrorResult(code)
-		}
-		respond(result)
-	})
+	c.writeDecision(t, next)
+	respond(result)
 }
 
 // raiseEpoch raises the epoch by one, up to lastEpoch+1, which only markers use.
@@ -161,7 +155,7 @@ func (m *idState) raiseEpoch() {
 // fenceProducer aborts an open transaction and raises the epoch, so that requests with the old epoch are rejected. If byOwner is
 // true, the current producer is not being replaced: its transaction timed out, or it sent InitProducerId itself. Its old
 // epoch is then saved in the field lastEpoch, so that it can present that epoch to obtain the new one.
-func (c *core) fenceProducer(t *transaction, byOwner bool, then func(protocol.ErrorCode)) {
+func (c *core) fenceProducer(t *transaction, byOwner bool) {
 	next := t.idState
 	next.state = PrepareAbort
 	next.raiseEpoch()
@@ -169,16 +163,19 @@ func (c *core) fenceProducer(t *transaction, byOwner bool, then func(protocol.Er
 	if byOwner {
 		next.lastEpoch = t.epoch
 	}
-	c.writeDecision(t, next, then)
+	c.writeDecision(t, next)
 }
 
 // writeDecision writes a decision and, when it is replicated, sends the markers.
 //
 // The order matters. A marker cannot be taken back, and the next coordinator may lack an unreplicated decision. It would see
 // an Ongoing transaction and could abort it, although some partitions already have a commit marker.
-func (c *core) writeDecision(t *transaction, next idState, then func(protocol.ErrorCode)) {
-	c.write(t, next, func(code protocol.ErrorCode) {
-		then(code)
+func (c *core) writeDecision(t *transaction, next idState) {
+	if t.state == Ongoing {
+		next.partitions = t.addedPartitions(&t.idState)
+	}
+	c.write(t, next)
+	t.whenCommitted(func(code protocol.ErrorCode) {
 		if code == protocol.None {
 			c.sendMarkers(t)
 		}
@@ -187,6 +184,7 @@ func (c *core) writeDecision(t *transaction, next idState, then func(protocol.Er
 
 // sendMarkers sends the markers of a decision to all partitions of the transaction.
 func (c *core) sendMarkers(t *transaction) {
+	t.reserveOffsetsPartition()
 	c.decisions++
 	t.decision, t.unmarked, t.failed = c.decisions, t.partitions, nil
 	if len(t.unmarked) == 0 {
@@ -239,52 +237,47 @@ func (c *core) retryFailed() {
 	}
 }
 
-// writeComplete writes the Complete state, once every partition has its marker. After that the next transaction can begin.
+// writeComplete writes the Complete state, once every partition has its marker. The records of the next transaction can
+// follow it at once.
 func (c *core) writeComplete(t *transaction) {
 	next := t.idState
 	next.state, next.partitions = t.state.completeState(), nil
 	if t.nextProducerID != noID {
 		next.rotateProducerID(t.nextProducerID)
 	}
-	c.write(t, next, func(code protocol.ErrorCode) {
+	c.write(t, next)
+	t.whenCommitted(func(code protocol.ErrorCode) {
 		if code != protocol.None && !c.unloaded {
 			c.retryLater(t)
 		}
 	})
+	c.resumeDeferred(t)
 }
 
 // abortTimedOut aborts the transactions that have been open for longer than their timeout. Their epoch is raised, so that further
 // requests from the producer are rejected.
 func (c *core) abortTimedOut() {
 	for _, t := range c.transactions {
-		c.expireDeferred(t)
 		if c.nowMs-t.startMs > int64(t.timeoutMs) {
 			c.abortIfOngoing(t)
 		}
 	}
 }
 
-// abortIfOngoing aborts a transaction if it is open and nothing else is being decided for it.
+// abortIfOngoing aborts a transaction if it is open.
 func (c *core) abortIfOngoing(t *transaction) {
-	if t.state == Ongoing && !t.writing {
-		c.fenceProducer(t, true, func(protocol.ErrorCode) {})
+	if t.state == Ongoing {
+		c.fenceProducer(t, true)
 	}
 }
 
 // expireIDs removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
 func (c *core) expireIDs() {
 	for _, t := range c.transactions {
-		if t.writing || (t.state != Empty && !t.state.isCompleted()) || c.nowMs-t.lastUpdateMs <= c.cfg.IDExpiration.Milliseconds() {
-			continue
+		isIdle := len(t.pending) == 0 && (t.state == Empty || t.state.isCompleted())
+		if isIdle && c.nowMs-t.lastUpdateMs > c.cfg.IDExpiration.Milliseconds() {
+			c.write(t, idState{state: Dead})
 		}
-		t.writing = true
-		c.out.writes = append(c.out.writes, &write{key: appendKey(nil, t.id), timestampMs: c.nowMs, finish: func(code protocol.ErrorCode) {
-			t.writing = false
-			if code == protocol.None {
-				c.remove(t)
-			}
-			c.resumeDeferred(t)
-		}})
 	}
 }
 

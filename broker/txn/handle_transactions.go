@@ -100,11 +100,12 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 		return
 	}
 	h.coordinator.AddPartitions(Partitions{
-		TransactionalID: req.TransactionalID, Producer: Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: partitions,
+		TransactionalID: req.TransactionalID, Producer: Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: partitions, Wait: true,
 	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { all(code) })
 }
 
-// addPartitionsForBrokers serves v4 and later, which a partition leader sends before it appends a transactional batch.
+// addPartitionsForBrokers serves v4 and later, which a partition leader sends before it appends a transactional batch. Only a
+// request on a multiplexed connection is held. Apache Kafka's brokers send one request at a time for all their transactions.
 func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPartitionsToTxnRequest) {
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
 	if !h.mayAddPartitions(r, req.Transactions) {
@@ -142,7 +143,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 		}
 		h.coordinator.AddPartitions(Partitions{
 			TransactionalID: asked.TransactionalID, Producer: Producer{ID: asked.ProducerID, Epoch: asked.ProducerEpoch},
-			Partitions: partitions, TransactionVersion: 2, Verify: asked.VerifyOnly,
+			Partitions: partitions, TransactionVersion: 2, Verify: asked.VerifyOnly, Wait: r.Conn.IsMultiplexed(),
 		}, func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
 			isMissing := make(map[protocol.TopicPartition]bool, len(missing))
 			for _, p := range missing {
@@ -233,7 +234,7 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	}
 	h.coordinator.AddPartitions(Partitions{
 		TransactionalID: req.TransactionalID, Producer: Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
-		Partitions: []protocol.TopicPartition{{Topic: group.OffsetsTopic, Partition: partition}},
+		Partitions: []protocol.TopicPartition{{Topic: group.OffsetsTopic, Partition: partition}}, Wait: true,
 	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { respond(code) })
 }
 

@@ -45,10 +45,11 @@ type Handlers struct {
 // NewHandlers returns handlers with a coordinator that leads no partition yet.
 func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h := &Handlers{Context: c, opts: opts, ids: newProducerIDs(c, opts.BrokerEpoch)}
-	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, OnResponse: completeMarkers})
+	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, OnResponse: completeMarkers,
+		Conversation: func(m *remoteMarker) any { return m.marker.ProducerID }})
 	h.verifications = brokerclient.NewSender(opts.Peers,
 		brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, OnResponse: h.completeVerifications,
-			Together: canBatchVerification})
+			Together: canBatchVerification, Conversation: func(v *remoteVerification) any { return v.ID }})
 	h.coordinator = New(Options{Budget: opts.Budget, Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.nextID, Logger: opts.Logger, Clock: c.Clock})
 	return h

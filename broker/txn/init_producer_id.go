@@ -26,13 +26,30 @@ func producerErrorResult(code protocol.ErrorCode) producerResult {
 	return producerResult{code: code, producerID: noID, producerEpoch: noID}
 }
 
+// rejection returns a function that responds with an error.
+func rejection(reply func(producerResult), code protocol.ErrorCode) func() {
+	return func() { reply(producerErrorResult(code)) }
+}
+
+// responder returns the function that takes the result of a request. It holds the response until the state on which the result
+// rests is replicated. That includes errors: a producer is not fenced by a record that may be lost.
+func (c *core) responder(t *transaction, reply func(producerResult)) func(producerResult) {
+	return func(result producerResult) {
+		t.whenCommitted(func(failure protocol.ErrorCode) {
+			if failure != protocol.None {
+				result = producerErrorResult(failure)
+			}
+			c.reply(func() { reply(result) })
+		})
+	}
+}
+
 // initProducerID starts a new session of a transactional producer. The previous producer with this transactional id is
-// fenced by a higher epoch. If it has left a transaction open, that transaction is aborted first: the new producer gets
-// CONCURRENT_TRANSACTIONS and retries until the markers are written.
+// fenced by a higher epoch. If it has left a transaction open, that transaction is aborted first, and the request waits until
+// the markers are written.
 func (c *core) initProducerID(e initProducerIDEvent) {
-	respond := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	if c.unloaded {
-		respond(producerErrorResult(protocol.ErrNotCoordinator))
+		c.reply(rejection(e.reply, protocol.ErrNotCoordinator))
 		return
 	}
 	t := c.transactions[e.id]
@@ -40,22 +57,23 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 		// The budget is asked first, so that a request that is rejected uses up no producer id.
 		t = &transaction{id: e.id, owner: e.owner, idState: newIDState(e.fresh)}
 		if code := c.admit(t, nil); code != protocol.None {
-			respond(producerErrorResult(code))
+			c.reply(rejection(e.reply, code))
 			return
 		}
 		if e.fresh == noID {
 			c.remove(t)
-			respond(producerResult{needsID: true})
+			c.reply(func() { e.reply(producerResult{needsID: true}) })
 			return
 		}
 		c.transactions[e.id] = t
 	}
+	respond := c.responder(t, e.reply)
 	// A request that carries a producer id comes from a running producer that wants a new epoch (KIP-360). A request without
 	// one comes from a new producer, which replaces the current one.
 	isOwner := e.producerID != noID
 	switch {
-	case t.writing || t.state.isPrepared():
-		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
+	case t.isBusy() || t.state.isPrepared():
+		c.deferRequest(t, e, rejection(e.reply, protocol.ErrConcurrentTransactions))
 	case isOwner && t.epoch != noID && !t.hasProducer(e.producerID, e.producerEpoch):
 		respond(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
@@ -64,11 +82,13 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 			respond(producerErrorResult(protocol.ErrProducerFenced))
 			return
 		}
-		c.fenceProducer(t, isOwner, func(code protocol.ErrorCode) {
-			if code == protocol.None {
-				code = protocol.ErrConcurrentTransactions // until the markers are written
+		c.fenceProducer(t, isOwner)
+		t.whenCommitted(func(failure protocol.ErrorCode) {
+			if failure != protocol.None {
+				c.reply(rejection(e.reply, failure))
+				return
 			}
-			respond(producerErrorResult(code))
+			c.initProducerID(e)
 		})
 	default:
 		c.assignProducerEpoch(t, &e, respond)
@@ -113,11 +133,7 @@ func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, respo
 	}
 	c.account.Move(t.owner, e.owner, t.countedBytes)
 	t.owner = e.owner
-	c.write(t, next, func(code protocol.ErrorCode) {
-		if code != protocol.None {
-			respond(producerErrorResult(code))
-			return
-		}
-		respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
-	})
+	t.dropReservation()
+	c.write(t, next)
+	respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
 }

@@ -92,8 +92,8 @@ type Partitions struct {
 	Partitions         []protocol.TopicPartition
 	TransactionVersion int16 // the client's transaction version; see EndTxn
 	Verify             bool  // only check that the partitions are in the transaction; do not add them
-	// Wait delays the response until the previous transaction is complete. Without it, the response during that time is
-	// CONCURRENT_TRANSACTIONS.
+	// Wait delays the response until the previous transaction has its markers, for two seconds at most. Without it, the response
+	// during that time, and during any other write of the id, is CONCURRENT_TRANSACTIONS.
 	Wait bool
 }
 
@@ -124,9 +124,10 @@ type Description struct {
 }
 
 func (t *transaction) describe() Description {
+	s := t.committed()
 	return Description{
-		TransactionalID: t.id, State: t.state, Producer: Producer{ID: t.producerID, Epoch: t.epoch},
-		TimeoutMs: t.timeoutMs, StartMs: t.startMs, Topics: t.partitions,
+		TransactionalID: t.id, State: s.state, Producer: Producer{ID: s.producerID, Epoch: s.epoch},
+		TimeoutMs: s.timeoutMs, StartMs: s.startMs, Topics: t.addedPartitions(s),
 	}
 }
 
@@ -159,7 +160,7 @@ func (c *Coordinator) List(keep func(*Description) bool) ([]Description, protoco
 	for _, p := range c.Partitions() {
 		code := p.Inspect(func(s *shard) {
 			for _, t := range s.core.transactions {
-				if t.epoch == noID {
+				if t.committed().epoch == noID {
 					continue
 				}
 				if d := t.describe(); keep(&d) {

@@ -11,6 +11,10 @@ import (
 // markerRetryPause is the pause before failed markers are sent again.
 const markerRetryPause = 100 * time.Millisecond
 
+// maxDeferral is how long a request waits for the markers of the previous transaction. It then gets CONCURRENT_TRANSACTIONS,
+// which Apache Kafka sends at once.
+const maxDeferral = 2 * time.Second
+
 // shard is the [coordinator.Machine] for one partition of __transaction_state. It connects the core to clocks and to other
 // partitions, which the core cannot access itself.
 type shard struct {
@@ -45,6 +49,9 @@ func (s *shard) Step(event any) machineActions {
 		s.retries = true
 		time.AfterFunc(markerRetryPause, func() { _ = s.partition.Do(retryMarkersEvent{}) })
 	}
+	for _, e := range out.deadlines {
+		time.AfterFunc(maxDeferral, func() { _ = s.partition.Do(e) })
+	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
 	for _, m := range out.markers {
 		a.Effects = append(a.Effects, func() { s.writeMarkers(m) })
@@ -65,11 +72,17 @@ func (s *shard) Unload() machineActions { return s.Step(unloadEvent{}) }
 
 // Size implements [coordinator.Write].
 func (w *write) Size() (records, bytes int) {
+	if w.canceled {
+		return 0, 0
+	}
 	return 1, coordinator.RecordBytes(w.key, w.value) + coordinator.OwnerHeaderBytes(w.owner) + previousHeaderBytes
 }
 
 // AppendTo implements [coordinator.Write].
 func (w *write) AppendTo(b *protocol.BatchBuilder) error {
+	if w.canceled {
+		return nil
+	}
 	headers := coordinator.OwnerHeaders(w.owner)
 	if w.previous != nil {
 		headers = append(headers, protocol.Header{Key: []byte(previousHeader), Value: w.previous})

@@ -2,85 +2,107 @@ package txn
 
 import (
 	"flag"
-	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var simulationSeed = flag.Uint64("txn.seed", 0, "run only this seed of the simulation")
+var (
+	simulationSeed = flag.Uint64("txn.seed", 0, "the first seed of the simulation; 0 takes the time")
+	histories      = flag.Uint64("txn.histories", 150, "how many random histories the simulation runs")
+)
 
-// TestSimulation runs producers against the core. Their requests are delayed, duplicated and
-// overtake each other, responses are lost, producers crash and are started again, transactions
-// time out, and the coordinator is lost and loaded again. No transaction may come out torn,
-// and none with another outcome than its producer received.
+func firstSeed(t *testing.T) uint64 {
+	seed := *simulationSeed
+	if seed == 0 {
+		seed = uint64(time.Now().UnixNano())
+	}
+	t.Logf("seed %d", seed)
+	return seed
+}
+
+// TestSimulation runs producers against the core. Their requests are delayed, duplicated and overtake each other, responses
+// are lost, producers crash and are started again, and transactions time out. The coordinator's writes overlap and fail.
+// Coordinators and leaders are replaced, and lose what is not replicated. No transaction may come out torn or stay open, and
+// none may have another outcome than its producer received.
 func TestSimulation(t *testing.T) {
-	if *simulationSeed != 0 {
-		simulate(t, *simulationSeed)
-		return
+	first := firstSeed(t)
+	var committed, overlaps uint64
+	for n := range *histories {
+		s := simulate(t, first+n, 3000, func(s *simulation, _ int) {
+			switch s.rand.IntN(600) {
+			case 0:
+				s.startProducer() // the one before has crashed, or is believed to have
+			case 1:
+				s.nowMs += 30_000
+				s.coordinator.step(abortTimedOutEvent{})
+			case 2, 3:
+				s.changeCoordinator()
+			case 4, 5:
+				s.changeLeaders()
+			}
+		})
+		committed += s.committed
+		overlaps += s.overlaps
 	}
-	first := uint64(time.Now().UnixNano())
-	committed := 0
-	for seed := range uint64(150) {
-		committed += simulate(t, first+seed)
-		if t.Failed() {
-			return
+	if min(committed, overlaps) < *histories*10/3 {
+		t.Errorf("%d commits and %d overlapping writes: the simulation shows nothing", committed, overlaps)
+	}
+}
+
+// The same history runs once for each of its steps, with a new coordinator or new leaders at that step.
+func TestSimulationWithAChangeAtEveryStep(t *testing.T) {
+	const steps = 500
+	first := firstSeed(t)
+	for n := range max(*histories/150, 1) {
+		for at := range steps {
+			for _, change := range []func(*simulation){(*simulation).changeCoordinator, (*simulation).changeLeaders} {
+				simulate(t, first+n, at+200, func(s *simulation, step int) {
+					if step == at {
+						change(s)
+					}
+				})
+			}
 		}
-	}
-	if committed < 500 {
-		t.Errorf("only %d transactions were committed: the simulation shows nothing", committed)
 	}
 }
 
 type simulation struct {
 	*testing.T
+	seed    uint64
 	rand    *rand.Rand
-	core    *core
 	nowMs   int64
 	nextID  int64
-	written []*write // in the log
 	pending []func() // what is on its way, in any order
 	over    bool     // producers do nothing more
-	outage  int      // of the coordinator: its epoch
 
-	partitions map[string]*simulatedPartition
-	outcomes   map[int]string // the outcome that the producer of a transaction received
-	records    map[int]int    // acknowledged, by transaction
-	nextTxn    int
-	committed  int
+	coordinator *simulatedCoordinator
+	deposed     *simulatedCoordinator // still serves requests, but replicates nothing; may be nil
+	partitions  []*simulatedPartition // the last one has the offsets
+
+	outcomes  map[int]string // the outcome that the producer of a transaction received
+	records   map[int]int    // acknowledged, by transaction
+	nextTxn   int
+	committed uint64
+	overlaps  uint64
 }
 
-// simulatedPartition is a partition of the data, as its leader guards it.
-type simulatedPartition struct {
-	epoch   map[int64]int16 // by producer id
-	markers map[int64]int
-	open    map[int64][]int // transactions of the records that have no marker yet
-	result  map[int]string  // by transaction
-	got     map[int]int     // records with a marker, by transaction
-}
-
-func simulate(t *testing.T, seed uint64) int {
-	cfg := Config{}.withDefaults()
-	s := &simulation{T: t, rand: rand.New(rand.NewPCG(seed, 1)), core: newCore(&cfg, 0), nowMs: 1, nextID: 1,
-		partitions: map[string]*simulatedPartition{}, outcomes: map[int]string{}, records: map[int]int{}}
-	for i := range 3 {
-		s.partitions[fmt.Sprint("p-", i)] = &simulatedPartition{epoch: map[int64]int16{}, markers: map[int64]int{},
-			open: map[int64][]int{}, result: map[int]string{}, got: map[int]int{}}
+// simulate runs and checks one history. It calls fault after each step.
+func simulate(t *testing.T, seed uint64, steps int, fault func(s *simulation, step int)) *simulation {
+	s := &simulation{T: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), nowMs: 1, nextID: 1,
+		outcomes: map[int]string{}, records: map[int]int{}}
+	for _, topic := range []string{"a", "b", "c", group.OffsetsTopic} {
+		s.partitions = append(s.partitions, &simulatedPartition{s: s, name: protocol.TopicPartition{Topic: topic}})
 	}
+	s.startCoordinator(0, nil)
 	s.startProducer()
-	for range 1500 {
+	for step := range steps {
 		s.deliver()
-		switch s.rand.IntN(400) {
-		case 0:
-			s.startProducer() // the one before has crashed, or is believed to have
-		case 1:
-			s.nowMs += 30_000
-			s.step(abortTimedOutEvent{})
-		case 2:
-			s.fail()
-		}
+		fault(s, step)
 	}
 	s.over = true
 	for range 3 { // whatever is open ends at last
@@ -88,11 +110,14 @@ func simulate(t *testing.T, seed uint64) int {
 			s.deliver()
 		}
 		s.nowMs += 100_000
-		s.step(abortTimedOutEvent{})
+		s.coordinator.step(abortTimedOutEvent{})
 	}
-	s.check(seed)
-	return s.committed
+	s.check()
+	return s
 }
+
+// oneIn decides whether a fault happens. None does at the end of a history.
+func (s *simulation) oneIn(n int) bool { return !s.over && s.rand.IntN(n) == 0 }
 
 func (s *simulation) deliver() {
 	if len(s.pending) == 0 {
@@ -107,6 +132,15 @@ func (s *simulation) deliver() {
 
 func (s *simulation) later(f func()) { s.pending = append(s.pending, f) }
 
+// after calls f when so many messages in a row have been delivered.
+func (s *simulation) after(messages int, f func()) {
+	if messages == 0 {
+		f()
+		return
+	}
+	s.later(func() { s.after(messages-1, f) })
+}
+
 // request sends a request that may arrive more than once.
 func (s *simulation) request(f func()) {
 	s.later(f)
@@ -115,88 +149,19 @@ func (s *simulation) request(f func()) {
 	}
 }
 
-func (s *simulation) step(event any) {
-	outage := s.outage
-	out := s.core.step(s.nowMs, event)
-	for _, w := range out.writes {
-		s.later(func() {
-			switch {
-			case outage != s.outage:
-			case s.rand.IntN(20) == 0:
-				s.step(writtenEvent{write: w, code: protocol.ErrNotEnoughReplicas})
-			default:
-				s.written = append(s.written, w)
-				s.later(func() {
-					if outage == s.outage {
-						s.step(writtenEvent{write: w})
-					}
-				})
-			}
-		})
+// findCoordinator returns the coordinator, or sometimes the one before.
+func (s *simulation) findCoordinator() *simulatedCoordinator {
+	if s.deposed != nil && s.oneIn(10) {
+		return s.deposed
 	}
-	for _, m := range out.markers {
-		for _, p := range m.partitions.all() {
-			s.later(func() {
-				ok := s.rand.IntN(10) != 0 && s.mark(s.partitions[fmt.Sprint(p.Topic, "-", p.Partition)], m.marker)
-				s.later(func() {
-					if outage == s.outage {
-						s.step(markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: ok})
-					}
-				})
-			})
-		}
-	}
-	if out.retry {
-		s.later(func() {
-			if outage == s.outage {
-				s.step(retryMarkersEvent{})
-			}
-		})
-	}
-	for _, f := range out.replies {
-		s.later(f)
-	}
+	return s.coordinator
 }
 
-// fail loses the coordinator; another one goes on from the log.
-func (s *simulation) fail() {
-	s.outage++
-	cfg := Config{}.withDefaults()
-	s.core = newCore(&cfg, int32(s.outage))
-	loadWrites(s, s.core, s.written)
-	s.step(loadedEvent{})
-}
-
-// mark writes a marker, as the leader of a partition does: one of an epoch that has passed,
-// or under which records of a later transaction may stand, is rejected.
-func (s *simulation) mark(p *simulatedPartition, m Marker) bool {
-	if m.ProducerEpoch < p.epoch[m.ProducerID] || (m.ProducerEpoch == p.epoch[m.ProducerID] && len(p.open[m.ProducerID]) > 0 && m.ProducerEpoch > 0) {
-		return false
-	}
-	p.epoch[m.ProducerID] = m.ProducerEpoch
-	p.markers[m.ProducerID]++
-	result := "aborted"
-	if m.Commit {
-		result = "committed"
-	}
-	for _, txn := range p.open[m.ProducerID] {
-		if old := p.result[txn]; old != "" && old != result {
-			s.Errorf("transaction %d: %s and %s in one partition", txn, old, result)
-		}
-		p.result[txn] = result
-		p.got[txn]++
-	}
-	p.open[m.ProducerID] = nil
-	return true
-}
-
-// simulatedProducer is a client. It does one thing after the other, and repeats a request
+// simulatedProducer is a client. It writes its records at once, then its offsets, and repeats a request
 // whose response does not come.
 type simulatedProducer struct {
 	s  *simulation
 	id Producer
-	// waiting is the number of the request whose response counts.
-	waiting int
 }
 
 func (s *simulation) startProducer() {
@@ -206,29 +171,27 @@ func (s *simulation) startProducer() {
 
 // ask repeats a request until it gets a response that is not a retriable error.
 func (p *simulatedProducer) ask(send func(respond func(producerResult)), then func(producerResult)) {
-	p.waiting++
-	number := p.waiting
-	tries := 0
+	responded, tries := false, 0
 	var try func()
 	try = func() {
-		if p.waiting != number || tries > 60 || p.s.over {
+		if responded || tries > 60 || p.s.over {
 			return // the response has arrived, or the producer has crashed
 		}
 		tries++
 		p.s.request(func() {
 			send(func(r producerResult) {
-				if p.s.rand.IntN(10) == 0 || p.waiting != number {
+				if p.s.rand.IntN(10) == 0 || responded {
 					return // the response is lost, or late
 				}
 				switch r.code {
-				case protocol.ErrConcurrentTransactions, protocol.ErrCoordinatorNotAvailable:
+				case protocol.ErrConcurrentTransactions, protocol.ErrCoordinatorNotAvailable, protocol.ErrNotCoordinator:
 					return
 				}
-				p.waiting++
+				responded = true
 				then(r)
 			})
 		})
-		p.s.later(func() { p.s.later(func() { p.s.later(try) }) })
+		p.s.after(8, try)
 	}
 	try()
 }
@@ -239,7 +202,7 @@ func (p *simulatedProducer) begin() {
 	p.ask(func(respond func(producerResult)) {
 		e := initProducerIDEvent{id: "tx", timeoutMs: 50_000, producerID: current.ID, producerEpoch: current.Epoch, fresh: s.nextID, reply: respond}
 		s.nextID++
-		s.step(e)
+		s.findCoordinator().step(e)
 	}, func(r producerResult) {
 		if r.code == protocol.None {
 			p.id = Producer{r.producerID, r.producerEpoch}
@@ -253,37 +216,38 @@ func (p *simulatedProducer) transaction() {
 	s.nextTxn++
 	txn := s.nextTxn
 	s.outcomes[txn] = "unknown"
-	p.write(txn, 1+s.rand.IntN(4), true)
+	id, left, ended := p.id, 1+s.rand.IntN(4), false
+	end := func(commit bool) {
+		if !ended {
+			ended = true
+			p.end(txn, commit && !s.oneIn(5))
+		}
+	}
+	if s.oneIn(8) {
+		s.after(s.rand.IntN(12), func() { end(false) }) // while its writes are under way
+	}
+	for n := range left {
+		p.write(s.partitions[s.rand.IntN(3)], entry{producer: id, txn: txn, number: n}, func(ok bool) {
+			left--
+			switch {
+			case !ok, left == 0 && s.oneIn(4):
+				end(ok)
+			case left == 0:
+				p.write(s.partitions[3], entry{producer: id, txn: txn}, end)
+			}
+		})
+	}
 }
 
-// write writes records to the transaction, each to some partition, and then ends it.
-func (p *simulatedProducer) write(txn, count int, ok bool) {
-	s := p.s
-	if count == 0 || !ok {
-		p.end(txn, ok && s.rand.IntN(4) > 0)
-		return
-	}
-	number := s.rand.IntN(3)
-	partition := s.partitions[fmt.Sprint("p-", number)]
-	id, done := p.id, false
+func (p *simulatedProducer) write(partition *simulatedPartition, record entry, done func(ok bool)) {
 	p.ask(func(respond func(producerResult)) {
-		markers := partition.markers[id.ID]
-		s.step(addPartitionsEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, clientVersion: 2,
-			partitions: []protocol.TopicPartition{{Topic: "p", Partition: int32(number)}},
-			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) {
-				if code == protocol.None && !done { // the sequence finds what comes twice
-					if partition.markers[id.ID] != markers || partition.epoch[id.ID] > id.Epoch {
-						code = protocol.ErrInvalidTxnState
-					} else {
-						done = true
-						partition.epoch[id.ID] = id.Epoch
-						partition.open[id.ID] = append(partition.open[id.ID], txn)
-						s.records[txn]++
-					}
-				}
-				respond(producerResult{code: code})
-			}})
-	}, func(r producerResult) { p.write(txn, count-1, r.code == protocol.None) })
+		partition.produce(record, func(code protocol.ErrorCode) { respond(producerResult{code: code}) })
+	}, func(r producerResult) {
+		if r.code == protocol.None {
+			p.s.records[record.txn]++
+		}
+		done(r.code == protocol.None)
+	})
 }
 
 func (p *simulatedProducer) end(txn int, commit bool) {
@@ -291,7 +255,15 @@ func (p *simulatedProducer) end(txn int, commit bool) {
 	p.ask(func(respond func(producerResult)) {
 		e := endTxnEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, commit: commit, clientVersion: 2, fresh: s.nextID, reply: respond}
 		s.nextID++
-		s.step(e)
+		c := s.findCoordinator()
+		if c == s.deposed {
+			e.reply = func(r producerResult) {
+				if r.code != protocol.ErrInvalidTxnState { // from stale state, this error says nothing about the outcome
+					respond(r)
+				}
+			}
+		}
+		c.step(e)
 	}, func(r producerResult) {
 		switch {
 		case r.code == protocol.None:
@@ -308,31 +280,38 @@ func (p *simulatedProducer) end(txn int, commit bool) {
 			s.outcomes[txn] = "aborted"
 			p.begin()
 		case r.code == protocol.ErrInvalidTxnState:
-			s.Errorf("transaction %d was committed, and its producer never asked for that", txn)
+			s.Fatalf("seed %d: transaction %d was committed, and its producer never asked for that", s.seed, txn)
 		}
 		// Else it has been fenced, and gives up.
 	})
 }
 
-func (s *simulation) check(seed uint64) {
-	for txn, received := range s.outcomes {
-		got, records := "", 0
-		for name, p := range s.partitions {
-			result := p.result[txn]
-			records += p.got[txn]
-			if result == "" {
+func (s *simulation) check() {
+	results, records := map[int]string{}, map[int]int{}
+	for _, p := range s.partitions {
+		nextMarker := map[int64]string{} // by producer id
+		for _, e := range slices.Backward(p.log) {
+			if e.marker != "" {
+				nextMarker[e.producer.ID] = e.marker
 				continue
 			}
-			if got != "" && got != result {
-				s.Errorf("seed %d: transaction %d is torn: %s in partition %s, %s elsewhere", seed, txn, result, name, got)
+			result := nextMarker[e.producer.ID]
+			if result == "" {
+				s.Fatalf("seed %d: transaction %d hangs in %v", s.seed, e.txn, p.name)
 			}
-			got = result
+			if other := results[e.txn]; other != "" && other != result {
+				s.Fatalf("seed %d: transaction %d is torn: %s in %v, %s elsewhere", s.seed, e.txn, result, p.name, other)
+			}
+			results[e.txn] = result
+			records[e.txn]++
 		}
-		if got != "" && received != "unknown" && got != received {
-			s.Errorf("seed %d: transaction %d was %s and the producer received %s", seed, txn, got, received)
+	}
+	for txn, received := range s.outcomes {
+		if got := results[txn]; got != "" && received != "unknown" && got != received {
+			s.Fatalf("seed %d: transaction %d was %s and the producer received %s", s.seed, txn, got, received)
 		}
-		if received == "committed" && records != s.records[txn] {
-			s.Errorf("seed %d: %d of %d records of transaction %d have a marker", seed, records, s.records[txn], txn)
+		if received == "committed" && records[txn] != s.records[txn] {
+			s.Fatalf("seed %d: transaction %d has %d of its %d records", s.seed, txn, records[txn], s.records[txn])
 		}
 	}
 }

@@ -3,8 +3,8 @@ package txn
 import "fmt"
 
 // State is the state of a transactional id. The values are those of Kafka's records.
-// The type transaction describes the transitions. This coordinator never enters Dead or PrepareEpochFence; they exist
-// because Apache Kafka defines them.
+// The type transaction describes the transitions. An id is Dead while its tombstone is written. This coordinator never
+// enters PrepareEpochFence, which exists because Apache Kafka defines it.
 type State int8
 
 // The states. In Ongoing the transaction is open. In a Prepare state its outcome is final. In a Complete state all its
