@@ -121,6 +121,7 @@ The scripts above show only some of these cases. Go tests cover each of them.
 | An offset is committed to an empty classic group | counts its retention from when the group became empty | counts from the commit |
 | EndTxn v5 commits a transaction that has timed out (KAFKA-20785) | INVALID_TXN_STATE | PRODUCER_FENCED |
 | InitProducerId is retried at a new coordinator (KAFKA-20357) | PRODUCER_FENCED | succeeds |
+| A request meets the markers of the last transaction, or InitProducerId an open one | CONCURRENT_TRANSACTIONS at once | waits up to 2 s for the markers |
 | A reassignment keeps a replica that is not in sync | completes when the new replicas are in sync | also waits for min.insync.replicas in the new ISR |
 | A replica is offline for longer than delete.retention.ms | removes tombstones and transaction markers that it lacks | keeps them for that replica |
 | A change makes the metadata larger than the metadata budget | has no budget, and stores it | POLICY_VIOLATION |
