@@ -78,8 +78,13 @@ var transactionScripts = []script{
 			req.ProducerID, req.ProducerEpoch = id, epoch
 			return req
 		}
-		t.do(fresh(-1, -1))
-		t.completed(first)
+		t.quiet(func() { // Barnabas holds this request until the markers are written; at Apache Kafka the client repeats it
+			if t.do(fresh(-1, -1)).int("ErrorCode") == int64(protocol.ErrConcurrentTransactions) {
+				t.completed(first)
+				t.do(fresh(-1, -1))
+			}
+		})
+		t.do(at(7, committedOffset(topic)))
 		t.do(fresh(-1, -1))
 		t.do(fresh(first.id.ID, first.id.Epoch))
 		t.do(fresh(first.id.ID+1000, 0))
