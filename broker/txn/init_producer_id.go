@@ -84,11 +84,15 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 		}
 		c.fenceProducer(t, isOwner)
 		t.whenCommitted(func(failure protocol.ErrorCode) {
-			if failure != protocol.None {
+			switch {
+			case failure != protocol.None:
 				c.reply(rejection(e.reply, failure))
-				return
+			case len(t.deferred) > 0 || !t.state.isPrepared():
+				// A later request may be the retry of this one. If this one were decided after it, it would fence its own client.
+				c.reply(rejection(e.reply, protocol.ErrConcurrentTransactions))
+			default:
+				c.initProducerID(e)
 			}
-			c.initProducerID(e)
 		})
 	default:
 		c.assignProducerEpoch(t, &e, respond)

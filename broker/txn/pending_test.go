@@ -116,3 +116,17 @@ func TestFailedDecisionEndsTheReservation(t *testing.T) {
 	w.expect("add", w.add("tx", 1, 1, 2, offsetsPartition), "no response")
 	w.expectLog("tx 3 e2 [a-0]", "tx 1 e1 [__consumer_offsets-7 a-0]")
 }
+
+// The client has given up on its first request. If that were decided after the retry, it would fence the client.
+func TestHeldInitProducerIDDoesNotFenceItsRetry(t *testing.T) {
+	w := newWorld(t)
+	w.init("tx", -1, -1)
+	w.add("tx", 1, 0, 2, "a-0")
+	w.holdWrites = true
+	w.init("tx", -1, -1)
+	var retry producerResult
+	w.step(initProducerIDEvent{id: "tx", timeoutMs: 60_000, producerID: noID, producerEpoch: noID, fresh: noID,
+		reply: func(r producerResult) { retry = r }})
+	w.release()
+	w.expect("the first addition", w.add("tx", retry.producerID, retry.producerEpoch, 2, "a-0"), "0")
+}
