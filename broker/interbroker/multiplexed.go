@@ -15,6 +15,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// maxCalls is how many requests a broker starts on one connection before it stops reading. A further one could time out
+// unread, and be handled after its retry. A marker of the old transaction protocol would then end the next transaction.
+const maxCalls = 1024
+
 // MultiplexedConn carries many requests to another Barnabas broker at a time. That broker starts them in order, and sends
 // each response when it is ready. It is safe for concurrent use.
 //
@@ -25,6 +29,7 @@ type MultiplexedConn struct {
 	timeout time.Duration
 
 	mu      sync.Mutex
+	changed sync.Cond       // on mu; signaled by update
 	calls   map[int32]*Call // by correlation id
 	retired bool
 }
@@ -46,15 +51,18 @@ var ErrRetired = errors.New("the connection takes no more requests")
 // The caller must run [MultiplexedConn.ReadResponses].
 func (c *Conn) Multiplex(timeout time.Duration) *MultiplexedConn {
 	c.conn.SetDeadline(time.Time{})
-	return &MultiplexedConn{conn: c, timeout: timeout, calls: map[int32]*Call{}}
+	m := &MultiplexedConn{conn: c, timeout: timeout, calls: map[int32]*Call{}}
+	m.changed.L = &m.mu
+	return m
 }
 
 // Send writes a request, in a version that the other broker serves. Unless it returns an error, the caller must call
-// [Call.Wait].
+// [Call.Wait]. It blocks while maxCalls requests wait for their responses.
 func (m *MultiplexedConn) Send(request kmsg.Request) (*Call, error) {
 	c := m.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	m.awaitRoom()
 	if c.isRenewalDue() {
 		m.Retire()
 	}
@@ -75,6 +83,14 @@ func (m *MultiplexedConn) Send(request kmsg.Request) (*Call, error) {
 		m.fail(err)
 	}
 	return call, nil
+}
+
+func (m *MultiplexedConn) awaitRoom() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for len(m.calls) >= maxCalls && !m.retired {
+		m.changed.Wait()
+	}
 }
 
 func (m *MultiplexedConn) register(call *Call) bool {
@@ -148,6 +164,7 @@ func (m *MultiplexedConn) Retire() { m.update(func() { m.retired = true }) }
 func (m *MultiplexedConn) update(change func()) {
 	m.mu.Lock()
 	change()
+	m.changed.Broadcast()
 	isOver := m.retired && len(m.calls) == 0
 	m.mu.Unlock()
 	if isOver {

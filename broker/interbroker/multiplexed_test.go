@@ -94,3 +94,26 @@ func TestMultiplexedRequestsFailWithTheirConnection(t *testing.T) {
 		}
 	})
 }
+
+func TestMultiplexedConnectionSendsNoMoreThanItsPeerReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newMultiplexedPipe(t, time.Time{})
+		first := p.send()
+		for range maxCalls - 1 {
+			p.send()
+		}
+		results := make(chan error, 2)
+		go func() {
+			for range 2 {
+				_, err := p.Send(kmsg.NewPtrAddPartitionsToTxnRequest())
+				results <- err
+			}
+		}()
+		p.respond(first)
+		synctest.Wait()
+		p.Retire()
+		if sent, unsent := <-results, <-results; sent != nil || !errors.Is(unsent, ErrRetired) {
+			t.Errorf("with room for one request, two get %v and %v", sent, unsent)
+		}
+	})
+}

@@ -19,7 +19,7 @@ import (
 
 const (
 	// maxInFlight bounds the requests of one connection that have no response yet. While a client is at this limit, its next
-	// request is not read.
+	// request is not read. It must not be below maxCalls of package interbroker.
 	maxInFlight = 1024
 	// maxUnsent bounds the bytes of one connection's responses that wait for its socket. Above it nothing more is read
 	// from the connection.
