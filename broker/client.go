@@ -47,7 +47,7 @@ func (c *client) Handle(r *network.Request) {
 	c.Exempt = false
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
-		c.UseTime(c.conn, began)
+		c.UseTime(c.conn.Session(), c.conn.ClientID(), began)
 	}
 }
 

@@ -2,6 +2,7 @@ package produce
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -67,9 +68,18 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 		if earlier != nil {
 			<-earlier
 		}
-		p.appendAll(checked)
+		p.appendDetached(checked)
 	}()
 	return true
+}
+
+// appendDetached is appendAll, and charges its time to the request-time quota, as the reading goroutine does for its own work.
+func (p *produce) appendDetached(checked checkedRequest) {
+	p.awaitCoordinator()
+	client, session, clientID := request.ClientOf(p.r), p.r.Session, p.r.ClientID // the response releases p and p.r
+	began := time.Now()
+	p.appendAll(checked)
+	client.UseTime(session, clientID, began)
 }
 
 // copyViews makes the decoded request independent of the connection's buffer, which the next request will use.

@@ -22,7 +22,8 @@ import (
 type idleHandler struct {
 	network.Handler
 	network.ConnHandler
-	conns chan *network.Conn
+	conns  chan *network.Conn
+	client *request.Client
 }
 
 func (h idleHandler) Connect(c *network.Conn) network.ConnHandler              { h.conns <- c; return h }
@@ -32,7 +33,7 @@ func (idleHandler) Flush()                                                     {
 func (idleHandler) Close()                                                     {}
 
 func idleConn(t *testing.T) *network.Conn {
-	h := idleHandler{conns: make(chan *network.Conn, 1)}
+	h := idleHandler{conns: make(chan *network.Conn, 1), client: new(request.Client)}
 	s := network.New(network.Options{Handler: h, Settings: network.Settings{MaxConnections: math.MaxInt32, MaxConnectionsPerIP: math.MaxInt32,
 		MaxConnectionCreationRate: math.MaxInt32, ConnectionsMaxIdle: -1}})
 	conn, err := s.Attach(network.Represented{Address: netip.IPv6Loopback()})

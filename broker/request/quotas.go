@@ -23,13 +23,13 @@ func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 // UseTime charges the time of a request to the request-time quota: from its arrival until its handler returned, without any
 // wait after that. The request's own response may have been sent by then, so the next response on the connection carries the
 // throttle time.
-func (c *Client) UseTime(conn *network.Conn, began time.Time) {
+func (c *Client) UseTime(session *network.Session, clientID string, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
 		return
 	}
 	now := time.Now()
 	percent := float64(now.Sub(began)) / float64(time.Second) * 100
-	c.Usage.Record(c.Context.Quotas, quota.Request, conn.Session().Principal.Name, conn.ClientID(), percent, now)
+	c.Usage.Record(c.Context.Quotas, quota.Request, session.Principal.Name, clientID, percent, now)
 }
 
 // ExemptFromQuota excludes a request from the request-time quota, as Apache does for requests between
