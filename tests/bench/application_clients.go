@@ -132,7 +132,12 @@ func (f *franzGoLoad) consume(ctx context.Context, client *kgo.Client) {
 	}
 }
 
+// javaWarmUp is the least warm-up of Java's clients, with any broker. On 500 partitions a new JVM uses about 9 s of CPU time before its
+// consumers read steadily, and they then have a backlog.
+const javaWarmUp = 25 * time.Second
+
 func runJava(ctx context.Context, l load, begin, end func()) (loadResult, error) {
+	l.warm = max(l.warm, javaWarmUp)
 	classPath, err := l.cache.JavaStreams(publishedApache.Version(), "tests/bench/clients/Application.java")
 	if err != nil {
 		return loadResult{}, err
@@ -151,30 +156,40 @@ func runLibrdkafka(ctx context.Context, l load, begin, end func()) (loadResult, 
 	return runClientProgram(cmd, l, begin, end)
 }
 
-// runClientProgram runs a program of the folder clients. It prints "begin" after the warm-up. After the measurement it prints the
-// records that were acknowledged and read, and p50 and p99 in nanoseconds.
-func runClientProgram(cmd *exec.Cmd, l load, begin, end func()) (loadResult, error) {
-	for _, arg := range []any{l.addr, l.topic, l.codec, l.rate, l.producers, l.groups, l.linger.Milliseconds(), l.warm.Milliseconds(), l.measure.Milliseconds()} {
+// runClientProgram runs the program of an application. Its results are the records that were acknowledged and read, and p50 and p99
+// in nanoseconds.
+func runClientProgram(cmd *exec.Cmd, l load, begin, end func()) (r loadResult, err error) {
+	addArguments(cmd, l.addr, l.topic, l.codec, l.rate, l.producers, l.groups, l.linger.Milliseconds(), l.warm.Milliseconds(), l.measure.Milliseconds())
+	cmd.Stdin = bytes.NewReader(bytes.Join(orderEvents(), []byte("\n")))
+	err = runMeasuringProgram(cmd, begin, end, &r.acknowledged, &r.read, &r.p50, &r.p99)
+	return r, err
+}
+
+func addArguments(cmd *exec.Cmd, args ...any) {
+	for _, arg := range args {
 		cmd.Args = append(cmd.Args, fmt.Sprint(arg))
 	}
+}
+
+// runMeasuringProgram runs a program of the folder clients. It prints "begin" after the warm-up, and a line of results after the measurement.
+func runMeasuringProgram(cmd *exec.Cmd, begin, end func(), results ...any) error {
 	var stderr bytes.Buffer
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(bytes.Join(orderEvents(), []byte("\n"))), &stderr
+	cmd.Stderr = &stderr
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
-		return loadResult{}, err
+		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return loadResult{}, err
+		return err
 	}
-	var r loadResult
 	lines := bufio.NewReader(stdout)
 	if _, err = fmt.Fscanf(lines, "begin\n"); err == nil {
 		begin()
-		_, err = fmt.Fscanln(lines, &r.acknowledged, &r.read, &r.p50, &r.p99)
+		_, err = fmt.Fscanln(lines, results...)
 		end()
 	}
 	if err := errors.Join(err, cmd.Wait()); err != nil {
-		return r, fmt.Errorf("%w: %s", err, stderr.Bytes()[max(0, stderr.Len()-2000):])
+		return fmt.Errorf("%w: %s", err, stderr.Bytes()[max(0, stderr.Len()-2000):])
 	}
-	return r, nil
+	return nil
 }

@@ -114,7 +114,7 @@ func runApplications(cache *peers.Cache, o options, t *table) {
 	}
 }
 
-// clientWarmUp is the least warm-up of a load. Its groups form in this time, and its clients are compiled.
+// clientWarmUp is the least warm-up of a load. Its groups form in this time.
 const clientWarmUp = 8 * time.Second
 
 func (a application) run(ctx context.Context, b *clusterBench) error {
@@ -128,7 +128,15 @@ func (a application) run(ctx context.Context, b *clusterBench) error {
 	}
 	var first, last procfs.Sample
 	var firstErr, lastErr error
-	r, err := a.client(ctx, l, func() { first, firstErr = b.sample() }, func() { last, lastErr = b.sample() })
+	begin := func() {
+		b.table.idle.begin()
+		first, firstErr = b.sample()
+	}
+	end := func() {
+		b.table.idle.end()
+		last, lastErr = b.sample()
+	}
+	r, err := a.client(ctx, l, begin, end)
 	if err = errors.Join(err, firstErr, lastErr); err != nil {
 		return err
 	}
@@ -208,6 +216,7 @@ func (b *clusterBench) crash(ctx context.Context, figure string, leadsQuorum boo
 	if !leadsQuorum {
 		victim = victim%b.size + 1
 	}
+	b.table.idle.begin()
 	b.brokers[victim-1].Kill()
 	_, last, err := write()
 	if err != nil {

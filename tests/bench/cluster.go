@@ -290,6 +290,7 @@ func (b *clusterBench) sample() (procfs.Sample, error) {
 
 // used is the CPU time of all brokers during a load.
 func (b *clusterBench) used(load func() error) (time.Duration, error) {
+	b.table.idle.begin()
 	first, err := b.sample()
 	if err != nil {
 		return 0, err
@@ -367,6 +368,7 @@ func (b *clusterBench) latency(ctx context.Context) error {
 	if _, err := replay.EndToEnd(ctx, b.brokers[0].Addr, name, rate, 100, b.warm/2); err != nil {
 		return err
 	}
+	b.table.idle.begin()
 	stats, err := replay.EndToEnd(ctx, b.brokers[0].Addr, name, rate, 100, 2*b.measure)
 	if err != nil {
 		return err
@@ -399,6 +401,7 @@ func (b *clusterBench) failover(ctx context.Context) error {
 	if _, _, err := write(); err != nil {
 		return err
 	}
+	b.table.idle.begin()
 	b.brokers[victim].Kill()
 	first, last, err := write()
 	if err != nil {
@@ -505,6 +508,7 @@ func (b *clusterBench) run(ctx context.Context, scenarios []clusterScenario) {
 		return
 	}
 	for _, s := range scenarios {
+		b.table.idle.begin()
 		start := time.Now()
 		if err := s.run(ctx, b); err != nil {
 			b.table.fail(string(b.kind), s.name, err)

@@ -21,8 +21,30 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
-// roundTrips are the distances between the three nodes: of cities, and of zones.
-var roundTrips = []time.Duration{20 * time.Millisecond, 2 * time.Millisecond}
+// The round trips between the three nodes.
+const (
+	betweenCities    = 20 * time.Millisecond
+	betweenZones     = 2 * time.Millisecond
+	betweenNearZones = time.Millisecond
+)
+
+// distance is what is measured at one round trip.
+type distance struct {
+	roundTrip    time.Duration
+	transactions []transactionLoad
+	steadyRates  []int // records a second
+	hasHighest   bool  // the highest rate is measured
+}
+
+// cityRates descend. README.md shows the first at which both brokers leave minIdlePercent of the machine idle.
+var cityRates = []int{300, 100, 25}
+
+var distances = []distance{
+	{roundTrip: betweenCities, steadyRates: cityRates, hasHighest: true,
+		transactions: []transactionLoad{backToBackTransactions, wideTransactions, manyTransactions, pausedTransactions}},
+	{roundTrip: betweenZones, steadyRates: []int{300}, hasHighest: true},
+	{roundTrip: betweenNearZones, transactions: []transactionLoad{backToBackTransactions, pausedTransactions}},
+}
 
 // tunedApache is Apache Kafka with tunedSettings.
 const (
@@ -47,24 +69,40 @@ func programOf(kind peers.Kind) peers.Kind {
 
 // The loads at a distance. The producers of highestOrders offer more than the brokers take.
 var (
-	steadyOrders  = application{partitions: 12, codec: "zstd", rate: 300, producers: 1, groups: 1}
+	steadyOrders  = application{partitions: 12, codec: "zstd", producers: 1, groups: 1}
 	highestOrders = application{partitions: 1, codec: "none", rate: 400_000, producers: 8, linger: 10 * time.Millisecond}
 )
 
-func steadyName(roundTrip time.Duration) string  { return fmt.Sprint("steady-", roundTrip) }
+func steadyName(roundTrip time.Duration, rate int) string {
+	return fmt.Sprint("steady-", rate, "-", roundTrip)
+}
+
 func highestName(roundTrip time.Duration) string { return fmt.Sprint("highest-", roundTrip) }
 
-func distanceScenarios(roundTrip time.Duration) []clusterScenario {
-	steady, highest := steadyName(roundTrip), highestName(roundTrip)
-	return []clusterScenario{
-		{steady, "300 records a second, from the producer to a consumer", func(ctx context.Context, b *clusterBench) error { return b.steadyLatency(ctx, steady) }},
-		{highest, "the highest rate of one partition", func(ctx context.Context, b *clusterBench) error { return b.highestRate(ctx, highest) }},
+func (d distance) scenarios() (list []clusterScenario) {
+	for _, l := range d.transactions {
+		list = append(list, l.scenario(d.roundTrip))
 	}
+	for _, rate := range d.steadyRates {
+		name := steadyName(d.roundTrip, rate)
+		list = append(list, clusterScenario{name, fmt.Sprint(rate, " records a second, from the producer to a consumer"),
+			func(ctx context.Context, b *clusterBench) error { return b.steadyLatency(ctx, name, rate) }})
+	}
+	if d.hasHighest {
+		name := highestName(d.roundTrip)
+		list = append(list, clusterScenario{name, "the highest rate of one partition",
+			func(ctx context.Context, b *clusterBench) error { return b.highestRate(ctx, name) }})
+	}
+	return list
+}
+
+func (o options) wantsTransactions(d distance) bool {
+	return slices.ContainsFunc(d.transactions, func(l transactionLoad) bool { return o.wants(l.nameAt(d.roundTrip)) })
 }
 
 func allDistanceScenarios() (all []clusterScenario) {
-	for _, roundTrip := range roundTrips {
-		all = append(all, distanceScenarios(roundTrip)...)
+	for _, d := range distances {
+		all = append(all, d.scenarios()...)
 	}
 	return all
 }
@@ -77,6 +115,12 @@ func runDistances(cache *peers.Cache, o options, t *table) {
 	if os.Geteuid() != 0 || unix.Access("/dev/net/tun", unix.W_OK) != nil {
 		fmt.Fprintln(os.Stderr, "skipped: the nodes at a distance need root and /dev/net/tun")
 		return
+	}
+	if slices.ContainsFunc(distances, o.wantsTransactions) { // the namespace cannot download the client
+		if _, err := cache.JavaStreams(publishedApache.Version(), transactionsSource); err != nil {
+			t.fail("the client", "distance", err)
+			return
+		}
 	}
 	o.distance = true
 	path := filepath.Join(o.dir, "distances.json")
@@ -102,37 +146,40 @@ func measureDistances(cache *peers.Cache, o options) error {
 	}
 	var t table
 	for round := range o.rounds {
-		for _, roundTrip := range roundTrips {
-			if err := measureDistance(cache, o, &t, round, roundTrip); err != nil {
-				t.fail("the link", roundTrip.String(), err)
+		for _, d := range distances {
+			if err := measureDistance(cache, o, &t, round, d); err != nil {
+				t.fail("the link", d.roundTrip.String(), err)
 			}
 		}
 	}
-	return writeFigures(o.out, &t)
+	return writeJSON(o.out, t.figures)
 }
 
 // measureDistance measures a new cluster of each kind at one distance.
-func measureDistance(cache *peers.Cache, o options, t *table, round int, roundTrip time.Duration) error {
-	scenarios := slices.DeleteFunc(distanceScenarios(roundTrip), func(s clusterScenario) bool { return !o.wants(s.name) })
+func measureDistance(cache *peers.Cache, o options, t *table, round int, d distance) error {
+	scenarios := slices.DeleteFunc(d.scenarios(), func(s clusterScenario) bool { return !o.wants(s.name) })
 	if len(scenarios) == 0 {
 		return nil
 	}
-	farHost, closeLink, err := startLink(roundTrip)
+	farHost, closeLink, err := startLink(d.roundTrip)
 	if err != nil {
 		return err
 	}
 	defer closeLink()
-	warmUp := clusterScenario{name: "warm-up", run: func(ctx context.Context, b *clusterBench) error { return b.warmUpCompiler(ctx) }}
+	warmUp := clusterScenario{name: "warm-up", run: func(ctx context.Context, b *clusterBench) error { return b.warmUpCompiler(ctx, o.wantsTransactions(d)) }}
 	for _, kind := range slices.DeleteFunc(o.kindsInRound(round), isFloor) {
-		fmt.Fprintf(os.Stderr, "round %d: three of %s, %v apart\n", round+1, kind, roundTrip)
+		list := repeatEach(scenarios, o.repeats(kind, round))
+		if len(list) == 0 {
+			continue
+		}
+		fmt.Fprintf(os.Stderr, "round %d: three of %s, %v apart\n", round+1, kind, d.roundTrip)
 		b := o.newCluster(cache, kind, round, t)
 		b.forApplications = true
 		b.configure = func(n *cluster.Node, config map[string]string) { configureFarNode(kind, n, config, farHost) }
 		if kind.IsApache() {
-			b.run(context.Background(), slices.Insert(slices.Clone(scenarios), 0, warmUp))
-		} else {
-			b.run(context.Background(), scenarios)
+			list = slices.Insert(list, 0, warmUp)
 		}
+		b.run(context.Background(), list)
 	}
 	return nil
 }
@@ -146,6 +193,7 @@ func configureFarNode(kind peers.Kind, n *cluster.Node, config map[string]string
 	config["listener.security.protocol.map"] += ",FAR:PLAINTEXT"
 	config["inter.broker.listener.name"] = "FAR"
 	config["min.insync.replicas"] = "2"
+	maps.Copy(config, internalTopicDefaults)
 	if kind == tunedApache {
 		maps.Copy(config, tunedSettings)
 	}
@@ -194,15 +242,23 @@ func holdLink(roundTrip time.Duration) error {
 }
 
 // warmUpCompiler gives the compiler of Apache Kafka a load before the first measurement.
-func (b *clusterBench) warmUpCompiler(ctx context.Context) error {
+func (b *clusterBench) warmUpCompiler(ctx context.Context, withTransactions bool) error {
 	a := steadyOrders
 	a.rate = 1000
 	_, err := b.runFarLoad(ctx, a, b.warm)
+	if err != nil || !withTransactions {
+		return err
+	}
+	l := backToBackTransactions
+	l.jobs = 12 // three would mostly wait for the link
+	_, err = l.run(ctx, b, b.warm)
 	return err
 }
 
-func (b *clusterBench) steadyLatency(ctx context.Context, name string) error {
-	r, err := b.runFarLoad(ctx, steadyOrders, 6*time.Second) // the group forms in this time
+func (b *clusterBench) steadyLatency(ctx context.Context, name string, rate int) error {
+	a := steadyOrders
+	a.rate = rate
+	r, err := b.runFarLoad(ctx, a, 3*time.Second) // the group forms in this time
 	if err != nil {
 		return err
 	}
@@ -237,7 +293,8 @@ func (b *clusterBench) runFarLoad(ctx context.Context, a application, warm time.
 	if err != nil {
 		return loadResult{}, err
 	}
-	r, err := runFranzGo(ctx, load{application: a, addr: b.brokers[0].Addr, topic: topic, warm: warm, measure: 2 * b.measure}, func() {}, func() {})
+	l := load{application: a, addr: b.brokers[0].Addr, topic: topic, warm: warm, measure: 2 * b.measure}
+	r, err := runFranzGo(ctx, l, b.table.idle.begin, b.table.idle.end)
 	if err != nil {
 		return r, err
 	}

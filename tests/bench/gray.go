@@ -146,5 +146,5 @@ func measureGray(o options) error {
 		t.add(o.brokers, s.name+": all take writes after", "s", took.Seconds())
 	}
 	t.add(o.brokers, s.name+": failed writes", "requests", float64(len(w.Failures())-failedBefore))
-	return writeFigures(o.out, &t)
+	return writeJSON(o.out, t.figures)
 }

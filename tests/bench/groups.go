@@ -50,6 +50,7 @@ func (b *bench) transactions(ctx context.Context) error {
 	if _, err := run(b.warm); err != nil {
 		return err
 	}
+	b.table.idle.begin()
 	before, err := procfs.Read(b.pid)
 	if err != nil {
 		return err
@@ -94,6 +95,7 @@ func (b *bench) groups(ctx context.Context) error {
 				}
 			}
 		}
+		b.table.idle.begin()
 		before, err := procfs.Read(b.pid)
 		if err != nil {
 			return err

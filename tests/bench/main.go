@@ -3,6 +3,7 @@
 //
 //	go run ./tests/bench -publish ...           what make bench runs: it also writes the pages, see pages.go
 //	go run ./tests/bench -render                writes the pages again from the saved figures, and measures nothing
+//	go run ./tests/bench -amend a.json,b.json   replaces some published rows with those of runs with -save
 //	go run ./tests/bench                        Apache 4.4.0, Barnabas, and the floor
 //	go run ./tests/bench -brokers barnabas      Barnabas alone
 //	go run ./tests/bench -rounds 3 -fill 10     three rounds each, 10 GB for the kill -9 restart
@@ -10,7 +11,7 @@
 //	go run ./tests/bench -applications          real clients with the loads of applications, on one broker and on three
 //	go run ./tests/bench -mirror                a mirror beside MirrorMaker 2
 //	go run ./tests/bench -link -other v1.2.3 -brokers barnabas,barnabas-other   mirrors of two revisions over long links
-//	go run ./tests/bench -distance              three nodes that are 20 ms and 2 ms apart
+//	go run ./tests/bench -distance              three nodes that are 20, 2 and 1 ms apart: latency, highest rate, transactions
 //	go run ./tests/bench -gray -rounds 3        one of three nodes is half broken: when all partitions take writes again
 //	go run ./tests/bench -scale -nodes 40 -partitions 8000 -brokers barnabas   what a large cluster costs
 //	go run ./tests/bench -page-rows -other v1.2.3 -brokers barnabas,barnabas-other   all rows of make bench; writes no page
@@ -59,6 +60,8 @@ type options struct {
 	rate                  string
 	other, image          string
 	dir, out              string
+	save, amend           string
+	reuseApache           bool
 	cluster, zookeeper    bool
 	applications, tiering bool
 	mirror, link          bool
@@ -88,6 +91,9 @@ func parseFlags() (options, error) {
 	flag.StringVar(&o.only, "only", "", "scenarios to run, parted by commas; all by default")
 	flag.StringVar(&o.dir, "dir", "", "where the brokers keep their data; a new folder in the system's place for temporary files by default")
 	flag.StringVar(&o.out, "json", "", "also write all figures to this file")
+	flag.StringVar(&o.save, "save", "", "also write all figures to this file with the date, the commit and the machine, for -amend")
+	flag.StringVar(&o.amend, "amend", "", "files of -save, parted by commas: publish their rows, keep the other rows, and end")
+	flag.BoolVar(&o.reuseApache, "reuse-apache", false, "for one broker and -distance: start and warm up Apache Kafka once for all rounds")
 	flag.BoolVar(&o.applications, "applications", false, "measure the loads of applications, and the crash of a node")
 	flag.BoolVar(&o.mirror, "mirror", false, "measure a mirror, beside MirrorMaker 2 with a target of Apache Kafka")
 	flag.BoolVar(&o.link, "link", false, "measure how fast a mirror copies -fill GB from Apache Kafka over long links")
@@ -184,6 +190,27 @@ func (o options) kindsInRound(round int) []peers.Kind {
 	return kinds
 }
 
+// repeats returns how often each scenario runs on a kind of broker in a round.
+func (o options) repeats(kind peers.Kind, round int) int {
+	switch {
+	case !o.reuseApache || !kind.IsApache():
+		return 1
+	case round == 0:
+		return o.rounds
+	}
+	return 0
+}
+
+// repeatEach returns a list that has each element count times in a row.
+func repeatEach[T any](list []T, count int) (repeated []T) {
+	for _, element := range list {
+		for range count {
+			repeated = append(repeated, element)
+		}
+	}
+	return repeated
+}
+
 func (o options) fillBytes() int64 { return int64(o.fill * 1e9) }
 
 func run() error {
@@ -205,12 +232,8 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	if o.render {
-		r, err := readResults(cache.Root)
-		if err != nil {
-			return err
-		}
-		return publish(cache.Root, r)
+	if o.render || o.amend != "" {
+		return republish(cache.Root, o.amend)
 	}
 	if o.other != "" {
 		if o.other, err = cache.BarnabasOf(o.other); err != nil {
@@ -230,7 +253,7 @@ func run() error {
 		defer os.RemoveAll(o.dir)
 	}
 	var r results
-	if o.publish {
+	if o.publish || o.save != "" {
 		if r, err = describeRun(cache, o); err != nil {
 			return err
 		}
@@ -260,14 +283,20 @@ func run() error {
 	}
 	t.print(os.Stdout)
 	if o.out != "" { // also after a failure, which must not cost the other figures
-		if err := writeFigures(o.out, &t); err != nil {
+		if err := writeJSON(o.out, t.figures); err != nil {
+			return err
+		}
+	}
+	r.Figures = t.figures
+	if o.save != "" {
+		if err := writeJSON(o.save, r); err != nil {
 			return err
 		}
 	}
 	if err := t.failures(); err != nil || !o.publish {
 		return err
 	}
-	r.Figures = slices.DeleteFunc(t.figures, func(f *figure) bool { return f.Broker == string(otherBarnabas) })
+	r.Figures = publishedFigures(r.Figures)
 	return publish(cache.Root, r)
 }
 
@@ -276,6 +305,10 @@ func run() error {
 func runBrokers(cache *peers.Cache, o options, t *table) {
 	for round := range o.rounds {
 		for _, name := range o.kindsInRound(round) {
+			repeats := o.repeats(name, round)
+			if repeats == 0 {
+				continue
+			}
 			b := &bench{cache: cache, kind: name, dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", name, round)),
 				other: o.other, image: o.image, warm: o.warm, measure: o.measure, rate: o.equalRate, partitions: o.partitions, fillBytes: o.fillBytes(), table: t}
 			if !b.kind.IsApache() {
@@ -283,11 +316,12 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 			}
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()
-			for _, s := range scenarios {
+			for _, s := range repeatEach(scenarios, repeats) {
 				if !o.wants(s.name) || (isFloor(b.kind) && !s.floor) || (s.once && round > 0 && !o.pageRows) {
 					continue
 				}
 				start := time.Now()
+				t.idle.begin()
 				if err := s.run(context.Background(), b); err != nil {
 					t.fail(string(b.kind), s.name, err)
 					if o.publish {
@@ -332,8 +366,8 @@ func listScenarios() {
 	}
 }
 
-func writeFigures(path string, t *table) error {
-	data, err := json.MarshalIndent(t.figures, "", "  ")
+func writeJSON(path string, value any) error {
+	data, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func publish(root string, r results) error {
 
 // render returns the content of each file by its path. It reads the two pages for their text outside the markers.
 func render(root string, r results) (map[string][]byte, error) {
-	if err := (&table{r.Figures}).failures(); err != nil {
+	if err := (&table{figures: r.allFigures()}).failures(); err != nil {
 		return nil, err
 	}
 	saved, err := json.MarshalIndent(r, "", "  ")
@@ -75,69 +75,68 @@ func render(root string, r results) (map[string][]byte, error) {
 
 // warning returns a paragraph for a run that only tries the command, and "" for any other.
 func (r results) warning() string {
-	if r.MeasureSeconds >= 1 {
+	isShort := func(run results) bool { return run.MeasureSeconds < 1 }
+	if !isShort(r) && !slices.ContainsFunc(r.Later, isShort) {
 		return ""
 	}
 	return "**These figures are placeholders: the run was too short to measure anything.**\n\n"
 }
 
-func (r results) pageSection() (string, error) {
+// circumstances returns a list that describes one run.
+func (r results) circumstances() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "- Date: %s\n", r.Date)
 	fmt.Fprintf(&b, "- Barnabas: commit %s, built with Go %s\n", r.Commit, r.Go)
 	fmt.Fprintf(&b, "- Apache Kafka: %s, on %s\n", r.Apache, r.Java)
-	fmt.Fprintf(&b, "- Machine: %d cores of %s, %.0f GiB of memory, %s\n", r.Cores, r.Processor, r.MemoryGiB, r.System)
-	fmt.Fprintf(&b, "- Rounds: %d, with %g s of warm-up for Apache Kafka and %g s for each load\n\n", r.Rounds, r.WarmSeconds, r.MeasureSeconds)
+	fmt.Fprintf(&b, "- Machine: %s\n- %s\n\n", r.machine(), r.method())
+	return b.String()
+}
+
+func (r results) pageSection() (string, error) {
+	var b strings.Builder
+	b.WriteString(r.circumstances())
+	for i, run := range r.Later {
+		fmt.Fprintf(&b, "The rows with %s, and their bars in the charts, are from a later run:\n\n%s", footnote(i), run.circumstances())
+	}
 	for _, c := range r.charts() {
 		fmt.Fprintf(&b, "![%s](../%s%s)\n\n", c.title, strings.TrimPrefix(chartsDir, "docs/"), c.file)
 	}
-	fmt.Fprintf(&b, "| | unit | Barnabas | Apache Kafka %s | ratio | better |\n|---|---|--:|--:|--:|---|\n", r.Apache)
+	fmt.Fprintf(&b, "| | unit | Barnabas | Apache Kafka %s | ratio | better | idle, %% |\n|---|---|--:|--:|--:|---|--:|\n", r.Apache)
 	for _, row := range r.pageRows() {
 		if row.figure == "" {
-			fmt.Fprintf(&b, "| **%s** | | | | | |\n", row.label)
+			fmt.Fprintf(&b, "| **%s** | | | | | | |\n", row.label)
 			continue
 		}
 		c, err := r.compare(row.figure)
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(), c.ratio(row.better), c.winner(row.better))
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", row.label+r.runMark(row.figure), row.unit, c.ours.cell(), c.apache.cell(),
+			c.ratio(row.better), c.winner(row.better), idleCell(c.ours, c.apache))
 	}
-	distances, err := r.distanceSection()
-	return b.String() + distances, err
+	return b.String() + r.distanceSection(), nil
 }
 
-// hasDistances reports whether the run has measured nodes at a distance, which needs root.
-func (r results) hasDistances() bool {
-	rows := distanceRows()
-	return slices.ContainsFunc(r.Figures, func(f *figure) bool {
-		return slices.ContainsFunc(rows, func(row row) bool { return row.figure == f.Name })
-	})
-}
-
-// distanceSection returns the table of the nodes at a distance, or "" if the run has skipped them.
-func (r results) distanceSection() (string, error) {
-	if !r.hasDistances() {
-		return "", nil
+// distanceSection returns the table of the nodes at a distance, or "" if the run has skipped them. A later run may leave out a broker.
+func (r results) distanceSection() string {
+	rows := r.measured(distanceRows()...)
+	if len(rows) == 0 {
+		return ""
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n| three nodes at a distance, `acks=all` | unit | Barnabas | Apache Kafka %s | Apache Kafka, tuned |\n|---|---|--:|--:|--:|\n", r.Apache)
-	for _, row := range distanceRows() {
-		c, err := r.compare(row.figure)
-		if err != nil {
-			return "", err
-		}
+	fmt.Fprintf(&b, "\n| three nodes at a distance, `acks=all` | unit | Barnabas | Apache Kafka %s | Apache Kafka, tuned | idle, %% |\n", r.Apache)
+	b.WriteString("|---|---|--:|--:|--:|--:|\n")
+	for _, row := range rows {
+		c, _ := r.compare(row.figure)
 		tuned := r.find("apache-"+r.Apache+tunedSuffix, row.figure)
-		if tuned == nil {
-			return "", fmt.Errorf("the figure %q was not measured on the tuned Apache Kafka", row.figure)
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(), tuned.cell())
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", row.label+r.runMark(row.figure), row.unit, c.ours.cell(), c.apache.cell(), tuned.cell(),
+			idleCell(c.ours, c.apache, tuned))
 	}
 	b.WriteString("\nThe tuned Apache Kafka has these settings:\n\n")
 	for _, key := range slices.Sorted(maps.Keys(tunedSettings)) {
 		fmt.Fprintf(&b, "- `%s=%s`\n", key, tunedSettings[key])
 	}
-	return b.String(), nil
+	return b.String()
 }
 
 // readmeSection returns the table of README.md. Its last row is the one of the whole run that favors Apache Kafka most.
@@ -152,6 +151,7 @@ func (r results) readmeSection() (string, error) {
 	if err != nil {
 		return "", err
 	}
+	latencyRows, hasBusyRow := append(r.farLatencyRows(), endToEndRow), false
 	for _, row := range append(r.readmeRows(), row{label: "The worst row for Barnabas in the whole run"}, weakest) {
 		if row.figure == "" {
 			fmt.Fprintf(&b, "| **%s** | | |\n", row.label)
@@ -161,7 +161,18 @@ func (r results) readmeSection() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&b, "| %s, %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell())
+		marks := r.runMark(row.figure)
+		if slices.Contains(latencyRows, row) && !c.hasHeadroom() {
+			marks += " †"
+			hasBusyRow = true
+		}
+		fmt.Fprintf(&b, "| %s, %s%s | %s | %s |\n", row.label, row.unit, marks, c.ours.cell(), c.apache.cell())
+	}
+	for i, run := range r.Later {
+		fmt.Fprintf(&b, "\n%s From a later run of both brokers, on %d cores of %s.\n", footnote(i), run.Cores, run.Processor)
+	}
+	if hasBusyRow {
+		b.WriteString("\n† Less than a third of the machine was idle in a round, or its load was not recorded. The row may show the wait for a core.\n")
 	}
 	return b.String(), nil
 }
@@ -169,9 +180,11 @@ func (r results) readmeSection() (string, error) {
 // weakestRow returns the row of performancePage in which Barnabas leads least, or is behind most. Its label includes
 // the heading above it.
 func (r results) weakestRow() (row, error) {
-	rows := r.pageRows()
-	if r.hasDistances() {
-		rows = slices.Concat(rows, []row{{label: "Three brokers"}}, distanceRows())
+	rows := append(r.pageRows(), row{label: "Three brokers"})
+	for _, row := range distanceRows() {
+		if _, err := r.compare(row.figure); err == nil {
+			rows = append(rows, row)
+		}
 	}
 	var weakest row
 	heading, highestCost := "", 0.0

@@ -74,23 +74,68 @@ func TestIncompleteRunWritesNothing(t *testing.T) {
 	}
 }
 
-func TestDistanceTableIsWholeOrAbsent(t *testing.T) {
+func TestDistanceTableHasTheMeasuredRows(t *testing.T) {
 	r := results{Apache: publishedApache.Version()}
-	if text, err := r.distanceSection(); text != "" || err != nil {
-		t.Errorf("a run without distances gives %q, %v", text, err)
+	if text := r.distanceSection(); text != "" {
+		t.Errorf("a run without distances gives %q", text)
 	}
 	for _, row := range distanceRows() {
 		for i, kind := range []peers.Kind{peers.Barnabas, publishedApache, tunedApache} {
-			r.Figures = append(r.Figures, &figure{Broker: string(kind), Name: row.figure, Values: []float64{float64(100 + i)}})
+			r.Figures = append(r.Figures, &figure{Broker: string(kind), Name: row.figure, Values: []float64{float64(100 + i)}, IdlePercent: []float64{float64(i)}})
 		}
 	}
-	text, err := r.distanceSection()
-	if err != nil || strings.Count(text, "| 100 | 101 | 102 |\n") != len(distanceRows()) {
-		t.Errorf("a whole run gives %q, %v", text, err)
+	if text := r.distanceSection(); strings.Count(text, "| 100 | 101 | 102 | 0 / 1 / 2 |\n") != len(distanceRows()) {
+		t.Errorf("a whole run gives %q", text)
 	}
-	r.Figures = r.Figures[:len(r.Figures)-1]
-	if _, err := r.distanceSection(); err == nil {
-		t.Error("a missing figure is accepted")
+}
+
+// steadyRun returns a run of two rounds at each of cityRates. apacheIdle has the idle share of Apache Kafka's second round at each rate.
+func steadyRun(apacheIdle ...float64) (run results) {
+	for i, rate := range cityRates {
+		for _, row := range steadyRows(betweenCities, rate) {
+			run.Figures = append(run.Figures,
+				&figure{Broker: string(peers.Barnabas), Name: row.figure, Values: []float64{1, 1}, IdlePercent: []float64{90, 90}},
+				&figure{Broker: string(publishedApache), Name: row.figure, Values: []float64{2, 2}, IdlePercent: []float64{90, apacheIdle[i]}})
+		}
+	}
+	return run
+}
+
+func TestReadmeShowsTheHighestRateWithHeadroom(t *testing.T) {
+	for _, tt := range []struct {
+		apacheIdle []float64
+		rate       int
+		marked     bool
+	}{
+		{[]float64{34, 60, 80}, cityRates[0], false},
+		{[]float64{33, 60, 80}, cityRates[1], false},
+		{[]float64{0, 10, 20}, cityRates[2], true},
+	} {
+		text, err := savedResults(t).amended(steadyRun(tt.apacheIdle...)).readmeSection()
+		_, rest, found := strings.Cut(text, steadyRows(betweenCities, tt.rate)[0].label)
+		line, _, _ := strings.Cut(rest, "\n")
+		if err != nil || !found || strings.Contains(line, "†") != tt.marked {
+			t.Errorf("%+v: %v\n%s", tt, err, text)
+		}
+	}
+}
+
+func TestAmendedRowsNeverCompareTwoRuns(t *testing.T) {
+	saved := savedResults(t)
+	later := results{Figures: []*figure{{Broker: string(peers.Barnabas), Name: startFigure, Values: []float64{1}}}}
+	if _, err := saved.amended(later).readmeSection(); err == nil {
+		t.Error("a new figure of Barnabas is compared with an old one of Apache Kafka")
+	}
+	later.Figures = append(later.Figures, &figure{Broker: string(publishedApache), Name: startFigure, Values: []float64{2}})
+	r := saved.amended(later).amended(later)
+	if c, err := r.compare(startFigure); err != nil || c.cost(lower) != 0.5 || r.runMark(startFigure) == "" {
+		t.Errorf("the row is not that of the later run: %v", err)
+	}
+	if len(r.allFigures()) != len(saved.allFigures()) {
+		t.Errorf("%d of %d figures are left", len(r.allFigures()), len(saved.allFigures()))
+	}
+	if _, err := joinParts([]results{{Cores: 2}, {Cores: 4}}); err == nil {
+		t.Error("figures of two machines are joined")
 	}
 }
 

@@ -59,6 +59,7 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 	}
 	const name = "many partitions"
 	b.add(name, "partitions", float64(b.partitions))
+	b.table.idle.begin()
 	begun := time.Now()
 	err = createInSteps(c, "many", b.partitions)
 	c.Close()
@@ -69,6 +70,7 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 		return err
 	}
 	b.add(name+": create", "s", time.Since(begun).Seconds())
+	b.table.idle.begin()
 	begun = time.Now()
 	if err := broker.Stop(waitTimeout); err != nil {
 		return err
@@ -133,6 +135,7 @@ func heapOf(admin string) (int64, error) {
 }
 
 func (b *bench) restart(broker *peers.Broker, name string) error {
+	b.table.idle.begin()
 	if err := broker.StartOnly(); err != nil {
 		return err
 	}
@@ -190,6 +193,7 @@ func (b *bench) kill(ctx context.Context) error {
 		return errors.New("the load went on after the kill")
 	}
 	acked += under.Requests + int64(load.Connections)
+	b.table.idle.begin()
 	if err := broker.StartOnly(); err != nil {
 		return err
 	}
@@ -199,6 +203,8 @@ func (b *bench) kill(ctx context.Context) error {
 	}
 	name := killFigure(b.fillBytes)
 	b.add(name+": first ack", "s", at.Sub(broker.Started).Seconds())
+	// A start syncs what the killed process has left in the page cache, so its time grows with this figure.
+	b.add(name+": written just before", "MB", mb(under.Bytes))
 	if c, err = replay.Dial(broker.Addr, waitTimeout); err != nil {
 		return err
 	}

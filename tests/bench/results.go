@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,8 +34,37 @@ type results struct {
 	MeasureSeconds float64 `json:"measureSeconds"`
 	EqualRate      int     `json:"equalRate"` // requests a second
 	FillBytes      int64   `json:"fillBytes"`
+	ReusedApache   bool    `json:"reusedApache,omitempty"`
 
 	Figures []*figure `json:"figures"`
+	// Later has the runs that -amend has added. Invariant: all figures of one name are in one run.
+	Later []results `json:"later,omitempty"`
+}
+
+func (r results) machine() string {
+	return fmt.Sprintf("%d cores of %s, %.0f GiB of memory, %s", r.Cores, r.Processor, r.MemoryGiB, r.System)
+}
+
+func (r results) method() string {
+	text := fmt.Sprintf("Rounds: %d, with %g s of warm-up for Apache Kafka and %g s for each load", r.Rounds, r.WarmSeconds, r.MeasureSeconds)
+	if r.ReusedApache {
+		text += "; Apache Kafka was started once for all rounds"
+	}
+	return text
+}
+
+// allFigures includes those of the later runs.
+func (r results) allFigures() []*figure {
+	all := slices.Clone(r.Figures)
+	for _, run := range r.Later {
+		all = append(all, run.Figures...)
+	}
+	return all
+}
+
+// has reports whether any broker has a figure of this name.
+func (r results) has(name string) bool {
+	return slices.ContainsFunc(r.allFigures(), func(f *figure) bool { return f.Name == name })
 }
 
 // describeRun returns the results of a run without its figures. It is called first, so that an error costs no run.
@@ -50,6 +80,7 @@ func describeRun(cache *peers.Cache, o options) (results, error) {
 		MeasureSeconds: o.measure.Seconds(),
 		EqualRate:      o.equalRate,
 		FillBytes:      o.fillBytes(),
+		ReusedApache:   o.reuseApache,
 	}
 	commit, err := exec.Command("git", "-C", cache.Root, "describe", "--always", "--dirty", "--exclude=*").Output()
 	if err != nil {
@@ -80,13 +111,17 @@ func describeRun(cache *peers.Cache, o options) (results, error) {
 }
 
 func readResults(root string) (results, error) {
+	return readResultsFile(filepath.Join(root, resultsFile))
+}
+
+func readResultsFile(path string) (results, error) {
 	var r results
-	data, err := os.ReadFile(filepath.Join(root, resultsFile))
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return r, err
 	}
 	if err := json.Unmarshal(data, &r); err != nil {
-		return r, fmt.Errorf("%s: %w", resultsFile, err)
+		return r, fmt.Errorf("%s: %w", path, err)
 	}
 	return r, nil
 }
@@ -96,6 +131,7 @@ type comparison struct {
 	ours, apache *figure
 }
 
+// compare returns an error if a broker lacks the figure, and still returns the figure of the other.
 func (r results) compare(name string) (comparison, error) {
 	c := comparison{ours: r.find(string(peers.Barnabas), name), apache: r.find("apache-"+r.Apache, name)}
 	if c.ours == nil || c.apache == nil {
@@ -106,7 +142,7 @@ func (r results) compare(name string) (comparison, error) {
 
 // find returns a figure of a broker that has at least one value, or nil.
 func (r results) find(broker, name string) *figure {
-	for _, f := range r.Figures {
+	for _, f := range r.allFigures() {
 		if f.Broker == broker && f.Name == name && len(f.Values) > 0 {
 			return f
 		}

@@ -11,10 +11,10 @@ import (
 // What -publish measures.
 const (
 	publishedApache    = peers.Apache44
-	publishedScenarios = "start,idle,produce-16k,produce-1m,produce-one,fetch,e2e,fan-out,equal-rate,loaded,partitions,kill"
+	publishedScenarios = "start,idle,produce-16k,produce-1m,produce-one,fetch,e2e,fan-out,equal-rate,loaded,handover,partitions,kill"
 )
 
-// row is a line of a published table, or a pair of bars in a chart. The rows do not depend on the outcome of a run.
+// row is a line of a published table, or a pair of bars in a chart. The choice of rows does not depend on which broker is better.
 type row struct {
 	label  string
 	figure string // the name under which a scenario adds it; "" for a heading
@@ -43,7 +43,24 @@ const (
 )
 
 // pageRows are the rows of performancePage.
-func (r results) pageRows() []row { return append(applicationRows(), r.syntheticRows()...) }
+func (r results) pageRows() []row {
+	rows := append(applicationRows(), r.syntheticRows()...)
+	if r.has(joinFigure) {
+		rows = append(rows, row{label: "Consumer groups"}, joinRow, leaveRow)
+	}
+	return rows
+}
+
+var (
+	joinRow     = row{"partitions have no reader when a member joins a KIP-848 group", joinFigure, "s", lower}
+	leaveRow    = row{"partitions have no reader when a member leaves a KIP-848 group", leaveFigure, "s", lower}
+	endToEndRow = row{"producer to consumer at 1000 records a second, p99", endToEndFigure + ": p99", "ms", lower}
+)
+
+// measured returns those of the rows that the results have.
+func (r results) measured(rows ...row) []row {
+	return slices.DeleteFunc(rows, func(row row) bool { return !r.has(row.figure) })
+}
 
 func applicationRows() []row {
 	cost := []row{{label: "Applications: CPU time for a record"}}
@@ -63,19 +80,39 @@ func applicationRows() []row {
 
 // distanceRows are the rows of the second table of performancePage.
 func distanceRows() (rows []row) {
-	for _, roundTrip := range roundTrips {
-		rows = append(rows, distanceRowsAt(roundTrip)...)
+	for _, d := range distances {
+		for _, rate := range d.steadyRates {
+			rows = append(rows, steadyRows(d.roundTrip, rate)...)
+		}
+		if d.hasHighest {
+			rows = append(rows, highestRow(d.roundTrip))
+		}
+		for _, l := range d.transactions {
+			if l == manyTransactions {
+				rows = append(rows, row{apart(d.roundTrip) + l.label, l.nameAt(d.roundTrip) + ": rate", "per second", higher})
+				continue
+			}
+			rows = append(rows, l.row(d.roundTrip, "written"), l.row(d.roundTrip, "committed"), l.row(d.roundTrip, "visible"))
+		}
 	}
 	return rows
 }
 
-func distanceRowsAt(roundTrip time.Duration) []row {
-	apart := fmt.Sprintf("%d ms apart, ", roundTrip.Milliseconds())
-	return []row{
-		{apart + "300 records a second, producer to consumer: p50", steadyName(roundTrip) + ": p50", "ms", lower},
-		{apart + "300 records a second, producer to consumer: p99", steadyName(roundTrip) + ": p99", "ms", lower},
-		{apart + "one partition, highest rate", highestName(roundTrip), "MB/s", higher},
-	}
+func apart(roundTrip time.Duration) string {
+	return fmt.Sprintf("%d ms apart, ", roundTrip.Milliseconds())
+}
+
+func steadyRows(roundTrip time.Duration, rate int) []row {
+	label, name := fmt.Sprint(apart(roundTrip), rate, " records a second, producer to consumer"), steadyName(roundTrip, rate)
+	return []row{{label + ": p50", name + ": p50", "ms", lower}, {label + ": p99", name + ": p99", "ms", lower}}
+}
+
+func highestRow(roundTrip time.Duration) row {
+	return row{apart(roundTrip) + "one partition, highest rate", highestName(roundTrip), "MB/s", higher}
+}
+
+func (l transactionLoad) row(roundTrip time.Duration, step string) row {
+	return row{apart(roundTrip) + l.label + ": " + step, l.nameAt(roundTrip) + ": " + step, "ms", lower}
 }
 
 // syntheticRows are those of prepared requests, and of a broker without load.
@@ -143,22 +180,38 @@ func (r results) syntheticRows() []row {
 
 // readmeRows are the rows of the table in README.md.
 func (r results) readmeRows() []row {
-	rows := []row{
+	one := []row{
 		{label: "One broker"},
 		{"start to the first acknowledged record", startFigure, "ms", lower},
 		{r.killLabel(), killFigure(r.FillBytes) + ": all partitions", "s", lower},
 		{"memory when idle", "idle RSS", "MB", lower},
 		{"highest memory under load", "peak RSS", "MB", lower},
 		{"CPU time for a record, 500 partitions", "wide", "µs", lower},
-		{"producer to consumer at 1000 records a second, p99", endToEndFigure + ": p99", "ms", lower},
+		endToEndRow,
+	}
+	three := []row{
 		{label: "Three brokers, `acks=all`"},
 		{"CPU time for a record, 500 partitions", "replicated", "µs", lower},
 		{"`kill -9` of a broker, until all partitions take writes", "crash", "s", lower},
 	}
-	if r.hasDistances() {
-		rows = append(rows, distanceRowsAt(slices.Max(roundTrips))...)
+	return slices.Concat(one, r.measured(joinRow), three, r.farLatencyRows(), r.measured(highestRow(betweenCities)))
+}
+
+// farLatencyRows are the latency rows of README.md with a distance. The steady load has the highest rate at which both brokers
+// have headroom, or else the lowest that was measured.
+func (r results) farLatencyRows() (rows []row) {
+	for _, rate := range cityRates {
+		steady := steadyRows(betweenCities, rate)
+		c, err := r.compare(steady[0].figure)
+		if err != nil {
+			continue
+		}
+		rows = steady
+		if c.hasHeadroom() {
+			break
+		}
 	}
-	return rows
+	return append(rows, r.measured(pausedTransactions.row(betweenNearZones, "committed"), pausedTransactions.row(betweenCities, "committed"))...)
 }
 
 func (r results) killLabel() string {

@@ -87,6 +87,8 @@ var scenarios = []scenario{
 	{name: "groups", about: "500 members and 1,000 partitions, classic and consumer protocol",
 		once: true, run: func(ctx context.Context, b *bench) error { return b.groups(ctx) }},
 	{name: "loaded", about: "memory after all of the loads", run: func(ctx context.Context, b *bench) error { return b.loaded(ctx) }},
+	{name: "handover", about: "how long partitions have no reader when a member joins or leaves a KIP-848 group",
+		run: func(ctx context.Context, b *bench) error { return b.handover(ctx) }},
 	{name: "partitions", about: "many partitions: create, restart, kill -9 restart", once: true,
 		run: func(ctx context.Context, b *bench) error { return b.manyPartitions(ctx) }},
 	{name: "size", about: "small requests beside 10 topics, and beside 50,000 partitions, 5,000 groups and 10,000 connections",
@@ -240,6 +242,7 @@ func (b *bench) start(ctx context.Context) error {
 			return err
 		}
 	}
+	b.table.idle.begin()
 	if err := broker.StartOnly(); err != nil {
 		return err
 	}
@@ -248,6 +251,7 @@ func (b *bench) start(ctx context.Context) error {
 		return err
 	}
 	b.add(startFigure, "ms", ms(at.Sub(broker.Started)))
+	b.table.idle.begin()
 	begun := time.Now()
 	if err := broker.Stop(waitTimeout); err != nil {
 		return err
@@ -294,6 +298,7 @@ func (b *bench) idle(ctx context.Context) error {
 		return err
 	}
 	time.Sleep(3 * time.Second)
+	b.table.idle.begin()
 	before, err := procfs.Read(b.pid)
 	if err != nil {
 		return err
@@ -319,11 +324,8 @@ func (b *bench) loadWith(ctx context.Context, load replay.Load, settings map[str
 	if err := b.open(); err != nil {
 		return replay.Stats{}, usage{}, err
 	}
-	if !b.warmed {
-		if err := b.warmUp(ctx); err != nil {
-			return replay.Stats{}, usage{}, fmt.Errorf("warm-up: %w", err)
-		}
-		b.warmed = true
+	if err := b.warmUp(ctx); err != nil {
+		return replay.Stats{}, usage{}, fmt.Errorf("warm-up: %w", err)
 	}
 	b.loads++ // a new topic each time: a deleted name may not be free at once
 	load.Addr, load.Topic, load.Acks = b.addr, fmt.Sprintf("load-%d", b.loads), 1
@@ -345,7 +347,11 @@ func (b *bench) loadWith(ctx context.Context, load replay.Load, settings map[str
 // maxLoadBytes ends a load early on a fast broker, before the disk's own speed shows.
 const maxLoadBytes = 4 << 30
 
+// warmUp runs once for each start of the broker.
 func (b *bench) warmUp(ctx context.Context) error {
+	if b.warmed {
+		return nil
+	}
 	done, err := b.topic("warm", 4)
 	if err != nil {
 		return err
@@ -360,6 +366,7 @@ func (b *bench) warmUp(ctx context.Context) error {
 			return err
 		}
 	}
+	b.warmed = true
 	return nil
 }
 
@@ -376,11 +383,13 @@ type usage struct {
 
 // used samples the broker around a load.
 func (b *bench) used(load func() (replay.Stats, error)) (replay.Stats, usage, error) {
+	b.table.idle.begin()
 	before, err := procfs.Read(b.pid)
 	if err != nil {
 		return replay.Stats{}, usage{}, err
 	}
 	stats, err := load()
+	b.table.idle.end()
 	if err != nil {
 		return stats, usage{}, err
 	}
@@ -513,15 +522,28 @@ func (b *bench) endToEnd(ctx context.Context) error {
 	if err := b.open(); err != nil {
 		return err
 	}
-	done, err := b.topic("e2e", 1)
+	if err := b.warmUp(ctx); err != nil {
+		return err
+	}
+	b.loads++
+	topic := fmt.Sprint("e2e-", b.loads)
+	done, err := b.topic(topic, 1)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if _, err := replay.EndToEnd(ctx, b.addr, "e2e", 1000, 100, b.fetchWarmUp()); err != nil { // warm
-		return err
+	// A compiler that is still at work takes a core, so the warm-up is repeated while half of the machine is busy.
+	for range 8 {
+		b.table.idle.begin()
+		if _, err := replay.EndToEnd(ctx, b.addr, topic, 1000, 100, b.fetchWarmUp()); err != nil {
+			return err
+		}
+		if idle, _ := b.table.idle.percent(); idle > 50 {
+			break
+		}
 	}
-	stats, err := replay.EndToEnd(ctx, b.addr, "e2e", 1000, 100, 2*b.measure)
+	b.table.idle.begin()
+	stats, err := replay.EndToEnd(ctx, b.addr, topic, 1000, 100, 2*b.measure)
 	if err != nil {
 		return err
 	}
@@ -571,6 +593,7 @@ func (b *bench) equalRate(ctx context.Context) error {
 		return err
 	}
 	load.Duration = b.measure
+	b.table.idle.begin()
 	stats, err := replay.Paced(ctx, load)
 	if err != nil {
 		return err
@@ -613,6 +636,7 @@ func (b *bench) compaction(ctx context.Context) error {
 		}
 	}
 	syscall.Sync()
+	b.table.idle.begin()
 	before, err := procfs.Read(broker.Pid)
 	if err != nil {
 		return err

@@ -16,22 +16,31 @@ type figure struct {
 	Unit   string    `json:"unit"`
 	Values []float64 `json:"values"`          // one per round
 	Error  string    `json:"error,omitempty"` // instead of values
+
+	IdlePercent []float64 `json:"idlePercent,omitempty"` // of all cores while each value was measured
 }
 
 // table collects figures in the order they come in.
 type table struct {
 	figures []*figure
+	idle    idleMeter
 }
 
+// add records the value of one round, with the idle share that the meter shows.
 func (t *table) add(broker, name, unit string, value float64) {
-	fmt.Fprintf(os.Stderr, "    %s: %s %s\n", name, number(value), unit)
-	for _, f := range t.figures {
-		if f.Broker == broker && f.Name == name && f.Error == "" {
-			f.Values = append(f.Values, value)
-			return
-		}
+	i := slices.IndexFunc(t.figures, func(f *figure) bool { return f.Broker == broker && f.Name == name && f.Error == "" })
+	if i < 0 {
+		i = len(t.figures)
+		t.figures = append(t.figures, &figure{Broker: broker, Name: name, Unit: unit})
 	}
-	t.figures = append(t.figures, &figure{Broker: broker, Name: name, Unit: unit, Values: []float64{value}})
+	f := t.figures[i]
+	f.Values = append(f.Values, value)
+	line := fmt.Sprintf("    %s: %s %s", name, number(value), unit)
+	if idle, known := t.idle.percent(); known {
+		f.IdlePercent = append(f.IdlePercent, idle)
+		line += fmt.Sprintf(" (%.0f %% idle)", idle)
+	}
+	fmt.Fprintln(os.Stderr, line)
 }
 
 func (t *table) fail(broker, name string, err error) {
@@ -71,7 +80,7 @@ func (t *table) print(w io.Writer) {
 			fmt.Fprintf(w, " %22s", "barnabas/"+b)
 		}
 	}
-	fmt.Fprintln(w)
+	fmt.Fprintln(w, "  least idle, %")
 	for _, name := range names {
 		unit := ""
 		cells := map[string]*figure{}
@@ -81,7 +90,9 @@ func (t *table) print(w io.Writer) {
 			}
 		}
 		fmt.Fprintf(w, "%-44s %-12s", name, unit)
+		var line []*figure
 		for _, b := range brokers {
+			line = append(line, cells[b])
 			fmt.Fprintf(w, " %26s", cells[b].cell())
 		}
 		for _, b := range brokers {
@@ -94,7 +105,7 @@ func (t *table) print(w io.Writer) {
 			}
 			fmt.Fprintf(w, " %22s", ratio)
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintln(w, " ", idleCell(line...))
 	}
 	fmt.Fprint(w, "\n", note)
 }
