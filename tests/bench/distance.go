@@ -37,7 +37,7 @@ type distance struct {
 }
 
 // cityRates descend. README.md shows the first at which both brokers leave minIdlePercent of the machine idle.
-var cityRates = []int{300, 100, 25}
+var cityRates = []int{300, 100, 25, 10}
 
 var distances = []distance{
 	{roundTrip: betweenCities, steadyRates: cityRates, hasHighest: true,

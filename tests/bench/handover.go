@@ -15,14 +15,14 @@ const (
 	leaveFigure = "no reader after a leave"
 
 	heartbeatInterval = 5 * time.Second // the default of group.consumer.heartbeat.interval.ms
-	// settleTime passes between two changes of a group. It is longer than group.consumer.assignment.interval.ms.
-	settleTime = 2 * time.Second
+	// settleTime passes before each change of a group. Barnabas asks for frequent heartbeats during one interval after an assignment.
+	settleTime = heartbeatInterval + time.Second
 )
 
 // handover measures how long partitions have no owner when a second member joins a KIP-848 group, and when it leaves. That depends
 // on when the next heartbeat is due. So the changes of several groups are spread over one heartbeat interval, and the figure is the mean.
 func (b *bench) handover(ctx context.Context) error {
-	const groups, partitions = 10, 12
+	const groups, partitions = 11, 12
 	if err := b.open(); err != nil {
 		return err
 	}
@@ -91,6 +91,7 @@ func (b *bench) changeGroup(ctx context.Context, group, topic string, phase time
 		return 0, 0, err
 	}
 	time.Sleep(settleTime + phase)
+	joined := time.Now()
 	second, err := kgo.NewClient(options...)
 	if err != nil {
 		return 0, 0, err
@@ -99,8 +100,9 @@ func (b *bench) changeGroup(ctx context.Context, group, topic string, phase time
 	if join, err = awaitAssignment(); err != nil {
 		return 0, 0, err
 	}
-	// The first member's heartbeats count from its revocation.
-	time.Sleep(max(settleTime, heartbeatInterval+settleTime+phase-join))
+	// The first member's heartbeats count from its own join or from that of the second. With an odd number of groups, the leaves
+	// are spread evenly in both cases.
+	time.Sleep(time.Until(joined.Add(2*settleTime + phase)))
 	second.LeaveGroup()
 	leave, err = awaitAssignment()
 	return join, leave, err

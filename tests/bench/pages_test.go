@@ -89,9 +89,9 @@ func TestDistanceTableHasTheMeasuredRows(t *testing.T) {
 	}
 }
 
-// steadyRun returns a run of two rounds at each of cityRates. apacheIdle has the idle share of Apache Kafka's second round at each rate.
+// steadyRun returns a run of two rounds at the first cityRates. apacheIdle has the idle share of Apache Kafka's second round at each rate.
 func steadyRun(apacheIdle ...float64) (run results) {
-	for i, rate := range cityRates {
+	for i, rate := range cityRates[:len(apacheIdle)] {
 		for _, row := range steadyRows(betweenCities, rate) {
 			run.Figures = append(run.Figures,
 				&figure{Broker: string(peers.Barnabas), Name: row.figure, Values: []float64{1, 1}, IdlePercent: []float64{90, 90}},
@@ -109,7 +109,7 @@ func TestReadmeShowsTheHighestRateWithHeadroom(t *testing.T) {
 	}{
 		{[]float64{34, 60, 80}, cityRates[0], false},
 		{[]float64{33, 60, 80}, cityRates[1], false},
-		{[]float64{0, 10, 20}, cityRates[2], true},
+		{[]float64{0, 10, 20, 30}, cityRates[3], true},
 	} {
 		text, err := savedResults(t).amended(steadyRun(tt.apacheIdle...)).readmeSection()
 		_, rest, found := strings.Cut(text, steadyRows(betweenCities, tt.rate)[0].label)

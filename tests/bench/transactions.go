@@ -53,6 +53,9 @@ func (l transactionLoad) scenario(roundTrip time.Duration) clusterScenario {
 		if err != nil {
 			return err
 		}
+		if min(r.written, r.committed, r.visible) == 0 {
+			return fmt.Errorf("no transaction was written, committed and read in %v", 2*b.measure)
+		}
 		b.add(name+": written", "ms", ms(r.written))
 		b.add(name+": committed", "ms", ms(r.committed))
 		b.add(name+": visible", "ms", ms(r.visible))

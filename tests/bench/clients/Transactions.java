@@ -106,6 +106,6 @@ public class Transactions {
     }
 
     static long median(Queue<Long> samples) {
-        return samples.stream().sorted().skip(samples.size() / 2).findFirst().orElseThrow();
+        return samples.stream().sorted().skip(samples.size() / 2).findFirst().orElse(0L);
     }
 }
