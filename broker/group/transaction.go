@@ -89,6 +89,7 @@ func (c *core) endTransaction(e transactionMarkerEvent) {
 						c.stats.OffsetCommits++
 					}
 					continue
+				case o.ended != notEnded: // an earlier marker has decided
 				case o.write.submitted && e.committed:
 					o.ended = endedCommitted
 				case o.write.submitted:
