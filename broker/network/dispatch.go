@@ -56,7 +56,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 		return c.handleRepeatable(r), nil
 	}
 	c.handler.Handle(r)
-	return 0, nil
+	return 0, c.checkStall()
 }
 
 // prepare reserves the memory of a request, decodes it, and appends it to the connection's queue.
@@ -75,6 +75,9 @@ func (r *Request) prepare(responseBytes int) error {
 			r.Conn.reportFault(err)
 			return badFrame("%s version %d from client id %q cannot be decoded: %v", r.API.Name, r.Version, r.ClientID, err)
 		}
+	}
+	if err := r.Conn.checkStall(); err != nil { // decode may have waited for memory
+		return err
 	}
 	return r.Conn.enqueue(r)
 }

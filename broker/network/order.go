@@ -2,6 +2,7 @@ package network
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"time"
@@ -52,6 +53,21 @@ func (c *Conn) Multiplex() { c.multiplexed.Store(true) }
 func (c *Conn) IsMultiplexed() bool { return c.multiplexed.Load() }
 
 func (c *Conn) isUnordered(a *API) bool { return a != nil && a.Multiplexed && c.IsMultiplexed() }
+
+// maxMultiplexedStall is how long the reading goroutine of a multiplexed connection may block, for example on a disk. It is well
+// below the timeout after which the sender repeats its requests on another connection. The unread ones must then not start: in
+// the older transaction protocol, a late marker would end the producer's next transaction.
+const maxMultiplexedStall = 10 * time.Second
+
+var errStalled = errors.New("the requests of a multiplexed connection have waited too long")
+
+// checkStall returns an error if the connection must be closed; see maxMultiplexedStall.
+func (c *Conn) checkStall() error {
+	if c.IsMultiplexed() && time.Since(c.readAt) > maxMultiplexedStall {
+		return errStalled
+	}
+	return nil
+}
 
 // moveToHeadLocked makes r the first request of the queue, so that its response waits for no other.
 func (c *Conn) moveToHeadLocked(r *Request) {

@@ -102,6 +102,22 @@ func TestOnlyMultiplexedResponsesOvertake(t *testing.T) {
 	})
 }
 
+// The handler blocks, as on a hanging disk. The sender repeats the markers behind it on another connection, and goes on.
+func TestStalledMultiplexedConnectionDropsItsUnreadRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, s, _ := sendParked(t, slices.Repeat([]int16{protocol.KeyWriteTxnMarkers}, 12)...)
+		first := h.takeStarted(t, 1)[0]
+		first.Conn.Multiplex()
+		first.ReplyNothing()
+		time.Sleep(maxMultiplexedStall + time.Second) // h.started is full
+		h.takeStarted(t, cap(h.started)+1)
+		h.takeStarted(t, 0)
+		if open := s.Testing().Connections(); open != 0 {
+			t.Error("the connection stays open")
+		}
+	})
+}
+
 func TestNoRequestStartsAfterALateHangUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _, _ := sendParked(t, protocol.KeyProduce, protocol.KeyProduce, protocol.KeyFetch)

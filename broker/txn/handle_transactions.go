@@ -382,6 +382,11 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 		return
 	}
 	request.ExemptFromQuota(r)
+	if r.Conn.IsMultiplexed() { // markers that wait for a slow partition must not hold the memory that other markers need
+		memory := r.DetachMemory()
+		defer memory.Release()
+		r.Msg = req // for the audit log
+	}
 	left := countdown(count, func() { r.Reply(resp) })
 	for i, m := range req.Markers {
 		marker := Marker{ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Commit: m.Committed,

@@ -99,18 +99,23 @@ func (c *core) onWritten(e writtenEvent) {
 	c.resumeDeferred(t)
 }
 
-// maxWaiters bounds the requests that wait for the writes of one transactional id, and so also these writes. They have no
-// deadline, and would pile up while replication is stalled.
-const maxWaiters = 64
+// The writes of a transactional id have no deadline, and would pile up while replication is stalled. From these limits on,
+// further requests are deferred.
+const (
+	maxWaiters      = 64       // requests that wait for writes
+	maxPendingBytes = 16 << 10 // of keys and values
+)
 
 // isBusy reports whether no request can be decided before a pending write has ended.
 func (t *transaction) isBusy() bool {
-	waiters := 0
+	waiters, bytes := 0, 0
 	for _, w := range t.pending {
 		waiters += len(w.waiters)
+		bytes += len(w.key) + len(w.value)
 	}
 	isExpiring := len(t.pending) > 0 && t.state == Dead
-	return isExpiring || waiters >= maxWaiters
+	isFull := waiters >= maxWaiters || bytes >= maxPendingBytes
+	return isExpiring || isFull
 }
 
 // deferredRequest is a request that cannot be decided yet, mostly because the markers of the last transaction are outstanding.

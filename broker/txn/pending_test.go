@@ -2,6 +2,7 @@ package txn
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -73,6 +74,17 @@ func TestStalledReplicationBoundsTheWritesOfAnID(t *testing.T) {
 	w.step(w.deadlines[len(w.deadlines)-1])
 	if tx := w.core.transactions["tx"]; len(tx.pending) != maxWaiters || len(tx.deferred) != 0 {
 		t.Errorf("%d writes and %d requests wait", len(tx.pending), len(tx.deferred))
+	}
+}
+
+func TestLargeRecordsDoNotPileUp(t *testing.T) {
+	w := newWorld(t)
+	w.holdWrites = true
+	for range maxWaiters {
+		w.init(strings.Repeat("x", 30_000), -1, -1)
+	}
+	if len(w.held) != 1 {
+		t.Errorf("%d writes are pending", len(w.held))
 	}
 }
 
