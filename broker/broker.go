@@ -66,6 +66,9 @@ type Options struct {
 	// Ports is for tests that start a broker again on the ports that the system chose before. It has the ports of listeners
 	// that are configured with port 0, by listener name.
 	Ports map[string]int
+	// Transport is for tests. The broker connects to others through it, and accepts no connections itself: the test passes them
+	// to [network.Testing.ServeConn].
+	Transport interbroker.Transport
 	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
 	// clients cannot find out which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
 	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.

@@ -221,6 +221,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 		b.listeners = append(b.listeners, bound)
 	}
 	b.peers = brokerclient.New(b.Context, b.secret)
+	b.peers.Transport = b.opts.Transport
 	if b.opts.Clustered {
 		if err := b.peers.Configure(b.opts.Config); err != nil {
 			return err

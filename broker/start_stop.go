@@ -41,7 +41,9 @@ func (b *Broker) Start(ctx context.Context) error {
 		b.opts.OnServing(b)
 	}
 	b.security.Start()
-	b.Sockets.Serve()
+	if b.opts.Transport == nil {
+		b.Sockets.Serve()
+	}
 	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
 	b.monitors.Go(func() { b.tenants.Run(b.Ctx, b.peers) })
 	b.ready.Store(true)

@@ -24,7 +24,8 @@ type Dialer struct {
 	clientID  string
 	stores    *tlsconf.Client // nil without TLS, and with a cluster secret
 	liveness  liveness
-	foreign   bool // see NewForeignDialer
+	transport Transport // nil for TCP
+	foreign   bool      // see NewForeignDialer
 }
 
 // NewDialer reads the settings for a listener of the other nodes. This node may not have that listener itself: a node
@@ -98,7 +99,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
-	conn, err := d.liveness.dialer().DialContext(ctx, "tcp", address)
+	conn, err := d.openSocket(ctx, address)
 	if err != nil {
 		return nil, err
 	}

@@ -118,7 +118,8 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	if err != nil {
 		return nil, err
 	}
-	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
+	dialer.SetTransport(n.opts.Transport)
+	socket, err := n.listen(ctx, net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("open controller listener %s: %w", listener.Name, err)
 	}
@@ -138,6 +139,13 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	}
 	out.network = interbroker.NewNetwork(socket, options)
 	return out, nil
+}
+
+func (n *Node) listen(ctx context.Context, address string) (net.Listener, error) {
+	if n.opts.Transport != nil {
+		return n.opts.Transport.Listen(ctx, "tcp", address)
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", address)
 }
 
 // onStoreOpened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
@@ -212,6 +220,7 @@ func (n *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 	if err != nil {
 		return nil, err
 	}
+	dialer.SetTransport(n.opts.Transport)
 	out := &quorumLinks{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: n.logger})}
 	for _, v := range m.Controllers {
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})

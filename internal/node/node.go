@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
@@ -48,6 +49,8 @@ type Options struct {
 	FS    log.FS
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
 	Ports map[string]int
+	// Transport replaces TCP between the nodes of a test; see [broker.Options].
+	Transport interbroker.Transport
 	// ManualChecks is for tests that call the Check method of [Node.Watch] themselves.
 	ManualChecks bool
 	// ObservesProgress makes the node probe its disks and its peers, and give up its roles while it makes no progress. [Run] sets

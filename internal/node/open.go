@@ -250,6 +250,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Intercept:          n.opts.Intercept,
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,
+		Transport:          n.opts.Transport,
 	})
 	if err != nil {
 		return err

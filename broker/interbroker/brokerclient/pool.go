@@ -17,6 +17,9 @@ import (
 // Pool connects to the inter-broker listeners of the other brokers.
 type Pool struct {
 	*request.Context
+	// Transport is for tests. It is set before Configure is called.
+	Transport interbroker.Transport
+
 	secret *interbroker.Secret
 	dialer atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
 	wg     sync.WaitGroup                     // counts the goroutines of all Senders
@@ -36,6 +39,7 @@ func (p *Pool) Configure(c *config.Config) error {
 	}
 	dialer, err := p.Dialer().Successor(c, l.Name, l.Protocol, p.secret)
 	if err == nil {
+		dialer.SetTransport(p.Transport)
 		dialer.KeepToken(p.dialer.Load())
 		p.dialer.Store(dialer)
 	}
