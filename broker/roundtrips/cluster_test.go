@@ -269,8 +269,11 @@ func firstError(v reflect.Value) (code protocol.ErrorCode) {
 	return code
 }
 
-// least returns the lowest count of several attempts. It is for conversations in which an attempt may have to open a connection
-// between brokers, or may meet one of the messages that Raft sends at random times.
+// detour is the number of round trips that a conversation may lose if it has to open connections between nodes, or meets one of the
+// messages that Raft sends at random times.
+const detour = 15
+
+// least returns the lowest count of several attempts. The others may be longer by a detour.
 func (c *cluster) least(attempt func() float64) float64 {
 	var counts []float64
 	for range 6 {
@@ -278,5 +281,8 @@ func (c *cluster) least(attempt func() float64) float64 {
 		counts = append(counts, attempt())
 	}
 	c.t.Log("attempts:", counts)
+	if slices.Max(counts) > slices.Min(counts)+detour {
+		c.t.Error("an attempt has waited for a timer")
+	}
 	return slices.Min(counts)
 }

@@ -18,6 +18,7 @@ func TestNewTopic(t *testing.T) {
 	atEachDistance(t, func(c *cluster) {
 		brokers := c.dialAll()
 		controller := c.nodes[1].Store().Image().ControllerID()
+		other := controller%3 + 1
 		create := func(broker int32) string {
 			topic := c.nameAt(1)
 			brokers[broker].call(creationOf(topic, spread(3)))
@@ -32,15 +33,18 @@ func TestNewTopic(t *testing.T) {
 				broker.await()
 			}
 		}
-		check := func(what string, limit float64, pause time.Duration, conversation func()) {
-			c.expect(what, c.least(func() float64 {
-				time.Sleep(pause)
-				return c.count(conversation)
-			}), limit)
+		check := func(what string, limit float64, conversation func()) {
+			c.expect(what, c.least(func() float64 { return c.count(conversation) }), limit)
 		}
-		check("created at the controller", 2, 0, func() { create(controller) })
-		check("created at another broker", 3, 0, func() { create(controller%3 + 1) })
-		check("first records", 7, 3*time.Second, func() { write(create(controller)) })
-		check("first records, soon after another topic", 7, 0, func() { write(create(controller)) })
+		check("created at the controller", 2, func() { create(controller) })
+		check("created at another broker", 3, func() { create(other) })
+		check("first records", 3, func() { write(create(controller)) })
+
+		// The entry takes 2.5 round trips to one node, so the notice of its commit arrives there first.
+		check("created with a late entry", 4, func() {
+			c.links.extra[controller][other].Store(int64(2 * c.roundTrip))
+			time.AfterFunc(c.roundTrip/2, func() { c.links.extra[controller][other].Store(0) })
+			create(controller)
+		})
 	})
 }

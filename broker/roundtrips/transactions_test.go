@@ -94,10 +94,11 @@ func TestInitProducerID(t *testing.T) {
 		first, later := 0.0, 0.0
 		for _, broker := range c.dialAll() {
 			initialize := func() { broker.call(initializationOf(nil)) }
+			c.settle()
 			first = max(first, c.count(initialize))
 			later = max(later, c.count(initialize))
 		}
-		c.expect("idempotent, first after a start", first, 0)
+		c.expect("idempotent, first after a start", first, 2+detour) // the controller reserves a block of ids
 		c.expect("idempotent", later, 0)
 
 		topic := c.createTopic("three", spread(3))

@@ -42,6 +42,8 @@ type nodeProgress struct {
 	served uint64
 	busy   bool // a goroutine is running notifyUntilServed for this node
 	slow   bool // responses do not wait for this node
+
+	delivered chan struct{} // signaled when the node has accepted entries; its buffer holds one signal
 }
 
 func newApplyTracker(s *Store) *applyTracker {
@@ -69,7 +71,7 @@ func (a *applyTracker) announceCommit(c committedEntry) {
 		a.mu.Lock()
 		m := a.members[server.ID]
 		if m == nil {
-			m = &nodeProgress{}
+			m = &nodeProgress{delivered: make(chan struct{}, 1)}
 			a.members[server.ID] = m
 		}
 		if m.newest.index < c.index {
@@ -95,6 +97,18 @@ func (a *applyTracker) announceToNewNode(id raft.ServerID) {
 	}
 }
 
+// noteDelivery records that a node has accepted entries from Raft.
+func (a *applyTracker) noteDelivery(id raft.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if m := a.members[id]; m != nil {
+		select {
+		case m.delivered <- struct{}{}:
+		default:
+		}
+	}
+}
+
 func (a *applyTracker) notifyUntilServed(server raft.Server, m *nodeProgress) {
 	for {
 		a.mu.Lock()
@@ -105,7 +119,7 @@ func (a *applyTracker) notifyUntilServed(server raft.Server, m *nodeProgress) {
 			return
 		}
 		a.mu.Unlock()
-		version, err := a.store.notifyCommitAndWait(server, c)
+		version, err := a.store.notifyCommitAndWait(server, c, m.delivered)
 		a.mu.Lock()
 		if err != nil {
 			m.busy, m.slow = false, true // retried when the next entry is committed
@@ -167,8 +181,43 @@ func (a *applyTracker) waitUntilAllServe(version uint64) {
 	}
 }
 
-// notifyCommitAndWait notifies a node that an entry is committed, and waits until the node has applied it.
-func (s *Store) notifyCommitAndWait(server raft.Server, c committedEntry) (version uint64, err error) {
+// notifyCommitAndWait notifies a node that an entry is committed, and waits until the node has applied it. The notice and the
+// call that waits are sent together, so both take one round trip.
+//
+// A majority commits the entry, so the notice may reach this node before the entry does. It is then repeated after each delivery
+// of entries. Otherwise the node would apply the entry only after Raft's commit timeout.
+func (s *Store) notifyCommitAndWait(server raft.Server, c committedEntry, delivered <-chan struct{}) (version uint64, err error) {
+	if s.isAbstaining() {
+		return 0, errAbstaining
+	}
+	ctx, cancel := context.WithTimeout(s.links.ctx, serveTimeout)
+	defer cancel()
+	replies := make(chan replyFrame, 1)
+	s.wg.Go(func() {
+		wanted := int64(c.index)
+		reply, err := s.links.call(ctx, server.Address, serveProcedure, appendValue(nil, reflect.ValueOf(&wanted).Elem()))
+		if err != nil {
+			reply = replyFrame{Err: err}
+		}
+		replies <- reply
+	})
+	for {
+		isAccepted, err := s.notifyCommit(server, c)
+		if err != nil {
+			return 0, err
+		}
+		if isAccepted {
+			delivered = nil
+		}
+		select {
+		case reply := <-replies:
+			return uint64(reply.Version), reply.Err
+		case <-delivered:
+		}
+	}
+}
+
+func (s *Store) notifyCommit(server raft.Server, c committedEntry) (isAccepted bool, err error) {
 	// This is the message that Raft's leader would send anyway. The entry is committed and belongs to a term in which this
 	// node led, so the message stays valid even if the leader changes. A follower that lacks the entry rejects it.
 	self := s.network.EncodePeer(s.serverID(), s.network.LocalAddr())
@@ -177,21 +226,14 @@ func (s *Store) notifyCommitAndWait(server raft.Server, c committedEntry) (versi
 		Term:      c.term, PrevLogEntry: c.index, PrevLogTerm: c.term, LeaderCommitIndex: c.index,
 	}
 	if s.isAbstaining() {
-		return 0, errAbstaining
+		return false, errAbstaining
 	}
 	var resp raft.AppendEntriesResponse
 	if err := s.network.AppendEntries(server.ID, server.Address, notice, &resp); err != nil {
-		return 0, err
+		return false, err
 	}
 	s.contacts.recordResponse(server.ID, c.term, resp.LastLog)
-	ctx, cancel := context.WithTimeout(s.links.ctx, serveTimeout)
-	defer cancel()
-	wanted := int64(c.index)
-	reply, err := s.links.call(ctx, server.Address, serveProcedure, appendValue(nil, reflect.ValueOf(&wanted).Elem()))
-	if err != nil {
-		return 0, err
-	}
-	return uint64(reply.Version), reply.Err
+	return resp.Success, nil
 }
 
 // serveWaitForVersion replies once this node serves the requested image version or a later one.

@@ -384,6 +384,9 @@ type replyFrame struct {
 type callConn struct {
 	net.Conn
 	in *bufio.Reader
+	// readable gets the result of a read that began when the connection became idle. That read ends with the connection, or with the
+	// first byte of the next reply. readable is nil for a new connection.
+	readable chan error
 }
 
 // errNotSent is wrapped by errors that mean that the other node has certainly done nothing.
@@ -416,6 +419,9 @@ func (l *nodeConnections) callDirectly(ctx context.Context, to raft.ServerAddres
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	c.SetDeadline(deadline)
 	err = writeMessage(c, &callFrame{Procedure: procedure, TimeoutMs: max(1, time.Until(deadline).Milliseconds()), Body: body})
+	if err == nil && c.readable != nil {
+		err = <-c.readable
+	}
 	if err == nil {
 		err = readMessage(c.in, maxFrameBytes, &reply)
 	}
@@ -451,11 +457,16 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 }
 
 // isReusable reports whether an idle connection can be used: the other end has neither closed it nor sent anything.
-func (c *callConn) isReusable() bool {
-	c.SetReadDeadline(time.Now().Add(50 * time.Microsecond))
-	_, err := c.in.Peek(1)
-	var timeout net.Error
-	return errors.As(err, &timeout) && timeout.Timeout()
+func (c *callConn) isReusable() bool { return len(c.readable) == 0 }
+
+// watch reads from an idle connection in the background, so that isReusable need not wait.
+func (c *callConn) watch() {
+	readable := make(chan error, 1)
+	c.readable = readable
+	go func() {
+		_, err := c.in.Peek(1)
+		readable <- err
+	}()
 }
 
 func (l *nodeConnections) putIdle(to raft.ServerAddress, c *callConn) {
@@ -463,6 +474,7 @@ func (l *nodeConnections) putIdle(to raft.ServerAddress, c *callConn) {
 	defer l.mu.Unlock()
 	if conns := l.idle[string(to)]; !l.ended && len(conns) < maxIdleLinks {
 		c.SetDeadline(time.Time{})
+		c.watch()
 		l.idle[string(to)] = append(conns, c)
 		return
 	}

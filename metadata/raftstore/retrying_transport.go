@@ -16,8 +16,10 @@ type retryingTransport struct {
 	*raft.NetworkTransport
 	leads func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool
 	// heard is called after each response, with the last index of the follower's log.
-	heard  func(follower raft.ServerID, term, lastIndex uint64)
-	closed <-chan struct{}
+	heard func(follower raft.ServerID, term, lastIndex uint64)
+	// delivered is called when a follower has accepted entries.
+	delivered func(follower raft.ServerID)
+	closed    <-chan struct{}
 	// isAbstaining reports whether requests must not be sent; see step_down.go.
 	isAbstaining func() bool
 }
@@ -32,6 +34,9 @@ func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 		}
 		if err == nil {
 			t.heard(id, args.Term, resp.LastLog)
+			if resp.Success && len(args.Entries) > 0 {
+				t.delivered(id)
+			}
 		}
 		isHeartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
 		if err == nil || isHeartbeat || !t.leads(args.Term, id, target) {

@@ -342,7 +342,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 		MaxRPCsInFlight: 1,
 	})
 	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse,
-		isAbstaining: s.isAbstaining,
+		delivered: s.tracker.noteDelivery, isAbstaining: s.isAbstaining,
 		leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 			node := s.running.Load()
 			return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&
