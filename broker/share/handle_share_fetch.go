@@ -219,9 +219,22 @@ func (f *shareFetch) fetch() {
 
 // findStates returns the partitions whose state is loaded and may be read, and sets the errors of the others.
 func (f *shareFetch) findStates(w *sessionWatch, active []*watchedPartition) []*watchedPartition {
-	usable := make([]*watchedPartition, 0, len(active))
+	type lookup struct {
+		shared *sharedPartition
+		err    error
+	}
+	// All loads begin before the first wait, because each may ask another broker.
+	lookups := make([]lookup, 0, 16)
 	for _, p := range active {
 		shared, err := f.findAuthorizedPartition(p.key)
+		lookups = append(lookups, lookup{shared, err})
+	}
+	usable := make([]*watchedPartition, 0, len(active))
+	for i, p := range active {
+		shared, err := lookups[i].shared, lookups[i].err
+		if err == nil {
+			err = f.awaitLoaded(shared)
+		}
 		if err == nil {
 			w.watch(p, shared)
 			usable = append(usable, p)
@@ -232,7 +245,7 @@ func (f *shareFetch) findStates(w *sessionWatch, active []*watchedPartition) []*
 	return usable
 }
 
-// findAuthorizedPartition authorizes and finds a partition, and waits until it is loaded.
+// findAuthorizedPartition authorizes and finds a partition, and begins to load it if it is new.
 func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartition, error) {
 	topic := f.h.Image().TopicByID(key.Topic)
 	if topic == nil {
@@ -241,17 +254,18 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 	if !f.h.Authorize(f.r, acl.Read, acl.Topic(topic.Name)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
-	p, err := f.h.shared.get(key)
-	if err != nil {
-		return nil, err
-	}
+	return f.h.shared.get(key)
+}
+
+// awaitLoaded waits until a partition is loaded, and audits the access.
+func (f *shareFetch) awaitLoaded(p *sharedPartition) error {
 	select {
 	case <-p.ready:
 		unusable := p.unusableError()
-		auditErr := f.h.AuditAccess(f.r, f.h.Image(), acl.Read, topic.Name)
-		return p, cmp.Or(unusable, auditErr)
+		auditErr := f.h.AuditAccess(f.r, f.h.Image(), acl.Read, p.hosted.Topic)
+		return cmp.Or(unusable, auditErr)
 	case <-f.closed:
-		return nil, protocol.ErrNetworkException
+		return protocol.ErrNetworkException
 	}
 }
 
