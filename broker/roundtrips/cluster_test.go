@@ -43,21 +43,26 @@ type cluster struct {
 	rejections atomic.Int64 // see watchVerifications
 }
 
-// atEachDistance runs a test with a new cluster for each round-trip time.
+// atEachDistance starts a cluster, and runs a test with each round-trip time.
 func atEachDistance(t *testing.T, test func(*cluster)) {
-	for _, roundTrip := range []time.Duration{time.Millisecond, 20 * time.Millisecond} {
-		t.Run(roundTrip.String(), func(t *testing.T) {
-			// Two collections empty each sync.Pool, whose objects may have channels of the bubble before.
-			runtime.GC()
-			runtime.GC()
-			synctest.Test(t, func(t *testing.T) { test(startCluster(t, roundTrip)) })
-		})
-	}
+	// Two collections empty each sync.Pool, whose objects may have channels of the bubble before.
+	runtime.GC()
+	runtime.GC()
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		for _, roundTrip := range []time.Duration{time.Millisecond, 20 * time.Millisecond} {
+			t.Log("round trip:", roundTrip)
+			c.roundTrip = roundTrip
+			c.links.roundTrip.Store(int64(roundTrip))
+			test(c)
+			c.settle()
+		}
+	})
 }
 
 // startCluster forms the cluster without delays, because the controller holds a mutex while it admits a node.
-func startCluster(t *testing.T, roundTrip time.Duration) *cluster {
-	c := &cluster{t: t, roundTrip: roundTrip}
+func startCluster(t *testing.T) *cluster {
+	c := &cluster{t: t}
 	dirs := []string{1: t.TempDir(), 2: t.TempDir(), 3: t.TempDir()}
 	t.Cleanup(c.stop)
 	var starting sync.WaitGroup
@@ -72,11 +77,11 @@ func startCluster(t *testing.T, roundTrip time.Duration) *cluster {
 	if t.Failed() {
 		t.FailNow()
 	}
-	c.settle()
+	synctest.Wait()
 	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
-		c.createTopic(topic, spread(3))
+		c.dial(1).call(creationOf(topic, spread(3)))
 	}
-	c.links.roundTrip.Store(int64(roundTrip))
+	time.Sleep(3 * time.Second) // the followers change from Fetch to replica streams
 	return c
 }
 
@@ -85,7 +90,7 @@ func (c *cluster) startNode(id int32, dir string) error {
 		fmt.Sprintf("node.id=%d", id), "log.dirs=" + dir, "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:%d", id),
 		"controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3",
-		"min.insync.replicas=2", "group.initial.rebalance.delay.ms=0", "barnabas.admin.listener=",
+		"min.insync.replicas=2", "group.initial.rebalance.delay.ms=0", "barnabas.admin.listener=", "default.replication.factor=3", "num.partitions=3",
 	}})
 	if err != nil {
 		return err
@@ -166,10 +171,10 @@ func creationOf(name string, replicas [][]int32) *kmsg.CreateTopicsRequest {
 	return &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 30_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
 }
 
-// createTopic returns when the followers of the new topic are on replica streams.
-func (c *cluster) createTopic(name string, replicas [][]int32) *metadata.Topic {
+func (c *cluster) createTopic(prefix string, replicas [][]int32) *metadata.Topic {
+	name := fmt.Sprint(prefix, "-", c.roundTrip)
 	c.dial(1).call(creationOf(name, replicas))
-	time.Sleep(2 * time.Second)
+	c.settle()
 	return c.nodes[1].Store().Image().Topic(name)
 }
 

@@ -14,10 +14,10 @@ const memberID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
 func TestOffsetCommit(t *testing.T) {
 	atEachDistance(t, func(c *cluster) {
-		c.createTopic("one", spread(1))
+		topic := c.createTopic("one", spread(1))
 		commit := func() kmsg.Request {
 			return &kmsg.OffsetCommitRequest{Version: 9, Group: c.nameAt(1), Generation: -1,
-				Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "one", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}}
+				Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic.Name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}}
 		}
 		first, second := c.dial(1), c.dial(1)
 		c.expect("alone", c.count(func() { first.call(commit()) }), 1)
@@ -36,7 +36,7 @@ func TestFirstJoin(t *testing.T) {
 		c.expect("consumer", c.count(func() { broker.joinConsumerGroup(c.nameAt(1), topic) }), 1)
 		c.expect("share", c.least(func() float64 {
 			return c.count(func() { broker.joinShareGroup(c.nameAt(1), topic) })
-		}), 5)
+		}), 4)
 	})
 }
 
@@ -141,7 +141,7 @@ func TestShareGroup(t *testing.T) {
 			s = c.newShareConsumer(topic)
 			produce()
 			return c.count(s.fetch)
-		}), 2)
+		}), 1)
 		s.fetch() // the first response has the records of one partition only
 		c.expect("fetch with acknowledgements", c.least(func() float64 {
 			produce()

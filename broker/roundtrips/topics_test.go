@@ -25,9 +25,9 @@ func TestNewTopic(t *testing.T) {
 			return topic
 		}
 		write := func(topic string) {
-			for id, broker := range brokers {
-				broker.send(&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
-				broker.send(c.recordFor(topic, id-1))
+			req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+			for _, p := range brokers[other].call(req).(*kmsg.MetadataResponse).Topics[0].Partitions {
+				brokers[p.Leader].send(c.recordFor(topic, p.Partition))
 			}
 			for _, broker := range brokers {
 				broker.await()
@@ -39,6 +39,7 @@ func TestNewTopic(t *testing.T) {
 		check("created at the controller", 2, func() { create(controller) })
 		check("created at another broker", 3, func() { create(other) })
 		check("first records", 3, func() { write(create(controller)) })
+		check("first records, created by Metadata at another broker", 4, func() { write(c.nameAt(1)) })
 
 		// The entry takes 2.5 round trips to one node, so the notice of its commit arrives there first.
 		check("created with a late entry", 4, func() {
