@@ -36,7 +36,7 @@ func TestFirstJoin(t *testing.T) {
 		c.expect("consumer", c.count(func() { broker.joinConsumerGroup(c.nameAt(1), topic) }), 1)
 		c.expect("share", c.least(func() float64 {
 			return c.count(func() { broker.joinShareGroup(c.nameAt(1), topic) })
-		}), 4)
+		}), 5) // 4 if the searches for the start offsets at a leader share one request
 	})
 }
 

@@ -45,8 +45,8 @@ func TestTransaction(t *testing.T) {
 			twelve.isPipelined = true
 			c.expect(what+", 12 requests, committed", twelve.measure(pause).committed, 1.2*few.committed)
 		}
-		check("with pauses", c.settle, steps{3, 7, 8.5})
-		check("back to back", backToBack, steps{4.5, 8.5, 10})
+		check("with pauses", c.settle, steps{3, 6, 7.5})
+		check("back to back", backToBack, steps{4.5, 7.5, 9})
 	})
 }
 
@@ -54,8 +54,8 @@ func TestTransactionOfOlderProtocol(t *testing.T) {
 	atEachDistance(t, func(c *cluster) {
 		p := c.newProducer(c.createTopic("three", spread(3)))
 		p.isOlder = true
-		c.expectSteps("with pauses", p.measure(c.settle), steps{3, 7, 8.5})
-		c.expectSteps("back to back", p.measure(backToBack), steps{5, 9, 10.5})
+		c.expectSteps("with pauses", p.measure(c.settle), steps{3, 6, 7.5})
+		c.expectSteps("back to back", p.measure(backToBack), steps{5, 8, 9.5})
 	})
 }
 
