@@ -206,7 +206,7 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 	if upTo == UpToLastStable {
 		limit = data.LastStableOffset
 	}
-	var from, to, opened int64
+	var from, to, opened, firstBase int64
 	for to < int64(len(block.Batches)) {
 		h, err := block.header(to)
 		if err != nil {
@@ -218,6 +218,9 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 		} else if h.baseOffset >= limit || (opened+h.openedSize() > maxBytes && (to > from || !minOneBatch)) {
 			break
 		} else {
+			if to == from {
+				firstBase = h.baseOffset
+			}
 			data.NextOffset = h.lastOffset + 1
 			opened += h.openedSize()
 		}
@@ -231,8 +234,11 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 	if l.Config().Cipher != nil {
 		data.Region.encrypted = o
 	}
+	// The batches may begin above the offset that was asked for, after an accepted loss. A transaction that has ended in between
+	// must not be listed: the consumer would miss its marker, and skip the producer's next records.
+	first := max(data.FirstOffset, firstBase)
 	for _, t := range block.Aborted {
-		if upTo == UpToLastStable && t.LastOffset >= data.FirstOffset && t.FirstOffset < data.NextOffset {
+		if upTo == UpToLastStable && t.LastOffset >= first && t.FirstOffset < data.NextOffset {
 			data.AbortedTransactions = append(data.AbortedTransactions, AbortedTransaction{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset})
 		}
 	}
