@@ -54,6 +54,10 @@ It ends by comparing the new store with the newest checkpoint, so it needs the c
 				fmt.Fprintf(s.Stderr, "warning: neither store has %s that the cluster needs; see `barnabas remote status`\n",
 					ops.FormatCount(int(lacking), "object"))
 			}
+			if move.LacksSnapshot {
+				fmt.Fprintln(s.Stderr, "warning: all checkpoints in the old store are damaged or missing, so the copy cannot be checked, "+
+					"and no cluster can be restored from it; run the command again when the cluster has written a new one")
+			}
 			if execute {
 				fmt.Fprintln(s.Stdout, "copied", amount)
 				return nil

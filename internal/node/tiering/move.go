@@ -16,6 +16,8 @@ import (
 type Move struct {
 	Objects, Bytes atomic.Int64
 	Lacking        atomic.Int64 // objects that the metadata needs, and that neither store has
+	// LacksSnapshot says that the source has no intact metadata snapshot, so the target is compared with none.
+	LacksSnapshot bool
 }
 
 // CopyStore copies the objects that one store has and another lacks. It deletes nothing in the source, and its cluster
@@ -48,6 +50,7 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, operatorKe
 		return nil, err
 	}
 	c := &storeCopier{source: source, target: target, threads: threads, execute: execute}
+	c.done.LacksSnapshot = needed == nil
 	err = scanPartitions(ctx, source, dataPrefix, func(id metadata.PartitionID, listed listing) error {
 		objects := make([]objectstore.Object, len(listed))
 		for i, o := range listed {
@@ -58,7 +61,7 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, operatorKe
 	if err == nil {
 		err = c.copyFolders(ctx, c.waiting...)
 	}
-	if err == nil && execute {
+	if err == nil && execute && needed != nil {
 		err = inParallel(sortedRemoteLogs(needed), forSmallRequests(threads), func(remote *metadata.RemoteLog) error {
 			return c.copyUnlisted(ctx, needed, remote)
 		})
@@ -79,7 +82,7 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, operatorKe
 	return &c.done, c.copyFolders(ctx, &folder{statePrefix, snapshots})
 }
 
-// readNewestImage returns the metadata of the first snapshot that is not damaged. It is empty if there is none.
+// readNewestImage returns the metadata of the first snapshot that is not damaged. It is nil if there is none.
 func readNewestImage(ctx context.Context, store objectstore.Store, operatorKeys *keys.Source, names []snapshotName) (
 	*metadata.Image, error) {
 	for _, n := range names {
@@ -87,7 +90,7 @@ func readNewestImage(ctx context.Context, store objectstore.Store, operatorKeys 
 			return s.image, err
 		}
 	}
-	return metadata.EmptyImage(), nil
+	return nil, nil
 }
 
 type storeCopier struct {

@@ -276,6 +276,19 @@ func TestMoveCopiesWhatAShortListHides(t *testing.T) {
 	p.wantRecords(slices.Concat(want...))
 }
 
+func TestMoveReportsThatAllCheckpointsAreDamaged(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	checkpoints := p.objects.list(statePrefix)
+	for i, o := range checkpoints {
+		p.objects.all[o.Key][3] ^= 1
+		move, err := CopyStore(t.Context(), p.objects, &objectMap{all: map[string][]byte{}}, nil, 2, true)
+		if err != nil || move.LacksSnapshot != (i == len(checkpoints)-1) {
+			t.Fatalf("with %d of %d damaged checkpoints: %+v, %v", i+1, len(checkpoints), move, err)
+		}
+	}
+}
+
 func TestDrillGivesAllPartitionsToItsOnlyBroker(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()
