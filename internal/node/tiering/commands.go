@@ -139,6 +139,17 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	return m.checkOwnership(ctx) // it writes the claim
 }
 
+// finishTakeover writes the claim of a takeover that was interrupted at this broker. All other brokers wait for that claim, and
+// this one may have no other work that checks the ownership.
+func (m *Manager) finishTakeover(ctx context.Context) error {
+	b := m.image.Load().BucketOwnership()
+	isTakingOver := b.State == metadata.BucketClaiming && b.Generation > 1
+	if !isTakingOver || b.Claimer != m.opts.NodeID {
+		return nil
+	}
+	return m.checkOwnership(ctx)
+}
+
 // findPredecessor returns the newest snapshot that is a later state of this very metadata, if there is one.
 // There is one if the metadata was recovered, or has come back from an old copy of the disks. The leaders then adopt
 // the objects that were committed after that copy was made.

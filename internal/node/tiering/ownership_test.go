@@ -308,3 +308,14 @@ func TestTakeOverFromABackupLeavesOutNoRecordsUnasked(t *testing.T) {
 		backup.must(backup.takeOver())
 	}
 }
+
+func TestIdleBrokerFinishesItsInterruptedTakeover(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.opts.NodeID = 1 // it is not the keeper, and leads nothing
+	begun := metadata.BucketOwnership{Revision: 1, State: metadata.BucketClaiming, Generation: 2, Claim: 7, Claimer: 1}
+	p.record(&metadata.BrokerRecord{Broker: metadata.Broker{ID: 1}}, &metadata.BucketOwnershipRecord{BucketOwnership: begun})
+	p.must(p.passMinute())
+	if b := p.image.Load().BucketOwnership(); b.State != metadata.BucketClaimed {
+		t.Errorf("the ownership is %+v", b)
+	}
+}

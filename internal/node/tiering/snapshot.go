@@ -298,7 +298,7 @@ func (m *Manager) isKeeper() bool {
 // that the cluster has stopped.
 func (m *Manager) WriteMetadataSnapshot(ctx context.Context) (more bool, err error) {
 	if !m.isKeeper() {
-		return false, nil
+		return false, m.finishTakeover(ctx)
 	}
 	own := ownerOf(m.image.Load().BucketOwnership())
 	ownershipErr := m.checkOwnership(ctx)
