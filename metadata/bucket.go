@@ -35,7 +35,7 @@ type BucketOwnership struct {
 
 	State      BucketState
 	Generation int32 // rises with each takeover
-	Claim      int64 // random; it distinguishes two clusters of one generation
+	Claim      int64 // random; it distinguishes two clusters of one generation. A takeover of a store that has lost it keeps it
 	// Ancestors has the last claims from which this one descends, the oldest first.
 	Ancestors []BucketOwner
 	Claimer   int32         // the one broker that may write the claim, because brokers may have different stores

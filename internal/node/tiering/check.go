@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
@@ -297,13 +298,26 @@ func (c *checker) repair(ctx context.Context, p ledPartition, remote *metadata.R
 		if remote, losses, localStart, err = m.compareWithStore(ctx, p); err != nil {
 			return hasMore, err
 		}
+		searched := gone
 		gone, onDisk = splitLosses(p.log, losses, localStart)
+		if hasOtherMissing(gone, searched) { // the store has lost more during the search
+			hasMore, p.rebuiltAt = true, time.Time{}
+		}
 	}
 	if err == nil && !hasMore {
 		err = m.noteLost(ctx, p, remote, gone)
 	}
 	repairErr := m.beginRepair(ctx, p, remote, onDisk)
 	return hasMore, cmp.Or(err, repairErr)
+}
+
+// hasOtherMissing reports whether losses need an object that earlier losses did not.
+func hasOtherMissing(losses, earlier []loss) bool {
+	known := map[objectName]bool{}
+	for _, s := range searchesFor(earlier, 0) {
+		known[nameOf(s.object)] = true
+	}
+	return slices.ContainsFunc(searchesFor(losses, 0), func(s search) bool { return !known[nameOf(s.object)] })
 }
 
 // compareWithStore returns a partition's remote log, its losses, and the local start offset.

@@ -356,7 +356,20 @@ func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
 		Recovery:   f.recovery,
 		Restored:   f.bucket.Restored,
 	}
+	if continuesHistory(f) {
+		next.Claim = f.bucket.Claim
+	}
 	return next.Next(m.random())
+}
+
+// continuesHistory reports whether a cluster needs a new generation only because the store has lost all traces of the present one.
+// The new generation then keeps the number of the claim. So the metadata itself shows that no other cluster was involved, and
+// that the leader epochs in the older segments are this cluster's.
+func continuesHistory(f ownershipFacts) bool {
+	b := f.bucket
+	hasOwned := b.State == metadata.BucketClaimed || (b.State == metadata.BucketClaiming && len(b.Ancestors) > 0)
+	isOther := func(o owner) bool { return o.claim != b.Claim || o.generation >= b.Generation }
+	return hasOwned && b.Recovery == f.recovery && !slices.ContainsFunc(f.store.owners(), isOther)
 }
 
 // changeBucket applies change to the newest state of the bucket, unless the cluster's claim has ended since own.

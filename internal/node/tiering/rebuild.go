@@ -32,9 +32,11 @@ type history struct {
 	names        []snapshotName // the newest first
 	bucket       metadata.BucketOwnership
 	disputed     map[int32]bool // the generations that two clusters have had
+	claims       []claim
 
 	mu     sync.Mutex
 	images map[string]*metadata.Image // by key; nil for a snapshot that cannot be used
+	heirs  []heir                     // nil until a salvage needs them
 }
 
 // earlierSnapshots returns those of the listed snapshots that the cluster with the ownership b has written itself, up to
@@ -226,7 +228,7 @@ func (m *Manager) readHistory(ctx context.Context) (*history, error) {
 	image := m.image.Load()
 	b := image.BucketOwnership()
 	return &history{store: m.opts.Store, operatorKeys: m.opts.OperatorKeys, needsSeal: image.OperatorKey() != "",
-		witness: b.Newest.Key, names: earlierSnapshots(view.snapshots, b), bucket: b, disputed: view.disputedGenerations()}, err
+		witness: b.Newest.Key, names: earlierSnapshots(view.snapshots, b), bucket: b, disputed: view.disputedGenerations(), claims: view.claims}, err
 }
 
 func (v storeView) disputedGenerations() map[int32]bool {
@@ -240,7 +242,7 @@ func (v storeView) disputedGenerations() map[int32]bool {
 // historyOf returns the states up to that of a snapshot. It has none if two clusters have had the snapshot's claim.
 func (r Restorer) historyOf(view storeView, n snapshotName, image *metadata.Image) *history {
 	h := &history{store: r.ObjectStore, operatorKeys: r.OperatorKeys, needsSeal: r.OperatorKeys != nil, witness: n.Key,
-		bucket: image.BucketOwnership(), disputed: view.disputedGenerations()}
+		bucket: image.BucketOwnership(), disputed: view.disputedGenerations(), claims: view.claims}
 	if !view.isDisputed(n.owner) {
 		h.names = earlierSnapshots(view.snapshots, image.BucketOwnership())
 	}

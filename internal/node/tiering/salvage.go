@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
@@ -39,7 +40,15 @@ func (s salvage) findSegments(ctx context.Context, wanted metadata.OffsetRange, 
 	found []*metadata.RemoteObject, hasMore bool, _ error) {
 	var candidates []*listedObject
 	for i := range listed {
-		if o := &listed[i]; o.base < wanted.To && wanted.From < o.end && s.mayStandIn(o) {
+		o := &listed[i]
+		if overlaps := o.base < wanted.To && wanted.From < o.end; !overlaps || !s.mayStandIn(o) {
+			continue
+		}
+		ownEnd, err := s.ownEndOf(ctx, o.id.Generation)
+		if err != nil {
+			return nil, false, err
+		}
+		if o.end <= ownEnd {
 			candidates = append(candidates, o)
 		}
 	}
@@ -63,16 +72,45 @@ func (s salvage) findSegments(ctx context.Context, wanted metadata.OffsetRange, 
 	return found, false, nil
 }
 
-// mayStandIn judges an object by its key. Another generation or a twin may have used the same epochs for other records.
+// mayStandIn judges an object by its key. A twin may have used the same epochs for other records.
 func (s salvage) mayStandIn(o *listedObject) bool {
 	ref := objectRef{partition: s.id, name: o.objectName, isSealed: s.missing.IsSealed}
 	_, isDamaged := s.damaged.get(ref)
-	isSameHistory := o.id.Generation == s.missing.ID.Generation && !s.h.disputed[o.id.Generation] && o.end <= s.remote.EndOffset()
+	isSameHistory := !s.h.disputed[o.id.Generation] && o.end <= s.remote.EndOffset()
 	return isSameHistory && o.objectName != nameOf(s.missing) && !isDamaged && !s.failed.isLasting(ref)
 }
 
+// ownEndOf returns the offset up to which the objects of a generation belong to this cluster's history. Above it, another
+// cluster may have used the same epochs for other records.
+func (s salvage) ownEndOf(ctx context.Context, generation int32) (_ int64, err error) {
+	h := s.h
+	if generation == s.missing.ID.Generation || generation == h.bucket.Generation {
+		return math.MaxInt64, nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.heirs == nil {
+		h.heirs, err = readHeirs(ctx, h.store, h.claims, h.bucket)
+	}
+	return sharedEnd(h.heirs, s.id, generation), err
+}
+
+// sharedEnd returns the offset up to which a partition has the history of an ancestor, or 0 if that is unknown.
+func sharedEnd(heirs []heir, id metadata.PartitionID, ancestor int32) int64 {
+	end := int64(math.MaxInt64)
+	for _, h := range heirs {
+		if inherited, isKnown := h.ends[id]; isKnown || !h.keptClaim {
+			end = min(end, inherited)
+		}
+		if h.ancestor == ancestor {
+			return end
+		}
+	}
+	return 0
+}
+
 // coverRange returns parts of segments that do not overlap, and have as many offsets of a range as possible. Where several have an
-// offset, the one from the latest round counts, and then the longest.
+// offset, the one from the latest generation and round counts, and then the longest.
 func coverRange(segments []*metadata.RemoteObject, wanted metadata.OffsetRange) (parts []*metadata.RemoteObject) {
 	for next := wanted.From; next < wanted.To; {
 		segments = slices.DeleteFunc(segments, func(o *metadata.RemoteObject) bool { return o.EndOffset <= next })
@@ -80,7 +118,8 @@ func coverRange(segments []*metadata.RemoteObject, wanted metadata.OffsetRange) 
 			break
 		}
 		best := slices.MinFunc(segments, func(a, b *metadata.RemoteObject) int {
-			return cmp.Or(cmp.Compare(max(a.BaseOffset, next), max(b.BaseOffset, next)), cmp.Compare(b.ID.Round, a.ID.Round), cmp.Compare(b.EndOffset, a.EndOffset))
+			return cmp.Or(cmp.Compare(max(a.BaseOffset, next), max(b.BaseOffset, next)), cmp.Compare(b.ID.Generation, a.ID.Generation),
+				cmp.Compare(b.ID.Round, a.ID.Round), cmp.Compare(b.EndOffset, a.EndOffset))
 		})
 		if part := best.Cut(next, wanted.To); part != nil {
 			parts = append(parts, part)
@@ -185,7 +224,8 @@ func (s salvage) hasOwnRecords(o *metadata.RemoteObject, batches []byte) bool {
 	if epoch, isKnown := epochAt(s.remote, last.LastOffset()); isKnown {
 		return epoch == last.LeaderEpoch
 	}
-	return o.ID.Generation < s.h.bucket.Generation || o.ID.Round < s.h.bucket.Floor-1
+	isOld := o.ID.Generation < s.h.bucket.Generation || o.ID.Round < s.h.bucket.Floor-1
+	return isOld && o.ID.Generation == s.missing.ID.Generation
 }
 
 // salvageRest adds remote segments to the entries that were found for losses, where those have gaps. It reports whether it has

@@ -3,6 +3,7 @@ package tiering
 import (
 	"flag"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -146,5 +147,91 @@ func TestRestoreRebuildsAManifestFromItsSegments(t *testing.T) {
 	p.must(err)
 	if restored := c.Image.RemoteLog(ordersID); len(c.Lost) > 0 || restored.Size() != size {
 		t.Errorf("%v are lost, and %d of %d bytes come back", c.Lost, restored.Size(), size)
+	}
+}
+
+// loseAllBut deletes all other objects, also claims and checkpoints.
+func (p *tieredPartition) loseAllBut(keys []string) {
+	maps.DeleteFunc(p.objects.all, func(key string, _ []byte) bool { return !slices.Contains(keys, key) })
+}
+
+// The second loss takes a manifest of the second generation, which lists segments of the first.
+func TestSegmentsOutliveRepeatedLossesOfAllElse(t *testing.T) {
+	p := newTieredPartition(t, true)
+	want := p.offloadSegments(12)
+	segments, _ := p.keys()
+	for range 2 {
+		p.loseAllBut(segments)
+		p.must(p.TakeOver(t.Context(), adminapi.RemoteTakeOver{}))
+		p.checkNow()
+		p.wantRecords(slices.Concat(want...))
+	}
+}
+
+func TestLossDuringARebuildIsSearchedBeforeItIsReported(t *testing.T) {
+	p := newTieredPartition(t, false)
+	want := p.offloadSegments(12)
+	for range minMerged {
+		p.produce(1, 10)
+		want = append(want, p.readLastBatch())
+		p.offload()
+	}
+	p.must(p.passMinutes(3))
+	segments, manifests := p.keys()
+	delete(p.objects.all, manifests[0])
+	p.objects.afterPut = func() { delete(p.objects.all, segments[11]) } // a merged one
+	p.requestCheck(ordersID)
+	for range 3 {
+		p.passMinute()
+		if lost := p.remote().Lost; len(lost) > 0 {
+			t.Fatalf("%v are reported as lost", lost)
+		}
+	}
+	p.wantRecords(slices.Concat(want...))
+}
+
+func TestAbortedTransactionInAnAcceptedLossHidesNoLaterRecord(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for i, value := range []string{"aborted", "committed"} {
+		producer := protocol.Producer{ID: 1, BaseSequence: int32(i)}
+		p.append(protocol.BatchOptions{Producer: &producer, Transactional: true}, protocol.Record{Timestamp: p.now.UnixMilli(), Value: []byte(value)})
+		p.endTransaction(producer, value == "committed")
+	}
+	p.offload()
+	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, Accepted: []metadata.OffsetRange{{From: 0, To: 2}}})
+	if got := p.readCommitted(); !slices.Equal(got, []string{"committed"}) {
+		t.Errorf("a consumer gets %q", got)
+	}
+}
+
+func TestAncestorsShareOnlyWhatTheyHavePassedOn(t *testing.T) {
+	upTo := func(end int64) map[metadata.PartitionID]int64 { return map[metadata.PartitionID]int64{ordersID: end} }
+	for name, tt := range map[string]struct {
+		heirs []heir
+		want  int64
+	}{
+		"no ancestor":                  {[]heir{{ancestor: 2, keptClaim: true}}, 0},
+		"a lost claim after a fork":    {[]heir{{ancestor: 1}}, 0},
+		"a lost claim without a fork":  {[]heir{{ancestor: 1, keptClaim: true}}, math.MaxInt64},
+		"a claim without a fork":       {[]heir{{ancestor: 1, ends: upTo(7), keptClaim: true}}, 7},
+		"a later heir has taken fewer": {[]heir{{ancestor: 2, ends: upTo(5)}, {ancestor: 1, ends: upTo(7)}}, 5},
+	} {
+		if got := sharedEnd(tt.heirs, ordersID, 1); got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
+		}
+	}
+}
+
+func TestTakeoverThatMayFollowAForkGetsAnotherClaim(t *testing.T) {
+	b := metadata.BucketOwnership{State: metadata.BucketClaimed, Generation: 2, Claim: 7}
+	storeOf := func(o owner) storeView { return storeView{claims: []claim{{owner: o}}} }
+	for name, f := range map[string]ownershipFacts{
+		"recovered metadata": {bucket: b, recovery: protocol.UUID{1}},
+		"a twin":             {bucket: b, store: storeOf(ownerOf(b))},
+		"another cluster":    {bucket: b, store: storeOf(owner{generation: 1, claim: 8})},
+	} {
+		if continuesHistory(f) {
+			t.Errorf("%s: the claim is kept", name)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -172,7 +173,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 	if err != nil {
 		return err
 	}
-	if err := s.readHeirs(ctx, view); err != nil {
+	if s.heirs, err = readHeirs(ctx, m.opts.Store, view.claims, gc.image.BucketOwnership()); err != nil {
 		return err
 	}
 	// From now on the controller rejects objects of earlier owners, so one that no remote log reaches stays garbage.
@@ -219,23 +220,24 @@ func (s *sweep) checkListEnds(ctx context.Context) {
 
 // heir is a generation that has taken over from an ancestor.
 type heir struct {
-	ancestor int32                          // its generation
-	ends     map[metadata.PartitionID]int64 // of the remote logs at that time
+	ancestor  int32                          // its generation
+	ends      map[metadata.PartitionID]int64 // of the remote logs at that time
+	keptClaim bool                           // see continuesHistory
 }
 
 // readHeirs follows the line of owners backwards. What an ancestor has passed on is in the claim of the generation
 // after it, so each step reads the claim of the heir and notes it under the ancestor.
-func (s *sweep) readHeirs(ctx context.Context, view storeView) error {
-	next := s.own
-	for _, ancestor := range slices.Backward(s.gcImage.BucketOwnership().Ancestors) {
-		ends, err := readInherited(ctx, s.m.opts.Store, view.claims, next)
+func readHeirs(ctx context.Context, store objectstore.Store, claims []claim, b metadata.BucketOwnership) (heirs []heir, _ error) {
+	next := ownerOf(b)
+	for _, ancestor := range slices.Backward(b.Ancestors) {
+		ends, err := readInherited(ctx, store, claims, next)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		s.heirs = append(s.heirs, heir{ancestor.Generation, ends})
+		heirs = append(heirs, heir{ancestor: ancestor.Generation, ends: ends, keptClaim: ancestor.Claim == next.claim})
 		next = owner{ancestor.Generation, ancestor.Claim}
 	}
-	return nil
+	return heirs, nil
 }
 
 // inheritedEnds returns the field of [deletionRules]. Offsets that one takeover has left out stay unknown after later
