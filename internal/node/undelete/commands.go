@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
@@ -172,7 +173,7 @@ func (s *Service) undeleteTopic(ctx context.Context, may adminapi.Filter, in adm
 	return plan, s.Store.UndeleteTopic(ctx, command)
 }
 
-// undeleteRecords lifts the retention first, in a change of its own. So each leader has the new settings before it has the records.
+// undeleteRecords brings back what a tiered topic has dropped, and lifts the retention that would drop it again.
 func (s *Service) undeleteRecords(ctx context.Context, may adminapi.Filter, in adminapi.RecordsUndelete) (plan adminapi.RecordsUndeletePlan, _ error) {
 	if err := s.checkProtected(may, acl.AlterConfigs, in.Topic); err != nil {
 		return plan, err
@@ -202,19 +203,33 @@ func (s *Service) undeleteRecords(ctx context.Context, may adminapi.Filter, in a
 	if len(dropped) == 0 {
 		return plan, nil
 	}
-	if !in.KeepsRetention {
-		if err := s.setSettings(ctx, t.Name, plan.Settings, in.ValidateOnly); err != nil {
-			return plan, err
-		}
+	settings := plan.Settings
+	if in.KeepsRetention {
+		settings = nil
 	}
 	if in.ValidateOnly {
-		return plan, nil
+		return plan, s.setSettings(ctx, t.Name, settings, true)
 	}
-	extensions, err := s.Tiering.PrepareExtensions(ctx, dropped)
+	return plan, s.extend(ctx, t.Name, settings, func() ([]metadata.RemoteLogExtension, error) { return s.Tiering.PrepareExtensions(ctx, dropped) })
+}
+
+// extend uploads the manifests, changes the settings, and then adds the records. So a store that fails changes nothing, and each
+// leader has the longer retention before it has the records. A change that has timed out may still add them, so the settings stay.
+func (s *Service) extend(ctx context.Context, topic string, settings map[string]string, upload func() ([]metadata.RemoteLogExtension, error)) error {
+	extensions, err := upload()
 	if err != nil {
-		return plan, err
+		return err
 	}
-	return plan, s.Store.UndeleteRecords(ctx, extensions)
+	if err := s.setSettings(ctx, topic, settings, false); err != nil {
+		return err
+	}
+	err = s.Store.UndeleteRecords(ctx, extensions)
+	if err == nil || len(settings) == 0 {
+		return err
+	}
+	cause := cmp.Or(request.MessageOf(err), new("The records may not have come back."))
+	changed := strings.Join(slices.Sorted(maps.Keys(settings)), " and ")
+	return protocol.Errorf(request.CodeOf(err), "%s The command has already changed %s, and the topic keeps that longer retention.", *cause, changed)
 }
 
 func (s *Service) setSettings(ctx context.Context, topic string, settings map[string]string, validateOnly bool) error {
