@@ -231,7 +231,7 @@ const (
 
 // Changes of topics. [TopicMirror.StateAfter] says which state allows those after the first two.
 const (
-	SyncTopics    MirrorOp = "sync-topics" // creates them, adds partitions, takes over settings
+	SyncTopics    MirrorOp = "sync-topics" // creates them, adds partitions, takes over settings; Values may have the source's leader epochs
 	ReverseTopics MirrorOp = "reverse"     // a writable topic with the source's id becomes MirrorDraining
 
 	FailTopics     MirrorOp = "fail"

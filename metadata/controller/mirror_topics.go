@@ -101,6 +101,12 @@ func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metad
 	if err != nil {
 		return nil, err
 	}
+	// A failover may come before the first fetch, and its margin must count from the source's epochs.
+	for n := range change.Partitions {
+		if epoch := change.Values[n]; 0 < epoch && epoch <= maxSourceEpoch {
+			records = append(records, &metadata.LeaderEpochRecord{TopicID: change.ID, Partition: n, LeaderEpoch: int32(epoch) + mirrorEpochLead})
+		}
+	}
 	d.mirror.Kept = kept
 	d.forgetDeleted(func(earlier metadata.DeletedCopy) bool { return earlier.Name == change.Name })
 	d.mirror.Dropped = slices.DeleteFunc(slices.Clone(d.mirror.Dropped), func(name string) bool { return name == change.Name })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -111,6 +112,26 @@ func TestSiteThatTookOverLastDoesNotBecomeTheCopy(t *testing.T) {
 	east.run("mirror delete m")
 	east.rejects(createLine(west, "orders --reverse --save-to "+t.TempDir()), "has the newer records")
 	west.run(createLine(east, "orders --reverse --save-to "+t.TempDir()))
+}
+
+// A failover may come before the first fetch. A failback then judges by the leader epochs which site took over last.
+func TestNewCopyBeginsAboveTheEpochsOfItsSource(t *testing.T) {
+	east, west := startPair(t)
+	west.run(createLine(east, "orders"))
+	west.run("mirror promote m --still 0s -x")
+	west.run("mirror delete m")
+	east.run("topic delete orders")
+	first := make(chan int32, 1)
+	cancel := inspect.Store(east.Broker).Subscribe(func(_ *metadata.Delta, image *metadata.Image) {
+		if topic := image.Topic("orders"); topic.IsMirror() && len(first) == 0 {
+			first <- topic.Partitions[0].LeaderEpoch
+		}
+	})
+	defer cancel()
+	east.run(createLine(west, "orders"))
+	if ours, theirs := <-first, west.topic("orders").Partitions[0].LeaderEpoch; ours <= theirs {
+		t.Errorf("the copy begins in the leader epoch %d, and the source has %d", ours, theirs)
+	}
 }
 
 func TestRecordInANewPartitionOfAPromotedSourceIsAnIncident(t *testing.T) {

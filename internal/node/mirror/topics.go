@@ -174,6 +174,9 @@ func (l *link) syncTopics(ctx context.Context, v *view, withSettings bool) (skip
 			continue
 		}
 		t := image.Topic(name)
+		if t == nil {
+			change.Values = leaderEpochsOf(v.topics[name])
+		}
 		isAlike := t.BelongsTo(l.name) && int(change.Partitions) <= len(t.Partitions) &&
 			maps.Equal(change.Settings, t.Mirror.Settings)
 		if !isAlike {
@@ -189,6 +192,17 @@ func (l *link) syncTopics(ctx context.Context, v *view, withSettings bool) (skip
 	}
 	l.setSkipped(skipped)
 	return skipped, nil
+}
+
+// leaderEpochsOf returns the leader epochs of those partitions that have had an election.
+func leaderEpochsOf(t *kmsg.MetadataResponseTopic) map[int32]int64 {
+	epochs := map[int32]int64{}
+	for _, p := range t.Partitions {
+		if p.LeaderEpoch > 0 {
+			epochs[p.Partition] = int64(p.LeaderEpoch)
+		}
+	}
+	return epochs
 }
 
 // topicsToSync returns the topics of the source that are missing here, and those that may have to change.
