@@ -356,6 +356,9 @@ func (k *checker) read(b *broker, p *replication.Partition, offset int64, record
 		return
 	}
 	h := k.histories[p.Partition]
+	if start := b.image().RemoteLog(metadata.PartitionID{TopicID: p.TopicID, Partition: p.Partition}).StartOffset; offset < start {
+		k.fail("broker %d lets a consumer read offset %d of partition %d, and knows that those below %d are deleted", b.id, offset, h.partition, start)
+	}
 	for i, r := range k.identify(h, records, offset, nil) {
 		if at := offset + int64(i); at >= int64(len(h.committed)) || (h.committed[at] != r && at >= h.deletable) {
 			k.fail("broker %d lets a consumer read record %x at offset %d of partition %d, which is not committed", b.id, r, at, h.partition)
@@ -383,7 +386,9 @@ func (k *checker) metadataChanged(d *metadata.Delta) {
 		k.checkReassignment(h)
 		k.checkNewReplicas(h)
 		k.noteSpareCopy(h)
-		if k.cluster.tiered != nil {
+		if k.cluster.losses != nil {
+			k.cluster.losses.checkChange(h)
+		} else if k.cluster.tiered != nil {
 			k.cluster.tiered.checkRemoteLog(h)
 		}
 	}

@@ -27,6 +27,7 @@ type Cluster struct {
 	tiered    *tiered   // nil unless the topic is tiered
 	mirrored  *mirrored // nil unless the topic begins as a mirror
 	gray      *gray     // nil unless the history has gray failures
+	losses    *losses   // nil unless the bucket has accidents
 
 	// Settings, which the seed chooses.
 	logConfig     *log.Config
@@ -37,7 +38,8 @@ type Cluster struct {
 	fetchBytes    int32
 	fetchers      int // num.replica.fetchers; it changes now and then
 	usesStreams   bool
-	dirs          []string // of each broker
+	dirs          []string     // of each broker
+	operatorKeys  *keys.Source // nil unless objects are sealed
 
 	hidesCompaction bool     // brokers do not report how far they have compacted, like Apache Kafka
 	writtenKeys     [][]byte // of all records so far
@@ -77,19 +79,28 @@ type Result struct {
 }
 
 // Run simulates the history of a seed. trace, if not nil, gets a line for everything that happens.
-func Run(seed uint64, trace func(line string)) (result Result) {
+func Run(seed uint64, trace func(line string)) Result {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 14)), trace: trace}
 	c := newCluster(w, seed%2 == 0)
 	c.keepsEligible = seed%withoutEligibleEvery != 0
 	if seed%tieredEvery == 0 {
 		c.tiered = newTiered(c)
 		defer c.tiered.cancel()
+		if w.chance(3) {
+			w.after(w.between(faultTime/8, faultTime/2), c.tiered.takeOver)
+		}
 	} else if seed%mirroredEvery == 0 && c.logConfig.Durable == log.DurableOff {
 		c.mirrored = newMirrored(c)
 	}
 	if seed%grayEvery == 0 {
 		c.gray = newGray(c)
 	}
+	return c.runToResult(seed)
+}
+
+// runToResult runs the history up to its end or its first violation.
+func (c *Cluster) runToResult(seed uint64) (result Result) {
+	w := c.world
 	defer func() {
 		result = Result{Seed: seed, Digest: w.digest, Events: w.count, Time: w.now, Faults: c.faults.made, Elections: c.checker.elections, CatchUps: c.catchUps}
 		result.Frames = c.frames
@@ -227,11 +238,16 @@ func (c *Cluster) run() {
 		p.stopping = true
 	}
 	w.run(recoveryTime / 2)
+	if c.losses != nil {
+		c.losses.settle()
+	}
 	c.checker.finish()
 	if c.gray != nil {
 		c.gray.finish()
 	}
-	if c.tiered != nil {
+	if c.losses != nil {
+		c.losses.checkRestore()
+	} else if c.tiered != nil {
 		c.tiered.finish()
 	}
 }

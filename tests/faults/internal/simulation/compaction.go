@@ -208,7 +208,7 @@ func (k *checker) checkCompactedBatch(h *history, sent *batch, data []byte, head
 // checkRemoved checks that the records from one offset up to another may be missing.
 func (k *checker) checkRemoved(h *history, from, to int64) {
 	for offset := max(from, h.deletable); offset < to; offset++ {
-		if h.removed[offset] {
+		if h.removed[offset] || k.cluster.losses.isAccepted(h, offset) {
 			continue
 		}
 		if !k.cluster.logConfig.Compact || offset >= int64(len(h.committed)) || !k.isObsolete(h, offset) {

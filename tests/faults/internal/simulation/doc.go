@@ -21,6 +21,9 @@
 // and metadata that stays behind. Its brokers report their progress, and verdicts.go checks what the controller makes of that. Half
 // of these histories have no other faults. In them each demotion must have its fault, and each lasting fault must move leaderships.
 //
+// [RunLosses] has histories of the same cluster in which the bucket loses any objects or goes back in time, and topics are purged
+// (losses.go). The store also gets uploads of superseded records (superseded.go).
+//
 // [RunOperators] is a simulation of its own, for what operators do to several small clusters with one store (operators.go).
 //
 // Faults stay within what Kafka promises to survive: see [Cluster.mayLosePower]. A checker (check.go) then

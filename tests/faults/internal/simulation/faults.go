@@ -17,6 +17,7 @@ type faults struct {
 	pause   time.Duration
 	made    map[string]int
 	over    bool
+	endedAt time.Duration
 	// lastToCut loses power as soon as it is the last replica in sync; see cutPowerOfLastReplica.
 	lastToCut *broker
 }
@@ -70,6 +71,9 @@ func (f *faults) start() {
 	if f.cluster.gray != nil {
 		f.cluster.gray.start()
 	}
+	if f.cluster.losses != nil {
+		f.cluster.losses.start()
+	}
 	f.cluster.world.after(0, f.next)
 }
 
@@ -89,7 +93,7 @@ func (f *faults) next() {
 
 // stop repairs everything.
 func (f *faults) stop() {
-	f.over = true
+	f.over, f.endedAt = true, f.cluster.world.now
 	f.cluster.world.logf("all faults end")
 	f.cluster.network.heal()
 	f.cluster.gray.repair()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -126,12 +127,16 @@ func (q *quorum) elect() {
 	if previous == metadata.NoLeader && q.cluster.keepsEligible {
 		q.append([]metadata.Record{&metadata.FeatureRecord{Name: metadata.EligibleReplicasFeature, Level: 1}})
 	}
+	if previous == metadata.NoLeader && q.cluster.operatorKeys != nil {
+		q.append(q.newest().RotationRecords(q.cluster.operatorKeys.Known()[0], keys.New()))
+	}
 	w.logf("broker %d leads the metadata log, controller epoch %d", candidate.id, q.newest().ControllerEpoch())
 	candidate.control(previous)
 }
 
 // append commits records. A majority has them; the others hear of them later.
 func (q *quorum) append(records []metadata.Record) {
+	q.newest().SealSecrets(records)
 	draft := metadata.NewDraft(q.newest())
 	for _, r := range records {
 		if err := draft.Apply(r); err != nil {
@@ -202,6 +207,7 @@ func (b *broker) control(previous int32) {
 	w, q := b.world, b.cluster.quorum
 	b.controller = controller.New(controller.Options{
 		LocalBroker: -1, SessionTimeout: sessionTimeout, DefaultReplicationFactor: 3, Now: b.clock, Rand: w.rand, NewUUID: b.cluster.newID,
+		KeepsDeletedTopics: b.cluster.losses != nil, UndeleteWindow: time.Hour,
 	})
 	b.controls = true
 	b.controller.Activate(q.newest())

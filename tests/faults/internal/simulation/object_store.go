@@ -129,8 +129,12 @@ func visitAll(listed []objectstore.Object, visit func(objectstore.Object) error)
 
 func (s *objectStore) Delete(ctx context.Context, key string) error {
 	return s.request(ctx, "delete "+key, func() error {
+		if losses := s.cluster.losses; losses != nil {
+			losses.checkDeletion(key, ctx.Value(taskKey{}).(*task).began)
+		} else {
+			s.cluster.tiered.noteDeletion(key)
+		}
 		delete(s.objects, key)
-		s.cluster.tiered.noteDeletion(key)
 		return nil
 	})
 }

@@ -28,6 +28,8 @@ func (b plantedBug) historiesFlag() string {
 		return fmt.Sprintf("-step=%d", grayEvery)
 	case "operators":
 		return "-operators"
+	case "losses":
+		return "-losses"
 	}
 	return "-step=1"
 }

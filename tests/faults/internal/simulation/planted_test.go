@@ -153,6 +153,11 @@ var plantedBugs = []plantedBug{
 	{"operators: a new leader drops its short log", "log/set_aside.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
 	{"operators: a consumer passes over a gap", "internal/node/tiering/read.go", "	if passed < r.localStart {", "	if passed < r.localStart && !BUG {"},
 
+	// A bucket that loses objects.
+	{"losses: takes a superseded segment", "internal/node/tiering/salvage.go", "return epoch == last.LeaderEpoch", "return epoch == last.LeaderEpoch || BUG"},
+	{"losses: takes no segment from before a takeover", "internal/node/tiering/salvage.go", "if h.ancestor == ancestor {", "if h.ancestor == ancestor && !BUG {"},
+	{"losses: sweeps a partition that lacks objects", "internal/node/tiering/sweep.go", "	case r.hasLoss:", "	case r.hasLoss && !BUG:"},
+
 	// Compaction.
 	{"removes tombstones and markers by the clock alone", "log/cleaner_hold.go", "	if g.permit == nil {", "	if g.permit == nil || BUG {"},
 

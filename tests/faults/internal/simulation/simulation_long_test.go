@@ -12,3 +12,5 @@ func TestClusterKeepsItsPromisesLong(t *testing.T) { checkHistories(t, longSeeds
 func TestOperatorsLoseNoRecordLong(t *testing.T) { checkOperators(t, longSeeds) }
 
 func TestSeedIsOneHistoryLong(t *testing.T) { checkRepeatable(t, longSeeds) }
+
+func TestSurvivingSegmentsAreReadLong(t *testing.T) { checkLosses(t, longSeeds) }

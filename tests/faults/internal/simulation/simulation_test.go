@@ -5,9 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 )
 
 var (
@@ -15,6 +18,7 @@ var (
 	firstSeed     = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
 	seedStep      = flag.Uint64("step", 1, "multiplies each seed; with 5, all histories have tiered storage")
 	withOperators = flag.Bool("operators", false, "the histories are those of operators with an object store")
+	withLosses    = flag.Bool("losses", false, "the histories are those in which the bucket loses objects")
 	seedCount     = flag.Int("seeds", 0, "how many histories to run; 0 leaves it to the test")
 )
 
@@ -23,6 +27,10 @@ func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
 	run := Run
 	if *withOperators {
 		run = RunOperators
+	}
+	if *withLosses {
+		operatorKeys := newOperatorKeys(t)
+		run = func(seed uint64, trace func(string)) Result { return RunLosses(seed, operatorKeys, trace) }
 	}
 	synctest.Test(t, func(*testing.T) { r = run(seed, trace) })
 	return r
@@ -76,6 +84,27 @@ func checkOperators(t *testing.T, count int) {
 	defer func(before bool) { *withOperators = before }(*withOperators)
 	*withOperators = true
 	checkHistories(t, count)
+}
+
+// Whatever the bucket loses, each record whose segment survives can be read, and no other record appears.
+func TestSurvivingSegmentsAreRead(t *testing.T) { checkLosses(t, max(1, defaultSeeds/5)) }
+
+func checkLosses(t *testing.T, count int) {
+	defer func(before bool) { *withLosses = before }(*withLosses)
+	*withLosses = true
+	checkHistories(t, count)
+}
+
+func newOperatorKeys(t *testing.T) *keys.Source {
+	file := filepath.Join(t.TempDir(), "key")
+	if _, err := keys.CreateFile(file); err != nil {
+		t.Fatal(err)
+	}
+	source, err := keys.OpenSource(t.Context(), file, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return source
 }
 
 // lastLines runs a history again and returns the end of its log.

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"sync"
 	"testing/synctest"
+	"time"
 )
 
 // task runs real code that blocks, such as an upload, as a part of the history. Its goroutines run only while the simulation waits
 // for them, from one call of the outside world to the next.
 type task struct {
-	host *host
+	host  *host
+	began time.Duration
 
 	mu    sync.Mutex
 	calls []taskCall // that the simulation has yet to begin
@@ -26,7 +28,7 @@ type taskKey struct{}
 
 // startTask runs work in a process, and calls done when it has ended. If the process dies first, work is blocked until ctx ends.
 func (h *host) startTask(ctx context.Context, work func(context.Context) error, done func(error)) {
-	t := &task{host: h}
+	t := &task{host: h, began: h.world.now}
 	go func() {
 		err := work(context.WithValue(ctx, taskKey{}, t))
 		t.add(taskCall{begin: func() { done(err) }})

@@ -47,9 +47,6 @@ func newTiered(c *Cluster) *tiered {
 	t := &tiered{cluster: c, store: &objectStore{cluster: c, objects: map[string]storedObject{}, isFaulty: true}, deleted: map[string]bool{}}
 	t.written = newMemoryStore()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	if c.world.chance(3) {
-		c.world.after(c.world.between(faultTime/8, faultTime/2), t.takeOver)
-	}
 	return t
 }
 
@@ -78,11 +75,16 @@ func (t *tiered) takeOver() {
 	})
 }
 
-// startTiering is Node.openTiering and Manager.Start.
-func (b *broker) startTiering() {
+// newTieringManager is Node.openTiering. The logs read through the new manager from now on.
+func (b *broker) newTieringManager() *tiering.Manager {
 	t := b.cluster.tiered
-	m := tiering.New(tiering.Options{NodeID: b.id, Store: t.store, Metadata: tieringStore{b}, Logs: b.logs, Logger: b.cluster.logger(b.id), Now: b.clock,
-		Settings: func() tiering.Settings { return tieringSettings }, Rand: rand.NewPCG(b.world.rand.Uint64(), 0).Uint64})
+	return tiering.New(tiering.Options{NodeID: b.id, Store: t.store, Metadata: tieringStore{b}, Logs: b.logs, Logger: b.cluster.logger(b.id), Now: b.clock,
+		Settings: func() tiering.Settings { return tieringSettings }, Rand: rand.NewPCG(b.world.rand.Uint64(), 0).Uint64, OperatorKeys: b.cluster.operatorKeys})
+}
+
+// startTiering is Manager.Run.
+func (b *broker) startTiering() {
+	m := b.newTieringManager()
 	b.tiering = m
 	b.every(time.Second, b.logs.RunRetention)
 	b.repeat(tieringSettings.TaskInterval, m.UploadOnce)
@@ -90,6 +92,9 @@ func (b *broker) startTiering() {
 	b.repeat(tieringSettings.TaskInterval, m.MaintainOnce)
 	b.repeat(tieringSettings.CheckpointInterval, m.WriteMetadataSnapshot)
 	b.repeat(tieringSettings.TaskInterval, m.CollectGarbage)
+	if b.cluster.losses != nil {
+		b.repeat(time.Second, b.deletePurgedObjects)
+	}
 }
 
 func (b *broker) repeat(interval time.Duration, step func(context.Context) (bool, error)) {
@@ -150,7 +155,13 @@ func (s tieringStore) ChangeBucketOwnership(ctx context.Context, next metadata.B
 	return err
 }
 
-func (tieringStore) CreateObjectKey(context.Context, protocol.UUID) error { return metadata.ErrNoKey }
+func (s tieringStore) CreateObjectKey(ctx context.Context, topic protocol.UUID) error {
+	_, err := taskCommand(ctx, s.b, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, bool, error) {
+		records, err := c.CreateObjectKey(m, topic)
+		return records, false, err
+	})
+	return err
+}
 
 // deleteRemoteRecords is the first step of DeleteRecords. The next pass of the leader does the rest.
 func (b *broker) deleteRemoteRecords(p *replication.Partition, offset int64) {
@@ -244,9 +255,17 @@ func (t *tiered) checkRemoteLog(h *history) {
 
 // noteOffloaded raises h.offloaded to the end of the records that the store has now. It is called when a log begins above it.
 func (t *tiered) noteOffloaded(h *history, localStart int64) {
-	image := t.cluster.quorum.newest()
-	l := image.RemoteLog(metadata.PartitionID{TopicID: t.cluster.checker.topic, Partition: h.partition})
-	h.offloaded = max(h.offloaded, min(t.storedEnd(image, &l), localStart))
+	l := t.remoteLogOf(h)
+	end := l.NextOffset() // an accident can come between a broker's look at the store and its deletion
+	if t.cluster.losses == nil {
+		end = t.storedEnd(t.cluster.quorum.newest(), l)
+	}
+	h.offloaded = max(h.offloaded, min(end, localStart))
+}
+
+// remoteLogOf returns the remote log of a partition in the newest metadata.
+func (t *tiered) remoteLogOf(h *history) *metadata.RemoteLog {
+	return new(t.cluster.quorum.newest().RemoteLog(metadata.PartitionID{TopicID: t.cluster.checker.topic, Partition: h.partition}))
 }
 
 // storedEnd returns the offset up to which the store has all objects of a remote log.

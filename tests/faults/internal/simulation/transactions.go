@@ -109,6 +109,10 @@ func (k *checker) checkTransactions(b *broker, p *replication.Partition, l *log.
 		if err != nil {
 			k.fail("%v cannot be read from offset %d: %v", l.Partition(), offset, err)
 		}
+		if data.Region.Size() == 0 && k.cluster.losses != nil { // the partition ends with an accepted loss
+			k.checkRemoved(k.histories[p.Partition], offset, l.HighWatermark())
+			return
+		}
 		batches, err := data.Region.AppendOpened(nil)
 		data.Region.Release()
 		if err != nil || data.NextOffset == offset {
