@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -21,6 +22,7 @@ import (
 type Parts struct {
 	Logs         *log.Manager
 	Groups       *group.Coordinator
+	Shares       *share.Handlers
 	Transactions *txn.Coordinator
 	Security     *security.Manager
 	Peers        *brokerclient.Pool
@@ -42,6 +44,7 @@ func (b *Broker) Parts() Parts {
 	return Parts{
 		Logs:               b.logs,
 		Groups:             b.groups,
+		Shares:             b.shares,
 		Transactions:       b.transactions.Coordinator(),
 		Security:           b.security,
 		Peers:              b.peers,

@@ -39,7 +39,7 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 		})
 	}
 	wires[0].Call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}) // makes the offsets topic
-	for _, group := range []string{"held", "released"} {
+	for _, group := range []string{"held", "released", "added"} {
 		begin := func(offset int64) {
 			set := &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "jobs",
 				Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: 0, StartOffset: offset}, {Partition: 1, StartOffset: offset}}}}}
@@ -53,6 +53,10 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 			req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &group, MemberID: &member, ShareSessionEpoch: epoch,
 				MaxWaitMillis: 20_000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1,
 				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: made[0].ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: n}}}}}
+			if group == "added" { // the partition joins a session that is already open
+				wires[n].Call(&kmsg.ShareFetchRequest{Version: 1, GroupID: &group, MemberID: &member})
+				req.ShareSessionEpoch = 1
+			}
 			for _, topic := range wires[n].Call(req).(*kmsg.ShareFetchResponse).Topics {
 				if got := topic.Partitions[0].AcquiredRecords; len(got) > 0 {
 					return got[0].FirstOffset

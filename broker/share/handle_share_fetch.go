@@ -129,7 +129,9 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 			h.shared.closeMemberSession(f.session.shareMember)
 		}
 		if f.session.epoch == shareSessionOpens {
-			f.verifyStates()
+			f.verifyStates(f.partitions)
+		} else if len(f.session.added) > 0 {
+			f.verifyStates(f.session.added)
 		}
 		if wanted {
 			f.fetch()
@@ -146,13 +148,13 @@ func stringOrEmpty(s *string) string {
 	return *s
 }
 
-// verifyStates is called for a new session. For each of its partitions whose state is in memory and not idle, it checks with
-// the share coordinator that the state is still current. Records may still be locked by a former member, which keeps the
+// verifyStates is called for the partitions that are new in a session. For each one whose state is in memory and not idle, it checks with
+// the share coordinator that the state is still current. Records may still be delayed, or locked by a former member, which keeps the
 // state in memory although the group may have been deleted or its offsets reset since then.
-func (f *shareFetch) verifyStates() {
+func (f *shareFetch) verifyStates(keys []sharestate.Key) {
 	var busy []*sharedPartition
 	f.h.shared.mu.Lock()
-	for _, key := range f.partitions {
+	for _, key := range keys {
 		if p := f.h.shared.partitions[key]; p != nil && p.isLoaded() && p.unusableError() == nil {
 			busy = append(busy, p)
 		}

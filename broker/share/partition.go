@@ -62,8 +62,10 @@ type sharedPartition struct {
 	resets  bool         // the stored state is being reset; see sharedPartition.adaptToLogBounds
 	unsaved []shareWrite // the changes that have not been sent to the share coordinator yet
 	storing bool         // a request to store changes is in progress
-	timer   clock.Timer  // fires when the next record lock expires
+	timer   clock.Timer  // fires when the next record lock or delay ends
 	timerMs int64        // when the timer is due; 0 if it is not running
+
+	unreadMs int64 // since when the timer has found the partition in no session, or 0; guarded by sharedPartitions.mu
 }
 
 // get returns the state of a group in a partition. If it is not in memory, get starts to load it. The channel
@@ -168,7 +170,7 @@ func (p *sharedPartition) isLoaded() bool {
 	}
 }
 
-// isIdle reports whether the state can be dropped from memory: nothing is locked and nothing is being stored.
+// isIdle reports whether the state can be dropped from memory: nothing is locked, delayed or being stored.
 func (p *sharedPartition) isIdle() bool {
 	if !p.isLoaded() {
 		return false
@@ -215,7 +217,8 @@ func (p *sharedPartition) verifyEpochIfBusy(done func()) {
 }
 
 func shareLimits(s *config.GroupSettings) locks.Limits {
-	return locks.Limits{Deliveries: s.ShareDeliveryCountLimit, Records: s.SharePartitionMaxRecordLocks, LockMs: s.ShareRecordLockDuration.Milliseconds()}
+	return locks.Limits{Deliveries: s.ShareDeliveryCountLimit, Records: s.SharePartitionMaxRecordLocks, LockMs: s.ShareRecordLockDuration.Milliseconds(),
+		BackoffMs: s.ShareRetryBackoff.Milliseconds(), MaxBackoffMs: s.ShareMaxRetryBackoff.Milliseconds()}
 }
 
 // nowMs returns the time that is used for record locks: the milliseconds since the handlers were created, plus one so that
@@ -316,33 +319,60 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 	})
 }
 
-// armExpiryTimerLocked sets the timer to the time at which the next record lock expires.
+const (
+	// maxTimerMs is the longest wait of the timer, so that a long delay follows a change of the group's settings.
+	maxTimerMs = 30_000
+	// keepUnreadMs is how long a partition that is in no session keeps its delays. That covers the restart of a worker. Without
+	// a limit, the partitions of deleted groups would stay in memory for as long as a client chooses.
+	keepUnreadMs = 60_000
+)
+
+// armExpiryTimerLocked sets the timer to the time at which the next record lock or delay ends.
 func (p *sharedPartition) armExpiryTimerLocked() {
 	at := p.core.Deadline()
 	if at == 0 || (p.timerMs != 0 && p.timerMs <= at) {
 		return
 	}
-	d := time.Duration(at-p.h.nowMs()) * time.Millisecond
+	nowMs := p.h.nowMs()
+	at = min(at, nowMs+maxTimerMs)
+	d := time.Duration(at-nowMs) * time.Millisecond
 	p.timerMs = at
 	if p.timer == nil {
-		p.timer = p.h.Clock.AfterFunc(d, p.expireLocks)
+		p.timer = p.h.Clock.AfterFunc(d, p.tick)
 	} else {
 		p.timer.Reset(d)
 	}
 }
 
-// expireLocks releases the records whose lock has expired.
-func (p *sharedPartition) expireLocks() {
+// tick releases the records whose lock has expired, and wakes the fetches for those whose delay has ended.
+func (p *sharedPartition) tick() {
 	p.mu.Lock()
 	p.timerMs = 0
 	p.mu.Unlock()
 	if p.h.Ctx.Err() != nil {
 		return
 	}
+	isAbandoned := p.measureUnreadMs() >= keepUnreadMs
 	p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
+		if isAbandoned {
+			limits.BackoffMs = 0
+		}
 		return core.Tick(p.h.nowMs(), limits), nil
 	}, nil)
 	p.dropIdle()
+}
+
+// measureUnreadMs returns for how long its calls have found this copy of the state in no session.
+func (p *sharedPartition) measureUnreadMs() int64 {
+	s, nowMs := p.h.shared, p.h.nowMs()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.readers[p.key] > 0 && s.partitions[p.key] == p {
+		p.unreadMs = 0
+		return 0
+	}
+	p.unreadMs = cmp.Or(p.unreadMs, nowMs)
+	return nowMs - p.unreadMs
 }
 
 func (p *sharedPartition) dropIdle() {

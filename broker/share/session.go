@@ -47,7 +47,8 @@ type sessionRequest struct {
 	add, forget []sharestate.Key
 	fetches     bool // the request is a ShareFetch; only a ShareFetch can open a session
 
-	watch *sessionWatch // of the session; set by findOrOpenSession
+	watch *sessionWatch    // of the session; set by findOrOpenSession
+	added []sharestate.Key // the partitions that are new in a session that was already open; set by findOrOpenSession
 }
 
 // findOrOpenSession finds or opens the session of a request. It returns the partitions that the member reads.
@@ -72,11 +73,17 @@ func (s *sharedPartitions) findOrOpenSession(r *sessionRequest) ([]sharestate.Ke
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
 	r.watch = session.watch
+	known := len(session.partitions)
 	s.addToSessionLocked(session, r.add) // add first: a partition that is only being acknowledged is in both r.add and r.forget
 	for _, key := range r.forget {
 		if _, ok := session.has[key]; ok {
 			delete(session.has, key)
 			s.onRemovedFromSessionLocked(session, key)
+		}
+	}
+	for _, key := range session.partitions[known:] {
+		if _, ok := session.has[key]; ok {
+			r.added = append(r.added, key)
 		}
 	}
 	if len(session.has) < len(session.partitions) {
@@ -126,7 +133,7 @@ func (s *sharedPartitions) onRemovedFromSessionLocked(session *shareSession, key
 	}
 }
 
-// dropIdleLocked forgets a partition that no session reads and of which no member has acquired records. The
+// dropIdleLocked forgets a partition that no session reads and that has no acquired or delayed records. The
 // next member begins with the stored state.
 func (s *sharedPartitions) dropIdleLocked(key sharestate.Key) {
 	if p := s.partitions[key]; p != nil && s.readers[key] == 0 && p.isIdle() {
@@ -226,7 +233,7 @@ func (s *sharedPartitions) releaseSession(session *shareSession, releases bool) 
 		s.mu.Unlock()
 		for _, p := range partitions {
 			p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (*locks.Write, error) {
-				return core.Release(session.member, limits), nil
+				return core.Release(session.member, s.h.nowMs(), limits), nil
 			}, nil)
 		}
 	}

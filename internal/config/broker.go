@@ -287,6 +287,8 @@ type GroupSettings struct {
 	ShareRecordLockDuration      time.Duration `key:"share.record.lock.duration.ms"`
 	ShareDeliveryCountLimit      int16         `key:"share.delivery.count.limit"`
 	SharePartitionMaxRecordLocks int64         `key:"share.partition.max.record.locks"`
+	ShareRetryBackoff            time.Duration `key:"barnabas.share.retry.backoff.ms"` // 0: none
+	ShareMaxRetryBackoff         time.Duration `key:"barnabas.share.retry.backoff.max.ms"`
 	ShareOffsetReset             string        // share.auto.offset.reset: latest, earliest or by_duration
 	ShareResetAge                time.Duration // the duration given with by_duration
 	ShareReadCommitted           bool          // share.isolation.level

@@ -91,7 +91,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		case Accept:
 			s.next = Acknowledged
 		case Free:
-			s.next = stateAfterRelease(s.deliveries, l)
+			s.next, s.retryMs = stateAfterRelease(s.deliveries, l), l.retryTime(s.deliveries, nowMs)
 		default:
 			s.next = Archived
 		}
@@ -147,7 +147,7 @@ func (p *Partition) Stored(w *Write, ok bool) {
 			if ok {
 				s = s.unlocked(s.next)
 			} else {
-				s.write, s.next = 0, Available
+				s.write, s.next, s.retryMs = 0, Available, 0
 			}
 		}
 		spans = appendSpan(spans, s)

@@ -53,7 +53,7 @@ func (l Limits) maxRecordsNearLimit(s *offsetSpan) int64 {
 // NextDeliveries returns how often the record at the offset that Next returns has been delivered.
 func (p *Partition) NextDeliveries() int16 {
 	for i := range p.spans {
-		if p.spans[i].state == Available {
+		if p.spans[i].isDeliverable() {
 			return p.spans[i].deliveries
 		}
 	}
@@ -129,7 +129,7 @@ func (q *acquirer) visit(i int, skip bool, s offsetSpan) spanChange {
 		lacksRoom := isNew && q.room <= 0 && !skip
 		q.isFull = q.isFull || q.taken >= q.MaxRecords || lacksRoom
 	}
-	if q.isFull || s.state != Available {
+	if q.isFull || !s.isDeliverable() {
 		return spanChange{s, 0}
 	}
 	if skip {

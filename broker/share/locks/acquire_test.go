@@ -26,7 +26,7 @@ type worker struct {
 
 var waysToGiveBack = map[string]func(w *worker, got []Batch){
 	"release":        func(w *worker, got []Batch) { w.acknowledge(got, Free) },
-	"closed session": func(w *worker, _ []Batch) { w.store(w.p.Release("", w.limits)) },
+	"closed session": func(w *worker, _ []Batch) { w.store(w.p.Release("", 0, w.limits)) },
 	"expired lock":   func(w *worker, _ []Batch) { w.store(w.p.Tick(w.limits.LockMs, w.limits)) },
 }
 

@@ -12,6 +12,10 @@ type Limits struct {
 	Deliveries int16 // a record is archived after this many deliveries
 	Records    int64 // the maximum number of records that are acquired or waiting for redelivery
 	LockMs     int64 // how long a record is locked for a member
+
+	// A record that comes back from its first delivery waits BackoffMs, and twice as long after each further one, up to
+	// MaxBackoffMs. With 0 it does not wait, as in Apache Kafka.
+	BackoffMs, MaxBackoffMs int64
 }
 
 // Partition is the delivery state of one partition for one share group. A record goes through these states:
@@ -19,6 +23,9 @@ type Limits struct {
 //	Available → Acquired → Acknowledged   accepted by the member
 //	                     → Archived       rejected, or delivered too often
 //	                     → Available      released, or the lock has expired
+//
+// With a backoff, a record that becomes Available again is delayed: it counts as in flight, but is not delivered until
+// [Partition.Tick] ends the delay. Delays are not stored, so a partition that is rebuilt has none.
 //
 // Invariant: the field spans covers all offsets in [start, end), in order and without gaps. All records below the start
 // offset are finished (Acknowledged or Archived) or no longer in the log. Records at or above the end offset have not been
@@ -39,6 +46,10 @@ type offsetSpan struct {
 	holder string // the member that has acquired the records
 	lockMs int64  // when their lock expires
 
+	// retryMs, if not 0, is when the delay of the records ends.
+	// Invariant: they have been delivered, and are Available or become so when their write is stored.
+	retryMs int64
+
 	// write, if not 0, is the id of a Write that is waiting to be stored. Once it is stored, the span's state becomes
 	// offsetSpan.next.
 	write uint64
@@ -46,6 +57,9 @@ type offsetSpan struct {
 }
 
 func (s *offsetSpan) count() int64 { return s.last - s.first + 1 }
+
+// isDeliverable reports whether a member can acquire the records now.
+func (s *offsetSpan) isDeliverable() bool { return s.state == Available && s.retryMs == 0 }
 
 // canJoin reports whether two adjacent spans can be merged into one. Acknowledged and Archived records can be in the
 // same span, because neither is delivered again.
@@ -63,7 +77,7 @@ func (s *offsetSpan) canJoin(next *offsetSpan) bool {
 
 // unlocked returns the span without its lock, in the given state.
 func (s *offsetSpan) unlocked(state DeliveryState) offsetSpan {
-	return offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, batch: s.batch, state: state}
+	return offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, batch: s.batch, state: state, retryMs: s.retryMs}
 }
 
 // NewPartition rebuilds a partition from its stored state. The state must have a start offset.
@@ -133,11 +147,11 @@ func (p *Partition) countInFlight() int64 {
 	return n
 }
 
-// Next returns the offset at which to read the log for the next delivery. ok is false if no record is waiting for redelivery
+// Next returns the offset at which to read the log for the next delivery. ok is false if no record is due for redelivery
 // and the group has reached Limits.Records.
 func (p *Partition) Next(l Limits) (offset int64, ok bool) {
 	for i := range p.spans {
-		if p.spans[i].state == Available {
+		if p.spans[i].isDeliverable() {
 			return p.spans[i].first, true
 		}
 	}
@@ -240,23 +254,35 @@ func (p *Partition) newWrite(batches []Batch) *Write {
 	return &Write{StartOffset: p.start, Finished: int32(min(finished, math.MaxInt32)), Batches: batches}
 }
 
-// Tick releases the records whose lock has expired. It returns what is to be stored, or nil.
+// Tick ends the delays that are over, and releases the records whose lock has expired. It returns what is to be stored, or nil.
+// If the backoff has been lowered, no record waits longer from now on than the new one.
 func (p *Partition) Tick(nowMs int64, l Limits) *Write {
-	return p.releaseMatching(l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
+	for i := range p.spans {
+		switch s := &p.spans[i]; {
+		case s.state != Available:
+		case s.retryMs <= nowMs:
+			s.retryMs = 0
+		default:
+			s.retryMs = min(s.retryMs, l.retryTime(s.deliveries, nowMs))
+		}
+	}
+	// This also merges the spans that have become alike.
+	return p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
 }
 
 // Release releases all records that a member has acquired. It returns what is to be stored, or nil.
-func (p *Partition) Release(member string, l Limits) *Write {
-	return p.releaseMatching(l, func(s *offsetSpan) bool { return s.holder == member })
+func (p *Partition) Release(member string, nowMs int64, l Limits) *Write {
+	return p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.holder == member })
 }
 
-func (p *Partition) releaseMatching(l Limits, which func(*offsetSpan) bool) *Write {
+func (p *Partition) releaseMatching(nowMs int64, l Limits, which func(*offsetSpan) bool) *Write {
 	var changed []Batch
 	var dead []DeadLetters
 	spans := p.spans[:0]
 	for _, s := range p.spans {
 		if s.state == Acquired && s.write == 0 && which(&s) {
 			s = s.unlocked(stateAfterRelease(s.deliveries, l))
+			s.retryMs = l.retryTime(s.deliveries, nowMs)
 			changed = appendBatch(changed, s, 0)
 			if s.state == Archived {
 				dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries})
@@ -283,11 +309,29 @@ func stateAfterRelease(deliveries int16, l Limits) DeliveryState {
 	return Available
 }
 
-// Deadline returns when the next lock ends, 0 if there is none.
+// retryTime returns when the delay of a record ends that is released at nowMs after so many deliveries, or 0 if it has none.
+func (l Limits) retryTime(deliveries int16, nowMs int64) int64 {
+	delayMs := min(l.BackoffMs, l.MaxBackoffMs)
+	if delayMs <= 0 || stateAfterRelease(deliveries, l) != Available {
+		return 0
+	}
+	for range deliveries - 1 {
+		delayMs = min(2*delayMs, l.MaxBackoffMs)
+	}
+	return nowMs + delayMs
+}
+
+// Deadline returns when the next lock or delay ends, 0 if there is none.
 func (p *Partition) Deadline() (atMs int64) {
 	for i := range p.spans {
-		if s := &p.spans[i]; s.state == Acquired && s.write == 0 && (atMs == 0 || s.lockMs < atMs) {
-			atMs = s.lockMs
+		s := &p.spans[i]
+		endMs := s.retryMs
+		if s.state == Acquired {
+			endMs = s.lockMs
+		}
+		isRunning := endMs != 0 && s.write == 0
+		if isRunning && (atMs == 0 || endMs < atMs) {
+			atMs = endMs
 		}
 	}
 	return atMs

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -72,7 +73,7 @@ func TestPartitionAsApacheKafka(t *testing.T) {
 	if got := acquire(p, "b", 20_000, 500, batch); got != "7-9 x2" {
 		t.Errorf("after the locks: %s", got)
 	}
-	p.Release("b", limits)
+	p.Release("b", 20_000, limits)
 	if got := acquire(p, "a", 20_000, 500, batch); got != "7-7 x3" { // alone in its last delivery
 		t.Errorf("after the end of the session: %s", got)
 	}
@@ -114,6 +115,7 @@ type record struct {
 	deliveries int16
 	holder     string
 	lockMs     int64
+	retryMs    int64 // an available record is not delivered before this time
 }
 
 // Members acquire, acknowledge, release, vanish and are too slow; writes fail, and the partition is
@@ -147,6 +149,9 @@ type lockModel struct {
 func newLockModel(t *testing.T, r *rand.Rand) *lockModel {
 	start := r.Int64N(5)
 	limits := Limits{Deliveries: int16(2 + r.IntN(3)), Records: 10 + r.Int64N(100), LockMs: 100}
+	if r.IntN(2) == 0 {
+		limits.BackoffMs, limits.MaxBackoffMs = 1+r.Int64N(40), 1+r.Int64N(150)
+	}
 	log := make([]record, 300)
 	var batches []Range
 	for at := int64(0); at < int64(len(log)); {
@@ -179,7 +184,7 @@ func simulate(t *testing.T, r *rand.Rand) {
 		m.takeBack(func(x *record) bool { return x.lockMs <= m.nowMs })
 		switch n := r.IntN(20); {
 		case n == 0:
-			m.store(m.p.Release(member, m.limits))
+			m.store(m.p.Release(member, m.nowMs, m.limits))
 			m.takeBack(func(x *record) bool { return x.holder == member })
 		case n == 1 && r.IntN(4) == 0: // another broker leads the partition
 			m.changeLeader()
@@ -189,6 +194,7 @@ func simulate(t *testing.T, r *rand.Rand) {
 			m.acknowledge(member)
 		}
 		m.checkSpans()
+		m.checkDelays()
 	}
 	for i := m.start; i < int64(len(m.log)); i++ {
 		if m.log[i].exists && !m.log[i].state.isFinal() {
@@ -212,8 +218,36 @@ func (m *lockModel) store(w *Write) {
 func (m *lockModel) takeBack(which func(*record) bool) {
 	for i := range m.log {
 		if x := &m.log[i]; x.state == Acquired && which(x) {
-			x.state = stateAfterRelease(x.deliveries, m.limits)
+			m.release(x)
 		}
+	}
+}
+
+func (m *lockModel) release(x *record) {
+	x.state = stateAfterRelease(x.deliveries, m.limits)
+	x.retryMs = m.nowMs + min(m.limits.BackoffMs<<(x.deliveries-1), m.limits.MaxBackoffMs)
+}
+
+// checkDelays checks that no record waits too long: the next read includes those that are due, and the deadline is exact.
+func (m *lockModel) checkDelays() {
+	next, ok := m.p.Next(m.limits)
+	deadline := int64(math.MaxInt64)
+	for i := m.p.StartOffset(); i < m.p.EndOffset(); i++ {
+		switch x := &m.log[i]; {
+		case x.state == Acquired:
+			deadline = min(deadline, x.lockMs)
+		case x.state != Available || !x.exists:
+		case x.retryMs > m.nowMs:
+			deadline = min(deadline, x.retryMs)
+			if next == i {
+				m.t.Fatalf("at %d the next record is %d, which is delayed: %+v", m.nowMs, i, x)
+			}
+		case !ok || next > i:
+			m.t.Fatalf("at %d the next record is %d (%v), but %d is due: %+v", m.nowMs, next, ok, i, x)
+		}
+	}
+	if have := cmp.Or(m.p.Deadline(), math.MaxInt64); have != deadline {
+		m.t.Fatalf("the deadline is %d, want %d", have, deadline)
 	}
 }
 
@@ -228,7 +262,7 @@ func (m *lockModel) changeLeader() {
 	for i := range m.log {
 		b := m.stored[int64(i)]
 		if !m.log[i].state.isFinal() || m.log[i].exists { // gaps are found again
-			m.log[i].state, m.log[i].deliveries = b.State, b.Deliveries
+			m.log[i].state, m.log[i].deliveries, m.log[i].retryMs = b.State, b.Deliveries, 0
 		}
 	}
 }
@@ -252,7 +286,7 @@ func (m *lockModel) acquire(member string) {
 	for _, b := range acquired {
 		for i := b.First; i <= b.Last; i++ {
 			x := &m.log[i]
-			if !x.exists || x.state != Available || b.Deliveries != x.deliveries+1 || i < m.start {
+			if !x.exists || x.state != Available || b.Deliveries != x.deliveries+1 || i < m.start || x.retryMs > m.nowMs {
 				t.Fatalf("%s acquires %d, delivery %d, of %+v", member, i, b.Deliveries, x)
 			}
 			*x = record{exists: true, state: Acquired, deliveries: b.Deliveries, holder: member, lockMs: m.nowMs + m.limits.LockMs}
@@ -299,7 +333,7 @@ func (m *lockModel) acknowledge(member string) {
 			}
 		case Free:
 			if !fails {
-				x.state = stateAfterRelease(x.deliveries, m.limits)
+				m.release(x)
 			}
 		default:
 			if !fails {
@@ -365,5 +399,26 @@ func TestGivenUpRecordsAreDeadLetters(t *testing.T) {
 	w = p.Tick(10, limits)
 	if !slices.Equal(w.Dead, []DeadLetters{{First: 0, Last: 0, Deliveries: 2}}) {
 		t.Errorf("%+v", w.Dead)
+	}
+}
+
+func TestDelayedRecordsAreInFlightUntilTheBackoffIsLowered(t *testing.T) {
+	l := Limits{Deliveries: 5, Records: 10, LockMs: 100, BackoffMs: 1000, MaxBackoffMs: 1000}
+	p := NewPartition(State{})
+	for i, batch := range []Range{{First: 0, Last: 8}, {First: 9, Last: 9}} {
+		p.Acquire(Acquisition{Member: "m", NowMs: 1, From: batch.First, MaxRecords: 100}, []Range{batch}, l)
+		p.Release("m", 1, l)
+		if next, ok := p.Next(l); next != batch.Last+1 || ok != (i == 0) {
+			t.Fatalf("with %d delayed records the next one is %d, %v", batch.Last+1, next, ok)
+		}
+	}
+	for _, step := range []struct{ backoffMs, deadline int64 }{{1000, 1001}, {50, 60}, {1000, 60}, {0, 0}} {
+		l.BackoffMs = step.backoffMs
+		if w := p.Tick(10, l); w != nil || p.Deadline() != step.deadline {
+			t.Errorf("%+v: the deadline is %d, and %v is stored", step, p.Deadline(), w)
+		}
+	}
+	if next, ok := p.Next(l); next != 0 || !ok {
+		t.Errorf("without a backoff the next record is %d, %v", next, ok)
 	}
 }

@@ -306,7 +306,7 @@ func (s *source) fetchShareOffsets(ctx context.Context, address string,
 // isCopiedGroupKey reports whether a setting of a group is copied. Those for dead letters are not: with them, the
 // source could make this cluster write to any topic.
 func isCopiedGroupKey(key string) bool {
-	kind, _, _ := strings.Cut(key, ".")
+	kind, _, _ := strings.Cut(strings.TrimPrefix(key, "barnabas."), ".")
 	return slices.Contains([]string{"consumer", "share", "streams"}, kind)
 }
 
