@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// lagTimeout is how long a scrape waits for the leaders of partitions. Prometheus gives up after 10 s.
+// lagTimeout is how long a scrape waits for share coordinators, and then for the leaders of partitions. Prometheus gives up after 10 s.
 const lagTimeout = 3 * time.Second
 
 // maxLagScrapes limits how many scrapes may wait for the same leader at once. Without a limit they would pile up behind a
@@ -32,19 +32,40 @@ type endOffsetCache struct {
 // kafka_exporter, so that dashboards and alerts made for it work.
 func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	offsets := b.groups.CommittedOffsets()
-	ends := b.HighWatermarks(offsets)
 	w.Gauge("kafka_consumergroup_current_offset", "Offset that a group has committed, on the broker that coordinates the group.")
 	for i := range offsets {
 		o := &offsets[i]
 		w.Int(o.Offset, "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
 	}
 	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, "+
-		"on the broker that coordinates the group. Missing while the leader does not respond.")
+		"or records that a share group has not finished, on the broker that coordinates the group. "+
+		"Missing while the leader or the share coordinator does not respond.")
+	b.eachLagOf(offsets, func(groupID string, tp protocol.TopicPartition, lag int64) {
+		if lag >= 0 {
+			w.Int(lag, "consumergroup", groupID, "topic", tp.Topic, "partition", strconv.Itoa(int(tp.Partition)))
+		}
+	})
+}
+
+// EachLag calls each with the lag of every group that this broker coordinates, of whatever kind, in each of its partitions. The
+// lag is -1 if it is not known. EachLag may wait for other brokers.
+func (b *Broker) EachLag(each func(groupID string, partition protocol.TopicPartition, lag int64)) {
+	b.eachLagOf(b.groups.CommittedOffsets(), each)
+}
+
+// eachLagOf is EachLag for a caller that already has the committed offsets.
+func (b *Broker) eachLagOf(offsets []group.CommittedOffset, each func(string, protocol.TopicPartition, int64)) {
+	committed := len(offsets)
+	offsets = append(offsets, b.shares.Positions(lagTimeout)...)
+	ends := b.HighWatermarks(offsets)
 	for i := range offsets {
 		o := &offsets[i]
-		if end := ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]; end >= 0 {
-			w.Int(max(0, end-o.Offset), "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
+		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
+		isKnown := i < committed || o.Offset >= 0
+		if end := ends[tp]; end >= 0 && isKnown {
+			lag = max(0, end-o.Offset)
 		}
+		each(o.Group, tp, lag)
 	}
 }
 

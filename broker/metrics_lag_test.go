@@ -9,9 +9,11 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A scrape with the committed offsets of 1,000 groups in 100 partitions each. Prometheus scrapes every 15 s to every
@@ -51,7 +53,7 @@ func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 // Each partition with a committed offset has a lag, which comes from the high watermark of its leader. This also holds if
 // the broker that coordinates the group has no replica of the partition.
 func TestConsumerLagComesFromLeaders(t *testing.T) {
-	brokers := brokertest.StartCluster(t, 3)
+	brokers := brokertest.StartCluster(t, 3, "share.coordinator.state.topic.num.partitions=3")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +76,7 @@ func TestConsumerLagComesFromLeaders(t *testing.T) {
 	if err := adm.CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
+	checkLagOfShareGroup(t, brokers, cl)
 	var out exposition.Writer
 	for _, b := range brokers {
 		inspect.Broker(b).WriteMetrics(&out, false)
@@ -84,4 +87,29 @@ func TestConsumerLagComesFromLeaders(t *testing.T) {
 			t.Errorf("there is no %s", want)
 		}
 	}
+}
+
+// checkLagOfShareGroup sets a share group to offset 1 of each partition. Its states are spread over the brokers.
+func checkLagOfShareGroup(t *testing.T, brokers []*brokertest.Broker, cl *kgo.Client) {
+	set := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders"}}}
+	for p := range int32(6) {
+		set.Topics[0].Partitions = append(set.Topics[0].Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p, StartOffset: 1})
+	}
+	testkit.Eventually(t, "the lag of the share group", func() error {
+		if _, err := set.RequestWith(t.Context(), cl); err != nil {
+			return err
+		}
+		var out exposition.Writer
+		for _, b := range brokers {
+			inspect.Broker(b).WriteMetrics(&out, false)
+		}
+		text := string(out.Bytes())
+		for p := range 6 {
+			want := fmt.Sprintf(`kafka_consumergroup_lag{consumergroup="workers",partition="%d",topic="orders"} %d`+"\n", p, p)
+			if !strings.Contains(text, want) {
+				return fmt.Errorf("there is no %s", want)
+			}
+		}
+		return nil
+	}, testkit.Every(100*time.Millisecond))
 }

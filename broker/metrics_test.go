@@ -216,6 +216,8 @@ var beans = []struct{ prefix, bean string }{
 	{"kafka_log_logcleaner_", "kafka.log:type=LogCleaner,name=*"},
 	{"kafka_coordinator_group_groupmetadatamanager_", "kafka.coordinator.group:type=GroupMetadataManager,name=*"},
 	{"kafka_server_group_coordinator_metrics_", "kafka.server:type=group-coordinator-metrics"},
+	{"kafka_server_sharegroupmetrics_", "kafka.server:type=ShareGroupMetrics,name=*"},
+	{"kafka_server_sharepartitionmetrics_", "kafka.server:type=SharePartitionMetrics,name=*,group=*,topic=*,partition=*"},
 	{"kafka_log_log_", "kafka.log:type=Log,name=*,topic=*,partition=*"},
 	{"kafka_cluster_partition_", "kafka.cluster:type=Partition,name=*,topic=*,partition=*"},
 }

@@ -102,3 +102,17 @@ func (c *Coordinator) SharedPartitions(groupID string) (partitions []SharedParti
 	})
 	return partitions, ok, code
 }
+
+// AllSharedPartitions returns the partitions in which the share groups that this broker coordinates have a state, by group id.
+// Groups that are being loaded are left out.
+func (c *Coordinator) AllSharedPartitions() map[string][]SharedPartition {
+	all := map[string][]SharedPartition{}
+	for _, p := range c.Partitions() {
+		_ = p.Inspect(func(s *shard) {
+			for id, sg := range s.core.shares {
+				all[id] = sg.initializedPartitions()
+			}
+		})
+	}
+	return all
+}

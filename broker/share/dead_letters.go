@@ -109,6 +109,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 		}
 	}
 	if err != nil && p.h.Ctx.Err() == nil {
+		p.count(func(a *activity) { a.deadLetterFailures++ })
 		p.h.Logger.Error("cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
 			"partition", p.key.Partition, "queue", settings.DeadLetterTopic, "first", dead[0].First, "last", dead[len(dead)-1].Last, "err", err)
 	}

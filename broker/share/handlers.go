@@ -39,6 +39,11 @@ type Handlers struct {
 	offsets *brokerclient.OffsetSearcher
 	started time.Time
 	wg      sync.WaitGroup // counts the goroutines that are writing dead letters
+
+	activities activityTable
+	// summaries has connections of its own, so that the calls of a scrape do not delay acknowledgements.
+	summaries *brokerclient.Sender[shareStateCall]
+	lookups   pendingLookups
 }
 
 // New returns handlers with a coordinator that leads no partition yet. The caller must then call Start.
@@ -48,11 +53,12 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
 		Budget: opts.Budget})
-	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, OnResponse: completeShareStateCalls,
+	sending := brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, OnResponse: completeShareStateCalls,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
 		},
-		Conversation: func(call *shareStateCall) any { return call.key.Group }})
+		Conversation: func(call *shareStateCall) any { return call.key.Group }}
+	h.calls, h.summaries = brokerclient.NewSender(opts.Peers, sending), brokerclient.NewSender(opts.Peers, sending)
 	return h
 }
 
@@ -84,6 +90,7 @@ func (h *Handlers) Partitions() int {
 func (h *Handlers) Close() {
 	h.states.Close()
 	h.calls.Close()
+	h.summaries.Close()
 }
 
 // Wait returns when no dead letters are being written any more.

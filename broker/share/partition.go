@@ -311,6 +311,11 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 		p.wakeLocked(shareLimits(&settings))
 		p.mu.Unlock()
 		for _, w := range writes {
+			// While the coordinator is unavailable, the state in memory stays in use.
+			staysInMemory := !w.IsTentative() && errors.Is(err, protocol.ErrCoordinatorNotAvailable)
+			if err == nil || staysInMemory {
+				p.reportChange(w.Write)
+			}
 			if w.done != nil {
 				w.done(err)
 			}
@@ -499,6 +504,7 @@ func (p *sharedPartition) acquire(r *network.Request, a locks.Acquisition, maxBy
 		if len(got.batches) > 0 {
 			got.isNearLimit = limits.IsNearLimit(got.batches[0].Deliveries - 1)
 			got.records = trimToAcquired(records, found, places, got.batches)
+			p.countDeliveries(got.batches)
 			p.hosted.Traffic.BytesOut.Add(int64(len(got.records)))
 			p.h.Metrics.BytesOut.Add(int64(len(got.records)))
 			return got, nil

@@ -19,8 +19,9 @@ type shareStateCall struct {
 	update      sharestate.Update
 	done        func(shareStateResult, error)
 
-	once  bool      // do not retry if the coordinator is unavailable
-	until time.Time // the deadline for retries
+	once     bool      // do not retry if the coordinator is unavailable
+	isForLag bool      // no client waits for it
+	until    time.Time // the deadline for retries
 }
 
 // shareStateResult is the result of a call that reads a state or its summary.
@@ -57,6 +58,8 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 		h.serveShareState(&outcome)
 	case p.Leader < 0 || !h.opts.Peers.IsClustered():
 		outcome.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
+	case call.isForLag:
+		h.summaries.Add(p.Leader, outcome)
 	default:
 		h.calls.Add(p.Leader, outcome)
 	}

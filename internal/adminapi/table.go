@@ -41,7 +41,8 @@ const TenantGroupsSuffix = ":groups"
 var (
 	Incidents = newPaged[None](Info{
 		Name: "incidents.list", Doc: "the broker's open incidents",
-		OnCluster: all(acl.DescribeConfigs), Filters: byDescribeConfigs,
+		OnCluster: all(acl.DescribeConfigs),
+		Filters:   append([]Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}}, byDescribeConfigs...),
 	}, nil, func(i incident.Incident) string { return i.Key })
 
 	CheckNextStart = newMethod[None, None](Info{

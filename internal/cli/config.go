@@ -227,6 +227,9 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 		if _, err := a.AlterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
 			return err
 		}
+		if kind == kmsg.ConfigResourceTypeGroupConfig {
+			e.printWarnings(a.CheckDeadLetterTopic(ctx, changes))
+		}
 		verb := "changed "
 		if validateOnly {
 			verb = "could change "

@@ -25,7 +25,7 @@ func groupListCommand() *command {
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&states, "state", 's', "STATE", "only groups in this state; may be repeated")
 			f.SetCompletion("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
-			f.Strings(&types, "type", 't', "TYPE", "only groups of this type: classic or consumer; may be repeated")
+			f.Strings(&types, "type", 't', "TYPE", "only groups of this type: classic, consumer, share or streams; may be repeated")
 			f.SetCompletion("classic|consumer")
 		},
 		run: func(e *env, _ []string) error {

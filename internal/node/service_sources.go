@@ -29,6 +29,7 @@ func (n *Node) newWatch() *health.Watch {
 		OfflineReplicas:  n.countOfflineReplicas,
 		Certificates:     n.ownCertificates,
 		Positions:        n.groupPositions,
+		GivenUp:          parts.Shares.RecentlyGivenUp,
 		Services:         n.serviceIncidents,
 		NextStart:        n.nextStart,
 		Lines:            n.opts.Loggers.Lines,
@@ -73,26 +74,16 @@ func (n *Node) groupPositions() (all []health.Position) {
 	return all
 }
 
-// eachLag implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
-// that partition, or with -1 if the high watermark is unknown.
-func (n *Node) eachLag(each func(group string, partition protocol.TopicPartition, lag int64)) {
-	offsets := n.broker.Parts().Groups.CommittedOffsets()
-	ends := n.broker.HighWatermarks(offsets)
-	for i := range offsets {
-		o := &offsets[i]
-		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
-		if end := ends[tp]; end >= 0 {
-			lag = max(0, end-o.Offset)
-		}
-		each(o.Group, tp, lag)
-	}
-}
-
 // readersOf implements [stats.Options].Readers.
 func (n *Node) readersOf(topic string) (groups []string) {
 	for _, o := range n.broker.Parts().Groups.CommittedOffsets() {
 		if o.Topic == topic {
 			groups = append(groups, o.Group)
+		}
+	}
+	for id, partitions := range n.broker.Parts().Groups.AllSharedPartitions() {
+		if slices.ContainsFunc(partitions, func(p group.SharedPartition) bool { return p.Topic == topic }) {
+			groups = append(groups, id)
 		}
 	}
 	return groups

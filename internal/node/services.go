@@ -63,7 +63,7 @@ func (n *Node) openServices() {
 		Authorizer:       b.Access,
 		HasClusterSecret: b.ByProof,
 		TrafficByTopic:   b.Replicas.TrafficByTopic,
-		Lags:             n.eachLag,
+		Lags:             n.broker.EachLag,
 		Readers:          n.readersOf,
 		Listeners:        n.listenerStates,
 		Tenants:          b.Tenants,

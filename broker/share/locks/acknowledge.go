@@ -83,6 +83,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 	}
 	id, changed := p.writes+1, []Batch(nil)
 	var dead []DeadLetters
+	var counts [Renew]int64 // by the type of the acknowledgement
 	p.replaceRanges(ranges, func(i int, s offsetSpan) spanChange {
 		switch kinds[i] {
 		case Renew:
@@ -98,6 +99,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		if s.next == Archived && kinds[i] != Gap {
 			dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries, Rejected: kinds[i] == Reject})
 		}
+		counts[kinds[i]] += s.count()
 		s.write = id
 		stored := s
 		stored.state = s.next
@@ -110,6 +112,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 	p.writes = id
 	w := p.newWrite(changed)
 	w.id, w.Dead = id, dead
+	w.Tally = Tally{Accepted: counts[Accept], Released: counts[Free], Rejected: counts[Reject]}
 	return w, nil
 }
 
@@ -138,7 +141,7 @@ func (p *Partition) checkHeld(member string, ranges []Range) error {
 // Stored reports to the partition whether a Write was stored. If it was not, the member still holds the records, as it did before
 // its acknowledgement.
 func (p *Partition) Stored(w *Write, ok bool) {
-	if w.id == 0 {
+	if !w.IsTentative() {
 		return
 	}
 	spans := p.spans[:0]

@@ -267,12 +267,20 @@ func (p *Partition) Tick(nowMs int64, l Limits) *Write {
 		}
 	}
 	// This also merges the spans that have become alike.
-	return p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
+	w := p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
+	if w != nil {
+		w.Tally.Expired = w.countRecords()
+	}
+	return w
 }
 
 // Release releases all records that a member has acquired. It returns what is to be stored, or nil.
 func (p *Partition) Release(member string, nowMs int64, l Limits) *Write {
-	return p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.holder == member })
+	w := p.releaseMatching(nowMs, l, func(s *offsetSpan) bool { return s.holder == member })
+	if w != nil {
+		w.Tally.Abandoned = w.countRecords()
+	}
+	return w
 }
 
 func (p *Partition) releaseMatching(nowMs int64, l Limits, which func(*offsetSpan) bool) *Write {

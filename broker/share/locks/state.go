@@ -50,8 +50,26 @@ type Write struct {
 	Finished    int32 // the number of offsets at or above StartOffset that are acknowledged or archived
 	Batches     []Batch
 	Dead        []DeadLetters // dead letters to write, if the group has a dead letter queue, before the state is stored
+	Tally       Tally         // for metrics; it is not stored
 
 	id uint64
+}
+
+// Tally counts records by how their delivery has ended.
+type Tally struct {
+	Accepted, Released, Rejected int64 // by an acknowledgement
+	Expired                      int64 // the lock has expired
+	Abandoned                    int64 // the member's session has ended
+}
+
+// IsTentative reports whether the change takes effect only if it is stored. Other changes have taken effect in memory.
+func (w *Write) IsTentative() bool { return w.id != 0 }
+
+func (w *Write) countRecords() (n int64) {
+	for _, b := range w.Batches {
+		n += b.Last - b.First + 1
+	}
+	return n
 }
 
 // DeadLetters is a range of records that exist in the log, but that the group has given up on.

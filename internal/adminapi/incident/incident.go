@@ -38,6 +38,7 @@ const (
 	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
 	KindUncompared = "uncompared" // the settings of other brokers are not known
 	KindStuck      = "stuck"      // a consumer group commits nothing although records are left
+	KindGivenUp    = "given-up"   // a share group has given up records; see Incident.IsNotice
 	KindMirror     = "mirror"     // a mirror cannot copy, or a topic differs from its source
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
 	KindRemote     = "remote"     // a task of tiered storage keeps failing
@@ -76,8 +77,11 @@ func (i Incident) Kind() string {
 	return kind
 }
 
-// IsNotice reports whether the incident does no harm yet, or no more. Tools show it, but call the cluster healthy.
-func (i Incident) IsNotice() bool { return i.Kind() == KindSpace || i.Kind() == KindSaved }
+// IsNotice reports whether the incident does no harm yet, or no more, or only to one application. Tools show it, but call the
+// cluster healthy.
+func (i Incident) IsNotice() bool {
+	return slices.Contains([]string{KindSpace, KindSaved, KindGivenUp}, i.Kind())
+}
 
 // Headline returns the part of Cause that may be shown to a reader whose permissions are not known.
 func (i Incident) Headline() string {

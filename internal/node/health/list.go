@@ -61,10 +61,10 @@ func (w *Watch) Open() (open []incident.Incident) {
 	return open
 }
 
-// Notices returns the incidents that do no harm yet; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
+// Notices returns the incidents that leave the cluster healthy; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
 // The log and /readyz do not have them, and Since is the time of the call. Any goroutine may call it.
 func (w *Watch) Notices() (notices []incident.Incident) {
-	for _, f := range w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails()) {
+	for _, f := range w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails(), w.checkGivenUp()) {
 		notices = append(notices, f.incident(time.Now()))
 	}
 	return notices

@@ -34,12 +34,20 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 	}
 	w.RefreshSettings(ctx)
 	checking.Wait()
-	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
 	all := append(w.Open(), w.Notices()...)
 	for _, f := range ofController {
 		all = append(all, f.incident(time.Now()))
 	}
-	return slices.DeleteFunc(all, func(i incident.Incident) bool { return slices.ContainsFunc(i.Names, isHidden) }), nil
+	return slices.DeleteFunc(all, func(i incident.Incident) bool { return isHidden(i, may) }), nil
+}
+
+// isHidden reports whether the caller lacks a permission on a topic or a group that an incident names. The offsets of a share
+// group also need Describe, as in DescribeShareGroupOffsets.
+func isHidden(i incident.Incident, may adminapi.Filter) bool {
+	needsDescribe := i.Kind() == incident.KindGivenUp
+	return slices.ContainsFunc(i.Names, func(name acl.Resource) bool {
+		return !may(acl.DescribeConfigs, name) || (needsDescribe && !may(acl.Describe, name))
+	})
 }
 
 // Incidents returns nothing, because the watch is what collects the incidents of all services. [Watch.Open] has its list.

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -43,6 +44,8 @@ type Sources struct {
 	Stall func() *metadata.Fault
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
+	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.
+	GivenUp func() []share.GivenUp
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
 	Services func() []incident.Incident
 	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.

@@ -38,10 +38,10 @@ type Options struct {
 	HasClusterSecret bool
 	// TrafficByTopic returns the counters of each topic on this broker.
 	TrafficByTopic func() iter.Seq2[string, *replication.Traffic]
-	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
+	// Lags calls the given function for every partition of the groups that this broker coordinates. lag is negative
 	// if it is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
-	// Readers returns the groups that this broker coordinates and that have a committed offset in a topic. It may repeat them.
+	// Readers returns the groups that this broker coordinates and that have an offset in a topic. It may repeat them.
 	Readers func(topic string) []string
 	// Listeners returns the state of the broker's listeners.
 	Listeners func() []statsapi.Listener

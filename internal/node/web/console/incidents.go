@@ -93,7 +93,7 @@ func problemOf(combined incident.Problem) clusterProblem {
 		p.Link = "/mirrors"
 	case incident.KindBehind:
 		p.Link = "/topics?only=trouble"
-	case incident.KindStuck, incident.KindHanging:
+	case incident.KindStuck, incident.KindHanging, incident.KindGivenUp:
 		p.Link = "/groups"
 	}
 	return p

@@ -7,7 +7,7 @@ import (
 )
 
 func TestShareGroupHasLagAndNoReset(t *testing.T) {
-	c, alice := withTopic(t)
+	c, alice := withTopic(t, fastHistory)
 	alter := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	alter.GroupID = "workers"
 	alter.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 1}}}}
@@ -16,6 +16,9 @@ func TestShareGroupHasLagAndNoReset(t *testing.T) {
 	}
 	alice.get("/group?id=workers")
 	alice.wants("the group", 200, "<dt>Lag</dt><dd>2</dd>", "<dd>share</dd>")
+	alice.until("/group?id=workers", lagIs(2), "at most 2<")
+	alice.until("/", lagIs(2), "Groups that are furthest behind", "workers")
+	alice.until("/topics/t", "/group?id=workers")
 	alice.post("/group/reset", "id", "workers", "to", "earliest")
 	alice.wants("a reset", 200, "it is a share group")
 	alice.get("/group?id=missing")

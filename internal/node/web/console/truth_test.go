@@ -16,9 +16,9 @@ import (
 )
 
 // withTopic starts a broker with a topic t of two partitions.
-func withTopic(t *testing.T) (*kgo.Client, *person) {
+func withTopic(t *testing.T, settings ...string) (*kgo.Client, *person) {
 	t.Helper()
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")
+	b := brokertest.Start(t, append(settings, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")...)
 	c := client(t, b, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	produce(t, c, kgo.StringRecord("first"), kgo.StringRecord("second"), kgo.StringRecord("third"))
 	p := visitor(t, b)

@@ -1,0 +1,105 @@
+package share
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Positions returns how far the share groups that this broker coordinates are in each partition. The offset is the start offset
+// plus the number of finished records above it, so its distance from the high watermark is the lag (KIP-1226). It is
+// [locks.NoOffset] if the share coordinator has not reported it within the timeout. Partitions without a start offset are left out.
+func (h *Handlers) Positions(timeout time.Duration) (all []group.CommittedOffset) {
+	var keys []sharestate.Key
+	image := h.Image()
+	for id, partitions := range h.groups.AllSharedPartitions() {
+		for _, p := range partitions {
+			if topic := image.TopicByID(p.TopicID); topic != nil {
+				keys = append(keys, sharestate.Key{Group: id, Topic: p.TopicID, Partition: p.Partition})
+				all = append(all, group.CommittedOffset{Group: id, Topic: topic.Name, Partition: p.Partition, Offset: locks.NoOffset})
+			}
+		}
+	}
+	type position struct {
+		index  int
+		offset int64
+	}
+	found := make(chan position, len(keys))
+	for i, key := range keys {
+		h.lookUpPosition(key, func(offset int64) { found <- position{i, offset} })
+	}
+	late := time.NewTimer(timeout)
+	defer late.Stop()
+collecting:
+	for range keys {
+		select {
+		case p := <-found:
+			all[p.index].Offset = p.offset
+		case <-late.C:
+			break collecting
+		}
+	}
+	return slices.DeleteFunc(all, func(o group.CommittedOffset) bool { return o.Offset == notStarted })
+}
+
+// notStarted is the position of a group that has no start offset in a partition.
+const notStarted = locks.NoOffset - 1
+
+// lookUpPosition calls done once, with an offset as in [Handlers.Positions] or with notStarted.
+func (h *Handlers) lookUpPosition(key sharestate.Key, done func(offset int64)) {
+	if !h.lookups.tryAdd(key) {
+		done(locks.NoOffset)
+		return
+	}
+	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, isForLag: true,
+		done: func(a shareStateResult, err error) {
+			h.lookups.remove(key)
+			switch {
+			case err != nil:
+				done(locks.NoOffset)
+			case !a.found || a.summary.StartOffset < 0:
+				done(notStarted)
+			case a.summary.Finished < 0:
+				done(locks.NoOffset)
+			default:
+				done(a.summary.StartOffset + int64(a.summary.Finished))
+			}
+		}})
+}
+
+// maxLookups limits the open calls for one state, which would pile up behind a coordinator that never responds. It allows for
+// four scrapes and the console's history.
+const maxLookups = 5
+
+// pendingLookups counts the open calls of lookUpPosition. The zero value is ready for use.
+type pendingLookups struct {
+	mu     sync.Mutex
+	counts map[sharestate.Key]int
+}
+
+func (l *pendingLookups) tryAdd(key sharestate.Key) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counts[key] >= maxLookups {
+		return false
+	}
+	if l.counts == nil {
+		l.counts = map[sharestate.Key]int{}
+	}
+	l.counts[key]++
+	return true
+}
+
+func (l *pendingLookups) remove(key sharestate.Key) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.counts[key]--
+	if l.counts[key] == 0 {
+		delete(l.counts, key)
+	}
+}

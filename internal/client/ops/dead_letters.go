@@ -1,0 +1,96 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The settings of dead letters (KIP-1191).
+const (
+	deadLetterTopicKey  = "errors.deadletterqueue.topic.name"                // of a group
+	deadLetterEnableKey = "errors.deadletterqueue.group.enable"              // of a topic
+	deadLetterPrefixKey = "errors.deadletterqueue.topic.name.prefix"         // of a broker
+	deadLetterCreateKey = "errors.deadletterqueue.auto.create.topics.enable" // of a broker
+)
+
+// CheckDeadLetterTopic returns warnings if changes of a group's settings name a dead letter topic that cannot work, or that could
+// not be checked. Brokers accept such a topic, and fail only when a record is given up.
+func (a *Admin) CheckDeadLetterTopic(ctx context.Context, changes []ConfigChange) (warnings []string) {
+	topic := ""
+	for _, c := range changes {
+		if c.Key == deadLetterTopicKey && c.Value != nil {
+			topic = strings.TrimSpace(*c.Value)
+		}
+	}
+	if topic == "" {
+		return nil
+	}
+	warn := func(format string, args ...any) {
+		warnings = append(warnings, "topic "+topic+" will get no dead letters: "+fmt.Sprintf(format, args...))
+	}
+	versions, versionsErr := Request[*kmsg.ApiVersionsResponse](ctx, a, APIVersionsRequest())
+	hasDeadLetters := func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
+		return f.Name == "share.version" && f.MaxVersionLevel >= 2
+	}
+	if versionsErr == nil && !slices.ContainsFunc(versions.FinalizedFeatures, hasDeadLetters) {
+		warn("the feature share.version is below 2; see `barnabas cluster features`")
+	}
+	ofBroker, brokerErr := a.readSettingsOfAnyBroker(ctx, deadLetterPrefixKey, deadLetterCreateKey)
+	if prefix := ofBroker[deadLetterPrefixKey]; !strings.HasPrefix(topic, prefix) {
+		warn("its name must begin with %q (%s)", prefix, deadLetterPrefixKey)
+		return warnings
+	}
+	ofTopic, topicErr := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, deadLetterEnableKey)
+	switch {
+	case errors.Is(topicErr, kerr.InvalidTopicException):
+		warn("its name is not valid")
+		return warnings
+	case errors.Is(topicErr, kerr.UnknownTopicOrPartition) && brokerErr == nil:
+		topicErr = nil
+		if ofBroker[deadLetterCreateKey] != "true" {
+			warn("it does not exist; create it with %s=true", deadLetterEnableKey)
+		}
+	case topicErr == nil && ofTopic[deadLetterEnableKey] != "true":
+		warn("it needs the setting %s=true", deadLetterEnableKey)
+	}
+	for _, err := range []error{versionsErr, brokerErr, topicErr} {
+		if err != nil {
+			warnings = append(warnings, fmt.Sprintf("the dead letter topic %s was not fully checked: %v", topic, err))
+		}
+	}
+	return warnings
+}
+
+func (a *Admin) readSettingsOfAnyBroker(ctx context.Context, keys ...string) (map[string]string, error) {
+	resp, err := Request[*kmsg.MetadataResponse](ctx, a, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Brokers) == 0 {
+		return nil, kerr.BrokerNotAvailable
+	}
+	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(resp.Brokers[0].NodeID)), keys...)
+}
+
+// readSettings returns the effective values of some settings of a resource.
+func (a *Admin) readSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, keys ...string) (map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: keys}}
+	resources, err := a.DescribeConfigs(ctx, req)
+	values := map[string]string{}
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				values[c.Name] = *c.Value
+			}
+		}
+	}
+	return values, err
+}
