@@ -41,7 +41,7 @@ var cityRates = []int{300, 100, 25, 10}
 
 var distances = []distance{
 	{roundTrip: betweenCities, steadyRates: cityRates, hasHighest: true,
-		transactions: []transactionLoad{backToBackTransactions, wideTransactions, manyTransactions, pausedTransactions}},
+		transactions: []transactionLoad{backToBackTransactions, wideTransactions, manyTransactions, pausedTransactions, singleTransactions}},
 	{roundTrip: betweenZones, steadyRates: []int{300}, hasHighest: true},
 	{roundTrip: betweenNearZones, transactions: []transactionLoad{backToBackTransactions, pausedTransactions}},
 }
@@ -80,13 +80,13 @@ func steadyName(roundTrip time.Duration, rate int) string {
 func highestName(roundTrip time.Duration) string { return fmt.Sprint("highest-", roundTrip) }
 
 func (d distance) scenarios() (list []clusterScenario) {
-	for _, l := range d.transactions {
-		list = append(list, l.scenario(d.roundTrip))
-	}
 	for _, rate := range d.steadyRates {
 		name := steadyName(d.roundTrip, rate)
 		list = append(list, clusterScenario{name, fmt.Sprint(rate, " records a second, from the producer to a consumer"),
 			func(ctx context.Context, b *clusterBench) error { return b.steadyLatency(ctx, name, rate) }})
+	}
+	for _, l := range d.transactions {
+		list = append(list, l.scenario(d.roundTrip))
 	}
 	if d.hasHighest {
 		name := highestName(d.roundTrip)

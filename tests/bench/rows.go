@@ -211,7 +211,7 @@ func (r results) farLatencyRows() (rows []row) {
 			break
 		}
 	}
-	return append(rows, r.measured(pausedTransactions.row(betweenNearZones, "committed"), pausedTransactions.row(betweenCities, "committed"))...)
+	return append(rows, r.measured(singleTransactions.row(betweenCities, "committed"))...)
 }
 
 func (r results) killLabel() string {

@@ -24,8 +24,10 @@ const (
 var (
 	backToBackTransactions = transactionLoad{name: "txn", label: "transactions back to back", jobs: 3, partitions: 3}
 	pausedTransactions     = transactionLoad{name: "txn-paused", label: "transactions with pauses", jobs: 3, partitions: 3, pause: 300 * time.Millisecond}
-	wideTransactions       = transactionLoad{name: "txn-wide", label: "transactions of 12 partitions", jobs: 3, partitions: 12}
-	manyTransactions       = transactionLoad{name: "txn-many", label: "transactions of 50 jobs", jobs: 50, partitions: 3}
+	singleTransactions     = transactionLoad{name: "txn-single", label: "transactions of one job with pauses",
+		jobs: 1, partitions: 3, pause: 300 * time.Millisecond}
+	wideTransactions = transactionLoad{name: "txn-wide", label: "transactions of 12 partitions", jobs: 3, partitions: 12}
+	manyTransactions = transactionLoad{name: "txn-many", label: "transactions of 50 jobs", jobs: 50, partitions: 3}
 )
 
 // internalTopicDefaults restores the defaults of both brokers, which package peers lowers for tests with one broker.
@@ -85,7 +87,7 @@ func (l transactionLoad) run(ctx context.Context, b *clusterBench, warm time.Dur
 		return r, err
 	}
 	cmd := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "Transactions")
-	addArguments(cmd, b.brokers[0].Addr, strings.Join(topics, ","), l.partitions, transactionReaders,
+	addArguments(cmd, b.brokers[0].Addr, strings.Join(topics, ","), l.partitions, min(l.jobs, transactionReaders),
 		l.pause.Milliseconds(), warm.Milliseconds(), 2*b.measure.Milliseconds())
 	if err := runMeasuringProgram(cmd, b.table.idle.begin, b.table.idle.end, &r.commits, &r.written, &r.committed, &r.visible); err != nil {
 		return r, err
