@@ -40,7 +40,7 @@ barnabas config set topic orders local.retention.ms=1
 barnabas produce orders lost
 eventually test ! -e server-data/orders-0/00000000000000000000.log
 eventually holds lost orders
-rm -r store/v1/data/*
+rm -rf store/v1/data/*
 eventually prints "lost records:" barnabas remote status > /dev/null
 fails `),
 		walk.Before("barnabas remote take-over", `
