@@ -173,9 +173,11 @@ func (b *budgeted) joinAndSync(group string, metadata []byte, assignmentBytes in
 	return protocol.ErrorCode(code)
 }
 
-func (b *budgeted) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (resp *kmsg.ConsumerGroupHeartbeatResponse) {
-	b.ConsumerGroupHeartbeat(b.context(), req, b.topics, func(r *kmsg.ConsumerGroupHeartbeatResponse) { resp = r })
-	return resp
+// consumerHeartbeat waits for the response, because a timer's goroutine sends it if that is working on the queues.
+func (b *budgeted) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
+	responses := make(chan *kmsg.ConsumerGroupHeartbeatResponse, 1)
+	b.ConsumerGroupHeartbeat(b.context(), req, b.topics, func(r *kmsg.ConsumerGroupHeartbeatResponse) { responses <- r })
+	return <-responses
 }
 
 func consumerJoinRequest(group, member string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
