@@ -37,13 +37,30 @@ const (
 	KindExpired    = "expired"    // a certificate has expired
 	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
 	KindUncompared = "uncompared" // the settings of other brokers are not known
-	KindStuck      = "stuck"      // a consumer group commits nothing although records are left
-	KindGivenUp    = "given-up"   // a share group has given up records; see Incident.IsNotice
 	KindMirror     = "mirror"     // a mirror cannot copy, or a topic differs from its source
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
 	KindRemote     = "remote"     // a task of tiered storage keeps failing
 	KindStart      = "start"      // the next start of Incident.Broker would fail
 )
+
+// The kinds of incidents that an application causes; see [Incident.IsOfApplication].
+const (
+	KindStuck      = "stuck"      // a group commits nothing although records are left
+	KindGivenUp    = "given-up"   // a share group has given up records
+	KindRebalances = "rebalances" // a group keeps rebalancing
+	KindRetention  = "retention"  // retention will soon delete records that a group has not read
+	KindLogins     = "logins"     // the logins of a client keep failing
+	KindTooLarge   = "too-large"  // records of a client are rejected for their size
+	KindReconnects = "reconnects" // a client opens a connection for each record
+	KindFencing    = "fencing"    // producers with the same transactional id keep fencing each other
+)
+
+// Subject is what an incident is about, so that the console can link to its page. At most one field is set. Cause names it too.
+type Subject struct {
+	Group  string `json:"group,omitempty"`
+	Topic  string `json:"topic,omitempty"`
+	Client string `json:"client,omitempty"` // a client id
+}
 
 // FaultKey returns the key of the incident of [KindFault] for a broker, or for a node as a voter of the metadata quorum.
 func FaultKey(node int32, isVoter bool) string {
@@ -65,6 +82,8 @@ type Incident struct {
 	Cause string    `json:"cause"`
 	Do    string    `json:"do"` // advice for the operator, including a command to run
 	Since time.Time `json:"since"`
+	// Subject is zero if the incident is not about one group, topic or client.
+	Subject Subject `json:"subject,omitzero"`
 	// Names are the topics and groups that Cause and Do name. The incident is shown only to a client that may see them all.
 	Names []acl.Resource `json:"-"`
 	// Over is the line that the broker logs when the incident ends.
@@ -80,7 +99,14 @@ func (i Incident) Kind() string {
 // IsNotice reports whether the incident does no harm yet, or no more, or only to one application. Tools show it, but call the
 // cluster healthy.
 func (i Incident) IsNotice() bool {
-	return slices.Contains([]string{KindSpace, KindSaved, KindGivenUp}, i.Kind())
+	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved}, i.Kind())
+}
+
+// IsOfApplication reports whether the incident concerns one application or its topic, while the brokers work as they should.
+// No restart of a broker makes it better or worse.
+func (i Incident) IsOfApplication() bool {
+	return slices.Contains([]string{KindStuck, KindGivenUp, KindRebalances, KindRetention, KindLogins, KindTooLarge, KindReconnects, KindFencing,
+		KindHanging}, i.Kind())
 }
 
 // Headline returns the part of Cause that may be shown to a reader whose permissions are not known.

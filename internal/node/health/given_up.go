@@ -25,7 +25,7 @@ func (w *Watch) checkGivenUp() (found []finding) {
 		}
 		found = append(found, finding{
 			key:   fmt.Sprintf("%s %.8x", incident.KindGivenUp, sha256.Sum256([]byte(g.Topic+" "+g.Group))), // a group id can be long
-			names: []acl.Resource{acl.Group(g.Group), acl.Topic(g.Topic)},
+			names: []acl.Resource{acl.Group(g.Group), acl.Topic(g.Topic)}, subject: incident.Subject{Group: g.Group},
 			cause: fmt.Sprintf("A share group has given up records: group %.200q gave up offset %d of %s-%d %s, at %s (%s of this topic recently)",
 				g.Group, g.Last, g.Topic, g.Partition, reason, g.At.UTC().Format(time.RFC3339), incident.Count(int(g.Count), "record", "records")),
 			do: fmt.Sprintf("`%s` shows the record; the group does not get it again",

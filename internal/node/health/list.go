@@ -12,7 +12,7 @@ import (
 const maxTextRunes = 2000
 
 func (f *finding) incident(since time.Time) incident.Incident {
-	return incident.Incident{Key: f.key, Broker: f.broker, Since: since, Names: f.names,
+	return incident.Incident{Key: f.key, Broker: f.broker, Since: since, Names: f.names, Subject: f.subject,
 		Cause: fmt.Sprintf("%.*s", maxTextRunes, f.cause), Do: fmt.Sprintf("%.*s", maxTextRunes, f.do)}
 }
 

@@ -41,10 +41,10 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 	return slices.DeleteFunc(all, func(i incident.Incident) bool { return isHidden(i, may) }), nil
 }
 
-// isHidden reports whether the caller lacks a permission on a topic or a group that an incident names. The offsets of a share
-// group also need Describe, as in DescribeShareGroupOffsets.
+// isHidden reports whether the caller lacks a permission on a topic or a group that an incident names. The members and offsets
+// of an application also need Describe, as in DescribeGroups and OffsetFetch.
 func isHidden(i incident.Incident, may adminapi.Filter) bool {
-	needsDescribe := i.Kind() == incident.KindGivenUp
+	needsDescribe := i.IsOfApplication()
 	return slices.ContainsFunc(i.Names, func(name acl.Resource) bool {
 		return !may(acl.DescribeConfigs, name) || (needsDescribe && !may(acl.Describe, name))
 	})
@@ -62,7 +62,7 @@ func (w *Watch) checkServices() (found []finding) {
 		return nil
 	}
 	for _, i := range w.Services() {
-		found = append(found, finding{key: i.Key, cause: i.Cause, do: i.Do, broker: i.Broker, names: i.Names, over: i.Over})
+		found = append(found, finding{key: i.Key, cause: i.Cause, do: i.Do, broker: i.Broker, names: i.Names, subject: i.Subject, over: i.Over})
 	}
 	return found
 }

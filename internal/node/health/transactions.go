@@ -53,6 +53,7 @@ func (w *Watch) checkHangingTransactions(now time.Time) []finding {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.StartOffset, b.StartOffset))
 	})
 	return []finding{{key: fmt.Sprint(incident.KindHanging, " ", w.NodeID), names: []acl.Resource{acl.Topic(first.Topic)}, over: "No transaction hangs any more",
+		subject: incident.Subject{Topic: first.Topic},
 		cause: fmt.Sprintf("A transaction hangs: producer %d has it open in %s-%d from offset %d, "+
 			"and no coordinator will end it, so readers of committed records stop there. Broker %d has %s",
 			first.ProducerID, first.Topic, first.Partition, first.StartOffset, w.NodeID, incident.Count(len(s.hanging), "hanging transaction", "hanging transactions")),

@@ -73,6 +73,8 @@ type finding struct {
 	over   string         // the line that is logged when the incident ends
 	broker *int32         // see incident.Incident.Broker
 	names  []acl.Resource // the topics and groups that cause and do name
+	// subject is what the console links to.
+	subject incident.Subject
 	// gracePeriod is how long the problem must last before it is logged. linger is how long it must be absent before it counts
 	// as over.
 	gracePeriod, linger time.Duration
