@@ -32,7 +32,7 @@ type Parts struct {
 	Budget func() limit.Usage
 	// OpenTransactions and FindHanging are the methods of [txn.Handlers].
 	OpenTransactions func() []hanging.Transaction
-	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
+	FindHanging      func([]hanging.Transaction) (hanging.Result, error)
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
 	// ReserveProducerIDs is [txn.Handlers.ReserveProducerIDs].

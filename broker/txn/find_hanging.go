@@ -32,9 +32,9 @@ func (h *Handlers) OpenTransactions() (open []hanging.Transaction) {
 	return open
 }
 
-// FindHanging asks the coordinators which of the candidates hang; see [hanging.Find]. The candidates come from an earlier
+// FindHanging asks the coordinators which of the candidates hang; see [hanging.Classify]. The candidates come from an earlier
 // call of OpenTransactions.
-func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Found, error) {
+func (h *Handlers) FindHanging(candidates []hanging.Transaction) (hanging.Result, error) {
 	ctx, cancel := context.WithTimeout(h.Ctx, findTimeout)
 	defer cancel()
 	conns := map[int32]brokerclient.Connection{}
@@ -64,10 +64,10 @@ func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Foun
 			c.Coordinators = append(c.Coordinators, p.Leader)
 		}
 	}
-	return hanging.Find(ctx, c, candidates)
+	return hanging.Classify(ctx, c, candidates)
 }
 
-// serveLocally serves a request of [hanging.Find] from this broker's coordinator, with the fields that Find reads. A
+// serveLocally serves a request of [hanging.Classify] from this broker's coordinator, with the fields that it reads. A
 // standalone broker cannot connect to itself.
 func (h *Handlers) serveLocally(req kmsg.Request) kmsg.Response {
 	if req, ok := req.(*kmsg.ListTransactionsRequest); ok {

@@ -88,6 +88,12 @@ func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStat
 		}
 	}
 	for _, problem := range incident.Combine(ops.Problems(s.Incidents, seen)) {
+		if problem.First.IsOfApplication() {
+			for _, detail := range problem.Details { // one line for each application
+				out.Notices = append(out.Notices, describeProblem(incident.Problem{First: problem.First, Details: []incident.Detail{detail}}))
+			}
+			continue
+		}
 		if problem.First.IsNotice() {
 			out.Notices = append(out.Notices, describeProblem(problem))
 			continue

@@ -106,10 +106,12 @@ func (n *Node) startServices() (stop func()) {
 func (n *Node) Watch() *health.Watch { return n.watch }
 
 // Problems returns the headlines of the broker's open incidents, for /readyz. Its readers have not shown any permission on topics,
-// groups or settings.
+// groups or settings. The trouble of an application does not degrade the broker, and is left out.
 func (n *Node) Problems() (headlines []string) {
 	for _, i := range n.watch.Open() {
-		headlines = append(headlines, i.Headline())
+		if !i.IsOfApplication() {
+			headlines = append(headlines, i.Headline())
+		}
 	}
 	return headlines
 }

@@ -24,8 +24,8 @@ type Transaction struct {
 	LastTimestamp    int64  `json:"lastTimestamp"` // in milliseconds
 }
 
-// Found is a hanging transaction, with what the coordinator has of its producer. The state is that of the producer's latest
-// transaction, which need not be the hanging one.
+// Found is an open transaction, with what the coordinator has of its producer. The state is that of the producer's latest
+// transaction, which need not be this one.
 type Found struct {
 	Transaction
 	TransactionalID string `json:"transactionalId,omitempty"` // empty if no coordinator knows the producer id
@@ -49,8 +49,21 @@ type Cluster struct {
 // The order of the questions matters. A coordinator calls a transaction complete only after its markers are written. So a
 // transaction that was open before the coordinators responded, and is unchanged afterwards, did not just end in between.
 func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, error) {
+	result, err := Classify(ctx, c, candidates)
+	return result.Hanging, err
+}
+
+// Result has the candidates that are still open, and that no coordinator is ending.
+type Result struct {
+	Hanging []Found
+	// Ongoing are open at their coordinator too. Their producer or their timeout ends them; an operator must not write their markers.
+	Ongoing []Found
+}
+
+// Classify is [Find], and also returns the candidates that wait for their producer.
+func Classify(ctx context.Context, c Cluster, candidates []Transaction) (result Result, _ error) {
 	if len(candidates) == 0 {
-		return nil, nil
+		return result, nil
 	}
 	producers := map[int64]bool{}
 	for _, t := range candidates {
@@ -59,24 +72,29 @@ func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, er
 	known := map[int64]describedTransaction{}
 	for broker, probes := range probeIDsByCoordinator(c.Coordinators) {
 		if err := c.collectCoordinatorTransactions(ctx, broker, probes, slices.Collect(maps.Keys(producers)), known); err != nil {
-			return nil, err
+			return result, err
 		}
 	}
 	open, err := c.Open(ctx)
 	if err != nil {
-		return nil, err
+		return result, err
 	}
 	unchanged := map[Transaction]bool{}
 	for _, t := range open {
 		unchanged[t] = true
 	}
-	var found []Found
 	for _, t := range candidates {
-		if d := known[t.ProducerID]; unchanged[t] && !coordinatorWillWriteMarker(d, t) {
-			found = append(found, Found{Transaction: t, TransactionalID: d.TransactionalID, State: d.State})
+		d := known[t.ProducerID]
+		found := Found{Transaction: t, TransactionalID: d.TransactionalID, State: d.State}
+		switch {
+		case !unchanged[t]:
+		case !coordinatorWillWriteMarker(d, t):
+			result.Hanging = append(result.Hanging, found)
+		case d.State == "Ongoing":
+			result.Ongoing = append(result.Ongoing, found)
 		}
 	}
-	return found, nil
+	return result, nil
 }
 
 type describedTransaction = kmsg.DescribeTransactionsResponseTransactionState

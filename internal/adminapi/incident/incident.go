@@ -38,7 +38,7 @@ const (
 	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
 	KindUncompared = "uncompared" // the settings of other brokers are not known
 	KindMirror     = "mirror"     // a mirror cannot copy, or a topic differs from its source
-	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
+	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator; or its producer does not end it
 	KindRemote     = "remote"     // a task of tiered storage keeps failing
 	KindStart      = "start"      // the next start of Incident.Broker would fail
 )

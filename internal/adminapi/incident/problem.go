@@ -10,7 +10,7 @@ import (
 // Problem is the incidents that have the same headline and advice. Tools show it once, with all brokers that have it.
 type Problem struct {
 	First   Incident // gives the kind, the headline and the advice
-	Brokers []int32  // sorted; empty for a problem of the whole cluster, and if the headline names the broker
+	Brokers []int32  // sorted; empty for a problem of the whole cluster or of an application, and if the headline names the broker
 	Details []Detail
 }
 
@@ -18,6 +18,7 @@ type Problem struct {
 type Detail struct {
 	Text    string
 	Brokers []int32
+	Subject Subject
 }
 
 // Combine makes one problem of all incidents with the same headline and advice. It keeps their order.
@@ -37,7 +38,8 @@ func Combine(open []Incident) (all []Problem) {
 // add notes the broker of an incident, and what its cause says after the headline.
 func (p *Problem) add(i Incident) {
 	withBroker := func(ids []int32) []int32 {
-		if i.Broker == nil || i.Kind() == KindSettings { // that headline names the broker
+		// The headline of KindSettings names the broker. The broker that has noticed the trouble of an application is not at fault.
+		if i.Broker == nil || i.Kind() == KindSettings || i.IsOfApplication() {
 			return ids
 		}
 		if at, has := slices.BinarySearch(ids, *i.Broker); !has {
@@ -52,7 +54,7 @@ func (p *Problem) add(i Incident) {
 	}
 	at := slices.IndexFunc(p.Details, func(d Detail) bool { return d.Text == detail })
 	if at < 0 {
-		at, p.Details = len(p.Details), append(p.Details, Detail{Text: detail})
+		at, p.Details = len(p.Details), append(p.Details, Detail{Text: detail, Subject: i.Subject})
 	}
 	p.Details[at].Brokers = withBroker(p.Details[at].Brokers)
 }

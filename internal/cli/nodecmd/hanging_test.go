@@ -102,6 +102,37 @@ func TestHangingTransactionIsReportedAndEnded(t *testing.T) {
 	}
 }
 
+func TestTransactionThatIsLeftOpenIsReported(t *testing.T) {
+	t.Parallel()
+	n := newWatched(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
+	startWatched(t, n)
+	n.command(0, "topic create orders -p 1")
+	n.command(0, "topic create events -p 1")
+	n.beginTransaction("billing", "orders", "left")
+	busy := n.beginTransaction("checkpoint", "orders", "first") // it goes on in another topic
+	n.says(`WARN A producer leaves its transaction open: transactional id "billing" .* orders-0 .* offset 0`, func() {
+		if err := busy.ProduceSync(t.Context(), &kgo.Record{Topic: "events"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		n.ahead += time.Minute
+	})
+	if out := n.command(0, "cluster status", "healthy", `"billing"`); strings.Contains(out, "checkpoint") {
+		t.Errorf("a transaction that continues is reported:\n%s", out)
+	}
+	if degraded := n.server.Problems(); len(degraded) > 0 {
+		t.Errorf("/readyz has %q for the trouble of an application", degraded)
+	}
+
+	n.command(0, "acl create --allow-principal User:ANONYMOUS --operation Write --transactional-id billing")
+	n.command(0, "acl create --deny-principal User:ANONYMOUS --operation Describe --transactional-id billing")
+	if out := n.command(0, "cluster status"); strings.Contains(out, "billing") {
+		t.Errorf("the incident names a transactional id to a client that may not describe it:\n%s", out)
+	}
+	n.command(0, "acl delete --deny-principal User:ANONYMOUS --operation Describe --transactional-id billing --execute")
+	n.beginTransaction("billing", "events", "after a restart")
+	n.says(`INFO A transaction that was left open has ended`)
+}
+
 func TestHangingTransactionIsShownAndEndedOnlyWithPermissions(t *testing.T) {
 	t.Parallel()
 	n := newWatched(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")

@@ -57,7 +57,7 @@ type Sources struct {
 	// OpenTransactions returns the open transactions of the partitions that this broker leads. FindHanging asks the
 	// coordinators about some of them, and may wait for other brokers.
 	OpenTransactions func() []hanging.Transaction
-	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
+	FindHanging      func([]hanging.Transaction) (hanging.Result, error)
 	// NextStart has the reasons why the node could not start again. It may be nil.
 	NextStart *NextStart
 	// Lines returns how many lines the process has logged.
@@ -146,7 +146,7 @@ func (w *Watch) Run(ctx context.Context) {
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
 	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(),
-		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
+		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkTransactions(now()))
 	for i := range found {
 		found[i].observed = true
 	}

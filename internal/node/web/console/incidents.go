@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"net/url"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -93,8 +94,22 @@ func problemOf(combined incident.Problem) clusterProblem {
 		p.Link = "/mirrors"
 	case incident.KindBehind:
 		p.Link = "/topics?only=trouble"
-	case incident.KindStuck, incident.KindHanging, incident.KindGivenUp:
-		p.Link = "/groups"
+	}
+	if i.IsOfApplication() {
+		p.Link = "" // each detail links to its subject
 	}
 	return p
+}
+
+// subjectLink returns the URL of the page about the subject of an incident, or "" if it has none.
+func subjectLink(s incident.Subject) string {
+	switch {
+	case s.Group != "":
+		return "/group?" + queryOf("id", s.Group)
+	case s.Topic != "":
+		return "/topics/" + url.PathEscape(s.Topic)
+	case s.Client != "":
+		return "/clients?" + queryOf("q", s.Client)
+	}
+	return ""
 }
