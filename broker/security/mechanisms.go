@@ -32,7 +32,8 @@ var unsecuredBearerHandlers = map[string]bool{
 func (m *Manager) newMechanism(c *config.Config, listener, name string, file config.JAASFile) (preparedMechanism, error) {
 	class, _ := c.ListenerValue(listener, name, "sasl.server.callback.handler.class")
 	if class != "" && (name != auth.MechanismOAuthBearer || (!bearerHandlers[class] && !unsecuredBearerHandlers[class])) {
-		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here", class, name)
+		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here: "+
+			"replace it by SCRAM users (barnabas user create), users in sasl.jaas.config, or sasl.oauthbearer.jwks.endpoint.url", class, name)
 	}
 	switch name {
 	case auth.MechanismPlain:

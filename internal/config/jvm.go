@@ -40,6 +40,8 @@ func jvmPropertyRejectionReason(name, value string) string {
 		if isOn && !fips140.Enabled() {
 			return "this program does not run in FIPS 140-3 mode, so other algorithms would be accepted; see docs/guides/fips.md"
 		}
+	case saslQOPProperty:
+		return saslQOPRejectionReason(value)
 	case "java.security.properties":
 		return "Barnabas does not read Java's security properties, so disabled algorithms and revocation checks in this file would not apply"
 	case "java.security.manager":

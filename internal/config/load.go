@@ -310,7 +310,7 @@ func (k *Key) unsupportedReason(value string) string {
 					return "Barnabas cannot run the class " + v + ", or read what it has stored; " + RemoteURLKey + " takes its place, see docs/reference/object-stores.md"
 				}
 				if k.Type == kmsg.ConfigTypeClass || strings.Contains(v, ".") {
-					return "Barnabas cannot run the class " + v + ", and starting without it would change what is allowed or enforced"
+					return "Barnabas cannot run the class " + v + ", and starting without it would change what is allowed or enforced" + k.classReplacement()
 				}
 				return "Barnabas cannot do this yet"
 			}
@@ -372,6 +372,8 @@ func (c *Config) pluginKeyRejectionReason(s Setting) string {
 	switch {
 	case s.Name == "authorizer.zookeeper.url" && s.Value != c.static["zookeeper.connect"].Value:
 		return "Barnabas reads ACLs from the cluster's own metadata, so the ACLs in this ZooKeeper would not apply"
+	case strings.HasSuffix(s.Name, saslQOPProperty): // also with the prefix of a listener
+		return saslQOPRejectionReason(s.Value)
 	case s.Name == "enable.fips" && strings.EqualFold(s.Value, "true") && !fips140.Enabled():
 		return "this program does not run in FIPS 140-3 mode, so other algorithms would be accepted; see docs/guides/fips.md"
 	}

@@ -35,6 +35,10 @@ func TestUnimplementedRestrictionStopsTheStart(t *testing.T) {
 		{variable: "KAFKA_SSL_PROVIDER=BCJSSE", named: "ssl.provider"},
 		{variable: "KAFKA_LISTENER_NAME_CLIENT_SSL_TRUSTMANAGER_ALGORITHM=Spiffe", named: "ssl.trustmanager.algorithm"},
 		{variable: "KAFKA_AUTHORIZER_ZOOKEEPER_URL=other:2181", named: "authorizer.zookeeper.url"},
+		{variable: "KAFKA_OPTS=-Djavax.security.sasl.qop=auth-conf", named: "SASL_SSL"},
+		{variable: "KAFKA_JAVAX_SECURITY_SASL_QOP=auth-int,auth-conf", named: "SASL_SSL"},
+		{variable: "KAFKA_LISTENER_NAME_CLIENT_JAVAX_SECURITY_SASL_QOP=auth-int", named: "SASL_SSL"},
+		{variable: "KAFKA_PRINCIPAL_BUILDER_CLASS=com.example.Builder", named: "ssl.principal.mapping.rules"},
 		{variable: "KAFKA_ENABLE_FIPS=true", named: "enable.fips"},
 		{variable: "KAFKA_SSL_TRUSTSTORE_FILENAME=ca.jks", named: "KAFKA_SSL_TRUSTSTORE_FILENAME", with: asksForCertificates},
 		{variable: "KAFKA_TLS_TYPE=JKS", named: "ssl.truststore.location", with: bitnamiTLS},
@@ -51,6 +55,7 @@ func TestUnimplementedRestrictionStopsTheStart(t *testing.T) {
 	}
 	for _, variable := range []string{"KAFKA_OPTS=-Dcom.sun.net.ssl.checkRevocation=false -Djdk.tls.rejectClientInitiatedRenegotiation=true",
 		"JAVA_TOOL_OPTIONS=-Djavax.net.ssl.trustStore=/ca.jks -Djava.security.manager=allow", "KAFKA_SSL_TRUSTMANAGER_ALGORITHM=SunX509",
+		"KAFKA_OPTS=-Djavax.security.sasl.qop=auth-conf,auth",
 		"ALLOW_PLAINTEXT_LISTENER=yes", "KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT", "KAFKA_SSL_TRUSTSTORE_FILENAME=ca.jks"} {
 		if _, err := loadEnvironment(variable); err != nil {
 			t.Errorf("%s: %v", variable, err)

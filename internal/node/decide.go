@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker"
@@ -175,7 +176,8 @@ func (d *Decisions) checkHTTPLogins(c *config.Config) {
 	check := func(key string, l config.Listener, takesTokens bool) {
 		hasTokens := takesTokens && c.HTTPTokenListener(l) != ""
 		if !hasTokens && c.HTTPPasswordListener(l) == "" && !c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() {
-			d.reject("listener", fmt.Errorf("%s: %w", key, errNoLogin))
+			d.reject("listener", fmt.Errorf("%s: %w. Or use HTTPS with client certificates, or serve clients without a login by "+
+				"listener.name.%s.barnabas.sasl.anonymous.enable=true", key, errNoLogin, strings.ToLower(l.Name)))
 		}
 	}
 	b := c.Broker()

@@ -157,7 +157,7 @@ var ailments = []ailment{
 				return nil
 			}
 		}},
-	{name: "console without users", status: Problem, text: "no client could log in",
+	{name: "console without users", status: Problem, text: "listener.name.console.barnabas.sasl.anonymous.enable=true",
 		more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
 	{name: "name of the console's settings taken", status: Problem, text: "give it another name",
 		more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
