@@ -92,6 +92,7 @@ For example:
 			if err != nil {
 				return err
 			}
+			o.WarnOfHostNames(e.Stderr)
 			var list []acl.Binding
 			for i := range groups {
 				list = append(list, groups[i].Bindings()...)

@@ -184,6 +184,9 @@ func (v *flagValue) GetSlice() []string { return v.texts }
 // UnknownFlag returns the usage error for arg, which is none of the flags in names.
 func UnknownFlag(arg string, names []string) error {
 	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+	if advice := oldFlagAdvice(name, names); advice != "" {
+		return Usagef("there is no flag %s; %s", arg, advice)
+	}
 	if similar := MostSimilar(name, names); similar != "" {
 		return Usagef("there is no flag %s; did you mean --%s?", arg, similar)
 	}

@@ -68,6 +68,7 @@ func (e *env) kafkaAddACLs(o *aclflags.Options) error {
 	if err != nil {
 		return err
 	}
+	o.WarnOfHostNames(e.Stderr)
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		for i := range groups {
 			if err := e.kafkaAddMissingACLs(ctx, a, &groups[i]); err != nil {

@@ -25,3 +25,24 @@ func TestMissingToolsNameACommand(t *testing.T) {
 		}
 	}
 }
+
+func TestOldCommandLinesNameTheirReplacement(t *testing.T) {
+	for _, tt := range []struct{ line, want string }{
+		{"kafka-topics.sh --zookeeper zk:2181 --list", "use --bootstrap-server with the address of a broker"},
+		{"topic list --zookeeper=zk:2181", "use --bootstrap-server with the address of a broker"},
+		{"kafka-console-consumer.sh --new-consumer", "use --bootstrap-server alone"},
+		{"kafka-console-producer.sh --security-protocol SSL", "use --command-config"},
+		{"kafka-acls.sh --authorizer-properties zookeeper.connect=zk:2181", "use --bootstrap-server"},
+		{"kafka-run-class.sh kafka.tools.GetOffsetShell", "Use: barnabas kafka-get-offsets.sh"},
+		{"kafka-run-class.sh kafka.tools.ConsumerOffsetChecker", "Use: barnabas group describe"},
+		// The missing file ends these two before they connect.
+		{"acl create --deny-principal User:a --deny-host web-1 --topic t -C missing", `"web-1" never matches`},
+		{"acl create --allow-principal User:a --allow-host web-1 --topic t -C missing", `"web-1" never matches`},
+	} {
+		var out strings.Builder
+		streams := session.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
+		if code := cli.Run(strings.Fields(tt.line), streams); code == session.ExitOK || !strings.Contains(out.String(), tt.want) {
+			t.Errorf("%s: exit code %d: %s", tt.line, code, out.String())
+		}
+	}
+}

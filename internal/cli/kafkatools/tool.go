@@ -39,7 +39,7 @@ type kafkaTool func(e *env, args []string) error
 // of the process, so it must stay cheap.
 func ToolName(program string) string {
 	name := filepath.Base(program)
-	if !strings.HasPrefix(name, "kafka-") {
+	if !strings.HasPrefix(name, "kafka-") && !strings.HasPrefix(name, "zookeeper-") {
 		return ""
 	}
 	return strings.TrimSuffix(name, ".sh")
@@ -78,6 +78,19 @@ var insteadOfTools = map[string]string{
 	"kafka-metadata-quorum": "barnabas cluster quorum",
 	"kafka-server-stop":     "systemctl stop barnabas, or kill PID", // SIGTERM is a clean stop
 	"kafka-transactions":    "barnabas cluster producers",
+
+	// The scripts of older releases, and of Confluent.
+	"kafka-avro-console-consumer":      "barnabas consume",
+	"kafka-avro-console-producer":      "barnabas produce --value-schema latest",
+	"kafka-consumer-offset-checker":    "barnabas group describe",
+	"kafka-mirror-maker":               "barnabas mirror create",
+	"kafka-preferred-replica-election": "barnabas cluster elect",
+	"kafka-replay-log-producer":        "barnabas copy",
+	"kafka-replica-verification":       "barnabas topic describe --under-replicated",
+	"kafka-simple-consumer-shell":      "barnabas consume",
+	"zookeeper-server-start":           "zkServer.sh of Apache ZooKeeper",
+	"zookeeper-server-stop":            "zkServer.sh of Apache ZooKeeper",
+	"zookeeper-shell":                  "zkCli.sh of Apache ZooKeeper",
 }
 
 // toolError is an error that is printed verbatim, in the Kafka tool's wording and on the stream that the tool uses for it.
@@ -95,7 +108,7 @@ func Run(name string, args []string, s session.Streams) int {
 	stop := e.CancelOnSignal()
 	defer stop()
 	tool := kafkaTools()[name]
-	if instead := insteadOfTools[name]; instead != "" {
+	if instead := replacementOf(name, args); instead != "" {
 		fmt.Fprintf(e.Stderr, "%s is not among the Kafka commands that this program has. Use: %s\n", name, instead)
 		return session.ExitError
 	}
