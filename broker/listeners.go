@@ -31,6 +31,8 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	l := &listener{name: cfg.Name, cfg: cfg, security: authentication, advertisedHost: cfg.AdvertisedHost, advertisedPort: cfg.AdvertisedPort}
 	o := network.ListenerOptions{Name: cfg.Name, Host: cfg.Host, Port: cfg.Port, Authenticator: b.authenticator(cfg, authentication), InterBroker: cfg.InterBroker}
 	c := b.Config()
+	o.ProxyNetworks = c.ProxyNetworks(cfg.Name)
+	o.CertificateLogin = c.ListenerSwitch(cfg.Name, config.CertificateLoginKey)
 	// Kafka's default of 100 KB would disable the kernel's automatic buffer size, and a request of 1 MB would then cost a
 	// wake-up per 100 KB. So the setting applies only if the operator has set it.
 	if c.IsSet("socket.receive.buffer.bytes") {

@@ -15,7 +15,7 @@ type Authenticator interface {
 	// PlaintextAllowed reports whether a client of a listener with TLS may connect without it.
 	PlaintextAllowed() bool
 	// CertificatePrincipal returns the principal of a client that has sent a certificate, on
-	// a listener without SASL.
+	// a listener without SASL or with [ListenerOptions.CertificateLogin].
 	CertificatePrincipal(tls.ConnectionState) (auth.Principal, error)
 	// Gate returns the options for [auth.Gate], which performs SASL authentication. It returns nil on a listener without
 	// SASL.

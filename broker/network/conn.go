@@ -41,7 +41,8 @@ type Session struct {
 	TokenID       string // the id of the delegation token that the client authenticated with, or ""
 	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
 
-	// Certificate is the one that the client has sent. It gives the principal only on a listener without SASL.
+	// Certificate is the one that the client has sent. On a listener with SASL, it gives the principal only with
+	// [ListenerOptions.CertificateLogin].
 	Certificate auth.CertificateID
 }
 
@@ -154,7 +155,10 @@ func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 		c.peer = addr.AddrPort()
 		c.peer = netip.AddrPortFrom(c.peer.Addr().Unmap(), c.peer.Port())
 	}
-	if tcp, ok := nc.(*net.TCPConn); ok {
+	if proxied, ok := nc.(proxiedConn); ok {
+		c.net = proxied.TCPConn
+	}
+	if tcp, ok := c.net.(*net.TCPConn); ok {
 		c.tcp = tcp
 		c.raw = rawSocket(tcp)
 	}

@@ -59,16 +59,41 @@ func (c *Conn) beginAuthentication() error {
 		if gate == nil {
 			return c.authenticateByCertificate(state)
 		}
+		if p, ok := c.principalWithoutSASL(state); ok {
+			// The gate serves requests at once. As for an anonymous client, a SASL login replaces the principal.
+			optional := *gate
+			optional.Anonymous = true
+			c.gate = c.newGate(&optional, overTLS)
+			return c.setAuthenticated(auth.Identity{Principal: p, Mechanism: ByTLS}, nil)
+		}
 	}
 	if gate == nil {
 		return c.serveAnonymously(tlsConfig != nil)
 	}
-	c.gate = auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.isClosed})
+	c.gate = c.newGate(gate, overTLS)
 	if gate.Anonymous {
 		return c.serveAnonymously(true)
 	}
 	c.startAuthTimer()
 	return nil
+}
+
+func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
+	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.isClosed})
+}
+
+// principalWithoutSASL returns the principal of the client's certificate, if that lets the client skip SASL. A certificate
+// without a principal is no failure, because the client may be about to use SASL.
+func (c *Conn) principalWithoutSASL(state tls.ConnectionState) (auth.Principal, bool) {
+	if !c.listener.options.CertificateLogin || len(state.VerifiedChains) == 0 {
+		return auth.Principal{}, false
+	}
+	p, err := c.certificatePrincipal(state)
+	if err != nil {
+		c.reportFault(err)
+		c.logger().Debug("the client's certificate gives no principal", "reason", err)
+	}
+	return p, err == nil
 }
 
 // beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
@@ -200,9 +225,11 @@ func (c *Conn) stopAuthTimer() {
 	c.server.Timers.Stop(&c.authTimer)
 }
 
-// Authenticated reports whether the client has authenticated by SASL, or the listener does not ask for SASL. Only a
+// Authenticated reports whether the client has authenticated, or the listener does not ask for SASL. Only a
 // handler may call it, before it returns.
-func (c *Conn) Authenticated() bool { return c.gate == nil || c.gate.Open() }
+func (c *Conn) Authenticated() bool {
+	return c.gate == nil || c.gate.Open() || c.session.Load().Authenticated
+}
 
 // authenticate passes a frame to the SASL gate. It returns true if the frame is a request to be served. Otherwise the
 // frame has been handled completely. SaslHandshake is not pipelined, so all requests of one principal have finished before

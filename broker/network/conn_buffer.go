@@ -98,6 +98,9 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	if have < 4 {
 		return nil, c.makeRoom(4)
 	}
+	if c.largestFrame == 0 && beginsProxyHeader(c.buf[c.start:c.start+4]) {
+		return nil, badFrame("a PROXY header is accepted only once, and only from the listener's barnabas.proxy.protocol.networks")
+	}
 	size := int(int32(binary.BigEndian.Uint32(c.buf[c.start:])))
 	if c.gate != nil {
 		if err := c.checkFrameSize(size); err != nil {

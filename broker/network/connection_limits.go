@@ -171,6 +171,21 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own := l.listeners[listener]
+	l.awaitSlotLocked(listener, own)
+	if l.closed {
+		return connectionsClosed, false
+	}
+	if l.perIP[ip] >= l.maxForAddress(ip) {
+		return connectionRefused, false
+	}
+	l.perIP[ip]++
+	own.count++
+	l.total++
+	return connectionServed, l.total > l.maxConnections()
+}
+
+// awaitSlotLocked waits until the listener may serve another connection, or the server closes.
+func (l *connectionLimits) awaitSlotLocked(listener string, own *listenerLimit) {
 	now := l.now()
 	delay := l.recordAndThrottle(&own.rate, own.perSecond, now)
 	if !l.isExempt(own) {
@@ -200,16 +215,32 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 		l.room.Wait()
 	}
 	l.waiting--
+}
+
+// admitWithoutAddress is admit for a connection whose client is not known yet. It reports false if the server is closing.
+// The connection ends with releaseWithoutAddress, or with release once addAddress has succeeded.
+func (l *connectionLimits) admitWithoutAddress(listener string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := l.listeners[listener]
+	l.awaitSlotLocked(listener, own)
 	if l.closed {
-		return connectionsClosed, false
+		return false
 	}
-	if l.perIP[ip] >= l.maxForAddress(ip) {
-		return connectionRefused, false
-	}
-	l.perIP[ip]++
 	own.count++
 	l.total++
-	return connectionServed, l.total > l.maxConnections()
+	return true
+}
+
+// addAddress counts a connection of admitWithoutAddress for its client. It reports false if the address is at its limit.
+func (l *connectionLimits) addAddress(ip netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.perIP[ip] >= l.maxForAddress(ip) {
+		return false
+	}
+	l.perIP[ip]++
+	return true
 }
 
 // maxForAddress returns how many connections an address may have.
@@ -255,11 +286,18 @@ func (l *connectionLimits) maxConnections() int { return min(l.settings.MaxConne
 // release stops counting a connection that admit has counted.
 func (l *connectionLimits) release(listener string, ip netip.Addr) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	l.perIP[ip]--
 	if l.perIP[ip] == 0 {
 		delete(l.perIP, ip)
 	}
+	l.mu.Unlock()
+	l.releaseWithoutAddress(listener)
+}
+
+// releaseWithoutAddress stops counting a connection that counts for no address.
+func (l *connectionLimits) releaseWithoutAddress(listener string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.listeners[listener].count--
 	l.total--
 	if l.waiting > 0 {

@@ -23,6 +23,10 @@ type ListenerOptions struct {
 	Authenticator Authenticator
 	// InterBroker exempts the listener from the broker-wide connection limits, unless it is the only listener.
 	InterBroker bool
+	// ProxyNetworks are the networks whose connections must begin with a header of the PROXY protocol.
+	ProxyNetworks []netip.Prefix
+	// CertificateLogin lets a client with a verified certificate skip SASL.
+	CertificateLogin bool
 
 	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 uses the system's default
 	Backlog            int // socket.listen.backlog.size; 0 uses the system's maximum
@@ -41,6 +45,8 @@ type Listener struct {
 	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
 
 	certificate auth.CertificateID // of the Represented client
+
+	pendingHeaders pendingHeaders
 }
 
 // Name returns the listener's name.
@@ -124,40 +130,54 @@ func (l *Listener) accept() {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
+		if l.isProxy(peerAddr(nc)) {
+			l.acceptProxied(nc.(*net.TCPConn))
+			continue
+		}
 		switch verdict, evict := l.server.connections.admit(l.name, peerAddr(nc)); verdict {
 		case connectionsClosed:
 			nc.Close()
 			return
 		case connectionRefused:
-			l.server.noteRefused(nc)
-			if skipped, ok := l.server.options.Repeats.Allow(limit.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
-				l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
-					"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
-			}
-			nc.Close()
+			l.refuseAtAddressLimit(nc)
 		default:
-			if l.server.exceedsConnectionQuota(nc) {
-				l.server.connections.release(l.name, peerAddr(nc))
-				l.server.noteRefused(nc)
-				continue
-			}
-			if l.authenticates && !l.server.unauthenticated.admit(l.server.ctx, l, peerAddr(nc)) {
-				l.server.connections.release(l.name, peerAddr(nc))
-				l.server.noteRefused(nc)
-				nc.Close()
-				continue
-			}
-			l.server.serve(l, nc)
-			if evict {
+			isServed := l.serveAdmitted(nc)
+			if isServed && evict {
 				l.server.closeExcess()
 			}
 		}
 	}
 }
 
+func (l *Listener) refuseAtAddressLimit(nc net.Conn) {
+	l.server.noteRefused(nc)
+	if skipped, ok := l.server.options.Repeats.Allow(limit.NetworkOf(peerAddr(nc)).String(), "connections", l.name+" "+peerAddr(nc).String(), time.Now()); ok {
+		l.server.logger.Info("rejected a connection: its address has reached max.connections.per.ip",
+			"listener", l.name, "peer", nc.RemoteAddr().String(), "repeated", skipped)
+	}
+	nc.Close()
+}
+
+// serveAdmitted serves a connection that connectionLimits has counted, unless a quota or a limit on unauthenticated clients
+// refuses it.
+func (l *Listener) serveAdmitted(nc net.Conn) bool {
+	if l.server.exceedsConnectionQuota(nc) {
+		l.server.connections.release(l.name, peerAddr(nc))
+		l.server.noteRefused(nc)
+		return false
+	}
+	if l.authenticates && !l.server.unauthenticated.admit(l.server.ctx, l, peerAddr(nc)) {
+		l.server.connections.release(l.name, peerAddr(nc))
+		l.server.noteRefused(nc)
+		nc.Close()
+		return false
+	}
+	return l.server.serve(l, nc)
+}
+
 // serve starts a connection's goroutine. It reports false if the server is closing; the connection is closed then.
 func (s *Server) serve(l *Listener, nc net.Conn) bool {
-	if tcp, ok := nc.(*net.TCPConn); ok {
+	if tcp, ok := nc.(interface{ SetWriteBuffer(int) error }); ok {
 		if n := s.settings.Load().SendBufferBytes; n > 0 {
 			_ = tcp.SetWriteBuffer(n) // the default size works too
 		}

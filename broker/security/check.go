@@ -37,7 +37,7 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 	_, check.AnonymousErr = readAnonymousPrincipals(c, l)
 	if l.Protocol.TLS() {
 		check.TLS, check.TLSErr = tlsconf.NewServer(tlsOptions(c, l))
-		if check.TLSErr == nil && !l.Protocol.SASL() {
+		if check.TLSErr == nil && mapsCertificates(c, l) {
 			_, check.TLSErr = readSSLPrincipalMapper(c, l)
 		}
 	}

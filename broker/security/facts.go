@@ -59,9 +59,9 @@ func (l *Listener) describe(kind, address string, logins []string, anonymous boo
 	}
 	required := clientAuth == tls.RequireAndVerifyClientCert
 	f.AllowsAnonymous = anonymous && !required
-	if clientAuth != tls.NoClientCert && l.gate == nil {
+	if clientAuth != tls.NoClientCert && l.mapper != nil {
 		f.Logins = append(f.Logins, "certificate")
-		anonymous = anonymous && !required
+		anonymous = anonymous && (!required || l.gate != nil) // with SASL, a certificate may give no principal
 	}
 	if anonymous {
 		for _, a := range l.anonymous.addresses {

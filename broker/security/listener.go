@@ -23,7 +23,7 @@ type Listener struct {
 	gate    *auth.GateOptions // the SASL settings; nil on a listener without SASL
 	files   *tlsconf.Server   // the key store and trust store; nil on a listener without TLS
 	tls     *tls.Config       // always uses the current contents of the TLS files
-	mapper  *tlsconf.Mapper   // maps certificates to principals, on a TLS listener without SASL
+	mapper  *tlsconf.Mapper   // maps certificates to principals; nil unless mapsCertificates
 
 	anonymous anonymousPrincipals
 }
@@ -51,7 +51,7 @@ func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, e
 				m.warned[w] = true
 			}
 		}
-		if !cfg.Protocol.SASL() {
+		if mapsCertificates(c, cfg) {
 			if l.mapper, err = readSSLPrincipalMapper(c, cfg); err != nil {
 				return nil, err
 			}
@@ -94,7 +94,7 @@ func (l *Listener) PlaintextAllowed() bool {
 }
 
 // CertificatePrincipal returns the principal of a client that has sent a certificate, on a
-// listener without SASL.
+// listener without SASL or with barnabas.sasl.certificate.enable.
 func (l *Listener) CertificatePrincipal(state tls.ConnectionState) (auth.Principal, error) {
 	p, err := l.mapper.Principal(state)
 	if err != nil || isBetweenNodes(l.config) {
@@ -143,6 +143,11 @@ func (l *Listener) ReloadTLS() error {
 	}
 	_, err := l.files.Reload()
 	return err
+}
+
+// mapsCertificates reports whether a certificate can give the principal on a listener with TLS.
+func mapsCertificates(c *config.Config, l config.Listener) bool {
+	return !l.Protocol.SASL() || c.ListenerSwitch(l.Name, config.CertificateLoginKey)
 }
 
 func readSSLPrincipalMapper(c *config.Config, l config.Listener) (*tlsconf.Mapper, error) {

@@ -25,9 +25,14 @@ func ParseNetwork(text string) (netip.Prefix, error) {
 }
 
 // trustedProxies reads barnabas.http.trusted.proxies.
-func (c *Config) trustedProxies(fail func(key, format string, args ...any)) (networks []netip.Prefix) {
+func (c *Config) trustedProxies(fail func(key, format string, args ...any)) []netip.Prefix {
 	const key = "barnabas.http.trusted.proxies"
-	for _, text := range c.list(key) {
+	return parseProxies(key, c.list(key), fail)
+}
+
+// parseProxies reads the networks that may state the address of a client.
+func parseProxies(key string, list []string, fail func(key, format string, args ...any)) (networks []netip.Prefix) {
+	for _, text := range list {
 		switch network, err := ParseNetwork(text); {
 		case err != nil:
 			fail(key, "%v", err)

@@ -50,7 +50,7 @@ func (c *Config) Weaknesses() []Weakness {
 		if l.Controller {
 			continue
 		}
-		local := isLoopback(l.Host)
+		local := isLoopback(l.Host) && len(c.ProxyNetworks(l.Name)) == 0
 		allLocal = allLocal && local
 		anyAuthenticates = c.reportListenerWeaknesses(l, func(key, format string, args ...any) { add(local, key, format, args...) }) || anyAuthenticates
 	}

@@ -21,6 +21,7 @@ func (l *loader) crossCheckAndBuild(complete bool) {
 	c.httpListener(consoleListenerKey, ConsoleListener, l.failKey)
 	c.checkOpenID(l.failKey)
 	c.trustedProxies(l.failKey)
+	c.checkClientIdentity(l.failKey)
 	c.checkLoginListener(l.failKey)
 	c.checkNodePrincipals(l.failKey)
 	c.subjectTopics(l.failKey)
