@@ -42,3 +42,9 @@ keytool() { command keytool "$@" -srcstorepass a-long-password -deststorepass a-
 openssl() { command openssl "$@" -passin pass:a-long-password; }`,
 		"test -s new.p12\ngrep 'BEGIN PRIVATE KEY' new.pem")
 }
+
+func TestSharedPortOfSecurityGuide(t *testing.T) {
+	t.Parallel()
+	tools.Need(t, "python3")
+	runOnFreePorts(t, parse(t, "security.md", "port"))
+}

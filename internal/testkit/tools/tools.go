@@ -78,6 +78,11 @@ var onRequest = []tool{
 	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
 
 	{"PostgreSQL", "postgresql", file(PostgreSQLPrograms + "/postgres")}, // Debezium reads it
+
+	// These send the PROXY protocol.
+	{"haproxy", "haproxy", nil},
+	{"nginx", "nginx", nil},
+	{"nginx stream module", "libnginx-mod-stream", file("/usr/lib/nginx/modules/ngx_stream_module.so")},
 }
 
 // PostgreSQLPrograms is a pattern for the directories in which Debian keeps the programs of each version of PostgreSQL.
