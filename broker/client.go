@@ -60,6 +60,10 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 	c.h.admin.AuditEnd(r, resp)
 }
 
+// Finished implements [network.Observer].
+func (c *client) Finished(r *network.Request, now time.Time) {
+}
+
 // Close implements [network.ConnHandler].
 func (c *client) Close() {
 	c.produces.AwaitAppends()

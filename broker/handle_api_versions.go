@@ -19,6 +19,7 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 		resp.ErrorCode = protocol.ErrUnsupportedVersion
 		resp.APIs = []protocol.APIVersionRange{{Key: r.Key, Min: r.API.Min, Max: r.API.Max}}
 		r.Encoded = resp.AppendFrame(r.Encoded[:0], 0, r.CorrelationID)
+		r.CountCode(resp.ErrorCode)
 		r.ReplyEncoded()
 		return
 	}
@@ -41,10 +42,12 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 		resp.ErrorCode = protocol.ErrRebootstrapRequired
 	default:
 		r.Encoded = h.apiVersionsResponse(image).AppendTo(slices.Grow(r.BeginResponse(r.Version >= 3), apiVersionsBytes), r.Version)
+		r.CountCode(resp.ErrorCode)
 		r.ReplyEncoded()
 		return
 	}
 	r.Encoded = resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
+	r.CountCode(resp.ErrorCode)
 	r.ReplyEncoded()
 }
 
@@ -128,6 +131,7 @@ func (h *handlers) handleSASLHandshake(r *network.Request) {
 	}
 	resp := protocol.SASLHandshakeResponse{ErrorCode: protocol.ErrIllegalSASLState}
 	r.Encoded = resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
+	r.CountCode(resp.ErrorCode)
 	r.ReplyEncoded()
 }
 
@@ -143,5 +147,6 @@ func (h *handlers) handleSASLAuthenticate(r *network.Request) {
 		ErrorMessage: "SaslAuthenticate request received after successful authentication",
 	}
 	r.Encoded = resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
+	r.CountCode(resp.ErrorCode)
 	r.ReplyEncoded()
 }

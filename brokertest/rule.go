@@ -329,6 +329,7 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 			return
 		}
 		r.Encoded = encoded
+		r.CountCodes(response)
 		r.ReplyEncoded()
 	default:
 		r.SendResponse()

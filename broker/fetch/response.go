@@ -143,6 +143,10 @@ func (f *fetch) encodeAndSend() {
 		return
 	}
 	r.Encoded, f.gaps = encoded, gaps
+	r.CountCode(f.resp.ErrorCode)
+	for i := range f.resp.Partitions {
+		r.CountCode(f.resp.Partitions[i].ErrorCode)
+	}
 	for _, g := range gaps {
 		res := &f.results[f.owner[g.Partition]]
 		r.Attachments = append(r.Attachments, network.Attachment{At: g.Pos, Region: res.region, From: res.from, To: res.to})

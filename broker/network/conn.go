@@ -65,11 +65,12 @@ func (s *Session) Client() limit.Client {
 // sent in request order, as Kafka clients expect: a response waits in the queue until all earlier ones are ready, is then
 // moved to the output buffer (Conn.out), and is sent by writeLoop. Another broker can waive that order with [Conn.Multiplex].
 //
-// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held.
+// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except [Observer.Finished].
 type Conn struct {
 	// Constant after newConn.
 	server   *Server
 	handler  ConnHandler
+	observer Observer // the handler, if it is one
 	listener *Listener
 	tcp      *net.TCPConn
 	peer     netip.AddrPort
@@ -168,6 +169,7 @@ func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	c.session.Store(&Session{Principal: anonymous, Host: c.peer.Addr(), Listener: l, Certificate: l.certificate})
 	c.markActive()
 	c.handler = s.handler.Connect(c)
+	c.observer, _ = c.handler.(Observer)
 	return c
 }
 

@@ -310,7 +310,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	if v.Response == nil {
 		return nil
 	}
-	r := c.authPlaceholderRequest(frame)
+	r := c.authPlaceholderRequest(frame, v.Response)
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
@@ -322,13 +322,20 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 
 // authPlaceholderRequest returns a placeholder request for a frame, so that the gate's response to the frame is sent in the
 // right order among the other responses.
-func (c *Conn) authPlaceholderRequest(frame []byte) *Request {
+func (c *Conn) authPlaceholderRequest(frame, response []byte) *Request {
 	r := requests.Get().(*Request)
 	r.Conn, r.Session, r.Received = c, c.session.Load(), time.Now()
 	r.Key = protocol.KeySASLAuthenticate
-	if h, err := protocol.ParseRequestHeader(frame); err == nil && h.Key == protocol.KeySASLHandshake {
+	r.ClientID = c.clientID
+	r.Outcome.RequestBytes = len(frame)
+	h, err := protocol.ParseRequestHeader(frame)
+	if err != nil {
+		return r
+	}
+	if h.Key == protocol.KeySASLHandshake {
 		r.Key, r.Version = h.Key, h.Version
 	}
+	r.countLoginCode(&h, response)
 	return r
 }
 
@@ -341,7 +348,7 @@ func (c *Conn) closeAfterFailedAuth(frame []byte, v *auth.Verdict) error {
 			return errNotAuthenticated
 		}
 	}
-	return c.closeLater(c.authPlaceholderRequest(frame), v.Response, c.server.settings.Load().FailedAuthDelay)
+	return c.closeLater(c.authPlaceholderRequest(frame, v.Response), v.Response, c.server.settings.Load().FailedAuthDelay)
 }
 
 // checkFrameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may

@@ -141,7 +141,8 @@ func (c *Conn) moveResponsesToOutputLocked() {
 			r.releaseReservation()
 			r.releaseAttachments()
 		} else {
-			c.unsent += c.out.add(r)
+			r.Outcome.ResponseBytes = c.out.add(r)
+			c.unsent += r.Outcome.ResponseBytes
 			if c.hangUp == r {
 				c.out.hangUp = true
 			}
@@ -153,6 +154,9 @@ func (c *Conn) moveResponsesToOutputLocked() {
 		c.inFlight--
 		if !r.uncounted {
 			finished.add(&c.server.Metrics, r, now)
+			if c.observer != nil {
+				c.observer.Finished(r, now)
+			}
 		}
 		r.reset()
 		requests.Put(r)

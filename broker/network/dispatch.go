@@ -42,6 +42,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	r.CorrelationID = h.CorrelationID
 	r.ClientID = c.clientID
 	r.Body = frame[h.BodyPos:]
+	r.Outcome.RequestBytes = len(frame)
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {
 		r.Received = time.Now() // do not charge it for earlier requests from the same read

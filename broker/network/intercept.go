@@ -26,6 +26,7 @@ func (r *Request) SendResponse() { r.Conn.markResponded(r) }
 
 // DropResponse drops the response that was intercepted. The caller must then give the request another response.
 func (r *Request) DropResponse() {
+	r.forgetCodes()
 	r.releaseAttachments()
 	clear(r.Attachments)
 	r.Encoded, r.Attachments, r.Scratch = r.Encoded[:0], r.Attachments[:0], r.Scratch[:0]

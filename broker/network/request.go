@@ -44,6 +44,8 @@ type Request struct {
 
 	ResponseBudget // the cost of the response so far; see Charge
 
+	Outcome Outcome // complete when [Observer.Finished] is called
+
 	// onClose, if set, is called when the connection closes before the response, with no
 	// lock held; it runs at most once. Guarded by conn.mu.
 	onClose func()
@@ -99,6 +101,7 @@ func (r *Request) Reply(resp kmsg.Response) {
 		return
 	}
 	r.Encoded = encoded
+	r.CountCodes(resp)
 	r.ReplyEncoded()
 }
 
@@ -195,5 +198,5 @@ func (r *Request) reset() {
 	}
 	attachments := r.Attachments[:0]
 	clear(r.Attachments)
-	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments}
+	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments, Outcome: Outcome{Errors: r.Outcome.Errors[:0]}}
 }

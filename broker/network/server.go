@@ -98,6 +98,8 @@ type Server struct {
 	authTimeout     atomic.Int64 // the timeout for authentication, in nanoseconds; only tests change it
 	timeEach        atomic.Bool  // see TimeEachRequest
 
+	codeFields [APISlots]atomic.Pointer[codeFields] // a cache; see Request.CountCodes
+
 	closedUnread atomic.Int64            // connections that reportUnread has counted
 	lastUnread   atomic.Pointer[Session] // of the last of them
 

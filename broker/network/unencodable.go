@@ -17,6 +17,8 @@ func (r *Request) ReplyUnencodable(err error) {
 	if skipped, ok := r.Conn.server.options.Repeats.Allow("", "unencodable", r.APIName(), time.Now()); ok {
 		r.Conn.logger().Error("a response cannot be encoded", "api", r.APIName(), "version", r.Version, "err", err, "repeated", skipped)
 	}
+	r.forgetCodes()
+	r.CountCode(protocol.ErrUnknownServerError)
 	body, ok := unencodableBody(r.Msg, err)
 	if !ok {
 		r.HangUp(err)

@@ -401,8 +401,15 @@ func (p *produce) reply() {
 func (p *produce) encode() {
 	r := p.r
 	p.resp.ThrottleMs = request.ThrottleMs(r)
+	p.countCodes()
 	r.Encoded = p.resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
 	p.release()
+}
+
+func (p *produce) countCodes() {
+	for i := range p.resp.Partitions {
+		p.r.CountCode(p.resp.Partitions[i].ErrorCode)
+	}
 }
 
 var errNoAcks = errors.New("a produce request with acks=0 failed")
@@ -412,6 +419,7 @@ var errNoAcks = errors.New("a produce request with acks=0 failed")
 func (p *produce) finishAcksZero() {
 	r, failed := p.r, p.failed
 	request.ThrottleMs(r)
+	p.countCodes()
 	p.release()
 	if failed {
 		r.HangUp(errNoAcks)
@@ -486,6 +494,7 @@ func (p *produce) onTimeout() {
 // that arrives after the timeout still calls p.done.
 func (p *produce) replyToParked() {
 	r := p.r
+	p.countCodes()
 	r.Encoded = p.resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
 	r.ReplyEncoded()
 }

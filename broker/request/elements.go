@@ -48,6 +48,7 @@ func (w *ElementWriter) Add(resp kmsg.Response) {
 		element = w.one[4+1 : len(w.one)-1] // and before the tagged fields
 	}
 	w.r.Encoded = append(w.r.Encoded, element...)
+	w.r.CountCodes(resp)
 	w.r.Charge(len(element))
 }
 

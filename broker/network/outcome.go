@@ -1,0 +1,112 @@
+package network
+
+import (
+	"encoding/binary"
+	"reflect"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Observer is implemented by a [ConnHandler] that accounts for finished requests.
+type Observer interface {
+	// Finished is called once for each request, when its response moves to the connection's output or is dropped. Any goroutine
+	// may call it, also after Close, with the connection's lock held. So the calls for one connection never overlap. It must not
+	// block, call a method of the connection that locks, read r.Body, or keep r. r.API is nil for a step of a login.
+	Finished(r *Request, now time.Time)
+}
+
+// Outcome describes a finished request. Its throttle time is Request.Throttle.
+type Outcome struct {
+	RequestBytes  int          // with the header, without the size
+	ResponseBytes int          // with the size and the records; 0 if nothing is sent
+	Errors        []ErrorCount // the error codes of the response other than NONE, each once
+	Successes     int          // how often the response has NONE
+}
+
+// ErrorCount says how often a response has an error code.
+type ErrorCount struct {
+	Code  protocol.ErrorCode
+	Count int
+}
+
+// CountCode notes one error code of the response, which may be NONE. A handler that encodes its response itself calls it
+// before it responds.
+func (r *Request) CountCode(code protocol.ErrorCode) {
+	o := &r.Outcome
+	if code == protocol.None {
+		o.Successes++
+		return
+	}
+	for i := range o.Errors {
+		if o.Errors[i].Code == code {
+			o.Errors[i].Count++
+			return
+		}
+	}
+	o.Errors = append(o.Errors, ErrorCount{Code: code, Count: 1})
+}
+
+// CountCodes calls CountCode for each error code in resp. [Request.Reply] does that itself.
+func (r *Request) CountCodes(resp kmsg.Response) {
+	v := reflect.Indirect(reflect.ValueOf(resp))
+	cache := &r.Conn.server.codeFields[Slot(r.Key)]
+	fields := cache.Load()
+	if fields == nil || fields.of != v.Type() {
+		fields = findCodeFields(v.Type())
+		cache.Store(fields)
+	}
+	fields.count(r, v)
+}
+
+// forgetCodes is for a response that another one replaces.
+func (r *Request) forgetCodes() { r.Outcome.Errors, r.Outcome.Successes = r.Outcome.Errors[:0], 0 }
+
+// codeFields says where a struct of a response has error codes.
+type codeFields struct {
+	of    reflect.Type
+	index int           // of the field of the parent that is a slice of these structs
+	codes []int         // indexes of fields
+	lists []*codeFields // only those that lead to a code
+}
+
+func findCodeFields(t reflect.Type) *codeFields {
+	fields := &codeFields{of: t}
+	for i := range t.NumField() {
+		switch f := t.Field(i); {
+		case f.Type.Kind() == reflect.Int16 && (f.Name == "ErrorCode" || f.Name == "Error"):
+			fields.codes = append(fields.codes, i)
+		case f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct:
+			list := findCodeFields(f.Type.Elem())
+			list.index = i
+			if len(list.codes)+len(list.lists) > 0 {
+				fields.lists = append(fields.lists, list)
+			}
+		}
+	}
+	return fields
+}
+
+func (f *codeFields) count(r *Request, v reflect.Value) {
+	for _, i := range f.codes {
+		r.CountCode(protocol.ErrorCode(v.Field(i).Int()))
+	}
+	for _, list := range f.lists {
+		elements := v.Field(list.index)
+		for i := range elements.Len() {
+			list.count(r, elements.Index(i))
+		}
+	}
+}
+
+// countLoginCode counts the error code of the gate's response to SaslHandshake or SaslAuthenticate. Both bodies begin with it.
+func (r *Request) countLoginCode(h *protocol.RequestHeader, response []byte) {
+	pos := 8 // after the size and the correlation id
+	if h.Key == protocol.KeySASLAuthenticate && h.Version >= 2 {
+		pos++ // and the tagged fields
+	}
+	if h.Key == r.Key && len(response) >= pos+2 {
+		r.CountCode(protocol.ErrorCode(binary.BigEndian.Uint16(response[pos:])))
+	}
+}
