@@ -137,12 +137,20 @@ type VoterFault struct {
 	Fault
 }
 
+// BrokerFault is a fault of a broker.
+type BrokerFault struct {
+	ID int32
+	Fault
+}
+
 // Checkup is what the active controller knows right after it has committed a write.
 type Checkup struct {
 	VoterFaults []VoterFault // ascending by id
 	// Unapplied are the ids of the brokers that have not applied the metadata of the node that asks, in ascending order. Brokers
 	// that were shut down are left out.
 	Unapplied []int32
+	// SlowBrokers are much slower than their peers, but not demoted. An earlier release names none.
+	SlowBrokers []BrokerFault
 }
 
 // CheckedStore is a [Store] that can prove that its controller makes progress.

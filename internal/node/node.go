@@ -98,6 +98,7 @@ type Node struct {
 
 	// machineProgress returns the observations of the disks and of the process. It is nil without Options.ObservesProgress.
 	machineProgress func() metadata.Progress
+	watchesPauses   bool
 
 	producerState *log.ProducerStateConfig // read by all logs
 	// serving is nil until the broker serves. Until then, changes of settings are validated against the file.

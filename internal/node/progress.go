@@ -25,6 +25,7 @@ func (n *Node) observeMachine(isClustered bool) {
 	if isClustered { // a single node has no peer to compare with, and sleeps while it is idle
 		ctx, cancel := context.WithCancel(context.Background())
 		n.stopObserving = cancel
+		n.watchesPauses = true
 		go stall.WatchPauses(ctx, pauses)
 	}
 	n.machineProgress = func() metadata.Progress {
@@ -32,6 +33,19 @@ func (n *Node) observeMachine(isClustered bool) {
 		return metadata.Progress{Stall: disks.Stall, StalledDir: disks.StalledDir, DiskDelay: disks.Delay, SlowDir: disks.SlowDir,
 			Paused: pauses.Percent(time.Now())}
 	}
+}
+
+// losesMuchTime implements [health.Sources].LosesMuchTime.
+func (n *Node) losesMuchTime() bool {
+	return n.watchesPauses && progress.LosesMuchTime(n.machineProgress())
+}
+
+// pausedPercent implements [latency.Sources].Paused.
+func (n *Node) pausedPercent() *int32 {
+	if !n.watchesPauses {
+		return nil
+	}
+	return new(n.machineProgress().Paused)
 }
 
 // overdueWrite implements [health.Sources].Stall.

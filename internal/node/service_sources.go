@@ -20,6 +20,7 @@ func (n *Node) newWatch() *health.Watch {
 		Dirs:             n.logs.Dirs,
 		SavedTails:       n.logs.SavedTails,
 		Stall:            n.overdueWrite,
+		LosesMuchTime:    n.losesMuchTime,
 		Connections:      n.broker.Sockets.Pressure,
 		Settings:         parts.Drift.Report,
 		RefreshSettings:  parts.Drift.Refresh,

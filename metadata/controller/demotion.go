@@ -57,14 +57,36 @@ func (c *Controller) judge(m *metadata.Image, b *metadata.Broker, s *session, h 
 		IsNeeded:    func() bool { return c.isNeeded(m, b.ID) },
 	}
 	input.Node, _ = c.observe(b.ID)
-	for _, other := range m.Brokers() {
-		if node, ok := c.observe(other.ID); ok && other.ID != b.ID && isActive(m, other.ID) {
-			input.Peers = append(input.Peers, node)
-		}
-	}
+	input.Peers = c.observePeers(m, b.ID)
 	verdict, record := c.limits.Decide(input, c.opts.Now())
 	s.record = record
 	return verdict
+}
+
+// observePeers returns the observations of the other active brokers.
+func (c *Controller) observePeers(m *metadata.Image, id int32) (peers []progress.Node) {
+	for _, other := range m.Brokers() {
+		if node, ok := c.observe(other.ID); ok && other.ID != id && isActive(m, other.ID) {
+			peers = append(peers, node)
+		}
+	}
+	return peers
+}
+
+// SlowBrokers returns the brokers that are slow enough for a demotion, but keep their roles: the cluster needs them, or
+// [DemoteSlowKey] is off.
+func (c *Controller) SlowBrokers(m *metadata.Image) (slow []metadata.BrokerFault) {
+	for _, b := range m.Brokers() {
+		node, hasReported := c.observe(b.ID)
+		hasRoles := isActive(m, b.ID) && b.Demotion == nil
+		if !hasReported || !hasRoles || !progress.LosesMuchTime(node.Progress) {
+			continue
+		}
+		if fault := c.limits.Diagnose(node, c.observePeers(m, b.ID), c.opts.Now()); fault.IsSlow() {
+			slow = append(slow, metadata.BrokerFault{ID: b.ID, Fault: *fault})
+		}
+	}
+	return slow
 }
 
 func (c *Controller) demotesSlow(m *metadata.Image) bool {

@@ -332,6 +332,30 @@ var allCauses = []metadata.Cause{
 	metadata.CauseStalledDisk, metadata.CauseUnreachable, metadata.CauseIsolated, metadata.CauseSlowDisk, metadata.CausePaused, metadata.CauseStale,
 }
 
+func TestSlowBrokerThatKeepsItsRolesIsNamed(t *testing.T) {
+	w := newDemotionWorld(t, 2, 1, 2, 3)
+	wantSlow := func(want ...int32) {
+		t.Helper()
+		w.pass(2)
+		got := w.c.SlowBrokers(w.image)
+		if !slices.EqualFunc(got, want, func(f metadata.BrokerFault, id int32) bool { return f.ID == id }) {
+			t.Fatalf("slow are %+v, want %v", got, want)
+		}
+	}
+	w.set(metadata.BrokerResource, "", DemoteSlowKey, "false")
+	for _, b := range w.image.Brokers() {
+		w.inject(b.ID, metadata.CausePaused)
+	}
+	wantSlow() // all are equally slow
+	w.repair()
+	w.inject(3, metadata.CausePaused)
+	wantSlow(3)
+	w.wantDemoted()
+	w.set(metadata.BrokerResource, "", DemoteSlowKey, "true")
+	wantSlow()
+	w.wantDemoted(3)
+}
+
 func TestVerdictCausesNoUncleanElection(t *testing.T) {
 	for _, cause := range allCauses {
 		t.Run(fmt.Sprint("cause=", cause), func(t *testing.T) {

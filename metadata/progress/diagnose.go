@@ -136,10 +136,13 @@ func (l Limits) isToBlame(self Node, c connectivity, peers []Node) bool {
 	return 2*connected > len(peers)
 }
 
+// LosesMuchTime reports whether a node counts as slow if its peers do much better.
+func LosesMuchTime(p metadata.Progress) bool { return max(p.DiskDelay, p.Paused) >= slowPercent }
+
 // isMuchSlower reports whether a node loses much more time than most of its peers, and not because it has more to write.
 func isMuchSlower(self Node, peers []Node) bool {
 	lost := func(n Node) int32 { return max(n.DiskDelay, n.Paused) }
-	if lost(self) < slowPercent {
+	if !LosesMuchTime(self.Progress) {
 		return false
 	}
 	faster := 0

@@ -43,7 +43,7 @@ var checkupCommand = &command[checkup, metadata.Checkup]{number: 32,
 		if !in.HasCommitted {
 			return nil, metadata.Checkup{}, protocol.ErrNotController // the caller tries again until its deadline
 		}
-		return nil, metadata.Checkup{VoterFaults: in.VoterFaults, Unapplied: c.Unapplied(m, in.Version)}, nil
+		return nil, metadata.Checkup{VoterFaults: in.VoterFaults, Unapplied: c.Unapplied(m, in.Version), SlowBrokers: c.SlowBrokers(m)}, nil
 	}}
 
 // proveCommit reports whether this node has just committed an entry. If it has not, it commits one that changes nothing.

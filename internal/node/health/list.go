@@ -53,7 +53,8 @@ func (w *Watch) Open() (open []incident.Incident) {
 		}
 	}
 	for _, o := range checked {
-		if o.observed && !o.logged.IsZero() {
+		isListed := slices.ContainsFunc(open, func(i incident.Incident) bool { return i.Key == o.key }) // a slow broker has just been demoted
+		if o.observed && !o.logged.IsZero() && !isListed {
 			open = append(open, o.incident(o.since))
 		}
 	}

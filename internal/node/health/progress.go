@@ -27,7 +27,7 @@ func (w *Watch) checkDemotions(now time.Time) (found []finding) {
 		if b.Fenced {
 			effect = ". It is fenced, and its permissions may be stale"
 		}
-		found = append(found, faultFinding("Broker", b.ID, b.Demotion, now, effect))
+		found = append(found, brokerFinding(image, b.ID, b.Demotion, now, effect))
 	}
 	if ownStall != nil && !image.IsDemoted(w.NodeID) {
 		found = append(found, faultFinding("Broker", w.NodeID, ownStall, now, ""))
@@ -37,25 +37,27 @@ func (w *Watch) checkDemotions(now time.Time) (found []finding) {
 
 // faultFinding describes the fault of a node. role is "Broker" or "Controller", and effect is empty or begins with a full stop.
 func faultFinding(role string, id int32, fault *metadata.Fault, now time.Time, effect string) finding {
+	return finding{key: incident.FaultKey(id, role == "Controller"), over: fmt.Sprintf("%s %d makes progress again", role, id),
+		cause: fmt.Sprintf("%s %d %s%s", role, id, fault.Describe(now), effect), do: faultAdvice(role, fault.Cause) + "; it gets its roles back by itself"}
+}
+
+func faultAdvice(role string, cause metadata.Cause) string {
 	listener := "inter-broker listener"
 	if role == "Controller" {
 		listener = "controller listener"
 	}
-	const returns = "; it gets its roles back by itself"
-	do := map[metadata.Cause]string{
+	return map[metadata.Cause]string{
 		metadata.CauseStalledDisk: "check that disk, and the kernel's log on the node's machine",
 		metadata.CauseSlowDisk:    "check the load on that disk, and the limits of its volume",
 		metadata.CausePaused:      "check the CPU limit, the swapping and the steal time of the node's machine",
 		metadata.CauseUnreachable: "check the firewall in front of the node's " + listener + ", its advertised address and its certificate",
 		metadata.CauseIsolated:    "check the node's routes and firewall, and its login at the " + listener + " of the others",
 		metadata.CauseStale:       "check the node's log, and its connections to the controllers",
-	}[fault.Cause]
-	return finding{key: incident.FaultKey(id, role == "Controller"), over: fmt.Sprintf("%s %d makes progress again", role, id),
-		cause: fmt.Sprintf("%s %d %s%s", role, id, fault.Describe(now), effect), do: do + returns}
+	}[cause]
 }
 
-// checkController makes the active controller commit a write, and finds the faults of the voters. Only a tool's request causes that,
-// so that an idle cluster writes no metadata.
+// checkController makes the active controller commit a write, and finds the faults of the voters and the slow brokers. Only a tool's
+// request or a slow broker causes that, so that an idle cluster writes no metadata.
 func (w *Watch) checkController(ctx context.Context) (found []finding) {
 	store, ok := w.Store.(metadata.CheckedStore)
 	if !ok {
@@ -74,6 +76,7 @@ func (w *Watch) checkController(ctx context.Context) (found []finding) {
 			cause: fmt.Sprintf("%s has not committed a write within %v, so leaders, ISRs and ACLs may not change", subject, refreshTimeout),
 			do:    "check the disks of the controllers, and the network between them"}}
 	}
+	found = slowBrokerFindings(w.Store.Image(), checkup.SlowBrokers, time.Now())
 	machineCauses := []metadata.Cause{metadata.CauseStalledDisk, metadata.CauseSlowDisk, metadata.CausePaused}
 	for _, voter := range checkup.VoterFaults {
 		// The verdict on a broker also knows its load, and names the faults of its machine.

@@ -36,7 +36,9 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 	checking.Wait()
 	all := append(w.Open(), w.Notices()...)
 	for _, f := range ofController {
-		all = append(all, f.incident(time.Now()))
+		if !slices.ContainsFunc(all, func(i incident.Incident) bool { return i.Key == f.key }) {
+			all = append(all, f.incident(time.Now()))
+		}
 	}
 	return slices.DeleteFunc(all, func(i incident.Incident) bool { return isHidden(i, may) }), nil
 }

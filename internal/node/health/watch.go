@@ -40,6 +40,8 @@ type Sources struct {
 	OfflineReplicas func() int
 	// SavedTails returns the directories with committed records that this broker has given up. It may be nil.
 	SavedTails func() []string
+	// LosesMuchTime reports whether this broker is slow, unless its peers are too. It may be nil.
+	LosesMuchTime func() bool
 	// Stall returns the overdue write to a data directory, or nil. It may be nil, and any goroutine may call it.
 	Stall func() *metadata.Fault
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
@@ -113,6 +115,7 @@ type Watch struct {
 
 	lastImage  atomic.Pointer[imageFindings]
 	controller int32 // id of the last known controller; -1 if none has been seen
+	slowness   slownessState
 
 	clock   clockState
 	flood   floodState
@@ -147,6 +150,7 @@ func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
 	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(),
 		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkTransactions(now()))
+	found = append(found, w.checkOwnSlowness(now())...)
 	for i := range found {
 		found[i].observed = true
 	}

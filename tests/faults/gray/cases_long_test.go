@@ -3,6 +3,7 @@
 package gray
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,8 @@ func TestGrayFaults(t *testing.T) {
 	active, other := (*scene).activeController, (*scene).otherBroker
 	runCases(t, *cellsFlag, []testCase{
 		{name: "paused-broker-delays-no-writes", run: pausedBrokerDelaysNoWrites},
+		{name: "paused-broker-stays-in-sync", options: cluster.Options{Config: map[string]string{"barnabas.demote.slow.brokers": "false"}},
+			run: pausedBrokerStaysInSync},
 		{name: "kill-beside-slow-disk", run: killBesideDemoted(slowDisk)},
 		{name: "kill-beside-pauses", run: killBesideDemoted(pauses)},
 		{name: "broker-disk-hangs", options: cluster.Options{Config: withACLs}, run: brokerDiskHangs},
@@ -363,4 +366,21 @@ func shortStallMovesNothing(f fault, node func(*scene) *cluster.Node) func(*scen
 		s.expectNoAlarm()
 		s.must(s.writer.Verify())
 	}
+}
+
+// pausedBrokerStaysInSync checks that a slow broker is named although it is not demoted.
+func pausedBrokerStaysInSync(s *scene) {
+	s.startWriter()
+	sick := s.lastBroker()
+	began, repair := s.inject(pauses, sick)
+	s.expectIncident(sick, "Writes wait for broker")
+	s.expectWithin(time.Minute, "the status named the broker", time.Since(began))
+	testkit.Eventually(s, "the incident in the broker's log", func() bool {
+		logged, _ := os.ReadFile(sick.LogPath)
+		return bytes.Contains(logged, []byte("Writes wait for broker"))
+	}, testkit.Every(time.Second))
+	out, err := s.command(s.brokersBut(sick)[0], "cluster", "latency")
+	s.must(err)
+	s.Logf("cluster latency:\n%s", out)
+	s.expectRecovery(repair)
 }

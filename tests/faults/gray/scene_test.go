@@ -170,7 +170,7 @@ func (s *scene) problems(at *cluster.Node) ([]string, error) {
 }
 
 // blamedNode matches a problem that is about one node.
-var blamedNode = regexp.MustCompile(`^(?:Broker|Controller|Voter) (\d+) `)
+var blamedNode = regexp.MustCompile(`^(?:Broker|Controller|Voter|Writes wait for broker) (\d+)\b`)
 
 // expectIncident waits until the status at a healthy broker blames the sick node with these words, and blames no other node.
 func (s *scene) expectIncident(sick *cluster.Node, words string) {
@@ -228,7 +228,7 @@ func (s *scene) expectNoAlarm() {
 		s.must(err)
 		for line := range strings.Lines(string(logged)) {
 			isFencing := strings.Contains(line, "Fencing broker") && !strings.Contains(line, "because it shuts down")
-			if isFencing || strings.Contains(line, "demoting a broker") {
+			if isFencing || strings.Contains(line, "demoting a broker") || strings.Contains(line, "Writes wait for broker") {
 				s.Errorf("node %d has logged: %s", n.ID, line)
 			}
 		}
