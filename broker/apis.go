@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/requestlog"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/txn"
@@ -33,6 +34,7 @@ type handlers struct {
 	admin        *admin.Handlers
 	telemetry    *telemetry.Manager
 	methods      adminapi.Mux // the handlers of BarnabasAdmin
+	requestLog   *requestlog.Log
 	table        []api
 	apis         *apiIndex // the rows of the field table, indexed by API key
 

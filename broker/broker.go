@@ -103,7 +103,7 @@ type Broker struct {
 	tenants    *tenants.Monitor
 	budget     *limit.Budget // for the state of all coordinators
 
-	monitors sync.WaitGroup // counts the goroutines that run drift and tenants
+	monitors sync.WaitGroup // counts the goroutines that run drift, tenants and the log of requests
 
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see ReplicasBehind

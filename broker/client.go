@@ -45,6 +45,7 @@ func (c *client) Handle(r *network.Request) {
 		c.produces.Flush()
 	}
 	c.Exempt = false
+	c.h.requestLog.Begin(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
 		c.UseTime(c.conn.Session(), c.conn.ClientID(), began)
@@ -62,6 +63,7 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 
 // Finished implements [network.Observer].
 func (c *client) Finished(r *network.Request, now time.Time) {
+	c.h.requestLog.Finished(r, now)
 }
 
 // Close implements [network.ConnHandler].

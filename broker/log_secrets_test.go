@@ -74,6 +74,7 @@ func startLogged(t *testing.T, options ...string) *loggedBroker {
 	if b.Node, err = node.Open(t.Context(), node.Options{Config: c, Logger: logger, Loggers: registry}); err != nil {
 		t.Fatal(err)
 	}
+	registry.Unset("kafka.request.logger") // which has a level of its own
 	t.Cleanup(func() { b.Close(context.Background()) })
 	for _, address := range b.Broker().Addresses() {
 		b.address = address
@@ -134,7 +135,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := b.log.String()
-	if !strings.Contains(log, "failed authentication") || !strings.Contains(log, `"level":"DEBUG"`) ||
+	if !strings.Contains(log, "failed authentication") || !strings.Contains(log, `"level":"DEBUG"`) || !strings.Contains(log, "completed request") ||
 		len(auditText) == 0 || !strings.Contains(log, "created a delegation token") {
 		t.Fatalf("the log lacks expected lines:\n%s", log)
 	}

@@ -101,25 +101,11 @@ func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 	w.Counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "Fetch sessions evicted to make room for new ones.", evicted)
 }
 
-// writeRequestMetrics writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
-// second time, split into FetchConsumer and FetchFollower.
+// writeRequestMetrics writes the metrics of each API that has received requests.
 func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
-	used := func(fn func(name string, a *network.APIMetrics)) {
-		for i := range b.table {
-			if a := &b.Sockets.Metrics.APIs[network.Slot(b.table[i].Key)]; a.Requests() > 0 {
-				fn(b.table[i].Name, a)
-			}
-		}
-		if a := &b.fetches.ByConsumers; a.Requests() > 0 {
-			fn("FetchConsumer", a)
-		}
-		if a := &b.fetches.ByFollowers; a.Requests() > 0 {
-			fn("FetchFollower", a)
-		}
-	}
 	w.Counter("kafka_network_requestmetrics_requests_total",
 		"Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
-	used(func(name string, a *network.APIMetrics) {
+	b.eachUsedAPI(func(name string, a *network.APIMetrics) {
 		for version := range a.Versions {
 			n := a.Versions[version].Load()
 			if n == 0 {
@@ -132,21 +118,17 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 			w.Int(n, "request", name, "version", label)
 		}
 	})
-	w.Summary("kafka_network_requestmetrics_totaltimems",
-		"Milliseconds from reading a request to writing its response to the socket, derived from the histogram of durations.")
-	used(func(name string, a *network.APIMetrics) {
-		w.Total(a.Finished(), float64(a.Nanos.Load())/1e6, "request", name)
-	})
+	writeRequestTotals(w, b.RequestTotals())
 	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read but have no response yet, including delayed ones such as waiting fetches.")
-	used(func(name string, a *network.APIMetrics) { w.Int(a.InFlight(), "api", name) })
+	b.eachUsedAPI(func(name string, a *network.APIMetrics) { w.Int(a.InFlight(), "api", name) })
 	bounds := make([]float64, len(network.LatencyBuckets))
 	for i, bound := range network.LatencyBuckets {
 		bounds[i] = bound.Seconds()
 	}
 	counts := make([]int64, len(network.LatencyBuckets)+1)
 	w.Histogram("barnabas_broker_request_duration_seconds",
-		"Time from reading a request to writing its response to the socket, including intended delays such as a fetch's wait.")
-	used(func(name string, a *network.APIMetrics) {
+		"Time from reading a request until its response is ready for the socket, including intended delays such as a fetch's wait.")
+	b.eachUsedAPI(func(name string, a *network.APIMetrics) {
 		for i := range counts {
 			counts[i] = a.Buckets[i].Load()
 		}

@@ -199,8 +199,9 @@ func TestDocumentMetricsListsThemAll(t *testing.T) {
 var beans = []struct{ prefix, bean string }{
 	{"kafka_server_brokertopicmetrics_", "kafka.server:type=BrokerTopicMetrics,name=*"},
 	{"kafka_server_fetchsessioncache_", "kafka.server:type=FetchSessionCache,name=*"},
-	{"kafka_network_requestmetrics_totaltimems", "kafka.network:type=RequestMetrics,name=TotalTimeMs,request=*"},
+	{"kafka_network_requestmetrics_errors_total", "kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=*,error=*"},
 	{"kafka_network_requestmetrics_requests_total", "kafka.network:type=RequestMetrics,name=RequestsPerSec,request=*,version=*"},
+	{"kafka_network_requestmetrics_", "kafka.network:type=RequestMetrics,name=*,request=*"},
 	{"kafka_network_socketserver_", "kafka.network:type=SocketServer,name=*"},
 	{"kafka_server_socket_server_metrics_", "kafka.server:type=socket-server-metrics,listener=*"},
 	{"kafka_server_kafkaserver_", "kafka.server:type=KafkaServer,name=*"},

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/requestlog"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
@@ -132,6 +133,8 @@ func (b *Broker) buildDataPath() {
 		RateWindow:         c.Quota.WindowSize,
 		RateWindows:        c.Quota.WindowCount,
 	})
+	b.requestLog = requestlog.New(b.namedLogger(requestlog.AllName), b.namedLogger(requestlog.SlowName))
+	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
 	b.fetches = fetch.New(b.Context, fetch.Options{
 		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
 		SessionMemory: b.Sockets.Memory.Limit(),

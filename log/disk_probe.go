@@ -42,6 +42,8 @@ type diskProbe struct {
 	delays    stall.Delays
 	isOverdue atomic.Bool
 	appends   atomic.Int32 // those under way that began while isOverdue was set
+
+	count, nanos atomic.Int64 // of the writes that have ended
 }
 
 // DiskProgress describes how the disks of the data directories keep up.
@@ -66,6 +68,25 @@ func (m *Manager) DiskProgress() (p DiskProgress) {
 		}
 	}
 	return p
+}
+
+// ProbeTimes are the times of the probes of one data directory.
+type ProbeTimes struct {
+	Count   int64         // of those that have ended since the start
+	Sum     time.Duration // of their times
+	Pending time.Duration // the age of the one that has not ended, or 0
+}
+
+// ProbeTimes returns the times of the online directories that have been probed, by path. It does no I/O, and waits for none.
+func (m *Manager) ProbeTimes() map[string]ProbeTimes {
+	all := map[string]ProbeTimes{}
+	for _, d := range m.onlineDirs() {
+		times := ProbeTimes{Count: d.probe.count.Load(), Sum: time.Duration(d.probe.nanos.Load()), Pending: d.probe.writes.Oldest()}
+		if times != (ProbeTimes{}) {
+			all[d.path] = times
+		}
+	}
+	return all
 }
 
 // runProbe probes the directory until ctx ends or the directory goes offline. A probe that fails has not hung. Its error is left
@@ -118,6 +139,8 @@ func (p *diskProbe) time(overdue time.Duration, write func()) {
 	}
 	end()
 	p.delays.Add(began, time.Now())
+	p.nanos.Add(int64(time.Since(began)))
+	p.count.Add(1)
 }
 
 // lockForAppend locks mu and returns true, unless the append would join a long queue behind a hanging disk.

@@ -50,6 +50,7 @@ type leader struct {
 	logEnd        int64
 	highWatermark int64
 	followers     []follower
+	measuredAt    time.Time // see measureDelays
 
 	hasEndedSubscription bool // the caller must let the streams look at the partition, and then resets this
 }
@@ -72,6 +73,7 @@ type follower struct {
 	disconnectedAt time.Time // when it closed its connection; zero if it has fetched since
 	leftISRAt      time.Time // when it left the ISR; fetch requests that arrived before then are ignored
 	subscription   subscriptionID
+	delay          FollowerDelay // since the last tick
 }
 
 // event is something that happened to a partition. The kind field determines which other fields are used: the comment on
@@ -132,6 +134,7 @@ func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Dur
 
 // step processes an event. It returns the high watermark and, if the ISR should change, a proposal for the controller.
 func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
+	l.measureDelays(&e)
 	for i := range l.followers {
 		if f := &l.followers[i]; e.logEnd > l.logEnd && f.provenOffset == l.logEnd {
 			f.caughtUpAt = e.now // the follower had the whole log until now, however old its last fetch

@@ -121,6 +121,7 @@ type Manager struct {
 	isrs     *isrUpdates
 	fetchers *fetcherSet
 	senders  streamSenders
+	delays   followerDelays
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 

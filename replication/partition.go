@@ -379,6 +379,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	reached, isrChange := p.leader.step(e)
 	var readyToJoin []int32
 	if e.kind == ticked {
+		p.manager.delays.collect(p.leader)
 		p.isSettled.Store(p.leader.isSettled())
 		readyToJoin = p.leader.followersReadyToJoin(e.now)
 	} else if p.isSettled.Load() {

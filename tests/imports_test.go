@@ -70,6 +70,7 @@ var allowed = map[string]string{
 	"broker/produce":                   handler + "broker/quota broker/txn",
 	"broker/quota":                     "auth metadata",
 	"broker/request":                   core + "broker/audit broker/network broker/quota",
+	"broker/requestlog":                "protocol broker/network",
 	"broker/security":                  "acl auth metadata protocol broker/audit",
 	"broker/share": handler + "broker/audit broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks " +
 		"broker/share/sharestate",

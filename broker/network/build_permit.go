@@ -37,8 +37,10 @@ type responseBuild struct {
 
 func (b *responseBuild) acquire(r *Request) {
 	began := time.Now()
-	b.permits.Acquire(b.client)                    // any number may wait
-	r.Received = r.Received.Add(time.Since(began)) // the wait does not count against a quota
+	b.permits.Acquire(b.client) // any number may wait
+	waited := time.Since(began)
+	r.Outcome.Times[RequestQueue] += waited
+	r.Received = r.Received.Add(waited) // the wait does not count against a quota
 	b.expiry = time.AfterFunc(maxPermitTime, b.permits.Release)
 }
 
@@ -60,11 +62,14 @@ func (c *Conn) handleRepeatable(r *Request) (missingBytes int) {
 }
 
 // Await calls wait, which may block, for example on the controller. Other requests can use the request's build permit during
-// the call. Only the handler may call Await, from the reading goroutine, and wait must not respond.
+// the call, which counts as [Remote]. Only the handler may call Await, from the reading goroutine unless the API is pipelined, and
+// wait must not respond.
 func (r *Request) Await(wait func()) {
 	if r.build != nil {
 		r.build.release()
 		defer r.build.acquire(r)
 	}
+	began := time.Now()
 	wait()
+	r.Outcome.Times[Remote] += time.Since(began)
 }

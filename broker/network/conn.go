@@ -118,6 +118,8 @@ type Conn struct {
 	readErr      error
 	partial      []byte // the beginning of a frame, while the connection waits without a buffer
 	readAt       time.Time
+	isHandling   bool      // the handler of the last request has not returned
+	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
 	slowRequest  receiveRateMeter
 	frames       FrameHandler // nil until Upgrade
 

@@ -11,12 +11,14 @@ import (
 func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.noteWaitLocked()
 	if !r.admitted.IsReserved() {
 		c.awaitQueueRoomLocked()
 	}
 	if c.closed {
 		return net.ErrClosed
 	}
+	r.startClock()
 	if c.tail == nil {
 		c.head = r
 	} else {
@@ -50,6 +52,9 @@ func (c *Conn) awaitQueueRoomLocked() {
 		}
 		c.beginWritingLocked()
 		c.callUnlocked(func() { _ = c.writeLoop() }) // a failure closes the connection
+	}
+	if flushed {
+		c.resumedAt = time.Now()
 	}
 }
 
@@ -95,6 +100,8 @@ func (c *Conn) markResponded(r *Request) {
 		if c.inline != r {
 			c.startWriterLocked()
 		}
+	} else {
+		r.clock.responded = time.Now()
 	}
 	c.mu.Unlock()
 	admitted.Release()
@@ -109,7 +116,12 @@ func (c *Conn) ReplyAll(requests []*Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	var responded time.Time
+	if c.inFlight > len(requests) { // they may have to wait for another
+		responded = time.Now()
+	}
 	for _, r := range requests {
+		r.clock.responded = responded
 		c.held += r.heldBytes()
 		r.done = true
 		r.onClose = nil
@@ -133,7 +145,8 @@ func (c *Conn) closeAfterEarlierResponses(r *Request) {
 // moveResponsesToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
 func (c *Conn) moveResponsesToOutputLocked() {
 	now := time.Now()
-	var finished finishedRequests
+	sinceStart := now.Sub(c.server.started)
+	finished := finishedRequests{shard: c.shard()}
 	for r := c.head; r != nil && r.done; r = c.head {
 		if c.closed || c.out.hangUp {
 			c.held -= r.heldBytes()
@@ -143,6 +156,9 @@ func (c *Conn) moveResponsesToOutputLocked() {
 		} else {
 			r.Outcome.ResponseBytes = c.out.add(r)
 			c.unsent += r.Outcome.ResponseBytes
+			if r.Outcome.ResponseBytes > 0 {
+				c.out.noteUnsent(r, sinceStart)
+			}
 			if c.hangUp == r {
 				c.out.hangUp = true
 			}
@@ -153,7 +169,8 @@ func (c *Conn) moveResponsesToOutputLocked() {
 		}
 		c.inFlight--
 		if !r.uncounted {
-			finished.add(&c.server.Metrics, r, now)
+			r.stopClock(now)
+			finished.add(&c.server.Metrics, r)
 			if c.observer != nil {
 				c.observer.Finished(r, now)
 			}
@@ -199,6 +216,7 @@ func (c *Conn) startWriterLocked() {
 func (c *Conn) flush() error {
 	c.handler.Flush()
 	c.mu.Lock()
+	c.noteWaitLocked()
 	c.inline = nil
 	if c.closed {
 		c.mu.Unlock()
@@ -242,6 +260,7 @@ func (c *Conn) writeLoop() error {
 
 		size, held := taken.size, len(taken.bytes)
 		err := taken.writeTo(c)
+		taken.countSent(c)
 		hangUp := taken.hangUp
 		c.addConvertedBytes(-taken.converted)
 		taken.reset()

@@ -18,6 +18,7 @@ func (c *Conn) dispatch(frame []byte) error {
 	for missingBytes > 0 {
 		missingBytes, err = c.startRequest(frame, missingBytes+missingBytes/8) // the response may grow during the wait
 	}
+	c.isHandling = false
 	return err
 }
 
@@ -52,6 +53,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 		return 0, err
 	}
 	c.lastAPI = a
+	c.isHandling = true
 	c.server.Metrics.countStart(r)
 	if a.Repeatable {
 		return c.handleRepeatable(r), nil
@@ -119,7 +121,7 @@ func (r *Request) decode() (err error) {
 		if r.isBetweenNodes() {
 			pool = nodeWork
 		}
-		r.admitted = r.Conn.acquireMemory(pool, work)
+		r.admitted = r.acquireMemory(pool, work)
 	}
 	r.Msg = protocol.RequestForKey(r.Key)
 	if r.Msg == nil {
@@ -168,7 +170,7 @@ func (r *Request) ReserveElements(elements, nameBytes int) (WorkMemory, error) {
 	if err := r.awaitEstimatedResponse(nameBytes, elements); err != nil {
 		return WorkMemory{}, err
 	}
-	return r.Conn.acquireMemory(clientWork, work), nil
+	return r.acquireMemory(clientWork, work), nil
 }
 
 // maxRepeatedNames is the limit that CheckRepeated applies to small requests, in bytes.

@@ -56,6 +56,7 @@ const versionSlots = 25
 
 // APIMetrics holds the request counts and latencies of one API.
 type APIMetrics struct {
+	details  atomic.Pointer[apiDetails] // nil until the API is used
 	Versions [versionSlots]atomic.Int64 // requests by version
 	Nanos    atomic.Int64
 	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
@@ -96,10 +97,15 @@ type finishedRequests struct {
 	countedIn   *APIMetrics // see Request.CountIn
 	count       int64
 	nanos       int64
+
+	shard                   int // of the connection
+	times                   [ResponseSend]time.Duration
+	throttle                time.Duration
+	requestBytes, successes int
 }
 
-func (f *finishedRequests) add(m *Metrics, r *Request, now time.Time) {
-	took := now.Sub(r.Received)
+func (f *finishedRequests) add(m *Metrics, r *Request) {
+	took := r.Outcome.Total
 	bucket := 0
 	for bucket < len(LatencyBuckets) && took > LatencyBuckets[bucket] {
 		bucket++
@@ -110,6 +116,13 @@ func (f *finishedRequests) add(m *Metrics, r *Request, now time.Time) {
 	f.key, f.bucket, f.countedIn = int(r.Key), bucket, r.countedIn
 	f.count++
 	f.nanos += int64(took)
+	for phase, d := range r.Outcome.Times {
+		f.times[phase] += d
+	}
+	f.throttle += r.Throttle
+	f.requestBytes += r.Outcome.RequestBytes
+	f.successes += r.Outcome.Successes
+	m.APIs[Slot(r.Key)].countErrors(r.Outcome.Errors)
 }
 
 func (f *finishedRequests) flushToMetrics(m *Metrics) {
@@ -117,10 +130,20 @@ func (f *finishedRequests) flushToMetrics(m *Metrics) {
 		return
 	}
 	for _, a := range [...]*APIMetrics{&m.APIs[Slot(int16(f.key))], f.countedIn} {
-		if a != nil {
-			a.Nanos.Add(f.nanos)
-			a.Buckets[f.bucket].Add(f.count)
+		if a == nil {
+			continue
+		}
+		a.Nanos.Add(f.nanos)
+		a.Buckets[f.bucket].Add(f.count)
+		shard := &a.ensureDetails().shards[f.shard]
+		for phase, d := range f.times {
+			addMicros(&shard.times[phase], d)
+		}
+		addMicros(&shard.throttle, f.throttle)
+		shard.requestBytes.Add(int64(f.requestBytes))
+		if a != f.countedIn {
+			shard.successes.Add(int64(f.successes))
 		}
 	}
-	f.count, f.nanos = 0, 0
+	*f = finishedRequests{shard: f.shard}
 }

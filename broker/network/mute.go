@@ -24,6 +24,7 @@ func (c *Conn) waitWhileMuted() error {
 		left := time.Duration(until) - time.Since(c.server.started)
 		if left <= 0 {
 			c.mutedUntil.CompareAndSwap(until, 0)
+			c.resumedAt = time.Now()
 			c.markActive()
 			return nil
 		}

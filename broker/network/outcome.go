@@ -23,6 +23,9 @@ type Outcome struct {
 	ResponseBytes int          // with the size and the records; 0 if nothing is sent
 	Errors        []ErrorCount // the error codes of the response other than NONE, each once
 	Successes     int          // how often the response has NONE
+
+	Total time.Duration               // the sum of Times
+	Times [ResponseSend]time.Duration // by Phase; the response has not been sent yet
 }
 
 // ErrorCount says how often a response has an error code.

@@ -25,7 +25,8 @@ type outputBuffer struct {
 	converted int64        // memory reserved for down-converted records; see Request.ReserveConverted
 	hangUp    bool         // close the connection after this output has been sent
 
-	reserved []*responseReservation // of the large responses
+	reserved  []*responseReservation // of the large responses
+	responses []unsentResponses      // at most one entry for each API, and three for Fetch
 }
 
 func (o *outputBuffer) empty() bool { return o.size == 0 && !o.hangUp }
@@ -125,6 +126,7 @@ func (o *outputBuffer) reset() {
 		v.release()
 	}
 	o.reserved = nil
+	o.responses = o.responses[:0]
 	o.size, o.converted, o.hangUp = 0, 0, false
 }
 

@@ -45,6 +45,8 @@ type Request struct {
 	ResponseBudget // the cost of the response so far; see Charge
 
 	Outcome Outcome // complete when [Observer.Finished] is called
+	Summary string  // set by the handler: what the log of requests says about the body
+	clock   requestClock
 
 	// onClose, if set, is called when the connection closes before the response, with no
 	// lock held; it runs at most once. Guarded by conn.mu.

@@ -76,6 +76,7 @@ func (r *Request) awaitResponseMemory(size int) error {
 	if ready == nil {
 		return nil
 	}
+	defer r.noteQueued(time.Now())
 	check := time.NewTicker(disconnectCheckInterval)
 	defer check.Stop()
 	for !c.isClosed() {

@@ -51,7 +51,7 @@ func BenchmarkSharedAPIMetrics(b *testing.B) {
 	for b.Loop() {
 		m.countStart(r)
 		var finished finishedRequests
-		finished.add(m, r, r.Received)
+		finished.add(m, r)
 		finished.flushToMetrics(m)
 	}
 }

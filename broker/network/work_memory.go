@@ -1,6 +1,9 @@
 package network
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // workPoolID identifies one of the pools for the memory that requests take from decoding to their response. A request of one
 // pool may wait for requests of a later pool, such as a write for the fetches of followers, so they cannot share a queue.
@@ -44,7 +47,8 @@ func (c *Conn) releaseMemory(id workPoolID, bytes int64) {
 // acquireMemory waits until there is memory for a request. Only the reading goroutine calls it. Before it blocks, it sends
 // the responses that are ready. The client may be waiting for them before it sends the request that lets other requests
 // finish and release their memory.
-func (c *Conn) acquireMemory(id workPoolID, bytes int64) WorkMemory {
+func (r *Request) acquireMemory(id workPoolID, bytes int64) WorkMemory {
+	c := r.Conn
 	memory := WorkMemory{conn: c, pool: id, bytes: bytes}
 	share, pool := c.memoryAccount().work[id], c.server.work[id]
 	if share.tryAcquire(bytes) {
@@ -53,6 +57,7 @@ func (c *Conn) acquireMemory(id workPoolID, bytes int64) WorkMemory {
 		}
 		share.Release(bytes) // flush blocks if the client does not read
 	}
+	defer r.noteQueued(time.Now())
 	_ = c.flush() // an error is reported again by the next write
 	share.acquire(bytes)
 	pool.acquire(bytes)
@@ -84,7 +89,7 @@ func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) (WorkMemory, er
 	if claimsFollower && r.isBetweenNodes() {
 		pool = followerWork
 	}
-	memory := r.Conn.acquireMemory(pool, bytes)
+	memory := r.acquireMemory(pool, bytes)
 	r.Conn.mu.Lock()
 	defer r.Conn.mu.Unlock()
 	r.admitted = memory

@@ -435,7 +435,9 @@ func (p *produce) parkUntilAcked() {
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
 	p.left.Store(int32(len(p.waits)) + 1)
-	p.h.Sockets.Timers.Start(&p.expired, time.Now().Add(timeout), p.onTimeout)
+	now := time.Now()
+	p.r.BeginWait(now)
+	p.h.Sockets.Timers.Start(&p.expired, now.Add(timeout), p.onTimeout)
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp

@@ -110,11 +110,13 @@ func (p *produce) awaitCoordinator() {
 		return
 	}
 	var got verifyResult
-	select {
-	case got = <-p.coordinatorResult:
-	case <-p.r.Context().Done():
-		got.code = protocol.ErrNotCoordinator
-	}
+	p.r.Await(func() {
+		select {
+		case got = <-p.coordinatorResult:
+		case <-p.r.Context().Done():
+			got.code = protocol.ErrNotCoordinator
+		}
+	})
 	p.coordinatorResult = nil
 	isMissing := make(map[protocol.TopicPartition]bool, len(got.missing))
 	for _, m := range got.missing {

@@ -13,7 +13,7 @@ import (
 func Methods() []*Info {
 	return []*Info{
 		Incidents.Info(), CheckNextStart.Info, UnappliedBrokers.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info,
-		RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info,
+		RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), KeptLogs.Info, UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),

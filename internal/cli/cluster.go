@@ -20,7 +20,7 @@ import (
 
 func clusterCommand() *command {
 	return &command{name: "cluster", summary: "plan, show and operate a cluster: brokers, replicas, log directories, APIs, producers", sub: []*command{
-		clusterPlanCommand(), clusterStatusCommand(), clusterQuorumCommand(), clusterCanRestartCommand(),
+		clusterPlanCommand(), clusterStatusCommand(), clusterQuorumCommand(), clusterCanRestartCommand(), clusterLatencyCommand(),
 		clusterReassignCommand(), clusterDrainCommand(), clusterRemoveCommand(), clusterBalanceCommand(),
 		clusterElectCommand(), clusterFeaturesCommand(), clusterMoveLogsCommand(), clusterRecoverCommand(),
 		clusterInfoCommand(), clusterBrokersCommand(), clusterLogDirsCommand(), clusterAPIVersionsCommand(), clusterProducersCommand(), clusterHangingCommand(),

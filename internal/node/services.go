@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/balance"
 	"github.com/barnabas-broker/barnabas/internal/node/cruisecontrol"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/internal/node/latency"
 	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/undelete"
@@ -67,6 +68,7 @@ func (n *Node) openServices() {
 		Readers:          n.readersOf,
 		Listeners:        n.listenerStates,
 		Tenants:          b.Tenants,
+		Produces:         b.ProduceTotals,
 	})
 	b.OnDenial = n.recorder.RecordDenial
 
@@ -78,7 +80,10 @@ func (n *Node) openServices() {
 		TopicConfig: tieringCluster{n: n}.TopicConfig, ProtectedTopics: b.Config().Broker().Authorization.ProtectedTopics,
 		InCharge: n.hasLowestLiveID, Now: time.Now, Logger: n.namedLogger("undelete")}
 
-	n.services = []Service{n.tiering, deletions, mirrors, balancer, reporter, n.watch, n.recorder}
+	latencies := latency.New(latency.Sources{Requests: b.RequestTotals, Followers: b.Replicas.FollowerDelays, Disks: n.logs.ProbeTimes,
+		Paused: n.pausedPercent})
+
+	n.services = []Service{n.tiering, deletions, mirrors, latencies, balancer, reporter, n.watch, n.recorder}
 	for _, s := range n.services {
 		s.Register(b.Methods())
 	}

@@ -126,6 +126,7 @@ func (c *fixture) clusterCommands() []commandLine {
 		command("cluster status -o json", all(c.failed)),
 		command("cluster info", has("%d topics  %d partitions", c.allTopics(), c.allPartitions())),
 		command("cluster brokers", onEveryBroker),
+		command("cluster latency --all", has("ApiVersions")),
 		command("cluster api-versions", has("Produce")),
 		command("cluster log-dirs", times(" ok\n", 2*brokerCount)),
 		command("cluster log-dirs --partitions", each(c.topics, brokerCount*c.partitionsEach)),
@@ -287,6 +288,7 @@ func (c *fixture) commandsWithBrokerDown() []commandLine {
 	return []commandLine{
 		command("cluster status", has("%d partitions have a replica that is not in sync", c.allPartitions())),
 		command("cluster status -o json", has(`"underReplicated": %d,`, c.allPartitions())),
+		command("cluster latency", has("3  it is down")),
 		command("cluster can-restart 2", has("cannot")).hasFindings(),
 		command("topic describe --under-replicated", all(c.topics, c.mirrored, c.failed)),
 		command("kafka-topics.sh --describe --under-replicated-partitions", lines(c.allPartitions())),

@@ -81,6 +81,7 @@ func (c *fixture) calls() []call {
 		paged(adminapi.Incidents, none, all(c.failed)),
 		single(adminapi.CheckNextStart, none),
 		single(adminapi.UnappliedBrokers, none),
+		single(adminapi.Latency, none, times(`"windowMs"`, brokerCount)),
 		single(adminapi.HiddenSettings, none),
 		single(adminapi.TenantBytes, none, times(c.topics.prefix, brokerCount)),
 		forTopics(adminapi.RemoteSummaries, c.topics.names(), times(c.topics.prefix, brokerCount*c.tiered)),

@@ -61,6 +61,8 @@ type Response struct {
 	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
 	// its values were zero.
 	Incomplete bool
+	// ProduceMicros is the mean time of Produce requests, and 0 for a sample without any. It comes with Question.Totals.
+	ProduceMicros Series
 }
 
 // Listener is the state of a listener.

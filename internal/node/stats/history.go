@@ -24,7 +24,9 @@ const (
 const (
 	// liveBrokers follows the metrics of Response.Curves. It counts the brokers that are not fenced; see Response.LiveBrokers.
 	liveBrokers = statsapi.DiskUsed + 1
-	figures     = liveBrokers + 1
+	// produceMicros is for Response.ProduceMicros.
+	produceMicros = liveBrokers + 1
+	figures       = produceMicros + 1
 )
 
 // seriesKey identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all

@@ -118,6 +118,10 @@ func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may 
 		return
 	}
 	a.Newest = h.newest
+	if s := h.series[seriesKey{figure: produceMicros}]; s != nil && q.Totals && may(acl.Describe, acl.Cluster()) {
+		a.ProduceMicros = h.zeroCurveLocked()
+		h.addToCurveLocked(a.ProduceMicros, s)
+	}
 	a.LiveBrokers = h.zeroCurveLocked()
 	if s := h.series[seriesKey{figure: liveBrokers}]; s != nil {
 		h.addToCurveLocked(a.LiveBrokers, s)

@@ -47,6 +47,8 @@ type Options struct {
 	Listeners func() []statsapi.Listener
 	// Tenants returns the prefixes that have rules, with what they use.
 	Tenants func() []tenant.Status
+	// Produces returns the number of Produce requests since the start, and the sum of their times.
+	Produces func() (count int64, totalMs float64)
 }
 
 // Recorder records one broker's metric history and its authorization failures (denials).
@@ -94,6 +96,8 @@ func (r *Recorder) takeSamples(ctx context.Context) (err error) {
 	defer fault.Recover(&err)
 	tick := time.NewTicker(r.opts.Interval)
 	defer tick.Stop()
+	var produces produceMeter
+	produces.next(r.opts.Produces())
 	before, since := r.traffic(), time.Now()
 	for {
 		select {
@@ -102,9 +106,26 @@ func (r *Recorder) takeSamples(ctx context.Context) (err error) {
 		case <-tick.C:
 		}
 		counted, now := r.traffic(), time.Now()
-		r.history.add(r.appendGaugeReadings(rates(before, counted, now.Sub(since))))
+		sample := append(rates(before, counted, now.Sub(since)), produces.next(r.opts.Produces()))
+		r.history.add(r.appendGaugeReadings(sample))
 		before, since = counted, now
 	}
+}
+
+// produceMeter has the last result of Options.Produces.
+type produceMeter struct {
+	count   int64
+	totalMs float64
+}
+
+// next returns the mean time of the requests since the last call.
+func (m *produceMeter) next(count int64, totalMs float64) reading {
+	mean := reading{seriesKey: seriesKey{figure: produceMicros}}
+	if count > m.count {
+		mean.value = max(1, int64(1000*(totalMs-m.totalMs))/(count-m.count))
+	}
+	m.count, m.totalMs = count, totalMs
+	return mean
 }
 
 // trafficCounters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.

@@ -28,6 +28,7 @@ type brokersPage struct {
 	Certificates []certificate // sorted by expiry, earliest first
 	More         int           // certificates that are not shown
 	Quorum       *quorum
+	Latencies    *latencies
 	Hidden       []displayedError
 }
 
@@ -80,6 +81,7 @@ func (v *pageRequest) brokersPage() error {
 	p.More = max(0, len(p.Certificates)-certificatesOnPage)
 	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
 	p.Quorum = v.quorum()
+	p.Latencies = v.latencies(info)
 	return v.showPage("brokers", "Brokers", "brokers", p)
 }
 

@@ -27,6 +27,8 @@ var functions = template.FuncMap{
 	"parts":    splitAtCode,
 	"visible":  escapeUnprintable,
 	"title":    func(word string) string { return strings.ToUpper(word[:1]) + word[1:] },
+	"millis":   ops.FormatMillis,
+	"codes":    ops.FormatErrorCounts,
 	"withUnit": ops.WithReadableUnit,
 
 	"commandFor": commandLineWithArg,

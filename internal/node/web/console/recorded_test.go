@@ -44,6 +44,21 @@ func behind(t *testing.T, c *kgo.Client, group, topic string, records int) {
 
 func lagIs(n int) string { return fmt.Sprintf("Lag <strong>%d</strong>", n) }
 
+func TestLatencyNeedsDescribeOnTheCluster(t *testing.T) {
+	b := brokertest.Start(t, secured(fastHistory, "num.partitions=1")...)
+	c := asAlice(t, b)
+	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
+	alice.until("/", "Fullest disk")
+	behind(t, c, "billing", "orders", 3)
+	alice.until("/", "Write latency <strong>no writes<")
+	alice.get("/brokers")
+	alice.wants("the brokers", 200, "<td>Produce</td>", " ms</td>")
+	bob.get("/")
+	bob.lacks("the overview", "Write latency")
+	bob.get("/brokers")
+	bob.lacks("the brokers", "Latency")
+}
+
 func TestHistoryShowsWhatACLsAllowNow(t *testing.T) {
 	b := brokertest.Start(t, secured(fastHistory, "num.partitions=1")...)
 	c := asAlice(t, b)

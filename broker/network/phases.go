@@ -1,0 +1,186 @@
+package network
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Phase is a part of the time of a request, as in Apache Kafka's RequestMetrics.
+type Phase int
+
+// The phases, in their order. A request that its own connection holds back has not begun: that is the wait for a quota, for the
+// responses to earlier requests, and for the client to read them.
+const (
+	RequestQueue  Phase = iota // it waits for memory, or for a build permit
+	Local                      // it is decoded, and its handler runs
+	Remote                     // it waits for followers, a sync, records, a coordinator or other members
+	ResponseQueue              // its response waits for those of earlier requests
+	ResponseSend               // the socket has not taken all of its response
+	Phases                     // the number of phases
+)
+
+// requestClock has the moments between the phases of a request. Only a request that waits reads the clock for them.
+type requestClock struct {
+	began     time.Time
+	waitBegan time.Time // zero if the handler has responded at once; guarded by conn.mu unless the API is pipelined
+	responded time.Time // zero if the response has waited for no other; guarded by conn.mu
+}
+
+// BeginWait ends the phase [Local]. Only the handler of an [API.Pipelined] API calls it. Any other request waits from the
+// moment at which its handler has returned.
+func (r *Request) BeginWait(now time.Time) { r.clock.waitBegan = now }
+
+// noteWaitLocked does that for the last request. The reading goroutine calls it before it goes on to other work.
+func (c *Conn) noteWaitLocked() {
+	r := c.tail
+	if r == nil || r.done || r.API == nil || r.API.Pipelined {
+		return
+	}
+	if !c.isHandling && r.clock.waitBegan.IsZero() {
+		r.clock.waitBegan = time.Now()
+	}
+}
+
+// noteQueued adds a wait that ends now to the phase [RequestQueue]. Only the reading goroutine calls it.
+func (r *Request) noteQueued(since time.Time) {
+	r.Conn.resumedAt = time.Now()
+	r.Outcome.Times[RequestQueue] += r.Conn.resumedAt.Sub(since)
+}
+
+// startClock is called when the request joins the queue of its connection.
+func (r *Request) startClock() {
+	r.clock.began = r.Received
+	if resumed := r.Conn.resumedAt; !resumed.Before(r.Received) {
+		r.clock.began = resumed.Add(-r.Outcome.Times[RequestQueue])
+	}
+}
+
+// stopClock completes Outcome.Times and Outcome.Total.
+func (r *Request) stopClock(now time.Time) {
+	times := &r.Outcome.Times
+	r.Outcome.Total = now.Sub(r.clock.began)
+	if !r.clock.responded.IsZero() {
+		times[ResponseQueue] = now.Sub(r.clock.responded)
+	}
+	if !r.clock.waitBegan.IsZero() {
+		times[Remote] += now.Sub(r.clock.waitBegan) - times[ResponseQueue]
+	}
+	times[Local] = max(0, r.Outcome.Total-times[RequestQueue]-times[Remote]-times[ResponseQueue])
+}
+
+// codeSlots is the number of error codes that are counted, from UNKNOWN_SERVER_ERROR (-1) on.
+const codeSlots = 256
+
+// apiDetails has the sums of the finished requests of one API. Its times are in microseconds, because the nanoseconds of 10,000
+// waiting fetches would overflow in eleven days.
+type apiDetails struct {
+	shards [shardCount]detailShard
+	errors [codeSlots]atomic.Int64 // by code + 1; NONE is in the shards
+}
+
+// detailShard fills one cache line.
+type detailShard struct {
+	times                             [Phases]atomic.Int64
+	throttle, requestBytes, successes atomic.Int64
+}
+
+func (a *APIMetrics) ensureDetails() *apiDetails {
+	if a.details.Load() == nil {
+		a.details.CompareAndSwap(nil, new(apiDetails))
+	}
+	return a.details.Load()
+}
+
+func addMicros(sum *atomic.Int64, d time.Duration) {
+	if d > 0 {
+		sum.Add((d + time.Microsecond/2).Microseconds())
+	}
+}
+
+func (a *APIMetrics) countErrors(counts []ErrorCount) {
+	for _, e := range counts {
+		if slot := int(e.Code) + 1; slot >= 0 && slot < codeSlots {
+			a.ensureDetails().errors[slot].Add(int64(e.Count))
+		}
+	}
+}
+
+// Totals are the sums of the finished requests of one API since the start.
+type Totals struct {
+	Name         string
+	Count        int64
+	Buckets      [len(LatencyBuckets) + 1]int64 // without the phase ResponseSend
+	Millis       [Phases]float64
+	ThrottleMs   float64
+	RequestBytes int64
+	Codes        map[protocol.ErrorCode]int64 // with NONE; empty for the metrics of [Request.CountIn], as in Apache Kafka
+}
+
+// TotalMs returns the sum of all phases.
+func (t *Totals) TotalMs() (sum float64) {
+	for _, ms := range t.Millis {
+		sum += ms
+	}
+	return sum
+}
+
+// Totals returns the sums under a name.
+func (a *APIMetrics) Totals(name string) Totals {
+	t := Totals{Name: name, Codes: map[protocol.ErrorCode]int64{}}
+	for i := range a.Buckets {
+		t.Buckets[i] = a.Buckets[i].Load()
+		t.Count += t.Buckets[i]
+	}
+	details := a.ensureDetails()
+	for i := range details.shards {
+		shard := &details.shards[i]
+		for phase := range Phases {
+			t.Millis[phase] += float64(shard.times[phase].Load()) / 1000
+		}
+		t.ThrottleMs += float64(shard.throttle.Load()) / 1000
+		t.RequestBytes += shard.requestBytes.Load()
+		if n := shard.successes.Load(); n > 0 {
+			t.Codes[protocol.None] += n
+		}
+	}
+	for slot := range details.errors {
+		if n := details.errors[slot].Load(); n > 0 {
+			t.Codes[protocol.ErrorCode(slot-1)] = n
+		}
+	}
+	return t
+}
+
+// unsentResponses are the responses in an [outputBuffer] that count in the same metrics.
+type unsentResponses struct {
+	metrics [2]*APIMetrics // the second may be nil
+	count   int64
+	added   time.Duration // the sum of their times since Server.started; an overflow cancels out in countSent
+}
+
+// noteUnsent begins the phase [ResponseSend] of a request.
+func (o *outputBuffer) noteUnsent(r *Request, sinceStart time.Duration) {
+	metrics := [2]*APIMetrics{&r.Conn.server.Metrics.APIs[Slot(r.Key)], r.countedIn}
+	for i := range o.responses {
+		if u := &o.responses[i]; u.metrics == metrics {
+			u.count++
+			u.added += sinceStart
+			return
+		}
+	}
+	o.responses = append(o.responses, unsentResponses{metrics: metrics, count: 1, added: sinceStart})
+}
+
+// countSent ends that phase for all responses of the output.
+func (o *outputBuffer) countSent(c *Conn) {
+	for _, u := range o.responses {
+		took := time.Duration(u.count)*time.Since(c.server.started) - u.added
+		for _, a := range u.metrics {
+			if a != nil {
+				addMicros(&a.ensureDetails().shards[c.shard()].times[ResponseSend], took)
+			}
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package replication
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// FollowerDelay says how long records have waited for an in-sync follower, from their append until it confirmed them. It also
+// has the round trip, and the pauses of the leader. So it is for operators, and no verdict on a node depends on it.
+type FollowerDelay struct {
+	Records int64   // that were appended
+	Seconds float64 // the sum of their waits so far
+}
+
+// measureDelays adds the time since the last event to the delay of each in-sync follower, once for each record that it lacked.
+// That gives the exact sum without a timestamp for each append. It is called before the event is applied.
+func (l *leader) measureDelays(e *event) {
+	if len(l.followers) == 0 {
+		return
+	}
+	if l.measuredAt.IsZero() {
+		l.measuredAt = e.now
+	}
+	passed := max(0, e.now.Sub(l.measuredAt))
+	if passed > 0 {
+		l.measuredAt = e.now
+	}
+	for i := range l.followers {
+		if f := &l.followers[i]; slices.Contains(l.isr, f.broker) {
+			lacking := max(0, l.logEnd-max(f.provenOffset, l.highWatermark))
+			f.delay.Seconds += float64(lacking) * passed.Seconds()
+			f.delay.Records += max(0, e.logEnd-l.logEnd)
+		}
+	}
+}
+
+// followerDelays has the sums of all partitions. They are collected at each tick, so that appends share no counter.
+type followerDelays struct {
+	mu       sync.Mutex
+	byBroker map[int32]FollowerDelay
+}
+
+// collect takes the delays out of a leader.
+func (d *followerDelays) collect(l *leader) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.byBroker == nil {
+		d.byBroker = map[int32]FollowerDelay{}
+	}
+	for i := range l.followers {
+		f := &l.followers[i]
+		sum := d.byBroker[f.broker]
+		d.byBroker[f.broker] = FollowerDelay{Records: sum.Records + f.delay.Records, Seconds: sum.Seconds + f.delay.Seconds}
+		f.delay = FollowerDelay{}
+	}
+}
+
+// FollowerDelays returns the sums since the start, by the follower's broker id. They are up to a second old.
+func (m *Manager) FollowerDelays() map[int32]FollowerDelay {
+	m.delays.mu.Lock()
+	defer m.delays.mu.Unlock()
+	return maps.Clone(m.delays.byBroker)
+}
