@@ -54,7 +54,7 @@ var allowed = map[string]string{
 	// The broker.
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
-		"broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
+		"broker/requestlog broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",
 	"broker/coordinator":               "protocol",
