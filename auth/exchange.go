@@ -103,6 +103,8 @@ type Failure struct {
 	Message string
 	// Reason is for our log.
 	Reason error
+	// User is the principal whose password was wrong. It is zero unless the user exists, because an unknown name may be a password.
+	User Principal
 	// Retriable failures close the connection without a response, so that the client tries
 	// again with the same credentials (some errors of Kerberos).
 	Retriable bool

@@ -50,6 +50,11 @@ func NewPlainUsers(options map[string]string) *PlainUsers {
 // Len returns the number of users.
 func (u *PlainUsers) Len() int { return len(u.digests) + len(u.hashed) }
 
+func (u *PlainUsers) has(user string) bool {
+	_, hasDigest := u.digests[user]
+	return hasDigest || u.hashed[user] != nil
+}
+
 // digest returns a digest of a password. All digests have one length, so comparing them takes
 // the same time for all passwords.
 func (u *PlainUsers) digest(password []byte) [sha256.Size]byte {
@@ -127,7 +132,11 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	case rejection != nil:
 		return Step{}, invalidPasswordFailure(rejection)
 	case !fits:
-		return Step{}, invalidPasswordFailure(fmt.Errorf("unknown user %.128q or wrong password", user))
+		failure := invalidPasswordFailure(fmt.Errorf("unknown user %.128q or wrong password", user))
+		if users, isTable := e.verifier.(*PlainUsers); isTable && users.has(user) {
+			failure.User = User(user)
+		}
+		return Step{}, failure
 	case len(authzid) > 0 && string(authzid) != user:
 		// This comes after the password check, so that a client without the password learns nothing from it.
 		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", user, authzid)}

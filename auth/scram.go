@@ -282,7 +282,7 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: e.known}
 	}
 	if !matches {
-		return Step{}, &Failure{Reason: fmt.Errorf("the proof does not match the credential of %v", e.identity.Principal)}
+		return Step{}, &Failure{User: e.identity.Principal, Reason: fmt.Errorf("the proof does not match the credential of %v", e.identity.Principal)}
 	}
 	done := e.identity
 	done.ScramKey = NewSecret(string(storedKey))

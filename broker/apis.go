@@ -151,7 +151,8 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyDescribeConfigs, Repeatable: true}, handle: func(h *handlers, r *network.Request) {
 			h.admin.HandleDescribeConfigs(r)
-		}, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs)},
+		}, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs,
+			mayDescribeTopic, mayDescribeGroup, mayDescribeCluster, mayDescribeTxn)}, // these four only for the names in incidents
 		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) },
 			needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs, mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs},

@@ -21,6 +21,10 @@ type client struct {
 	conn *network.Conn
 
 	produces produce.Connection // used only by the goroutine that reads the connection's requests
+
+	// What Activity was last told. Only that goroutine uses these too.
+	knownSession *network.Session
+	knownID      string
 }
 
 // clientOf returns the client that sent a request.
@@ -46,6 +50,7 @@ func (c *client) Handle(r *network.Request) {
 	}
 	c.Exempt = false
 	c.h.requestLog.Begin(r)
+	c.beginActivity(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
 		c.UseTime(c.conn.Session(), c.conn.ClientID(), began)
@@ -64,11 +69,13 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 // Finished implements [network.Observer].
 func (c *client) Finished(r *network.Request, now time.Time) {
 	c.h.requestLog.Finished(r, now)
+	c.Activity.Finish(r.Key, r.Outcome.RequestBytes, r.Outcome.ResponseBytes, r.Throttle, len(r.Outcome.Errors) > 0)
 }
 
 // Close implements [network.ConnHandler].
 func (c *client) Close() {
 	c.produces.AwaitAppends()
+	c.Activity.Close()
 	c.h.telemetry.Forget(c.conn.ID())
 	c.h.shares.CloseConnection(c.conn.ID())
 	if id := c.Follower.Load(); id > 0 && c.h.Ctx.Err() == nil {
@@ -81,7 +88,7 @@ type connectionHandler struct{ *handlers }
 
 // Connect implements [network.Handler].
 func (h connectionHandler) Connect(c *network.Conn) network.ConnHandler {
-	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}},
+	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}, Activity: h.Clients.Connect()},
 		h: h.handlers, conn: c, produces: h.produces.Connect(c)}
 }
 
@@ -95,6 +102,7 @@ func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {
 
 // Authenticated implements [network.Handler]. It records an authentication in the audit log.
 func (h connectionHandler) Authenticated(c *network.Conn, a *network.Authentication) error {
+	h.noteFailedLogin(c, a)
 	if !h.Audit.Enabled() {
 		return nil
 	}

@@ -198,6 +198,8 @@ func TestDocumentMetricsListsThemAll(t *testing.T) {
 // beans lists the JMX beans of Kafka whose metrics this broker has, by the prefix of their names.
 var beans = []struct{ prefix, bean string }{
 	{"kafka_server_brokertopicmetrics_", "kafka.server:type=BrokerTopicMetrics,name=*"},
+	{"kafka_server_produce_byte_rate", "kafka.server:type=Produce,user=*,client-id=*"},
+	{"kafka_server_fetch_byte_rate", "kafka.server:type=Fetch,user=*,client-id=*"},
 	{"kafka_server_fetchsessioncache_", "kafka.server:type=FetchSessionCache,name=*"},
 	{"kafka_network_requestmetrics_errors_total", "kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=*,error=*"},
 	{"kafka_network_requestmetrics_requests_total", "kafka.network:type=RequestMetrics,name=RequestsPerSec,request=*,version=*"},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
@@ -87,6 +88,7 @@ func (b *Broker) buildHandlerContext() {
 		Metadata: b.opts.Store,
 		Config:   b.live.Load,
 		Quotas:   newQuotaManager(b.opts.Config.Broker().Quota),
+		Clients:  activity.NewTable(b.opened),
 		Access:   b.opts.Authorizer,
 		Clock:    b.opts.Clock,
 	}

@@ -54,7 +54,8 @@ var allowed = map[string]string{
 	// The broker.
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
-		"broker/requestlog broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
+		"broker/requestlog broker/activity broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
+	"broker/activity":                  "protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",
 	"broker/coordinator":               "protocol",
@@ -69,7 +70,7 @@ var allowed = map[string]string{
 	"broker/network":                   "auth log protocol",
 	"broker/produce":                   handler + "broker/quota broker/txn",
 	"broker/quota":                     "auth metadata",
-	"broker/request":                   core + "broker/audit broker/network broker/quota",
+	"broker/request":                   core + "broker/activity broker/audit broker/network broker/quota",
 	"broker/requestlog":                "protocol broker/network",
 	"broker/security":                  "acl auth metadata protocol broker/audit",
 	"broker/share": handler + "broker/audit broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks " +

@@ -127,6 +127,7 @@ func (f *fetch) addPartitionResponse(i int) int64 {
 		res.source.Traffic.ReplicationBytesOut.Add(size)
 	} else if size > 0 {
 		res.source.Traffic.BytesOut.Add(size)
+		f.c.Activity.CountRead(res.source.Topic, int(size))
 	}
 	return size
 }

@@ -334,6 +334,7 @@ func (c *Conn) authPlaceholderRequest(frame, response []byte) *Request {
 	}
 	if h.Key == protocol.KeySASLHandshake {
 		r.Key, r.Version = h.Key, h.Version
+		c.clientID = string(h.ClientID) // not every client sends ApiVersions before its login
 	}
 	r.countLoginCode(&h, response)
 	return r

@@ -336,6 +336,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 	if p.r.Version < 3 {
 		p.h.Metrics.ProduceConversion.Add(1) // a message set, stored as a batch
 	}
+	request.ClientOf(p.r).Activity.CountWrite(partition.Topic, info.Size)
 	p.h.countStoredBytes(partition, info)
 	if p.req.Acks == 0 || info.LastOffset < 0 {
 		return nil
@@ -360,6 +361,7 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	if out.ErrorCode == protocol.ErrMessageTooLarge {
 		p.h.Metrics.BytesRejected.Add(int64(size))
 	}
+	p.noteTooLarge(out, size)
 	p.h.Sockets.ReportFault(err, "api", "Produce", "clientId", p.r.ClientID)
 	if level, ok := request.LogLevelOf(out.ErrorCode); ok {
 		p.h.Logger.Log(p.h.Ctx, level, "produce failed", "partition", out.Index, "clientId", p.r.ClientID, "err", err)

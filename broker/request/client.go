@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 )
@@ -12,6 +13,8 @@ import (
 type Client struct {
 	Context *Context
 	Usage   quota.Client // the client's usage of its quotas
+	// Activity counts what the client does. It is nil on a controller listener.
+	Activity *activity.Conn
 
 	// Follower is the id of the broker that fetches as a follower on this connection, plus one; 0 if
 	// none does.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
@@ -28,6 +29,7 @@ type Context struct {
 	Replicas *replication.Manager
 	Sockets  *network.Server // provides timers and the memory pool that requests share
 	Quotas   *quota.Manager
+	Clients  *activity.Table
 	Metrics  Metrics
 	Deleted  DeletedNames
 	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.

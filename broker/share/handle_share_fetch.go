@@ -344,6 +344,7 @@ func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
 		out.Records = got.records
 		bytes -= len(got.records)
 		f.r.Charge(len(got.records))
+		request.ClientOf(f.r).Activity.CountRead(p.shared.hosted.Topic, len(got.records))
 		for _, batch := range got.batches {
 			left.MaxRecords -= batch.Last - batch.First + 1
 			out.AcquiredRecords = append(out.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{

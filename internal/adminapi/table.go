@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -16,6 +17,7 @@ func Methods() []*Info {
 		RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), KeptLogs.Info, UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
+		Clients.Info(), TopicTraffic.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
@@ -42,7 +44,8 @@ var (
 	Incidents = newPaged[None](Info{
 		Name: "incidents.list", Doc: "the broker's open incidents",
 		OnCluster: all(acl.DescribeConfigs),
-		Filters:   append([]Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}}, byDescribeConfigs...),
+		Filters: append([]Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource},
+			{acl.Describe, acl.ClusterResource}, {acl.Describe, acl.TransactionalIDResource}}, byDescribeConfigs...),
 	}, nil, func(i incident.Incident) string { return i.Key })
 
 	CheckNextStart = newMethod[None, None](Info{
@@ -156,6 +159,19 @@ var (
 		Name: "topic.purge", Doc: "deletes the files, objects and keys of a deleted topic",
 		OnCluster: all(acl.Alter), Filters: []Permission{{acl.Delete, acl.TopicResource}},
 	}, TopicPurge.changes)
+)
+
+// Who does what. The principals and hosts of clients need Describe on the cluster, as ACLs and denials do.
+var (
+	Clients = newPaged[None](Info{
+		Name: "traffic.clients", Doc: "the broker's clients, with their rates",
+		OnCluster: all(acl.Describe),
+	}, nil, func(c trafficapi.Client) string { return c.Host + " " + c.Principal + " " + c.ClientID })
+
+	TopicTraffic = newMethod[Topics, map[string]trafficapi.Topic](Info{
+		Name: "traffic.topics", Doc: "the rates of partitions, the writers and readers of topics, and their last use",
+		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.ClusterResource}},
+	}, nil)
 )
 
 // The security report. Its facts name ACLs and users, so they also need Describe.

@@ -12,7 +12,7 @@ import (
 func rootCommand() *command {
 	return &command{name: "barnabas", sub: []*command{
 		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(),
-		backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
+		backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(), clientCommand(),
 		aclCommand(), userCommand(), quotaCommand(), tokenCommand(), certCommand(), keyCommand(), mirrorCommand(),
 		remoteCommand(), auditCommand(), securityCommand(), applyCommand(), exportCommand(),
 		tenantCommand(), profileCommand(),

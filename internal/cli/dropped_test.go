@@ -26,7 +26,8 @@ func TestSettingsThatDropRecordsNeedExecute(t *testing.T) {
 		return strings.Join(strings.Fields(o.run(code, strings.Fields(line)...)), " ")
 	}
 	settings := func() string {
-		return run(0, "topic describe plain own table") + run(0, "config describe cluster") + run(0, "config describe broker 1")
+		topics := run(0, "topic list") + run(0, "config describe topic plain") + run(0, "config describe topic own") + run(0, "config describe topic table")
+		return topics + run(0, "config describe cluster") + run(0, "config describe broker 1")
 	}
 
 	before := settings()

@@ -74,7 +74,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 var helpGroups = map[string][]struct{ heading, commands string }{
 	"barnabas": {
 		{"Topics and records", "topic produce consume group schema"},
-		{"Clusters", "profile cluster top config tenant quota apply export"},
+		{"Clusters", "profile cluster top client config tenant quota apply export"},
 		{"Security", "user acl token cert key audit security"},
 		{"Copies of data", "mirror backup restore copy remote migrate"},
 		{"Nodes", "start doctor health debug dev-cluster test-broker"},

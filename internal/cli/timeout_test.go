@@ -80,7 +80,7 @@ var timeoutArguments = map[string][]string{
 	"apply": {"$DIR/topics.yaml --execute"}, "tenant add": {"$NEW. max.topics=1"},
 	"migrate plan": {"", "$DIR/zookeeper"}, "migrate check": {"1"}, "migrate copy": {"$DIR/zookeeper"}, "migrate cancel": {"$DIR/zookeeper"},
 	"migrate verify": {"$DIR/zookeeper"}, "migrate offsets": {"$DIR/zookeeper"},
-	"topic list": {"", "-C $DIR/oauth --bootstrap-server $SASL"},
+	"topic list": {"", "--unused 1d", "-C $DIR/oauth --bootstrap-server $SASL"},
 }
 
 // timeoutCommandLines returns command lines for each command that has --timeout and uses the network.

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -36,6 +37,8 @@ type topSample struct {
 	Topics     []topTopic `json:"topics"` // sorted by rate of new records, highest first
 	Groups     []topGroup `json:"groups"` // sorted by lag, highest first
 
+	Clients []trafficapi.Client `json:"clients"` // the busiest applications; nil if no broker has reported
+
 	ends kadm.ListedOffsets
 }
 
@@ -55,7 +58,7 @@ type topGroup struct {
 func topCommand() *command {
 	interval, times := 2*time.Second, int32(0)
 	return &command{
-		name: "top", summary: "continuously show problems, busy topics and lagging groups",
+		name: "top", summary: "continuously show problems, busy clients and topics, and lagging groups",
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&interval, "interval", 'i', "DURATION", "time between updates (default: 2s)")
 			f.Int32(&times, "times", 'n', "N", "exit after N updates (default: run until interrupted)")
@@ -132,6 +135,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 			now.Problems = append(now.Problems, what+" may be missing or too low: "+err.Error())
 		}
 	}
+	a.addClientsToSample(ctx, now, state.Brokers)
 	var starts kadm.ListedOffsets
 	if len(state.Partitions) > 0 {
 		read("Records", func(ctx context.Context) (err error) {
@@ -265,6 +269,13 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	shown = shown[:min(len(shown), 5)]
 	for _, p := range shown {
 		fmt.Fprintln(w, "  "+session.EscapeControls(p))
+	}
+	if clients := s.Clients[:min(len(s.Clients), max(3, lines/8))]; len(clients) > 0 {
+		fmt.Fprintln(w)
+		if err := clientTable(clients).writeTo(w); err != nil {
+			return err
+		}
+		lines -= len(clients) + 2
 	}
 	rows := max(3, (lines-len(shown)-5)/2)
 	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")

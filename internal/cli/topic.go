@@ -26,14 +26,23 @@ func topicCommand() *command {
 
 func topicListCommand() *command {
 	var internal, deleted bool
+	var unused string
 	return &command{
 		name: "list", summary: "List topics", maxArgs: 0,
-		detail: "A read-only mirror is marked as such, if you have DescribeConfigs on it.",
+		detail: "A read-only mirror is marked as such, if you have DescribeConfigs on it.\n\n" + unusedDetail,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&internal, "internal", 'i', "include internal topics, such as __consumer_offsets")
 			f.Bool(&deleted, "deleted", 0, "list the deleted topics that can be undeleted instead")
+			f.String(&unused, "unused", 0, "DURATION", "only topics whose records were neither written nor read for this long, such as 30d")
+			f.NotEmpty()
 		},
 		run: func(e *env, _ []string) error {
+			if deleted && unused != "" {
+				return cmdline.Usagef("--unused cannot be combined with --deleted")
+			}
+			if unused != "" {
+				return e.listUnusedTopics(unused, internal)
+			}
 			if deleted {
 				return e.withAdmin(listDeletedTopics)
 			}

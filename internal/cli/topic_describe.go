@@ -15,7 +15,7 @@ import (
 func topicDescribeCommand() *command {
 	var underReplicated, unavailable bool
 	return &command{
-		name: "describe", args: "[TOPIC...]", maxArgs: -1, summary: "Show partitions, leaders, replicas, sizes and settings of topics",
+		name: "describe", args: "[TOPIC...]", maxArgs: -1, summary: "Show partitions, leaders, replicas, sizes, settings, rates and clients of topics",
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&underReplicated, "under-replicated", 0, "only partitions that have out-of-sync replicas")
@@ -32,6 +32,7 @@ func topicDescribeCommand() *command {
 						return (underReplicated && len(p.ISR) < len(p.Replicas)) || (unavailable && p.Leader < 0)
 					})
 				}
+				a.AddTraffic(ctx, all)
 				parts := make([]func(io.Writer) error, len(all))
 				for i := range all {
 					parts[i] = func(w io.Writer) error { return writeTopicDescription(w, &all[i]) }
@@ -84,14 +85,21 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		fmt.Fprintf(w, "  %s=%s\n", key, ops.WithReadableUnit(key, session.EscapeControls(t.Configs[key])))
 	}
-	rows := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "IN SYNC", "OFFLINE", ">SIZE")
+	rows := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "IN SYNC", "OFFLINE", ">SIZE", ">NEW/S", ">IN/S", ">OUT/S")
 	for _, p := range t.Partitions {
 		leader := formatNumber(p.Leader)
 		if p.Leader < 0 {
 			leader = "none"
 		}
+		records, in, out := "-", "-", "-"
+		if r := p.Rates; r != nil {
+			records, in, out = rateText(r.RecordsIn), byteRateText(r.BytesIn), byteRateText(r.BytesOut)
+		}
 		rows.addRow(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas),
-			formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes))
+			formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes), records, in, out)
 	}
-	return rows.writeTo(w)
+	if err := rows.writeTo(w); err != nil {
+		return err
+	}
+	return writeTopicClients(w, t.Clients)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/internal/node/traffic"
 	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -80,8 +81,9 @@ type Node struct {
 
 	// These are nil on a node that is only a controller, and do not change once the broker serves.
 	services []Service
-	watch    *health.Watch   // one of the services
-	recorder *stats.Recorder // another
+	watch    *health.Watch    // one of the services
+	recorder *stats.Recorder  // another
+	traffic  *traffic.Service // another
 
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
@@ -254,6 +256,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 		n.broker.StopServing(ctx)
 		n.http.close()
 		errs = append(errs, n.broker.Close(ctx))
+	}
+	if n.traffic != nil {
+		n.traffic.Close()
 	}
 	if n.tiering != nil {
 		n.tiering.Close()

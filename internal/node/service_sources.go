@@ -22,6 +22,7 @@ func (n *Node) newWatch() *health.Watch {
 		Stall:            n.overdueWrite,
 		LosesMuchTime:    n.losesMuchTime,
 		Connections:      n.broker.Sockets.Pressure,
+		ClientTroubles:   n.broker.Clients.Troubles,
 		Settings:         parts.Drift.Report,
 		RefreshSettings:  parts.Drift.Refresh,
 		OpenTransactions: parts.OpenTransactions,

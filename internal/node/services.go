@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/latency"
 	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/node/traffic"
 	"github.com/barnabas-broker/barnabas/internal/node/undelete"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -83,7 +84,10 @@ func (n *Node) openServices() {
 	latencies := latency.New(latency.Sources{Requests: b.RequestTotals, Followers: b.Replicas.FollowerDelays, Disks: n.logs.ProbeTimes,
 		Paused: n.pausedPercent})
 
-	n.services = []Service{n.tiering, deletions, mirrors, latencies, balancer, reporter, n.watch, n.recorder}
+	n.traffic = traffic.Open(traffic.Options{Clients: b.Clients, Image: b.Image, Partitions: b.Replicas.All,
+		Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
+
+	n.services = []Service{n.tiering, deletions, mirrors, latencies, balancer, reporter, n.watch, n.recorder, n.traffic}
 	for _, s := range n.services {
 		s.Register(b.Methods())
 	}

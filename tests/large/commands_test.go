@@ -76,6 +76,8 @@ func (c *fixture) topicCommands() []commandLine {
 		command("topic list", each(c.topics, 1), each(c.mirrored, 1), each(c.failed, 1),
 			times("read-only mirror", c.mirrored.count+c.failed.count)),
 		command("topic list -i -o json", each(c.topics, 1), times(`"name"`, c.allTopics())),
+		command("topic list --unused 30d", has("KNOWN SINCE")),
+		command("client list", has("CLIENT ID")),
 		command("topic describe", all(c.topics, c.mirrored, c.failed), times("PARTITION ", c.allTopics())),
 		command("topic describe -o json", all(c.topics, c.mirrored, c.failed), times(`"leader"`, c.allPartitions())),
 		command("topic offsets", each(c.topics, c.partitionsEach)).with(topics...),

@@ -88,6 +88,8 @@ func (c *fixture) calls() []call {
 		single(adminapi.RemoteStatus, none, times(`"owned"`, brokerCount)),
 		paged(adminapi.RemoteLosses, none),
 		paged(adminapi.DeletedTopics, none),
+		paged(adminapi.Clients, none, has("requestsPerSecond")),
+		forTopics(adminapi.TopicTraffic, c.topics.names(), each(c.topics, brokerCount)),
 		single(adminapi.SecurityFacts, none, has("CLIENTS")),
 		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
 		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),

@@ -131,6 +131,7 @@ func (c *fixture) securityVisits() []visit {
 		firstACLs = append(firstACLs, has("The first %d of %s", aclsOnPage, number(c.acls())))
 	}
 	return []visit{
+		get("/clients", has("Client id")),
 		get("/quotas", all(users)),
 		get("/quotas/change?user="+user, has("barnabas quota set")),
 		get("/security", firstACLs...),

@@ -170,6 +170,8 @@ var testsOfAdvice = map[string]string{
 	"checkSettingsDrift: cluster remove":                      "TestAdviceForUnknownSettings",
 	"checkStalledGroups: consume":                             "TestLogNamesAStuckConsumer",
 	"checkStalledGroups: group describe":                      "TestLogNamesAStuckConsumer",
+	"describeTrouble: client list":                            "TestClientThatReconnectsForEachRecordIsNamed",
+	"describeTrouble: config set topic":                       "TestRecordThatIsTooLargeIsNamed",
 	"fewerSegmentsAdvice: config set topic":                   "TestAdviceForAFullDisk",
 	"fewerSegmentsAdvice: remote status":                      "TestAdviceForAFullDisk",
 	"fewerSegmentsAdvice: topic delete-records":               "TestAdviceForAFullDisk",

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -77,6 +78,8 @@ type TopicDescription struct {
 	Remote *metadata.RemoteSummary `json:"remote,omitempty"` // nil unless the topic is tiered
 	Mirror metadata.MirrorState    `json:"mirror,omitempty"` // empty unless the topic is a read-only mirror
 
+	Clients *trafficapi.TopicClients `json:"clients,omitempty"` // nil if not known; see [Admin.AddTraffic]
+
 	hasConfigs bool
 }
 
@@ -117,6 +120,8 @@ type PartitionDescription struct {
 	Offline     []int32 `json:"offlineReplicas"`
 	SizeBytes   int64   `json:"sizeBytes"` // size of the leader's replica; -1 if not known
 	Error       string  `json:"error,omitempty"`
+
+	Rates *trafficapi.Rates `json:"rates,omitempty"` // nil if not known; see [Admin.AddTraffic]
 }
 
 // DescribeTopics combines the metadata, settings and sizes of topics. Sizes remain unknown if the user may not describe log

@@ -48,6 +48,9 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 func isHidden(i incident.Incident, may adminapi.Filter) bool {
 	needsDescribe := i.IsOfApplication()
 	return slices.ContainsFunc(i.Names, func(name acl.Resource) bool {
+		if name.Type == acl.ClusterResource || name.Type == acl.TransactionalIDResource {
+			return !may(acl.Describe, name)
+		}
 		return !may(acl.DescribeConfigs, name) || (needsDescribe && !may(acl.Describe, name))
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/share"
@@ -36,6 +37,8 @@ type Sources struct {
 	Dirs         func() []log.DirStatus
 	Certificates func() []Certificate
 	Connections  func() network.Pressure
+	// ClientTroubles returns what clients keep doing wrong. It may be nil.
+	ClientTroubles func() []activity.Trouble
 	// OfflineReplicas returns how many replicas of this broker have no usable log.
 	OfflineReplicas func() int
 	// SavedTails returns the directories with committed records that this broker has given up. It may be nil.
@@ -151,6 +154,7 @@ func (w *Watch) Check(now func() time.Time) {
 	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(),
 		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkTransactions(now()))
 	found = append(found, w.checkOwnSlowness(now())...)
+	found = append(found, w.checkClientTroubles()...)
 	for i := range found {
 		found[i].observed = true
 	}

@@ -259,7 +259,7 @@ func grantDeniedPermissions(t *testing.T, b *brokertest.Broker, alice, carol *ta
 func checkPhoneLayout(t *testing.T, alice *tab) {
 	alice.size(390, 1100, true)
 	for n, path := range []string{"/", "/security/denials", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing",
-		"/topics", "/topics/orders", "/groups", "/brokers", "/security", "/schemas", "/schema?subject=payments-value", "/quotas",
+		"/topics", "/topics/orders", "/groups", "/clients", "/brokers", "/security", "/schemas", "/schema?subject=payments-value", "/quotas",
 		"/schemas/register", "/schema/compare?subject=payments-value&from=1&to=2"} {
 		alice.visit(path)
 		if wide := alice.run("document.documentElement.scrollWidth"); wide != "390" {

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"html/template"
+	"math"
 	"net/url"
 	"strconv"
 	"strings"
@@ -30,6 +31,10 @@ var functions = template.FuncMap{
 	"millis":   ops.FormatMillis,
 	"codes":    ops.FormatErrorCounts,
 	"withUnit": ops.WithReadableUnit,
+
+	"byteRate":  func(perSecond float64) string { return sizeText(int64(math.Ceil(perSecond))) + "/s" },
+	"perSecond": func(perSecond float64) string { return rateText(int64(math.Ceil(60 * perSecond))) },
+	"percent":   func(share float64) string { return fmt.Sprintf("%.0f%%", math.Ceil(100*share)) },
 
 	"commandFor": commandLineWithArg,
 	"topicPath": func(topic string, more ...any) string {

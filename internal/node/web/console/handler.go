@@ -105,6 +105,7 @@ func pageRoutes() map[string]func(*pageRequest) error {
 		"GET /schemas":                                           (*pageRequest).subjectsPage,
 		"GET /schema":                                            (*pageRequest).subjectPage,
 		"GET /schema/compare":                                    (*pageRequest).comparePage,
+		"GET /clients":                                           (*pageRequest).clientsPage,
 		"GET /tenants":                                           (*pageRequest).tenantsPage,
 		"GET /keys":                                              (*pageRequest).keysPage,
 		"GET /quotas":                                            (*pageRequest).quotasPage,

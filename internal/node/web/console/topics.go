@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -222,6 +223,7 @@ type topicPage struct {
 	Hidden     []displayedError
 	Order      tableOrder // of the partitions of this page
 	topicLinks
+	Clients *trafficapi.TopicClients // nil if not known
 
 	RemoteBytes   int64
 	CheckpointAge string // empty unless the topic is tiered
@@ -234,6 +236,8 @@ type partitionRow struct {
 	ISR        []int32
 	Start, End int64 // -1: not known
 	Bytes      int64 // size of the leader's replica; -1 if unknown
+
+	Rates *trafficapi.Rates // nil if not known
 }
 
 // figure returns the value of a column.
@@ -296,6 +300,7 @@ func (v *pageRequest) serveTopic() error {
 		v.addTopicACLs(p)
 	}
 	v.addReaders(info, p, responses)
+	v.addTraffic(p, responses)
 	v.addTopicSchemas(p)
 	sortRows(p.Order, p.Partitions, func(a, b partitionRow) int { return cmp.Compare(a.figure(p.Order.Column), b.figure(p.Order.Column)) })
 	if err := v.addTopicSettings(p); err != nil {

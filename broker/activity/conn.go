@@ -1,0 +1,138 @@
+package activity
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Identity says who uses a connection.
+type Identity struct {
+	trafficapi.Name
+	Software, Version string
+	IsNode            bool
+	IsRepresented     bool // a node has opened the connection for a user of its HTTP listeners
+}
+
+// Conn counts for one connection. It counts nothing before Identify. Only the goroutine that reads the connection may call Identify,
+// Begin and Close.
+type Conn struct {
+	table    *Table
+	name     atomic.Pointer[trafficapi.Name]
+	row      atomic.Pointer[row]
+	lastFlow atomic.Pointer[flow]
+	isClosed *atomic.Bool // a producerHistory may keep it
+
+	identity       Identity
+	opened, joined int64 // intervals
+	sharesRow      bool  // the table had no room for the name
+	produces       int
+}
+
+// Connect returns the counter of a new connection.
+func (t *Table) Connect() *Conn {
+	return &Conn{table: t, isClosed: new(atomic.Bool), opened: t.interval.Load()}
+}
+
+func clipName(n trafficapi.Name) trafficapi.Name {
+	return trafficapi.Name{Principal: clip(n.Principal, maxNameBytes), ClientID: clip(n.ClientID, maxNameBytes), Host: n.Host}
+}
+
+// Identify sets the client for which the connection counts from now on.
+func (c *Conn) Identify(who Identity) {
+	who.Name, who.Software, who.Version = clipName(who.Name), clip(who.Software, maxSoftwareBytes), clip(who.Version, maxSoftwareBytes)
+	if who != c.identity {
+		c.identity = who
+		c.name.Store(new(who.Name))
+		c.join(false)
+	}
+}
+
+func (c *Conn) join(isLasting bool) {
+	t, who := c.table, &c.identity
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.rowLocked(who.Name, isLasting)
+	if old := c.row.Swap(r); old != nil {
+		old.open--
+	}
+	r.open++
+	r.opened++
+	c.joined, c.sharesRow = t.interval.Load(), r.name != who.Name
+	r.isNode = who.IsNode && !c.sharesRow
+	if who.Software != "" {
+		r.software, r.version = who.Software, who.Version
+	}
+}
+
+// Begin notes the start of a request.
+func (c *Conn) Begin(key int16) {
+	if key == protocol.KeyProduce {
+		c.produces++
+	}
+	if c.sharesRow && c.joined != c.table.interval.Load() {
+		c.join(true)
+	}
+}
+
+// Finish counts a request that has its response.
+func (c *Conn) Finish(key int16, requestBytes, responseBytes int, throttle time.Duration, hasFailed bool) {
+	r := c.row.Load()
+	if r == nil {
+		return
+	}
+	r.meters[requests].Add(1)
+	r.meters[bytesIn].Add(int64(requestBytes))
+	r.meters[bytesOut].Add(int64(responseBytes))
+	switch key {
+	case protocol.KeyProduce:
+		r.meters[produced].Add(int64(requestBytes))
+	case protocol.KeyFetch, protocol.KeyShareFetch:
+		r.meters[fetched].Add(int64(responseBytes))
+	}
+	if throttle > 0 {
+		r.meters[throttleNanos].Add(int64(throttle))
+	}
+	if hasFailed {
+		r.meters[failures].Add(1)
+	}
+}
+
+// CountWrite counts records that the client has written. The table keeps the name, so the topic must exist. c may be nil.
+func (c *Conn) CountWrite(topic string, bytes int) { c.countFlow(flowKey{topic, true}, bytes) }
+
+// CountRead is CountWrite for records that the client has read.
+func (c *Conn) CountRead(topic string, bytes int) { c.countFlow(flowKey{topic, false}, bytes) }
+
+func (c *Conn) countFlow(key flowKey, bytes int) {
+	if c == nil || c.row.Load() == nil {
+		return
+	}
+	r, f := c.row.Load(), c.lastFlow.Load()
+	isCached := f != nil && f.flowKey == key && f.row.Load() == r
+	if !isCached {
+		f = c.table.flowOf(r, key)
+		c.lastFlow.Store(f)
+	}
+	if f != nil {
+		f.bytes.Add(int64(bytes))
+	}
+}
+
+// Close notes the end of the connection.
+func (c *Conn) Close() {
+	c.isClosed.Store(true)
+	t, r := c.table, c.row.Load()
+	if r == nil {
+		return
+	}
+	t.mu.Lock()
+	r.open--
+	t.mu.Unlock()
+	wasForOneRecord := c.produces >= 1 && c.produces <= 2 && t.interval.Load()-c.opened <= 1
+	if wasForOneRecord && !c.identity.IsNode && !c.identity.IsRepresented {
+		t.note(c.identity.Principal, Trouble{Kind: Reconnects, Client: c.identity.Name})
+	}
+}

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+// topClients is the number of clients in a sample of top.
+const topClients = 20
+
+func clientCommand() *command {
+	return &command{name: "client", summary: "show who uses the cluster, and how much", sub: []*command{{
+		name: "list", args: "[TEXT]", maxArgs: 1, summary: "List clients with their rates, the busiest first",
+		detail: "TEXT is a part of the client id, principal, host or software. Rates are averages of the last 15 to 30 seconds,\n" +
+			"summed over the brokers. The cluster's own nodes come last. Needs Describe on the cluster.",
+		run: func(e *env, args []string) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				m, err := a.BrokerMetadata(ctx)
+				if err != nil {
+					return err
+				}
+				clients, unreported := ops.ListClients(ctx, a.AsClient(), m.Brokers.NodeIDs(), append(args, "")[0])
+				if len(unreported) == len(m.Brokers) {
+					return unreported.Err()
+				}
+				if err := unreported.Err(); err != nil {
+					fmt.Fprintln(e.Stderr, "barnabas: warning: clients may be missing, and rates too low:", e.ExplainError(err))
+				}
+				return e.show(clients, clientTable(clients).writeTo)
+			})
+		},
+	}}}
+}
+
+func clientTable(clients []trafficapi.Client) *table {
+	t := newTable("CLIENT ID", "PRINCIPAL", "HOST", ">IN/S", ">OUT/S", ">REQUESTS/S", ">ERRORS/S", ">THROTTLED", ">CONNECTIONS", "SOFTWARE")
+	for _, c := range clients {
+		t.addRow(c.Label(), c.Principal, c.Host, byteRateText(c.BytesIn), byteRateText(c.BytesOut), rateText(c.Requests), rateText(c.Errors),
+			fmt.Sprintf("%.0f%%", math.Ceil(100*c.Throttle)), formatNumber(c.Connections), c.Software+" "+c.Version)
+	}
+	return t
+}
+
+func byteRateText(perSecond float64) string { return formatSize(int64(math.Ceil(perSecond))) }
+
+// addClientsToSample adds nothing for a cluster of Apache Kafka, or for a user without the permission.
+func (a *admin) addClientsToSample(ctx context.Context, s *topSample, brokers []ops.Broker) {
+	var live []int32
+	for _, b := range brokers {
+		if b.Live {
+			live = append(live, b.ID)
+		}
+	}
+	clients, unreported := ops.ListClients(ctx, a.AsClient(), live, "")
+	err := unreported.Err()
+	if len(unreported) < len(live) {
+		clients = slices.DeleteFunc(clients, func(c trafficapi.Client) bool { return c.IsNode })
+		s.Clients = clients[:min(len(clients), topClients)]
+	} else if errors.Is(err, adminapi.ErrNotSupported) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return
+	}
+	if err != nil {
+		s.Notices = append(s.Notices, "Clients may be missing, and their rates too low: "+err.Error())
+	}
+}
+
+// writeTopicClients writes the writers and readers of a topic, if it has any.
+func writeTopicClients(w io.Writer, clients *trafficapi.TopicClients) error {
+	if clients == nil || len(clients.Busiest) == 0 {
+		return nil
+	}
+	t := newTable("CLIENT ID", "PRINCIPAL", "HOST", "ROLE", ">BYTES/S")
+	for _, c := range clients.Busiest {
+		role := "reads"
+		if c.Writes {
+			role = "writes"
+		}
+		t.addRow(c.ClientID, c.Principal, c.Host, role, byteRateText(c.Bytes))
+	}
+	fmt.Fprintln(w)
+	if clients.IsPartial {
+		fmt.Fprintln(w, "Clients may be missing: there are too many, or a broker has not reported.")
+	}
+	return t.writeTo(w)
+}

@@ -1,0 +1,151 @@
+package ops
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// Unreported has the errors of the brokers that have sent no report, by id.
+type Unreported map[int32]error
+
+// Err returns the error of the broker with the lowest id, or nil.
+func (u Unreported) Err() error {
+	if len(u) == 0 {
+		return nil
+	}
+	ids := slices.Sorted(maps.Keys(u))
+	return fmt.Errorf("no report from %s %s: %w", Plural(len(ids), "broker"), FormatIDs(ids), u[ids[0]])
+}
+
+// timedRequestor sends requests to one broker, and waits up to BrokerTimeout for each.
+type timedRequestor struct {
+	client Client
+	id     int32
+}
+
+// Request implements kmsg.Requestor.
+func (r timedRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	defer cancel()
+	return r.client.RequestBroker(ctx, r.id, req)
+}
+
+// collectReports calls ask for all brokers at once.
+func collectReports[T any](client Client, brokers []int32, ask func(kmsg.Requestor) (T, error)) (map[int32]T, Unreported) {
+	results, errs := make([]T, len(brokers)), make([]error, len(brokers))
+	var asking sync.WaitGroup
+	for i, id := range brokers {
+		asking.Go(func() {
+			defer fault.Recover(&errs[i])
+			results[i], errs[i] = ask(timedRequestor{client, id})
+		})
+	}
+	asking.Wait()
+	reports, unreported := map[int32]T{}, Unreported{}
+	for i, id := range brokers {
+		if errs[i] != nil {
+			unreported[id] = errs[i]
+		} else {
+			reports[id] = results[i]
+		}
+	}
+	return reports, unreported
+}
+
+// ListClients returns the clients of the brokers whose name or software contains a text, the busiest first.
+func ListClients(ctx context.Context, client Client, brokers []int32, text string) ([]trafficapi.Client, Unreported) {
+	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) ([]trafficapi.Client, error) {
+		return adminapi.Clients.All(ctx, broker, adminapi.None{})
+	})
+	var rows []trafficapi.Client
+	for _, id := range brokers {
+		rows = append(rows, reports[id]...)
+	}
+	return slices.DeleteFunc(trafficapi.SumClients(rows), func(c trafficapi.Client) bool { return !c.Matches(text) }), unreported
+}
+
+// TopicTraffic returns the reports of the brokers, by topic.
+func TopicTraffic(ctx context.Context, client Client, brokers []int32, topics []string) (map[string]trafficapi.Reports, Unreported) {
+	reports, unreported := collectReports(client, brokers, func(broker kmsg.Requestor) (map[string]trafficapi.Topic, error) {
+		all := map[string]trafficapi.Topic{}
+		for names := range slices.Chunk(topics, adminapi.MaxTopics) {
+			some, err := adminapi.TopicTraffic.Call(ctx, broker, adminapi.Topics{Names: names})
+			if err != nil {
+				return nil, err
+			}
+			maps.Copy(all, some)
+		}
+		return all, nil
+	})
+	byTopic := map[string]trafficapi.Reports{}
+	for id, report := range reports {
+		for name, t := range report {
+			if byTopic[name] == nil {
+				byTopic[name] = trafficapi.Reports{}
+			}
+			byTopic[name][id] = t
+		}
+	}
+	return byTopic, unreported
+}
+
+// AddTraffic adds rates and clients to topics, as far as the brokers with their in-sync replicas report them.
+func (a *Admin) AddTraffic(ctx context.Context, topics []TopicDescription) {
+	var names []string
+	var brokers []int32
+	for _, t := range topics {
+		names = append(names, t.Name)
+		for _, p := range t.Partitions {
+			if p.Leader >= 0 {
+				brokers = append(brokers, p.ISR...)
+			}
+		}
+	}
+	slices.Sort(brokers)
+	reports, _ := TopicTraffic(ctx, a.AsClient(), slices.Compact(brokers), names) // what is missing stays nil
+	for i, t := range topics {
+		topics[i].Clients = reports[t.Name].Clients()
+		for n, p := range t.Partitions {
+			t.Partitions[n].Rates = reports[t.Name].Rates(p.Partition, p.Leader)
+		}
+	}
+}
+
+// TopicUse says when records of a topic were last written or read; see [trafficapi.Reports.LastUse].
+type TopicUse struct {
+	Name       string    `json:"name"`
+	LastUsed   time.Time `json:"lastUsed,omitzero"`
+	KnownSince time.Time `json:"knownSince,omitzero"`
+}
+
+// TopicUses returns the use of all topics, sorted by name.
+func (a *Admin) TopicUses(ctx context.Context) (uses []TopicUse, _ Unreported, _ error) {
+	m, err := a.TopicMetadata(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	reports, unreported := TopicTraffic(ctx, a.AsClient(), m.Brokers.NodeIDs(), m.Topics.Names())
+	for _, d := range m.Topics.Sorted() {
+		var replicas []int32
+		for _, p := range d.Partitions {
+			replicas = append(replicas, p.Replicas...)
+		}
+		// A broker with old metadata may report on a deleted topic of the same name.
+		maps.DeleteFunc(reports[d.Topic], func(_ int32, t trafficapi.Topic) bool { return d.ID != [16]byte{} && !bytes.Equal(t.ID, d.ID[:]) })
+		use := TopicUse{Name: d.Topic}
+		use.LastUsed, use.KnownSince = reports[d.Topic].LastUse(replicas)
+		uses = append(uses, use)
+	}
+	return uses, unreported, nil
+}

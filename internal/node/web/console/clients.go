@@ -1,0 +1,44 @@
+package console
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+const clientsOnPage = 200
+
+type clientsPage struct {
+	Find       string
+	Total      int
+	Rows       []trafficapi.Client
+	Unreported []int32
+}
+
+func (v *pageRequest) clientsPage() error {
+	if !v.who.May(acl.Describe, acl.Cluster()) {
+		return &deniedError{acl.Describe, acl.Cluster()}
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p := &clientsPage{Find: v.trimmedFormValue("q")}
+	live := slices.Sorted(maps.Keys(requestPerLiveBroker(info, &adminapi.None{})))
+	rows, unreported := ops.ListClients(v.ctx, v.newOpsClient(), live, p.Find)
+	p.Total, p.Rows, p.Unreported = len(rows), rows[:min(len(rows), clientsOnPage)], slices.Sorted(maps.Keys(unreported))
+	return v.showPage("clients", "Clients", "clients", p)
+}
+
+// addTraffic adds the clients of a topic and the rates of its partitions. It asks only the brokers that have just responded.
+func (v *pageRequest) addTraffic(p *topicPage, responses brokerStats) {
+	reports, _ := ops.TopicTraffic(v.ctx, v.newOpsClient(), slices.Collect(maps.Keys(responses)), []string{p.Name}) // what is missing stays nil
+	p.Clients = reports[p.Name].Clients()
+	for i, row := range p.Partitions {
+		p.Partitions[i].Rates = reports[p.Name].Rates(row.Partition, row.Leader)
+	}
+}
