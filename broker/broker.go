@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/backlog"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
@@ -90,6 +91,7 @@ type Broker struct {
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
 	peers      *brokerclient.Pool
 	offsets    *brokerclient.OffsetSearcher
+	backlogs   *backlog.Finder
 	lagEnds    endOffsetCache
 	groups     *group.Coordinator
 	listeners  []*listener

@@ -25,6 +25,8 @@ func (b *Broker) registerMethods() {
 	adminapi.Handle(&b.methods, adminapi.TenantBytes, withoutRequest(b.tenants.LedBytes))
 	adminapi.HandlePaged(&b.methods, adminapi.UnusedACLs, withoutRequest(b.UnusedACLs))
 	adminapi.HandlePaged(&b.methods, adminapi.Passwords, withoutRequest(b.security.PasswordFacts))
+	adminapi.Handle(&b.methods, adminapi.LagSeconds, b.backlogs.HandleLagSeconds)
+	adminapi.Handle(&b.methods, adminapi.Backlogs, b.backlogs.HandleBacklogs)
 	adminapi.Handle(&b.methods, adminapi.PasswordSalts, b.passwordSalts)
 	adminapi.Handle(&b.methods, adminapi.ChangePassword, b.changePassword)
 	adminapi.Handle(&b.methods, adminapi.ExpireOldPassword, b.expireOldPassword)

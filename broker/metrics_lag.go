@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -40,45 +41,94 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, "+
 		"or records that a share group has not finished, on the broker that coordinates the group. "+
 		"Missing while the leader or the share coordinator does not respond.")
-	b.eachLagOf(offsets, func(groupID string, tp protocol.TopicPartition, lag int64) {
-		if lag >= 0 {
-			w.Int(lag, "consumergroup", groupID, "topic", tp.Topic, "partition", strconv.Itoa(int(tp.Partition)))
+	lags := b.lagsOf(offsets)
+	b.addBacklogs(lags)
+	write := func(l *Lag, n int64) {
+		if n >= 0 {
+			w.Int(n, "consumergroup", l.Group, "topic", l.Topic, "partition", strconv.Itoa(int(l.Partition)))
 		}
-	})
-}
-
-// EachLag calls each with the lag of every group that this broker coordinates, of whatever kind, in each of its partitions. The
-// lag is -1 if it is not known. EachLag may wait for other brokers.
-func (b *Broker) EachLag(each func(groupID string, partition protocol.TopicPartition, lag int64)) {
-	b.eachLagOf(b.groups.CommittedOffsets(), each)
-}
-
-// eachLagOf is EachLag for a caller that already has the committed offsets.
-func (b *Broker) eachLagOf(offsets []group.CommittedOffset, each func(string, protocol.TopicPartition, int64)) {
-	committed := len(offsets)
-	offsets = append(offsets, b.shares.Positions(lagTimeout)...)
-	ends := b.HighWatermarks(offsets)
-	for i := range offsets {
-		o := &offsets[i]
-		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
-		isKnown := i < committed || o.Offset >= 0
-		if end := ends[tp]; end >= 0 && isKnown {
-			lag = max(0, end-o.Offset)
-		}
-		each(o.Group, tp, lag)
+	}
+	for i := range lags {
+		write(&lags[i], lags[i].Records)
+	}
+	w.Gauge("barnabas_consumergroup_lag_seconds", "Age of the first record that a group of any kind has not processed, on the broker that "+
+		"coordinates the group. 0 if no record is left. Missing if the age is not known.")
+	for i := range lags {
+		write(&lags[i], lags[i].Backlog.Seconds())
 	}
 }
 
-// HighWatermarks returns the high watermarks of the partitions of committed offsets; -1 where the leader does not respond. It
-// may wait for other brokers. They are read after the offsets: one that was read before the last commit would make the lag
-// appear too small.
-func (b *Broker) HighWatermarks(offsets []group.CommittedOffset) map[protocol.TopicPartition]int64 {
-	ends := map[protocol.TopicPartition]int64{}
-	for i := range offsets {
-		ends[protocol.TopicPartition{Topic: offsets[i].Topic, Partition: offsets[i].Partition}] = -1
+// Lag is how far a group is behind in one partition.
+type Lag struct {
+	group.CommittedOffset // in a share group, Offset counts the finished records above the start offset too
+
+	IsShared bool  // the group is a share group
+	Records  int64 // -1 if it is not known
+	Backlog  adminapi.Backlog
+
+	first adminapi.LogOffset // the first offset that the group has not processed
+}
+
+// Lags returns the lag of every group that this broker coordinates, of whatever kind, in each of its partitions. It may wait for
+// other brokers.
+func (b *Broker) Lags() []Lag {
+	lags := b.lagsOf(b.groups.CommittedOffsets())
+	b.addBacklogs(lags)
+	return lags
+}
+
+// EachLag is [Broker.Lags] for a caller that needs only Lag.Records. It reads no log.
+func (b *Broker) EachLag(each func(groupID string, partition protocol.TopicPartition, lag int64)) {
+	for _, l := range b.lagsOf(b.groups.CommittedOffsets()) {
+		each(l.Group, l.first.TopicPartition, l.Records)
+	}
+}
+
+// lagsOf returns the lags of the committed offsets and of all share groups, without backlogs. It reads the high watermarks last:
+// one that was read before a commit would make the lag appear too small.
+func (b *Broker) lagsOf(offsets []group.CommittedOffset) []Lag {
+	lags, ends, image := make([]Lag, 0, len(offsets)), map[protocol.TopicPartition]int64{}, b.Image()
+	add := func(o group.CommittedOffset, first int64, isShared bool) {
+		if tp := (protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}); image.Partition(tp) != nil {
+			lags = append(lags, Lag{CommittedOffset: o, IsShared: isShared, Records: -1, first: adminapi.LogOffset{TopicPartition: tp, Offset: first}})
+			ends[tp] = -1
+		}
+	}
+	for _, o := range offsets {
+		if o.Offset >= 0 { // some clients commit -1 for "no offset"
+			add(o, o.Offset, false)
+		}
+	}
+	for _, p := range b.shares.Positions(lagTimeout) {
+		add(p.CommittedOffset, p.StartOffset, true)
 	}
 	b.lagEnds.fillHighWatermarks(b, ends)
-	return ends
+	for i := range lags {
+		l := &lags[i]
+		if end := ends[l.first.TopicPartition]; end >= 0 && l.Offset >= 0 {
+			l.Records = max(0, end-l.Offset)
+		}
+	}
+	return lags
+}
+
+// addBacklogs asks the leaders once for each offset at which a group is behind.
+func (b *Broker) addBacklogs(lags []Lag) {
+	backlogs := map[adminapi.LogOffset]adminapi.Backlog{}
+	for i := range lags {
+		if lags[i].Records > 0 {
+			backlogs[lags[i].first] = adminapi.Backlog{}
+		}
+	}
+	b.backlogs.Fill(backlogs)
+	for i := range lags {
+		switch l := &lags[i]; {
+		case l.Records > 0:
+			l.Backlog = backlogs[l.first]
+		case l.Records == 0:
+			l.Backlog.State = adminapi.BacklogEmpty
+		}
+	}
 }
 
 // fillHighWatermarks stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if

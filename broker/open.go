@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/backlog"
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/fetch"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -233,6 +234,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 		}
 	}
 	b.offsets = brokerclient.NewOffsetSearcher(b.peers)
+	b.backlogs = backlog.New(b.peers)
 	return nil
 }
 

@@ -149,6 +149,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.shares != nil {
 		b.shares.Close()
 		b.offsets.Close()
+		b.backlogs.Close()
 	}
 	b.Sockets.Close()
 	b.Audit.Summarize()

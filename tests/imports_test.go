@@ -52,12 +52,13 @@ var allowed = map[string]string{
 	"replication":          "log metadata protocol",
 
 	// The broker.
-	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
+	"broker": core + "broker/admin broker/audit broker/backlog broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
 		"broker/requestlog broker/activity broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
 	"broker/activity":                  "protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",
+	"broker/backlog":                   "log metadata protocol broker/interbroker/brokerclient",
 	"broker/coordinator":               "protocol",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
 	"broker/drift":                     "log metadata protocol",

@@ -11,27 +11,33 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Positions returns how far the share groups that this broker coordinates are in each partition. The offset is the start offset
-// plus the number of finished records above it, so its distance from the high watermark is the lag (KIP-1226). It is
-// [locks.NoOffset] if the share coordinator has not reported it within the timeout. Partitions without a start offset are left out.
-func (h *Handlers) Positions(timeout time.Duration) (all []group.CommittedOffset) {
+// Position is how far a share group is in a partition. Offset is the start offset plus the number of finished records above it, so
+// its distance from the high watermark is the lag (KIP-1226).
+type Position struct {
+	group.CommittedOffset
+	StartOffset int64 // the first offset that is not finished
+}
+
+// Positions returns the positions of the share groups that this broker coordinates. Offset is [locks.NoOffset] if the share
+// coordinator has not reported it within the timeout. Partitions without a start offset are left out.
+func (h *Handlers) Positions(timeout time.Duration) (all []Position) {
 	var keys []sharestate.Key
 	image := h.Image()
 	for id, partitions := range h.groups.AllSharedPartitions() {
 		for _, p := range partitions {
 			if topic := image.TopicByID(p.TopicID); topic != nil {
 				keys = append(keys, sharestate.Key{Group: id, Topic: p.TopicID, Partition: p.Partition})
-				all = append(all, group.CommittedOffset{Group: id, Topic: topic.Name, Partition: p.Partition, Offset: locks.NoOffset})
+				all = append(all, Position{CommittedOffset: group.CommittedOffset{Group: id, Topic: topic.Name, Partition: p.Partition, Offset: locks.NoOffset}})
 			}
 		}
 	}
 	type position struct {
-		index  int
-		offset int64
+		index         int
+		offset, start int64
 	}
 	found := make(chan position, len(keys))
 	for i, key := range keys {
-		h.lookUpPosition(key, func(offset int64) { found <- position{i, offset} })
+		h.lookUpPosition(key, func(offset, start int64) { found <- position{i, offset, start} })
 	}
 	late := time.NewTimer(timeout)
 	defer late.Stop()
@@ -39,21 +45,21 @@ collecting:
 	for range keys {
 		select {
 		case p := <-found:
-			all[p.index].Offset = p.offset
+			all[p.index].Offset, all[p.index].StartOffset = p.offset, p.start
 		case <-late.C:
 			break collecting
 		}
 	}
-	return slices.DeleteFunc(all, func(o group.CommittedOffset) bool { return o.Offset == notStarted })
+	return slices.DeleteFunc(all, func(o Position) bool { return o.Offset == notStarted })
 }
 
 // notStarted is the position of a group that has no start offset in a partition.
 const notStarted = locks.NoOffset - 1
 
-// lookUpPosition calls done once, with an offset as in [Handlers.Positions] or with notStarted.
-func (h *Handlers) lookUpPosition(key sharestate.Key, done func(offset int64)) {
+// lookUpPosition calls done once, with an offset as in [Handlers.Positions] or with notStarted, and with the start offset.
+func (h *Handlers) lookUpPosition(key sharestate.Key, done func(offset, start int64)) {
 	if !h.lookups.tryAdd(key) {
-		done(locks.NoOffset)
+		done(locks.NoOffset, 0)
 		return
 	}
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, isForLag: true,
@@ -61,20 +67,20 @@ func (h *Handlers) lookUpPosition(key sharestate.Key, done func(offset int64)) {
 			h.lookups.remove(key)
 			switch {
 			case err != nil:
-				done(locks.NoOffset)
+				done(locks.NoOffset, 0)
 			case !a.found || a.summary.StartOffset < 0:
-				done(notStarted)
+				done(notStarted, 0)
 			case a.summary.Finished < 0:
-				done(locks.NoOffset)
+				done(locks.NoOffset, 0)
 			default:
-				done(a.summary.StartOffset + int64(a.summary.Finished))
+				done(a.summary.StartOffset+int64(a.summary.Finished), a.summary.StartOffset)
 			}
 		}})
 }
 
 // maxLookups limits the open calls for one state, which would pile up behind a coordinator that never responds. It allows for
-// four scrapes and the console's history.
-const maxLookups = 5
+// four scrapes, the console's history and the watch for incidents.
+const maxLookups = 6
 
 // pendingLookups counts the open calls of lookUpPosition. The zero value is ready for use.
 type pendingLookups struct {

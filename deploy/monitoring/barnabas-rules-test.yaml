@@ -173,6 +173,22 @@ tests:
     input_series:
       - *west
       - *east
+      - {series: 'barnabas_consumergroup_lag_seconds{job="barnabas",instance="a",consumergroup="billing",topic="orders"}', values: '1000x30'}
+      - {series: 'kafka_consumergroup_current_offset{job="barnabas",instance="a",consumergroup="billing",topic="orders"}', values: '0+1x30'}
+      - {series: 'barnabas_consumergroup_lag_seconds{job="barnabas",instance="a",consumergroup="nightly",topic="orders"}', values: '1000x30'}
+      - {series: 'kafka_consumergroup_current_offset{job="barnabas",instance="a",consumergroup="nightly",topic="orders"}', values: '7x30'}
+      - {series: 'barnabas_consumergroup_lag_seconds{job="barnabas",instance="b",consumergroup="billing",topic="orders"}', values: '2x30'}
+    alert_rule_test:
+      - {alertname: BarnabasConsumerIsLate, eval_time: 4m}
+      - alertname: BarnabasConsumerIsLate
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, cluster_id: west, consumergroup: billing, topic: orders}
+            exp_annotations: {summary: "Group billing is 1000 s behind on orders."}
+  - interval: 1m
+    input_series:
+      - *west
+      - *east
       - {series: 'barnabas_broker_authentications_failed_total{job="barnabas",instance="a"}', values: '0+120x30'}
       - {series: 'barnabas_broker_authentications_failed_total{job="barnabas",instance="b"}', values: '0+6x30'}
     alert_rule_test:

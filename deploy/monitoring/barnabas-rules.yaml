@@ -109,6 +109,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.consumergroup }} is {{ $value }} records behind on {{ $labels.topic }}, and falls further behind."
+      # A consumer group that commits nothing is left out, because it may be a nightly job.
+      - alert: BarnabasConsumerIsLate
+        expr: |-
+          max by (job, cluster_id, consumergroup, topic) (
+            barnabas_consumergroup_lag_seconds
+            * on (job, instance) group_left (cluster_id) barnabas_cluster_info) > 900
+          unless max by (job, cluster_id, consumergroup, topic) (
+            changes(kafka_consumergroup_current_offset[10m])
+            * on (job, instance) group_left (cluster_id) barnabas_cluster_info) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} is {{ $value }} s behind on {{ $labels.topic }}."
       - alert: BarnabasFailedLogins
         expr: |-
           sum by (job, cluster_id, instance) (

@@ -21,7 +21,7 @@ func groupCommand() *command {
 func groupListCommand() *command {
 	var states, types []string
 	return &command{
-		name: "list", summary: "List groups",
+		name: "list", summary: "List groups, with their lag",
 		flags: func(f *cmdline.FlagSet) {
 			f.Strings(&states, "state", 's', "STATE", "only groups in this state; may be repeated")
 			f.SetCompletion("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
@@ -35,16 +35,19 @@ func groupListCommand() *command {
 				Type         string `json:"type,omitempty"`
 				ProtocolType string `json:"protocolType"`
 				Coordinator  int32  `json:"coordinator"`
+				groupLag
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
 				rows := []row{}
-				for _, g := range listed {
-					rows = append(rows, row{Group: g.ID, State: g.State, Type: g.Type, ProtocolType: g.ProtocolType, Coordinator: g.Coordinator.NodeID})
+				for i, lag := range a.groupLags(ctx, listed) {
+					g := &listed[i]
+					rows = append(rows, row{Group: g.ID, State: g.State, Type: g.Type, ProtocolType: g.ProtocolType, Coordinator: g.Coordinator.NodeID, groupLag: lag})
 				}
-				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
+				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR", ">LAG", ">LAG-TIME")
 				for _, r := range rows {
-					t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator))
+					t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator),
+						r.recordsText(), r.timeText())
 				}
 				if len(rows) > 0 || len(errs) == 0 {
 					errs = append(errs, e.show(rows, t.writeTo))

@@ -119,7 +119,8 @@ func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
 	if d.Assignor != "" {
 		line += "  assignor " + d.Assignor
 	}
-	if _, err := fmt.Fprintf(w, "%s  total lag %d\n", line, d.TotalLag); err != nil {
+	lag := groupLag{d.TotalLag, d.LagDetails}
+	if _, err := fmt.Fprintf(w, "%s  lag time %s  total lag %s\n", line, lag.timeText(), lag.recordsText()); err != nil {
 		return err
 	}
 	if len(d.Members) > 0 {
@@ -138,9 +139,10 @@ func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
 	if len(d.Offsets) == 0 {
 		return nil
 	}
-	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "MEMBER")
+	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", ">LAG-TIME", "MEMBER")
 	for _, o := range d.Offsets {
-		t.addRow(o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag), session.TextOrDash(o.MemberID))
+		t.addRow(o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag),
+			ops.FormatLagSeconds(o.LagSeconds), session.TextOrDash(o.MemberID))
 	}
 	return t.writeTo(w)
 }

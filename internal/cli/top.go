@@ -43,16 +43,18 @@ type topSample struct {
 }
 
 type topTopic struct {
-	Topic   string  `json:"topic"`
-	Records int64   `json:"records"` // log end offset minus log start offset, summed over the partitions
-	Rate    float64 `json:"recordsPerSecond"`
+	Topic   string   `json:"topic"`
+	Records int64    `json:"records"`          // log end offset minus log start offset, summed over the partitions; -1: not known
+	Rate    *float64 `json:"recordsPerSecond"` // nil: not known
+	// IsPartial is true if the figures lack some partitions, and are lower bounds.
+	IsPartial bool `json:"isPartial,omitempty"`
 }
 
 type topGroup struct {
-	Group string  `json:"group"`
-	State string  `json:"state"`
-	Lag   int64   `json:"lag"`
-	Rate  float64 `json:"lagPerSecond"` // how fast the lag grows; negative while the group is catching up
+	Group string `json:"group"`
+	State string `json:"state"`
+	groupLag
+	Rate *float64 `json:"lagPerSecond"` // how fast the lag grows; negative while the group is catching up; nil: not known
 }
 
 func topCommand() *command {
@@ -153,29 +155,32 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 
 func (s *topSample) addTopics(starts kadm.ListedOffsets, before *topSample) {
 	for name, partitions := range s.ends {
-		t, grown := topTopic{Topic: name}, int64(0)
-		for n, p := range partitions {
-			if p.Err != nil {
-				continue
-			}
-			t.Records += p.Offset
-			if start, ok := starts.Lookup(name, n); ok && start.Err == nil {
-				t.Records -= start.Offset
-			}
+		var records, grown ops.Total
+		for n := range partitions {
+			records.Add(offsetsBetween(starts, s.ends, name, n))
 			if before != nil {
-				if old, ok := before.ends.Lookup(name, n); ok && old.Err == nil {
-					grown += max(0, p.Offset-old.Offset)
-				}
+				grown.Add(offsetsBetween(before.ends, s.ends, name, n))
 			}
 		}
-		if before != nil {
-			t.Rate = float64(grown) / s.Time.Sub(before.Time).Seconds()
+		t := topTopic{Topic: name, Records: records.Value(), IsPartial: records.IsPartial() || grown.IsPartial()}
+		if grown.Value() >= 0 {
+			t.Rate = new(float64(grown.Value()) / s.Time.Sub(before.Time).Seconds())
 		}
 		s.Topics = append(s.Topics, t)
 	}
 	slices.SortFunc(s.Topics, func(a, b topTopic) int {
-		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(b.Records, a.Records), strings.Compare(a.Topic, b.Topic))
+		return cmp.Or(cmp.Compare(*cmp.Or(b.Rate, new(0.0)), *cmp.Or(a.Rate, new(0.0))), cmp.Compare(b.Records, a.Records), strings.Compare(a.Topic, b.Topic))
 	})
+}
+
+// offsetsBetween returns the distance of two offsets of a partition, or -1 if one of them is not known.
+func offsetsBetween(from, to kadm.ListedOffsets, topic string, partition int32) int64 {
+	first, hasFirst := from.Lookup(topic, partition)
+	last, hasLast := to.Lookup(topic, partition)
+	if !hasFirst || !hasLast || cmp.Or(first.Err, last.Err) != nil {
+		return -1
+	}
+	return max(0, last.Offset-first.Offset)
 }
 
 func (a *admin) addGroupsToSample(ctx context.Context, s, before *topSample) error {
@@ -184,21 +189,16 @@ func (a *admin) addGroupsToSample(ctx context.Context, s, before *topSample) err
 		return errs[0]
 	}
 	listed = slices.CompactFunc(listed, func(a, b ops.Group) bool { return a.ID == b.ID })
-	groups := ops.FetchOffsets(ctx, a.AsClient(), listed...)
-	_ = ops.ReadLag(ctx, a.AsClient(), groups...) // the status names the brokers that do not respond
-	old := map[string]int64{}
+	old := map[string]groupLag{}
 	if before != nil {
 		for _, g := range before.Groups {
-			old[g.Group] = g.Lag
+			old[g.Group] = g.groupLag
 		}
 	}
-	for _, offsets := range groups {
-		if offsets.Err != nil {
-			continue
-		}
-		g := topGroup{Group: offsets.Group.ID, State: offsets.Group.State, Lag: offsets.TotalLag()}
-		if lag, ok := old[g.Group]; ok {
-			g.Rate = float64(g.Lag-lag) / s.Time.Sub(before.Time).Seconds()
+	for i, lag := range a.groupLags(ctx, listed) {
+		g := topGroup{Group: listed[i].ID, State: listed[i].State, groupLag: lag}
+		if was, ok := old[g.Group]; ok && was.isExact() && lag.isExact() {
+			g.Rate = new(float64(g.Lag-was.Lag) / s.Time.Sub(before.Time).Seconds())
 		}
 		s.Groups = append(s.Groups, g)
 	}
@@ -280,11 +280,11 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	rows := max(3, (lines-len(shown)-5)/2)
 	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")
 	for _, t := range s.Topics[:min(len(s.Topics), rows)] {
-		topics.addRow(t.Topic, formatNumber(t.Records), rateText(t.Rate))
+		topics.addRow(t.Topic, ops.AtLeast(t.IsPartial, session.OrDash(t.Records)), rateOrDash(t.Rate))
 	}
-	groups := newTable("GROUP", "STATE", ">LAG", ">CHANGE/S")
+	groups := newTable("GROUP", "STATE", ">LAG", ">CHANGE/S", ">LAG-TIME")
 	for _, g := range s.Groups[:min(len(s.Groups), rows)] {
-		groups.addRow(g.Group, g.State, formatNumber(g.Lag), rateText(g.Rate))
+		groups.addRow(g.Group, g.State, g.recordsText(), rateOrDash(g.Rate), g.timeText())
 	}
 	fmt.Fprintln(w)
 	if err := topics.writeTo(w); err != nil || len(s.Groups) == 0 {
@@ -292,6 +292,13 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	}
 	fmt.Fprintln(w)
 	return groups.writeTo(w)
+}
+
+func rateOrDash(rate *float64) string {
+	if rate == nil {
+		return "-"
+	}
+	return rateText(*rate)
 }
 
 // rateText formats a rate, with one decimal place if it is small.

@@ -106,7 +106,7 @@ func (c *fixture) groupCommands() []commandLine {
 	groups := c.groups.names()
 	everyOffset := times(c.topics.prefix, c.offsets())
 	return []commandLine{
-		command("group list", each(c.groups, 1)),
+		command("group list", each(c.groups, 1), has(`%s .* %d +[1-9]\w+\n`, groups[0], c.partitions())),
 		command("group list -o json", each(c.groups, 1)),
 		command("group describe", each(c.groups, 1), everyOffset, has("total lag %d\n", c.partitions())).with(groups...),
 		command("group describe "+liveGroup, each(c.topics, c.partitionsEach)),

@@ -69,6 +69,15 @@ func mirrorStep(m adminapi.Method[mirrorapi.Topics, mirrorapi.Report], topics fa
 	return call{method: m.Info, send: send, checks: checks}
 }
 
+// firstOffsets names offset 0 of as many topics as fit into a request.
+func (c *fixture) firstOffsets() (in adminapi.LogOffsets) {
+	in.Offsets = make([]adminapi.LogOffset, min(c.topics.count, adminapi.MaxLogOffsets))
+	for i := range in.Offsets {
+		in.Offsets[i].Topic = c.topics.name(i)
+	}
+	return in
+}
+
 // calls has the methods that change nothing.
 func (c *fixture) calls() []call {
 	none, mirror := adminapi.None{}, mirrorapi.Name{Mirror: mirrorName}
@@ -94,6 +103,7 @@ func (c *fixture) calls() []call {
 		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
 		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),
 		single(adminapi.KeyStatus, none),
+		single(adminapi.LagSeconds, c.firstOffsets(), has(`[\[,][1-9]`)),
 		paged(adminapi.MirrorStatus, none, wholeMirror...),
 		paged(adminapi.ListMirror, mirror, wholeMirror...),
 		forTopics(adminapi.MirrorTopicStates, slices.Concat(c.topics.names(), c.mirrored.names()), each(c.mirrored, brokerCount)),
@@ -156,6 +166,7 @@ func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 		adminapi.UndeleteRecords.Name:        "it reads one topic",
 		adminapi.PurgeTopic.Name:             "it only writes, one topic",
 		adminapi.KeptLogs.Name:               "only brokers may call it, for one topic",
+		adminapi.Backlogs.Name:               "only brokers may call it, for at most 500 offsets",
 		adminapi.PasswordSalts.Name:          "it reads one user",
 		adminapi.ChangePassword.Name:         "it only writes, one user",
 		adminapi.ExpireOldPassword.Name:      "it only writes, one user",

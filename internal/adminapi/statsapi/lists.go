@@ -67,6 +67,8 @@ type GroupLag struct {
 	Group string
 	Lag   int64
 	Topic string // the topic with the largest part of Lag
+	// IsPartial is true if the lag of a partition is not known, so that Lag is a lower bound.
+	IsPartial bool `json:",omitempty"`
 }
 
 // CompareLags sorts the highest lag first, and equal lags by the name of the group.

@@ -63,6 +63,8 @@ type Response struct {
 	Incomplete bool
 	// ProduceMicros is the mean time of Produce requests, and 0 for a sample without any. It comes with Question.Totals.
 	ProduceMicros Series
+	// LagGaps counts, for each sample of the curve of Lag, the partitions whose lag was not known. It is nil if there are none.
+	LagGaps Series `json:",omitempty"`
 }
 
 // Listener is the state of a listener.
@@ -83,6 +85,7 @@ type Certificate struct {
 type PartitionLag struct {
 	protocol.TopicPartition
 	Curve Series
+	Gaps  Series `json:",omitempty"` // see Response.LagGaps
 }
 
 // DenialCount is an action that a client has been denied, once or repeatedly.

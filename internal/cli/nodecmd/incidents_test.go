@@ -283,15 +283,14 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 	}
 	for range 2 { // a slow one is not stuck either
 		commitOne()
-		n.ahead += 6 * time.Minute
-		n.check()
+		n.pass(4 * time.Minute)
 	}
 	if strings.Contains(n.tail(), "stuck") {
 		t.Fatalf("a consumer that goes on is called stuck:\n%s", n.tail())
 	}
-	n.ahead += 6 * time.Minute
+	n.pass(2 * time.Minute)
 	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left\. ` +
-		`Consumers are stuck in 1 partition .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
+		`Client "kgo" at \S+ has the partition .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
 	n.command(0, "cluster status --wait 1m", `Broker 1: A consumer is stuck: group "billing"`)
 	stuck := n.advice(incident.KindStuck)
 	stuck.with("GROUP", "billing").run("group describe", 0, "kgo-")
@@ -300,8 +299,8 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 		t.Errorf("/readyz has %q, and must name no group or topic", degraded)
 	}
 	commitOne()
-	n.ahead += 6 * time.Minute
-	n.says(`INFO No consumer is stuck any more`)
+	n.pass(10 * time.Second)
+	n.says(`INFO Group "billing" is no longer stuck`)
 }
 
 func TestLogNamesAFloodOfConnections(t *testing.T) {

@@ -20,7 +20,8 @@ type GroupDescription struct {
 	Coordinator  string              `json:"coordinator"`
 	Members      []MemberDescription `json:"members"`
 	Offsets      []GroupOffset       `json:"offsets"`
-	TotalLag     int64               `json:"totalLag"`
+	TotalLag     int64               `json:"totalLag"` // -1: not known
+	LagDetails
 
 	GroupType string // see Group.Type
 }
@@ -48,6 +49,8 @@ type GroupOffset struct {
 	Metadata  string `json:"metadata,omitempty"`
 	Error     string `json:"error,omitempty"`
 
+	LagSeconds int64 `json:"lagSeconds"` // -1: not known
+
 	LeaderEpoch int32 `json:"-"` // of the committed offset; -1: not known
 }
 
@@ -63,9 +66,11 @@ func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescript
 	for _, m := range g.Members {
 		d.Members = append(d.Members, MemberDescription{MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: m.Assigned})
 	}
-	if d.Offsets, d.TotalLag, err = a.GroupOffsets(ctx, g); err != nil {
+	offsets, totals, err := a.GroupOffsets(ctx, g)
+	if err != nil {
 		return d, err
 	}
+	d.Offsets, d.TotalLag, d.LagDetails = offsets, totals.Lag.Value(), totals.Details()
 	if d.State == "Dead" && len(d.Members) == 0 && len(d.Offsets) == 0 {
 		return d, wrapError(kerr.GroupIDNotFound, "cannot describe group %s", name)
 	}
@@ -73,20 +78,21 @@ func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescript
 }
 
 // GroupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
-func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, totalLag int64, err error) {
+func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, totals LagTotals, err error) {
 	offsets := FetchOffsets(ctx, a.AsClient(), *g)[0]
 	if offsets.Err != nil {
-		return nil, 0, offsets.Err
+		return nil, totals, offsets.Err
 	}
 	owners := g.Owners()
 	offsets.Include(slices.Collect(maps.Keys(owners)))
 	if err := ReadLag(ctx, a.AsClient(), offsets); err != nil {
-		return nil, 0, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)
+		return nil, totals, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)
 	}
+	ReadLagSeconds(ctx, a.AsClient(), offsets)
 	all = []GroupOffset{}
 	for _, p := range offsets.Positions {
 		o := GroupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag, Metadata: p.Metadata}
-		o.LeaderEpoch = -1
+		o.LagSeconds, o.LeaderEpoch = p.LagSeconds, -1
 		if p.Committed >= 0 {
 			o.LeaderEpoch = p.leaderEpoch
 		}
@@ -98,7 +104,7 @@ func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, 
 		}
 		all = append(all, o)
 	}
-	return all, offsets.TotalLag(), nil
+	return all, offsets.Totals(), nil
 }
 
 func brokerText(b kgo.BrokerMetadata) string {

@@ -25,12 +25,15 @@ type Position struct {
 	// offsets; [CountUnread] counts records.
 	Unread int64
 	Err    error // why Committed or End is not known
+	// LagSeconds is the age of the first record that the group has not processed, or 0 if there is none. [ReadLagSeconds] sets it.
+	LagSeconds int64
 
+	leader      int32 // the broker that has reported End
 	leaderEpoch int32 // of the committed offset, if there is one
 }
 
 func newPosition(name protocol.TopicPartition) Position {
-	return Position{TopicPartition: name, Committed: -1, Start: -1, End: -1, Lag: -1, Unread: -1}
+	return Position{TopicPartition: name, Committed: -1, Start: -1, End: -1, Lag: -1, Unread: -1, LagSeconds: -1}
 }
 
 // firstUnread returns the offset at which the group goes on reading, or -1 if it is not known.
@@ -39,7 +42,7 @@ func (p *Position) firstUnread() int64 { return max(p.Committed, p.Start) }
 // setLag records the offsets of the log, and computes the lag from them.
 func (p *Position) setLag(start, end ListedOffset) {
 	p.Start = start.Offset
-	p.End = end.Offset
+	p.End, p.leader = end.Offset, end.leader
 	if p.Err == nil {
 		p.Err = end.Err
 	}
@@ -88,12 +91,35 @@ func (g *GroupOffsets) sort() {
 	slices.SortStableFunc(g.Positions, func(a, b Position) int { return compareTopicPartitions(a.TopicPartition, b.TopicPartition) })
 }
 
-// TotalLag returns the sum of the lags that are known.
-func (g *GroupOffsets) TotalLag() (sum int64) {
+// LagTotals sums up the positions of a group. Nothing is known of a group without committed offsets.
+type LagTotals struct {
+	Lag, Unread Total
+	Seconds     Total // the highest
+}
+
+// Totals returns the totals of the partitions in which the group has, or may have, a committed offset.
+func (g *GroupOffsets) Totals() (t LagTotals) {
 	for i := range g.Positions {
-		sum += max(g.Positions[i].Lag, 0)
+		if p := &g.Positions[i]; p.Committed >= 0 || p.Err != nil {
+			t.Lag.Add(p.Lag)
+			t.Unread.Add(p.Unread)
+			t.Seconds.Raise(p.LagSeconds)
+		}
 	}
-	return sum
+	return t
+}
+
+// LagDetails is what the JSON of a group has beside its lag in records.
+type LagDetails struct {
+	LagSeconds int64 `json:"lagSeconds"` // -1: not known
+	// These say that a figure lacks some partitions, and is a lower bound.
+	IsLagPartial        bool `json:"lagIsPartial,omitempty"`
+	IsLagSecondsPartial bool `json:"lagSecondsIsPartial,omitempty"`
+}
+
+// Details returns the totals for JSON.
+func (t LagTotals) Details() LagDetails {
+	return LagDetails{t.Seconds.Value(), t.Lag.IsPartial(), t.Seconds.IsPartial()}
 }
 
 // FetchOffsets reads the committed offsets of groups, with one request to each coordinator. It returns one entry for each

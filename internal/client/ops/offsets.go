@@ -25,6 +25,8 @@ type ListedOffset struct {
 	Offset      int64 // -1 if Err is set, or if all records are older than the timestamp
 	TimestampMs int64 // of the record at Offset, after a lookup by time; otherwise -1
 	Err         error
+
+	leader int32 // the broker that has responded
 }
 
 // ListedOffsets has an entry for each partition that was asked for, so a failure never looks like offset 0.
@@ -71,7 +73,7 @@ func listOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 		}
 		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
-				o := ListedOffset{Offset: p.Offset, TimestampMs: p.Timestamp, Err: kerr.ErrorForCode(p.ErrorCode)}
+				o := ListedOffset{Offset: p.Offset, TimestampMs: p.Timestamp, Err: kerr.ErrorForCode(p.ErrorCode), leader: shard.Meta.NodeID}
 				if o.Err == nil && o.Offset < 0 && timestamp < 0 { // every log has a start and an end
 					o.Err = errNoResponse
 				}

@@ -3,21 +3,15 @@ package health
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func stuckAt(t *testing.T, p Position) finding {
-	t.Helper()
-	w, now := New(Sources{Positions: func() []Position { return []Position{p} }}), time.Now()
-	w.checkStalledGroups(now)
-	found := w.checkStalledGroups(now.Add(stuckAfter))
-	if len(found) != 1 {
-		t.Fatalf("found %+v", found)
-	}
-	return found[0]
+func stuckAt(groupID, topic string) finding {
+	var p progress
+	p.Group, p.Topic = groupID, topic
+	return describeStuck(&p)
 }
 
 func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
@@ -34,13 +28,13 @@ func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
 	if do := found[len(found)-1].do; !strings.Contains(do, "`barnabas cluster elect --unclean -- --help`") {
 		t.Error(do)
 	}
-	if do := stuckAt(t, Position{Group: "g", Topic: "--help", End: 5}).do; !strings.Contains(do, "`barnabas consume -p 0 --offset 0 --max 1 -- --help`") {
+	if do := stuckAt("g", "--help").do; !strings.Contains(do, "`barnabas consume -p 0 --offset 0 --max 1 -- --help`") {
 		t.Error(do)
 	}
 }
 
 func TestLongGroupNameIsTruncated(t *testing.T) {
-	if cause := stuckAt(t, Position{Group: strings.Repeat("g", 30_000), Topic: "t", End: 5}).cause; len(cause) > 1000 {
+	if cause := stuckAt(strings.Repeat("g", 30_000), "t").cause; len(cause) > 1000 {
 		t.Errorf("the line has %d bytes", len(cause))
 	}
 }

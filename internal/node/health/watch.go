@@ -47,7 +47,7 @@ type Sources struct {
 	LosesMuchTime func() bool
 	// Stall returns the overdue write to a data directory, or nil. It may be nil, and any goroutine may call it.
 	Stall func() *metadata.Fault
-	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
+	// Positions returns the positions of the groups that this broker coordinates. It may wait for other brokers, and any goroutine may call it.
 	Positions func() []Position
 	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.
 	GivenUp func() []share.GivenUp
@@ -135,6 +135,8 @@ func New(s Sources) *Watch {
 
 // Run checks every two seconds until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
+	awaitSampling := w.startSamplingGroups(ctx)
+	defer awaitSampling()
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {

@@ -40,20 +40,26 @@ type seriesKey struct {
 // reading is the value of a series in one sample.
 type reading struct {
 	seriesKey
-	value int64 // negative if unknown; the previous value is then repeated
+	value int64 // negative if unknown
 }
 
 // seriesBuffer is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
 type seriesBuffer struct {
 	values [statsapi.Samples]float16
-	used   int // number of the last sample whose value was above zero
+	used   int // number of the last sample whose value was above zero, or unknown
 }
 
 // float16 is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
 // numbers, up to 2^42, are rounded down by at most 0.1 %.
 type float16 uint16
 
+// unknown marks a sample that is not known. Its value is 0, and toFloat16 never returns it.
+const unknown float16 = 1 << 11
+
 func toFloat16(n int64) float16 {
+	if n < 0 {
+		return unknown
+	}
 	n = min(n, 1<<42-1)
 	shift := max(0, bits.Len64(uint64(n))-11)
 	return float16(int64(shift)<<11 | n>>shift)
@@ -104,7 +110,7 @@ func (h *history) add(sample []reading) {
 	var rest [figures]int64
 	for _, r := range sample {
 		if !h.putLocked(r) {
-			rest[r.figure] += r.value
+			rest[r.figure] += max(0, r.value)
 		}
 	}
 	for f, sum := range rest {
@@ -117,10 +123,7 @@ func (h *history) add(sample []reading) {
 // putLocked stores a value of the sample that is being added. It returns false if there is no room for a new series.
 func (h *history) putLocked(r reading) bool {
 	s := h.series[r.seriesKey]
-	if s != nil && r.value < 0 {
-		r.value = s.values[(h.count-1)%statsapi.Samples].value()
-	}
-	if r.value <= 0 {
+	if r.value == 0 {
 		return true
 	}
 	if s == nil {
@@ -137,6 +140,20 @@ func (h *history) putLocked(r reading) bool {
 // zeroCurveLocked returns a curve that has one zero for each sample in the history.
 func (h *history) zeroCurveLocked() statsapi.Series {
 	return make(statsapi.Series, min(h.count, statsapi.Samples))
+}
+
+// addGapsLocked adds 1 to gaps for each unknown sample of a series. It returns nil as long as there is no gap.
+func (h *history) addGapsLocked(gaps statsapi.Series, s *seriesBuffer) statsapi.Series {
+	for age := range min(h.count, statsapi.Samples) {
+		if s.values[(h.count-1-age)%statsapi.Samples] != unknown {
+			continue
+		}
+		if gaps == nil {
+			gaps = h.zeroCurveLocked()
+		}
+		gaps[age]++
+	}
+	return gaps
 }
 
 // addToCurveLocked adds the values of a series to a curve, which may be shorter than the history.

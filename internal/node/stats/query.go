@@ -136,6 +136,9 @@ func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may 
 	for k, s := range h.series {
 		if c := a.Curves[k.figure]; c != nil && matches(k) && may.allowsSeries(k) {
 			h.addToCurveLocked(c, s)
+			if k.figure == statsapi.Lag {
+				a.LagGaps = h.addGapsLocked(a.LagGaps, s)
+			}
 		}
 	}
 }
@@ -148,14 +151,15 @@ func (h *history) topLagCurvesLocked(group string, may accessCheck) (all []stats
 			keys = append(keys, k)
 		}
 	}
-	newest := func(k seriesKey) float16 { return h.series[k].values[(h.count-1)%statsapi.Samples] }
+	newest := func(k seriesKey) int64 { return h.series[k].values[(h.count-1)%statsapi.Samples].value() }
 	slices.SortFunc(keys, func(a, b seriesKey) int {
 		return cmp.Or(cmp.Compare(newest(b), newest(a)), strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
 	for _, k := range keys[:min(len(keys), statsapi.MaxPartitions)] {
 		c := h.zeroCurveLocked()
 		h.addToCurveLocked(c, h.series[k])
-		all = append(all, statsapi.PartitionLag{TopicPartition: protocol.TopicPartition{Topic: k.topic, Partition: k.partition}, Curve: c})
+		all = append(all, statsapi.PartitionLag{TopicPartition: protocol.TopicPartition{Topic: k.topic, Partition: k.partition}, Curve: c,
+			Gaps: h.addGapsLocked(nil, h.series[k])})
 	}
 	return all
 }

@@ -70,12 +70,13 @@ func (r *Recorder) readers(topic string, may accessCheck) []string {
 
 // groupLags returns Response.Lags.
 func (h *history) groupLags(most int, may accessCheck) (all []statsapi.GroupLag) {
-	byTopic := map[seriesKey]int64{} // the keys have no partition
+	byTopic, isPartial := map[seriesKey]int64{}, map[seriesKey]bool{} // the keys have no partition
 	h.mu.RLock()
 	for k, s := range h.series {
-		if lag := s.values[(h.count-1)%statsapi.Samples].value(); k.figure == statsapi.Lag && k.topic != "" && lag > 0 {
+		if lag := s.values[(h.count-1)%statsapi.Samples]; k.figure == statsapi.Lag && k.topic != "" && lag > 0 {
 			k.partition = 0
-			byTopic[k] += lag
+			byTopic[k] += lag.value()
+			isPartial[k] = isPartial[k] || lag == unknown
 		}
 	}
 	h.mu.RUnlock()
@@ -88,13 +89,16 @@ func (h *history) groupLags(most int, may accessCheck) (all []statsapi.GroupLag)
 		g := byGroup[k.group]
 		g.Group = k.group
 		g.Lag += lag
+		g.IsPartial = g.IsPartial || isPartial[k]
 		if lag > largest[k.group] || (lag == largest[k.group] && k.topic < g.Topic) {
 			g.Topic, largest[k.group] = k.topic, lag
 		}
 		byGroup[k.group] = g
 	}
 	for _, g := range byGroup {
-		all = append(all, g)
+		if g.Lag > 0 {
+			all = append(all, g)
+		}
 	}
 	slices.SortFunc(all, statsapi.CompareLags)
 	return all[:min(len(all), most)]

@@ -42,7 +42,8 @@ func TestHistoryIsARing(t *testing.T) {
 	h.add([]reading{lag("g", "t", 0, 5)})
 	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not respond
 	h.add(nil)
-	if got := ask(h, statsapi.Question{Group: "g"}, everything); !slices.Equal(got.Curves[statsapi.Lag], statsapi.Series{0, 5, 5}) || len(got.Partitions) != 1 {
+	if got := ask(h, statsapi.Question{Group: "g"}, everything); !slices.Equal(got.Curves[statsapi.Lag], statsapi.Series{0, 0, 5}) ||
+		!slices.Equal(got.LagGaps, statsapi.Series{0, 2, 0}) || len(got.Partitions) != 2 || !slices.Equal(got.Partitions[1].Gaps, statsapi.Series{0, 1, 0}) {
 		t.Errorf("%+v", got)
 	}
 	for n := range int64(statsapi.Samples) {

@@ -91,7 +91,7 @@ func TestLagOfEveryTypeOfGroup(t *testing.T) {
 		t.Fatalf("%d groups, %v", len(offsets), err)
 	}
 	for _, g := range offsets {
-		if g.Err != nil || g.TotalLag() != 2 {
+		if g.Err != nil || g.Totals().Lag.Value() != 2 {
 			t.Errorf("%s: %+v", g.Group.ID, g)
 		}
 		_, err := ops.PlanReset(ctx, client, g, ops.Reset{Partitions: []protocol.TopicPartition{{Topic: "orders"}}})

@@ -19,6 +19,16 @@ type timeline struct {
 
 func (t *timeline) isPartial(age int) bool { return age < len(t.partial) && t.partial[age] }
 
+// withGaps returns a copy in which the samples are partial for which a broker, with the given interval, has reported a gap.
+func (t *timeline) withGaps(gaps statsapi.Series, interval time.Duration) timeline {
+	out := *t
+	out.partial = slices.Clone(t.partial)
+	for age, n := range mergeSeries(nil, gaps, statsapi.Lag, t.step, interval) {
+		out.partial[age] = out.partial[age] || n > 0
+	}
+	return out
+}
+
 // clock returns the time of day of a sample, in UTC.
 func (t *timeline) clock(age int) string {
 	layout := "15:04"
@@ -112,6 +122,17 @@ func (c chart) valueAt(age int) string {
 		return "not known"
 	}
 	return "at least " + c.text(c.curve[age])
+}
+
+// Bound returns the highest value in words. It is no upper bound if a sample is partial.
+func (c chart) Bound() string {
+	switch {
+	case c.Gaps == "":
+		return "at most " + c.Peak
+	case c.Line == "" && c.Least == "":
+		return "not known"
+	}
+	return "highest known " + c.Peak
 }
 
 // Axis returns the times at the left edge, the middle and the right edge.

@@ -36,6 +36,10 @@ var functions = template.FuncMap{
 	"perSecond": func(perSecond float64) string { return rateText(int64(math.Ceil(60 * perSecond))) },
 	"percent":   func(share float64) string { return fmt.Sprintf("%.0f%%", math.Ceil(100*share)) },
 
+	"total":  func(t ops.Total) string { return t.Text(countText) },
+	"age":    lagTimeText,
+	"oldest": func(t ops.Total) string { return t.Text(lagTimeText) },
+
 	"commandFor": commandLineWithArg,
 	"topicPath": func(topic string, more ...any) string {
 		path := "/topics/" + url.PathEscape(topic)
@@ -99,6 +103,14 @@ func numberText(n any) string {
 		b.WriteRune(c)
 	}
 	return b.String()
+}
+
+// lagTimeText formats a lag in seconds. A negative number is unknown.
+func lagTimeText(seconds int64) string {
+	if seconds < 0 {
+		return "–"
+	}
+	return ops.FormatLagSeconds(seconds)
 }
 
 func idsText(ids []int32) string {

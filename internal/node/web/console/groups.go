@@ -25,7 +25,7 @@ type groupRow struct {
 	ID         string
 	State      string
 	Type       string
-	Lag        int64    // -1: not known
+	Lag        ops.LagTotals
 	Members    int      // -1: not known
 	Topics     []string // the first topicsOfGroup topics in which it has committed offsets
 	MoreTopics int
@@ -53,7 +53,7 @@ func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
 				return err
 			}
 			for _, g := range resp.Groups {
-				all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Lag: -1, Members: -1})
+				all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Members: -1})
 			}
 			return nil
 		})
@@ -87,7 +87,7 @@ func (v *pageRequest) groupsPage() error {
 			sampled[g.Group] = g.Lag
 		}
 		for i := range all {
-			all[i].Lag = sampled[all[i].ID]
+			all[i].Lag.Unread.Add(sampled[all[i].ID])
 		}
 	}
 	compare := func(a, b groupRow) int { return compareGroups(p.Order.Column, &a, &b) }
@@ -107,7 +107,7 @@ func compareGroups(column string, a, b *groupRow) int {
 	case "type":
 		return strings.Compare(a.Type, b.Type)
 	case "lag":
-		return cmp.Compare(a.Lag, b.Lag)
+		return cmp.Compare(a.Lag.Unread.Value(), b.Lag.Unread.Value())
 	}
 	return strings.Compare(a.ID, b.ID)
 }
@@ -121,7 +121,9 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	client := v.newOpsClient()
 	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
 	for i, g := range offsets {
-		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool { return o.Committed < 0 || (topic != "" && o.Topic != topic) })
+		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool {
+			return (o.Committed < 0 && o.Err == nil) || (topic != "" && o.Topic != topic)
+		})
 		var topics []string
 		for _, o := range g.Positions {
 			topics = append(topics, o.Topic)
@@ -129,12 +131,10 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 		topics = slices.Compact(topics)
 		rows[i].Topics, rows[i].MoreTopics = topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
 	}
-	err := ops.ReadLag(v.cluster.ctx, client, offsets...)
+	_ = ops.ReadLag(v.cluster.ctx, client, offsets...) // the page shows which figures are not known
+	ops.ReadLagSeconds(v.cluster.ctx, client, offsets...)
 	for i, g := range offsets {
-		rows[i].Lag = -1
-		if err == nil && g.Err == nil {
-			rows[i].Lag = lagOf(g)
-		}
+		rows[i].Lag = g.Totals()
 	}
 }
 
@@ -157,16 +157,6 @@ type committedOffsetRow struct {
 	Chart  *chart // chart of the lag over time; nil if none has been recorded
 }
 
-// lagOf returns the lag that the console shows for a group: the unread records of the partitions with a committed offset.
-func lagOf(g *ops.GroupOffsets) (sum int64) {
-	for _, p := range g.Positions {
-		if p.Committed >= 0 {
-			sum += max(p.Unread, 0)
-		}
-	}
-	return sum
-}
-
 const (
 	positionsShown = 1000 // maximum number of partitions, and of members, on a group's page
 	maxMoves       = 5000 // maximum number of offsets that one reset form can change
@@ -183,7 +173,7 @@ type groupPage struct {
 	Positions   []committedOffsetRow
 	Order       tableOrder // of Positions
 	More        int        // number of positions that are not shown
-	Lag         int64
+	Lag         ops.LagTotals
 	Charts      []chart
 	Incomplete  bool     // see overviewPage.Incomplete
 	Live        bool     // the browser reloads the page periodically
@@ -229,12 +219,9 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	}
 	responses := v.queryStats(info, statsapi.Question{Group: p.ID})
 	p.Charts, p.Incomplete, p.Live = responses.charts(), responses.incomplete(), v.r.Method == http.MethodGet
-	lags, times := responses.lagCurves(), responses.timeline()
+	charts := responses.lagCharts()
 	for i := range p.Positions {
-		o := &p.Positions[i]
-		if curve := lags[o.TopicPartition]; len(curve) > 0 {
-			o.Chart = new(chartOf("Lag", curve, 0, times, countText))
-		}
+		p.Positions[i].Chart = charts[p.Positions[i].TopicPartition]
 	}
 	return v.showPage("group", "Group "+escapeUnprintable(p.ID), "groups", p)
 }
@@ -267,10 +254,11 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	if offsets.Err != nil {
 		return nil, groupError(offsets.Err, acl.Describe, id)
 	}
-	offsets.Positions = slices.DeleteFunc(offsets.Positions, func(o ops.Position) bool { return o.Committed < 0 })
+	offsets.Positions = slices.DeleteFunc(offsets.Positions, func(o ops.Position) bool { return o.Committed < 0 && o.Err == nil })
 	_ = ops.ReadLag(v.cluster.ctx, client, offsets) // the page shows which offsets are not known
+	ops.ReadLagSeconds(v.cluster.ctx, client, offsets)
 
-	p := &groupPage{ID: id, State: g.State, Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID, Lag: lagOf(offsets), offsets: offsets,
+	p := &groupPage{ID: id, State: g.State, Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID, Lag: offsets.Totals(), offsets: offsets,
 		Reset: resetForm{Topic: v.trimmedFormValue("topic"), To: cmp.Or(v.trimmedFormValue("to"), "earliest"), At: v.trimmedFormValue("at")}}
 	for _, m := range g.Members {
 		row := memberRow{ID: m.ID, Instance: m.InstanceID, Client: m.ClientID, Host: m.Host}

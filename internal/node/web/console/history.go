@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -125,19 +126,27 @@ func (all brokerStats) charts() (charts []chart) {
 			if f.figure == statsapi.UnderReplicated { // one broker's response is enough
 				own.partial = nil
 			}
+			if f.figure == statsapi.Lag {
+				for _, a := range all {
+					own = own.withGaps(a.LagGaps, a.Interval)
+				}
+			}
 			charts = append(charts, chartOf(f.title, sum, top, own, f.text))
 		}
 	}
 	return charts
 }
 
-// lagCurves returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
+// lagCharts returns the lag charts of a group by partition. If the group's coordinator has changed, several brokers each hold a
 // part of the history.
-func (all brokerStats) lagCurves() map[protocol.TopicPartition]statsapi.Series {
-	found, step := map[protocol.TopicPartition]statsapi.Series{}, all.interval()
+func (all brokerStats) lagCharts() map[protocol.TopicPartition]*chart {
+	found, times := map[protocol.TopicPartition]*chart{}, all.timeline()
 	for _, a := range all {
 		for _, p := range a.Partitions {
-			found[p.TopicPartition] = mergeSeries(found[p.TopicPartition], p.Curve, statsapi.Lag, step, a.Interval)
+			c := cmp.Or(found[p.TopicPartition], &chart{times: times})
+			if curve := mergeSeries(c.curve, p.Curve, statsapi.Lag, times.step, a.Interval); len(curve) > 0 {
+				found[p.TopicPartition] = new(chartOf("Lag", curve, 0, c.times.withGaps(p.Gaps, a.Interval), countText))
+			}
 		}
 	}
 	return found

@@ -53,6 +53,17 @@ func TestLostHistoryIsAGap(t *testing.T) {
 	}
 }
 
+func TestUnknownLagIsNotDrawnAsZero(t *testing.T) {
+	zeros, ones := statsapi.Series{0, 0}, statsapi.Series{1, 1}
+	all := brokerStats{1: {Interval: time.Minute, LiveBrokers: ones, Curves: map[statsapi.Metric]statsapi.Series{statsapi.Lag: zeros}, LagGaps: ones,
+		Partitions: []statsapi.PartitionLag{{Curve: zeros, Gaps: ones}}}}
+	for _, c := range []chart{all.charts()[0], *all.lagCharts()[all[1].Partitions[0].TopicPartition]} {
+		if c.Now != "not known" || c.Bound() != "not known" || c.Line != "" {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
 func TestCertificateIsListedOnce(t *testing.T) {
 	listener := func(name, role string) statsapi.Listener {
 		return statsapi.Listener{Name: name, Certificates: []statsapi.Certificate{{Role: role, Subject: "CN=ca", NotAfter: time.Unix(9, 0)}}}

@@ -16,6 +16,8 @@ func TestShareGroupHasLagAndNoReset(t *testing.T) {
 	}
 	alice.get("/group?id=workers")
 	alice.wants("the group", 200, "<dt>Lag</dt><dd>2</dd>", "<dd>share</dd>")
+	alice.wants("the link to the record", 200, "/topics/t/records?", "at=1", "from=offset", "partition=0")
+	alice.lacks("the group", "<dt>Lag in time</dt><dd>–", "<dt>Lag in time</dt><dd>0s")
 	alice.until("/group?id=workers", lagIs(2), "at most 2<")
 	alice.until("/", lagIs(2), "Groups that are furthest behind", "workers")
 	alice.until("/topics/t", "/group?id=workers")

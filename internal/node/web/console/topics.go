@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -75,7 +76,7 @@ func (v *pageRequest) topicsPage() error {
 	marks := v.marksOf(names...)
 	err = v.walkTopics(slices.Sorted(slices.Values(names)), func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
 		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
-			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Marks: marks[*t.Topic], Rate: -1})
+			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Marks: marks[*t.Topic], Bytes: -1, Rate: -1})
 		}
 		p.Rows[len(p.Rows)-1].add(t)
 	})
@@ -170,13 +171,20 @@ func (v *pageRequest) fillRates(info *clusterInfo, rows []topicRow) {
 		q.Rates = append(q.Rates, rows[i].Name)
 	}
 	all := v.queryStats(info, q)
+	sampled := 0
+	for _, a := range all {
+		if a.Rates != nil {
+			sampled++
+		}
+	}
+	isPartial := all.incomplete() || sampled < len(requestPerLiveBroker(info, &q))
 	for i := range rows {
 		for _, a := range all {
 			if a.Rates != nil {
 				rows[i].Rate = max(rows[i].Rate, 0) + a.Rates[rows[i].Name]
 			}
 		}
-		if rows[i].Rate == 0 && all.incomplete() {
+		if rows[i].Rate == 0 && isPartial {
 			rows[i].Rate = -1
 		}
 	}
@@ -197,7 +205,7 @@ func (v *pageRequest) fillSizes(info *clusterInfo, rows []topicRow) error {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if row := index[t.Topic]; row != nil {
-					row.Bytes += p.Size
+					row.Bytes = max(row.Bytes, 0) + p.Size
 				}
 			}
 		}
@@ -211,8 +219,8 @@ type topicPage struct {
 	Marks      statsapi.Marks
 	Count      int // number of partitions
 	Replicas   int
-	Records    int64 // end offset minus start offset, summed over the partitions shown
-	Bytes      int64 // -1: not known
+	Records    ops.Total // end offset minus start offset, summed over the partitions shown
+	Bytes      int64     // -1: not known
 	Partitions []partitionRow
 	Previous   string // first partition of the previous page; empty if there is none
 	Next       string
@@ -335,7 +343,9 @@ func (v *pageRequest) addOffsets(p *topicPage, t *topicMetadata) error {
 		last, ended := end[key]
 		if known && ended {
 			row.Start, row.End = first, last
-			p.Records += last - first
+			p.Records.Add(max(0, last-first))
+		} else {
+			p.Records.Add(-1)
 		}
 	}
 	return err
@@ -348,11 +358,11 @@ func (v *pageRequest) addSizes(info *clusterInfo, p *topicPage) error {
 		index[p.Partitions[i].Partition] = &p.Partitions[i]
 		topic.Partitions = append(topic.Partitions, p.Partitions[i].Partition)
 	}
-	total := int64(0)
+	total := int64(-1) // until a broker reports a replica
 	err := v.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{topic}, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
 		for _, t := range dir.Topics {
 			for _, replica := range t.Partitions {
-				total += replica.Size
+				total = max(total, 0) + replica.Size
 				if row := index[replica.Partition]; row != nil && row.Leader == broker {
 					row.Bytes = replica.Size
 				}

@@ -1,0 +1,140 @@
+package backlog
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	// timeout is how long one call reads the disk, and waits for other brokers. The next call finds its results in the cache, and
+	// so gets further.
+	timeout = 3 * time.Second
+	// maxPending limits the requests that wait for one leader. They would pile up behind a leader that never responds.
+	maxPending = 200
+)
+
+// Finder finds backlogs, whichever broker leads their partitions.
+type Finder struct {
+	peers  *brokerclient.Pool
+	remote *brokerclient.Sender[*call]
+	cache  cache
+
+	mu      sync.Mutex
+	pending map[int32]int // by leader
+}
+
+// call is one request to a leader.
+type call struct {
+	leader   int32
+	offsets  []adminapi.LogOffset
+	backlogs []adminapi.Backlog // one for each offset, or none
+	done     chan<- *call       // it has room
+}
+
+// New returns a finder. The caller must call Close.
+func New(peers *brokerclient.Pool) *Finder {
+	f := &Finder{peers: peers, pending: map[int32]int{}}
+	f.remote = brokerclient.NewSender(peers, brokerclient.SenderOptions[*call]{Request: newRequest, OnResponse: f.complete,
+		Together: func([]*call, **call) bool { return false }})
+	return f
+}
+
+// Close ends idle connections.
+func (f *Finder) Close() { f.remote.Close() }
+
+// Fill stores the backlog of each key of the map. It stays unknown if the leader does not respond in time, or lacks the method.
+func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
+	ctx, cancel := context.WithTimeout(f.peers.Ctx, timeout)
+	defer cancel()
+	var local []adminapi.LogOffset
+	image, remote := f.peers.Image(), map[int32][]adminapi.LogOffset{}
+	for o := range backlogs {
+		if p := image.Partition(o.TopicPartition); p != nil && p.Leader >= 0 && p.Leader != f.peers.NodeID {
+			remote[p.Leader] = append(remote[p.Leader], o)
+		} else {
+			local = append(local, o)
+		}
+	}
+	done, sent := make(chan *call, len(remote)+len(backlogs)/adminapi.MaxLogOffsets), 0
+	for leader, all := range remote {
+		for offsets := range slices.Chunk(all, adminapi.MaxLogOffsets) {
+			if f.addPending(leader, 1) {
+				f.remote.Add(leader, &call{leader: leader, offsets: offsets, done: done})
+				sent++
+			}
+		}
+	}
+	for _, o := range local {
+		backlogs[o] = f.findLocal(ctx, o)
+	}
+	for sent > 0 && (ctx.Err() == nil || len(done) > 0) {
+		select {
+		case c := <-done:
+			sent--
+			for i, b := range c.backlogs {
+				backlogs[c.offsets[i]] = b
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// addPending changes the count of a leader's requests, unless it would exceed the limit.
+func (f *Finder) addPending(leader int32, n int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pending[leader]+n > maxPending {
+		return false
+	}
+	f.pending[leader] += n
+	return true
+}
+
+func newRequest(calls []*call) kmsg.Request {
+	body, _ := json.Marshal(adminapi.LogOffsets{Offsets: calls[0].offsets}) // no field can fail
+	return &protocol.AdminRequest{Method: adminapi.Backlogs.Name, Body: body}
+}
+
+func (f *Finder) complete(calls []*call, response kmsg.Response, err error) {
+	c := calls[0]
+	if err == nil {
+		err = json.Unmarshal(response.(*protocol.AdminResponse).Body, &c.backlogs) // an error response has no body
+	}
+	if err != nil || len(c.backlogs) != len(c.offsets) {
+		c.backlogs = nil
+	}
+	f.addPending(c.leader, -1)
+	c.done <- c
+}
+
+// HandleBacklogs serves [adminapi.Backlogs].
+func (f *Finder) HandleBacklogs(ctx context.Context, _ adminapi.Filter, in adminapi.LogOffsets) ([]adminapi.Backlog, error) {
+	if len(in.Offsets) > adminapi.MaxLogOffsets {
+		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "a request may have at most %d offsets", adminapi.MaxLogOffsets)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	backlogs := make([]adminapi.Backlog, len(in.Offsets))
+	for i, o := range in.Offsets {
+		backlogs[i] = f.findLocal(ctx, o)
+	}
+	return backlogs, nil
+}
+
+// HandleLagSeconds serves [adminapi.LagSeconds].
+func (f *Finder) HandleLagSeconds(ctx context.Context, may adminapi.Filter, in adminapi.LogOffsets) (seconds []int64, _ error) {
+	backlogs, err := f.HandleBacklogs(ctx, may, in)
+	for _, b := range backlogs {
+		seconds = append(seconds, b.Seconds())
+	}
+	return seconds, err
+}

@@ -1,0 +1,74 @@
+package adminapi
+
+import (
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// The lag in seconds. Only the leader of a partition knows it. A response has one entry for each offset of the request. Describe
+// on the topic is enough, because ListOffsets also gives the timestamps of records for it.
+var (
+	LagSeconds = newMethod[LogOffsets, []int64](Info{
+		Name: "lag.seconds", Doc: "the age of the first record from each of some offsets on",
+		OnTopics: acl.Describe,
+	}, nil)
+
+	Backlogs = newMethod[LogOffsets, []Backlog](Info{
+		Name: "lag.backlogs", Doc: "reports to another broker the first record from each of some offsets on, and how near its deletion is",
+		OnCluster: all(acl.ClusterAction),
+	}, nil)
+)
+
+// MaxLogOffsets limits the entries of [LogOffsets].
+const MaxLogOffsets = MaxTopics
+
+// LogOffset is an offset in a partition.
+type LogOffset struct {
+	protocol.TopicPartition
+	Offset int64
+}
+
+// LogOffsets is the request of [LagSeconds] and [Backlogs].
+type LogOffsets struct {
+	Offsets []LogOffset `json:"offsets"`
+}
+
+func (in LogOffsets) namedTopics() (topics []string) {
+	for _, o := range in.Offsets {
+		topics = append(topics, o.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+// BacklogState says whether records follow an offset. Transaction markers and aborted records do not count.
+type BacklogState int8
+
+// The states of a [Backlog]. Brokers send these numbers to each other.
+const (
+	BacklogUnknown  BacklogState = iota
+	BacklogEmpty                 // no record follows
+	BacklogUnstable              // an open transaction keeps the first record from readers of committed records
+	BacklogReadable              // every consumer can read the first record
+)
+
+// Backlog describes the first record from an offset on. The zero value means that nothing is known.
+type Backlog struct {
+	State  BacklogState `json:"state"`
+	Offset int64        `json:"offset,omitempty"`
+	// AgeSeconds is at least 1, or 0 if the record's timestamp is missing or lies in the future.
+	AgeSeconds int64 `json:"ageSeconds,omitempty"`
+	// Retention deletes the record when one of these reaches 100: the used parts of retention.ms and retention.bytes.
+	TimePercent int8 `json:"timePercent,omitempty"`
+	SizePercent int8 `json:"sizePercent,omitempty"`
+}
+
+// Seconds returns the lag in seconds: 0 only if no record is left, and -1 if it is not known.
+func (b Backlog) Seconds() int64 {
+	if b.AgeSeconds == 0 && b.State != BacklogEmpty {
+		return -1
+	}
+	return b.AgeSeconds
+}

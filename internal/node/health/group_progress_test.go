@@ -1,0 +1,108 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+)
+
+// oneRecordLeft returns the position of a group whose member "a" has a record to read.
+func oneRecordLeft(groupID string) Position {
+	return Position{ReaderKey: group.ReaderKey{Group: groupID, Topic: "t"}, Lag: 1, Backlog: adminapi.Backlog{State: adminapi.BacklogReadable},
+		IsSubscribed: true, Reader: group.Reader{Members: 1, ClientID: "a", Host: "h", PollInterval: 5 * time.Minute}}
+}
+
+func TestIncidentsOfLaggingGroups(t *testing.T) {
+	var offset int64
+	changes := map[string]func(*Position){
+		"moves":    func(p *Position) { offset++; p.Offset = offset },
+		"gone":     func(p *Position) { p.IsSubscribed, p.Reader = false, group.Reader{} },
+		"b":        func(p *Position) { p.Reader.ClientID = "b" },
+		"poll1m":   func(p *Position) { p.Reader.PollInterval = time.Minute },
+		"shared":   func(p *Position) { p.Reader.Members, p.Reader.PollInterval = 3, 0 },
+		"backoff":  func(p *Position) { p.RetryTime = time.Hour },
+		"empty":    func(p *Position) { p.Backlog.State = adminapi.BacklogEmpty },
+		"unstable": func(p *Position) { p.Backlog.State = adminapi.BacklogUnstable },
+		"unknown":  func(p *Position) { p.Backlog = adminapi.Backlog{} },
+		"old":      func(p *Position) { p.Backlog.TimePercent = 85 },
+		"large":    func(p *Position) { p.Backlog.SizePercent = 90 },
+		"gains":    func(p *Position) { p.Backlog.TimePercent = int8(100 - offset/4) },
+	}
+	// A phase is a duration and its changes. With a want of "never", no sample may have an incident; with "over", the last one.
+	for _, tt := range []struct{ name, phases, want string }{
+		{"retries", "5m10s", `with 1 record left. Client "a" at h has the partition`},
+		{"moves on", "6m, 10s moves", "over"},
+		{"slow", "4m, 10s moves, 4m", "never"},
+		{"blocks and leaves", "1m moves, 4m40s, 30s gone", `"a" at h stopped there, and then left`},
+		{"short poll interval", "50s poll1m, 5m gone", "then left"},
+		{"is given up", "5m, 25h gone", "over"},
+		{"successor is not named at once", "5m, 10s b", `"a" at h stopped`},
+		{"successor blocks too", "5m, 1m b", `"b" at h has`},
+		{"stopped in good order", "10m moves, 1m, 1h gone", "never"},
+		{"nightly job", "8h gone, 3m, 10m moves, 20s, 8h gone, 3m, 1m moves", "never"},
+		{"behind markers", "1h empty", "never"},
+		{"behind an open transaction", "1h unstable, 1m", "never"},
+		{"leader is down", "1m, 1h unknown, 1m", "never"},
+		{"leader is slow", "3m, 10s unknown, 3m, 10s unknown", "is stuck"},
+		{"share group", "6m shared", "None of 3 members"},
+		{"share group with delays", "1h shared backoff", "never"},
+		{"retention by time", "70s moves old", "85% of retention.ms"},
+		{"retention by size", "70s moves large", "90% of retention.bytes"},
+		{"retention is raised", "2m moves old, 10s moves", "over"},
+		{"catches up", "20m moves gains", "never"},
+		{"inactive", "1h gone old, 30s moves old", "never"},
+		{"commits without members", "2m moves gone old", "retention.ms"},
+		{"stuck near retention", "5m, 1h gone, 2m gone old", "retention.ms"},
+	} {
+		var p Position
+		w, now := New(Sources{Positions: func() []Position { return []Position{p} }}), time.Unix(0, 0)
+		got := "never"
+		offset = 0
+		for phase := range strings.SplitSeq(tt.phases, ",") {
+			words := strings.Fields(phase)
+			d, _ := time.ParseDuration(words[0])
+			for range d / minSampleInterval {
+				p, now = oneRecordLeft("g"), now.Add(minSampleInterval)
+				p.Offset = offset
+				for _, word := range words[1:] {
+					changes[word](&p)
+				}
+				if found := w.checkStalledGroups(now); len(found) > 0 {
+					got = found[len(found)-1].cause
+				} else if got != "never" {
+					got = "over"
+				}
+			}
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%s: %s; want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestEachStuckGroupHasOneIncident(t *testing.T) {
+	var positions []Position
+	for i := range int32(4 * maxLaggingGroups) {
+		positions = append(positions, oneRecordLeft(fmt.Sprint(i/2)))
+		positions[i].Partition = i % 2
+	}
+	w, now := New(Sources{Positions: func() []Position { return positions }}), time.Unix(0, 0)
+	w.checkStalledGroups(now.Add(-time.Hour))
+	if found := w.checkStalledGroups(now); len(found) > 0 {
+		t.Errorf("after a pause of the process: %+v", found)
+	}
+	keys := map[string]bool{}
+	for range stuckAfter / minSampleInterval {
+		now = now.Add(minSampleInterval)
+		for _, f := range w.checkStalledGroups(now) {
+			keys[f.key] = true
+		}
+	}
+	if found := w.checkStalledGroups(now); len(keys) != maxLaggingGroups || !strings.Contains(found[0].cause, "2 partitions") {
+		t.Errorf("%d keys: %+v", len(keys), found)
+	}
+}
