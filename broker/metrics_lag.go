@@ -88,9 +88,13 @@ func (b *Broker) EachLag(each func(groupID string, partition protocol.TopicParti
 // one that was read before a commit would make the lag appear too small.
 func (b *Broker) lagsOf(offsets []group.CommittedOffset) []Lag {
 	lags, ends, image := make([]Lag, 0, len(offsets)), map[protocol.TopicPartition]int64{}, b.Image()
-	add := func(o group.CommittedOffset, first int64, isShared bool) {
+	add := func(o group.CommittedOffset, start int64, isShared bool) {
 		if tp := (protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}); image.Partition(tp) != nil {
-			lags = append(lags, Lag{CommittedOffset: o, IsShared: isShared, Records: -1, first: adminapi.LogOffset{TopicPartition: tp, Offset: first}})
+			first := adminapi.LogOffset{TopicPartition: tp, Offset: start}
+			if isShared {
+				first = adminapi.SharedLogOffset(o.Group, tp, start, o.Offset-start)
+			}
+			lags = append(lags, Lag{CommittedOffset: o, IsShared: isShared, Records: -1, first: first})
 			ends[tp] = -1
 		}
 	}

@@ -64,6 +64,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	b.buildCoordinators()
+	b.backlogs = backlog.New(b.peers, b.shares)
 	b.registerMethods()
 	b.Replicas = replication.NewManager(b.replicationOptions())
 	b.updates.apply = b.applyToReplicas
@@ -234,7 +235,6 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 		}
 	}
 	b.offsets = brokerclient.NewOffsetSearcher(b.peers)
-	b.backlogs = backlog.New(b.peers)
 	return nil
 }
 

@@ -149,6 +149,8 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.shares != nil {
 		b.shares.Close()
 		b.offsets.Close()
+	}
+	if b.backlogs != nil {
 		b.backlogs.Close()
 	}
 	b.Sockets.Close()

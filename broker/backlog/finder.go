@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -19,13 +20,19 @@ const (
 	// so gets further.
 	timeout = 3 * time.Second
 	// maxPending limits the requests that wait for one leader. They would pile up behind a leader that never responds.
-	maxPending = 200
+	maxPending = 800
 )
+
+// ShareGroups has the states of share groups in the partitions that this broker leads.
+type ShareGroups interface {
+	FirstUnfinished(groupID string, topic protocol.UUID, partition, leaderEpoch int32) (offset int64, ok bool)
+}
 
 // Finder finds backlogs, whichever broker leads their partitions.
 type Finder struct {
 	peers  *brokerclient.Pool
 	remote *brokerclient.Sender[*call]
+	shares ShareGroups
 	cache  cache
 
 	mu      sync.Mutex
@@ -41,8 +48,8 @@ type call struct {
 }
 
 // New returns a finder. The caller must call Close.
-func New(peers *brokerclient.Pool) *Finder {
-	f := &Finder{peers: peers, pending: map[int32]int{}}
+func New(peers *brokerclient.Pool, shares ShareGroups) *Finder {
+	f := &Finder{peers: peers, shares: shares, pending: map[int32]int{}}
 	f.remote = brokerclient.NewSender(peers, brokerclient.SenderOptions[*call]{Request: newRequest, OnResponse: f.complete,
 		Together: func([]*call, **call) bool { return false }})
 	return f
@@ -132,6 +139,11 @@ func (f *Finder) HandleBacklogs(ctx context.Context, _ adminapi.Filter, in admin
 
 // HandleLagSeconds serves [adminapi.LagSeconds].
 func (f *Finder) HandleLagSeconds(ctx context.Context, may adminapi.Filter, in adminapi.LogOffsets) (seconds []int64, _ error) {
+	for i, o := range in.Offsets {
+		if o.ShareGroup != "" && !may(acl.Describe, acl.Group(o.ShareGroup)) {
+			in.Offsets[i].ShareGroup = ""
+		}
+	}
 	backlogs, err := f.HandleBacklogs(ctx, may, in)
 	for _, b := range backlogs {
 		seconds = append(seconds, b.Seconds())

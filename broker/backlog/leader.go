@@ -28,6 +28,11 @@ func (f *Finder) findLocal(ctx context.Context, o adminapi.LogOffset) adminapi.B
 		return adminapi.Backlog{}
 	}
 	id, now := metadata.PartitionID{TopicID: plog.TopicID(), Partition: o.Partition}, f.peers.Clock.Now()
+	if o.ShareGroup != "" {
+		if first, ok := f.shares.FirstUnfinished(o.ShareGroup, id.TopicID, id.Partition, role.LeaderEpoch); ok {
+			o.Offset = min(o.Offset, first)
+		}
+	}
 	end, stable := plog.HighWatermark(), plog.LastStableOffset()
 	next := f.cache.nextRecord(ctx, plog, cacheKey{plog.Partition().Topic, id, role.LeaderEpoch, max(o.Offset, plog.LogStartOffset())}, now)
 	if !next.IsFound && next.Offset >= end {

@@ -15,7 +15,7 @@ import (
 // its distance from the high watermark is the lag (KIP-1226).
 type Position struct {
 	group.CommittedOffset
-	StartOffset int64 // the first offset that is not finished
+	StartOffset int64 // as it is stored
 }
 
 // Positions returns the positions of the share groups that this broker coordinates. Offset is [locks.NoOffset] if the share
@@ -51,6 +51,22 @@ collecting:
 		}
 	}
 	return slices.DeleteFunc(all, func(o Position) bool { return o.Offset == notStarted })
+}
+
+// FirstUnfinished returns the first offset that a group has not finished, if this broker has the state in memory as the leader.
+func (h *Handlers) FirstUnfinished(groupID string, topic protocol.UUID, partition, leaderEpoch int32) (offset int64, ok bool) {
+	h.shared.mu.Lock()
+	p := h.shared.partitions[sharestate.Key{Group: groupID, Topic: topic, Partition: partition}]
+	h.shared.mu.Unlock()
+	if p == nil || p.leaderEpoch != leaderEpoch {
+		return 0, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err != nil || p.core == nil {
+		return 0, false
+	}
+	return p.core.StartOffset(), true
 }
 
 // notStarted is the position of a group that has no start offset in a partition.

@@ -12,7 +12,7 @@ import (
 var (
 	LagSeconds = newMethod[LogOffsets, []int64](Info{
 		Name: "lag.seconds", Doc: "the age of the first record from each of some offsets on",
-		OnTopics: acl.Describe,
+		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.GroupResource}},
 	}, nil)
 
 	Backlogs = newMethod[LogOffsets, []Backlog](Info{
@@ -21,13 +21,28 @@ var (
 	}, nil)
 )
 
-// MaxLogOffsets limits the entries of [LogOffsets].
-const MaxLogOffsets = MaxTopics
+// These keep the JSON of [LogOffsets] below MaxRequestBytes, whatever the names are.
+const (
+	MaxLogOffsets      = 128
+	maxShareGroupBytes = 255
+)
 
 // LogOffset is an offset in a partition.
 type LogOffset struct {
 	protocol.TopicPartition
 	Offset int64
+	// ShareGroup may have unfinished records below Offset. The leader takes the first of them, if it has the group's state in memory.
+	ShareGroup string `json:",omitempty"`
+}
+
+// SharedLogOffset returns the first unfinished offset of a share group, from its stored start offset and the number of finished
+// offsets above that. The start offset alone will not do: it is one write behind, as in Apache Kafka.
+func SharedLogOffset(groupID string, tp protocol.TopicPartition, start, finished int64) LogOffset {
+	o := LogOffset{TopicPartition: tp, Offset: start + finished}
+	if finished > 0 && len(groupID) <= maxShareGroupBytes {
+		o.ShareGroup = groupID
+	}
+	return o
 }
 
 // LogOffsets is the request of [LagSeconds] and [Backlogs].

@@ -100,3 +100,31 @@ func TestLagInSecondsReadsNoObjectStore(t *testing.T) {
 	o.run(0, "consume", "tiered", "--from-beginning", "-n", "1")
 	awaitLagText(t, lagMetrics(b), `remotefetchrequests_total [1-9]`)
 }
+
+// The stored start offset of a share group is one write behind, and finished records may lie above an unfinished one.
+func TestLagInSecondsOfAShareGroupSkipsFinishedRecords(t *testing.T) {
+	b := brokertest.Start(t, "group.share.record.lock.duration.ms=60000")
+	var records []brokertest.Record
+	for hours := range time.Duration(3) {
+		records = append(records, brokertest.Record{Timestamp: time.Now().Add((hours - 51) * time.Hour)})
+	}
+	b.CreateTopics(brokertest.Topic{Name: "t", Partitions: 1, Records: records})
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "group", "reset-offsets", "queue", "--share", "-t", "t", "--to-earliest", "--execute")
+	c, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.ShareGroup("queue"), kgo.ConsumeTopics("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	jobs := c.PollFetches(t.Context()).Records()
+	if len(jobs) != 3 {
+		t.Fatalf("%d records of one batch", len(jobs))
+	}
+	c.MarkAcks(kgo.AckAccept, jobs[0], jobs[2])
+	if err := c.FlushAcks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	awaitLagText(t, lagMetrics(b), `group_lag\{.* 1$`)
+	o.expect(`topic="t"} 180`, lagMetrics(b)())
+	o.expect("lag time 2d2h  total lag 1", o.run(0, "group", "describe", "queue"))
+}

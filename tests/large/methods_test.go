@@ -166,7 +166,7 @@ func (c *fixture) checkMethodsWereCalled(t *testing.T) {
 		adminapi.UndeleteRecords.Name:        "it reads one topic",
 		adminapi.PurgeTopic.Name:             "it only writes, one topic",
 		adminapi.KeptLogs.Name:               "only brokers may call it, for one topic",
-		adminapi.Backlogs.Name:               "only brokers may call it, for at most 500 offsets",
+		adminapi.Backlogs.Name:               "only brokers may call it, for at most 128 offsets",
 		adminapi.PasswordSalts.Name:          "it reads one user",
 		adminapi.ChangePassword.Name:         "it only writes, one user",
 		adminapi.ExpireOldPassword.Name:      "it only writes, one user",

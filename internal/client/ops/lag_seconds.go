@@ -25,6 +25,9 @@ func ReadLagSeconds(ctx context.Context, client Client, groups ...*GroupOffsets)
 					byLeader[p.leader] = map[adminapi.LogOffset][]*Position{}
 				}
 				o := adminapi.LogOffset{TopicPartition: p.TopicPartition, Offset: p.Committed}
+				if g.Group.Type == ShareGroup {
+					o = adminapi.SharedLogOffset(g.Group.ID, p.TopicPartition, p.Committed, max(0, p.End-p.Lag-p.Committed))
+				}
 				byLeader[p.leader][o] = append(byLeader[p.leader][o], p)
 			}
 		}
