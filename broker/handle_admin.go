@@ -34,6 +34,9 @@ func (b *Broker) registerMethods() {
 	adminapi.Handle(&b.methods, adminapi.ExpireToken, func(ctx context.Context, _ adminapi.Filter, in adminapi.TokenID) (adminapi.None, error) {
 		return adminapi.None{}, b.admin.ExpireAnyToken(ctx.Value(requestKey{}).(*network.Request), in.ID)
 	})
+	adminapi.Handle(&b.methods, adminapi.GroupChanges, func(_ context.Context, _ adminapi.Filter, in adminapi.Group) ([]adminapi.GroupChange, error) {
+		return b.groups.Changes(in.ID)
+	})
 	adminapi.Handle(&b.methods, adminapi.DescribeCompaction,
 		func(_ context.Context, _ adminapi.Filter, in metadata.CompactionRequest) ([]metadata.ReplicaCompaction, error) {
 			return b.Replicas.DescribeCompaction(in), nil
@@ -67,6 +70,7 @@ func methodPermissions() (permissions []request.Permission) {
 			add(op, acl.ClusterResource)
 		}
 		add(m.OnTopics, acl.TopicResource)
+		add(m.OnGroup, acl.GroupResource)
 		for _, f := range m.Filters {
 			add(f.Operation, f.Resource)
 		}

@@ -25,7 +25,8 @@ func callMethod(t *testing.T, b *brokertest.Broker, m *adminapi.Info, name strin
 
 func isDenial(resp *protocol.AdminResponse) bool {
 	code := protocol.ErrorCode(resp.ErrorCode)
-	return (code == protocol.ErrClusterAuthorizationFailed || code == protocol.ErrTopicAuthorizationFailed) && len(resp.Body) == 0
+	return (code == protocol.ErrClusterAuthorizationFailed || code == protocol.ErrTopicAuthorizationFailed ||
+		code == protocol.ErrGroupAuthorizationFailed) && len(resp.Body) == 0
 }
 
 // checkMethodIsDenied also checks that the call has no effect, and does not reveal whether a name exists.
@@ -54,7 +55,7 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 	}
 
 	// With all permissions, each method has a handler. Only the console's is still denied.
-	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*"}
+	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*", acl.GroupResource: "*"}
 	for kind, name := range names {
 		fixture.AllowAnonymous(t, store, kind, name, acl.All)
 	}
@@ -71,6 +72,9 @@ func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 		add := func(permission adminapi.Permission) { needing[permission] = append(needing[permission], m) }
 		for _, op := range m.OnCluster {
 			add(adminapi.Permission{Operation: op, Resource: acl.ClusterResource})
+		}
+		if m.OnGroup != 0 {
+			add(adminapi.Permission{Operation: m.OnGroup, Resource: acl.GroupResource})
 		}
 		if m.OnTopics != 0 {
 			add(adminapi.Permission{Operation: m.OnTopics, Resource: acl.TopicResource})

@@ -34,6 +34,7 @@ func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 	b.tenants.WriteMetrics(w)
 	b.writeLogMetrics(w)
 	b.writeGroupMetrics(w)
+	b.groups.WriteChangeMetrics(w)
 	b.shares.WriteMetrics(w)
 	b.writeBudgetMetrics(w)
 	b.writeConsumerLagMetrics(w)

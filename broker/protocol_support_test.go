@@ -100,6 +100,9 @@ gets UNSUPPORTED_ENDPOINT_TYPE.
 		for _, op := range m.OnCluster {
 			needs = append(needs, fmt.Sprint(op, " ", acl.ClusterResource))
 		}
+		if m.OnGroup != 0 {
+			needs = append(needs, fmt.Sprint(m.OnGroup, " ", acl.GroupResource))
+		}
 		if m.OnTopics != 0 {
 			needs = append(needs, fmt.Sprint(m.OnTopics, " ", acl.TopicResource))
 		}

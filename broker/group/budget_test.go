@@ -320,6 +320,7 @@ func TestEstimateIsNotBelowHeap(t *testing.T) {
 	for _, way := range waysToGrow {
 		t.Run(way.name, func(t *testing.T) {
 			b := newBudgeted(t, discardStorage{newMemoryStorage(1)}, smallBudgetBytes)
+			b.history.limitBytes = 0 // it has a limit of its own
 			wantCode(t, "rejection", b.fill("group-", way.grow), way.rejection)
 			counted := b.held("User:mallory")
 			if counted > smallBudgetBytes*9/10 || counted < smallBudgetBytes/2 {

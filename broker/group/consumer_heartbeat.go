@@ -106,6 +106,7 @@ func (c *core) consumerHeartbeatResponse(e *consumerHeartbeatEvent) (*kmsg.Consu
 		return nil, nil, err
 	}
 	if req.MemberEpoch < 0 {
+		m.reportLeave(c, g.id, req.MemberEpoch)
 		return c.consumerLeave(g, m, req)
 	}
 	owned := reportedOwnedPartitions(req)
@@ -119,6 +120,7 @@ func (c *core) consumerHeartbeatResponse(e *consumerHeartbeatEvent) (*kmsg.Consu
 	if err != nil {
 		return nil, nil, err
 	}
+	c.reportSubscription(g, m, changed)
 	resp, records := c.reconcileConsumerAndRespond(g, m, e, owned, changed, false)
 	return resp, records, nil
 }
@@ -256,6 +258,10 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		if err != nil {
 			return nil, nil, err
 		}
+		if known.epoch == epochStaticLeave {
+			known.reportJoin(c, g.id, e.rc, true)
+		}
+		c.reportSubscription(g, known, changed)
 		resp, more := c.reconcileConsumerAndRespond(g, known, e, partitionSet{}, changed, true)
 		return resp, append(records, more...), nil
 	case replaced != nil && replaced.classic == nil && replaced.epoch != epochStaticLeave && c.now.monotonicMs < replaced.deadlineMs-c.staticTakeoverDelayMs(g):
@@ -279,6 +285,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		changed = groupChanged // its target has no member now
 	}
 	cg.add(m)
+	m.reportJoin(c, g.id, e.rc, changed != groupChanged)
 	resp, more := c.reconcileConsumerAndRespond(g, m, e, partitionSet{}, changed, true)
 	return resp, append(records, more...), nil
 }
@@ -398,7 +405,8 @@ func (g *group) deferAssignment() record {
 func (c *core) bumpEpochAndAssign(g *group, onlyIfMoved bool) []record {
 	cg := g.consumer
 	var records []record
-	for _, m := range cg.updateTargets(func() { cg.computeTargets(c.cfg.Topics()) }) {
+	changed, moved := cg.updateTargets(func() { cg.computeTargets(c.cfg.Topics()) })
+	for _, m := range changed {
 		records = append(records, g.targetAssignmentRecord(m))
 	}
 	if onlyIfMoved && len(records) == 0 {
@@ -408,6 +416,8 @@ func (c *core) bumpEpochAndAssign(g *group, onlyIfMoved bool) []record {
 	cg.deferred = false
 	cg.noteAssignment(c.now.monotonicMs)
 	c.stats.RebalancesBegun++
+	c.reportAssignment(g.id, cg.epoch, moved)
+	c.stats.ConsumerRebalances++
 	return slices.Concat(records, cg.unusedPatternTombstones(), g.consumerGroupRecords())
 }
 
@@ -461,6 +471,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 func (cg *consumerGroup) removeOverdueMembers(c *core, g *group) (removed int, records []record) {
 	late := cg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
+		cg.reportTimeouts(c, g.id, late, c.cfg.settings(g.id).ConsumerSessionTimeout)
 		records = c.removeConsumers(g, late)
 	}
 	return len(late), records

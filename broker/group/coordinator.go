@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,6 +17,7 @@ type RequestContext struct {
 	ClientID   string // the prefix of the member ids that the coordinator generates
 	ClientHost string // as DescribeGroups shows it: a slash and the address, "/10.0.0.1"
 	Owner      string // for which the memory counts that the request takes; see coordinator.OwnerOf
+	Connection uint64 // identifies the connection within this broker; 0 if there is none
 
 	// Verification is set for TxnOffsetCommit. It proves that the group's partition of __consumer_offsets is part of the
 	// producer's transaction, and is passed on to the storage with the write.
@@ -57,6 +59,10 @@ type Coordinator struct {
 	deleted  deletedTopics
 	patterns patternMatchCache // matches the patterns in consumers' subscriptions against topic names
 
+	history    *changeHistory
+	logger     *slog.Logger
+	logLimiter audit.LogLimiter // for the changes of groups
+
 	mu    sync.Mutex // a leaf lock: no other lock is taken while it is held
 	stats Stats      // counters of all cores
 }
@@ -70,6 +76,8 @@ func New(opts Options) *Coordinator {
 		opts.Shares = noShareStates{}
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
+	c.history, c.logger = newHistory(), opts.Logger
+	c.logLimiter.Every, c.logLimiter.Most = 10*time.Second, 64
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic,
 		Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock, Budget: opts.Budget})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -58,6 +59,7 @@ type actions struct {
 	wakes   []timerRequest
 	dropped []string // groups that are gone, and need their timers no more
 	replies []func()
+	changes []*change // for the history
 
 	shareWork []*shareStateChange // runs outside the core; the result arrives as a shareStateChangedEvent
 }
@@ -328,6 +330,7 @@ func (c *core) handleDeadlines(e tickEvent) {
 	for _, m := range g.members {
 		if at := m.sessionDeadline(); at != 0 && at <= now {
 			expired = append(expired, m)
+			c.reportTimeout(g, m, adminapi.MemberExpired, at)
 		}
 	}
 	c.stats.SessionsExpired += int64(len(expired))

@@ -13,6 +13,8 @@
 //
 // The memory of each group counts for a principal in the broker's budget; see budget.go.
 //
+// The coordinator logs and keeps why groups change (history.go), and finds the members that keep them rebalancing (unstable.go).
+//
 // Every request method takes a done function and calls it exactly once, now or later,
 // never with a lock of this package held; a JoinGroup that waits holds no goroutine.
 // Methods may be called from any number of goroutines. Nothing of a request is kept

@@ -86,6 +86,8 @@ type member struct {
 	protocols          []protocolMetadata
 	assignment         []byte
 	formerEpoch        int32 // the member's epoch when its consumer group became classic, or 0; see group.isValidGeneration
+	hasLostAssignment  bool  // an interrupted rebalance has cleared assignment
+	arrival
 
 	join *joinWaiter // counted in group.awaitingJoin
 	sync *syncWaiter // Invariant: nil unless the group is in stateCompletingRebalance

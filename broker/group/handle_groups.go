@@ -14,7 +14,7 @@ import (
 
 // ContextOf returns the client id, host and owner of a request, in the form that the coordinator needs.
 func ContextOf(r *network.Request) RequestContext {
-	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String(),
+	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String(), Connection: r.Conn.ID(),
 		Owner: coordinator.OwnerOf(r.Session.Principal.String())}
 }
 

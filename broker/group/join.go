@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -257,7 +258,7 @@ func (c *core) joinKnownMember(g *group, e joinEvent, reject func(string, protoc
 func (c *core) addMember(g *group, id string, e joinEvent) {
 	req := e.req
 	m := &member{
-		id: id, isNew: true,
+		id: id, isNew: true, arrival: c.arrivalOf(e.rc),
 		clientID: intern(e.rc.ClientID), clientHost: intern(e.rc.ClientHost),
 		rebalanceTimeoutMs: rebalanceTimeout(req), sessionTimeoutMs: req.SessionTimeoutMillis,
 		protocols: copyProtocols(req.Protocols),
@@ -274,11 +275,15 @@ func (c *core) addMember(g *group, id string, e joinEvent) {
 	}
 	m.deadlineMs = c.now.monotonicMs + newMemberJoinTimeoutMs
 	g.add(m)
+	c.reportChange(g.id, adminapi.MemberJoined, m.participant(), req.Reason)
 	c.maybeRebalance(g)
 }
 
 // updateMember stores the protocols and timeouts of a member that joins again, and lets its JoinGroup wait.
 func (c *core) updateMember(g *group, m *member, e joinEvent) {
+	if g.state != statePreparingRebalance { // otherwise the member only follows a rebalance
+		c.reportChange(g.id, adminapi.MemberRequested, m.participant(), e.req.Reason)
+	}
 	c.setWaitingJoin(g, m, e)
 	c.maybeRebalance(g)
 }
@@ -306,6 +311,8 @@ func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEven
 	g.replaceStaticMemberID(m, newID)
 	c.setWaitingJoin(g, m, e)
 	c.extendSession(m)
+	m.arrival = c.arrivalOf(e.rc)
+	report := c.reportChange(g.id, adminapi.StaticMemberBack, participant{id: newID, clientID: e.rc.ClientID, host: e.rc.ClientHost}, e.req.Reason)
 
 	switch {
 	case g.state == stateCompletingRebalance:
@@ -315,6 +322,7 @@ func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEven
 	case g.state != stateStable:
 		return
 	case g.selectProtocol() != g.protocol, g.hasChangedTopics(m, oldMetadata):
+		report.reason = adminapi.MemberResubscribed
 		c.maybeRebalance(g)
 		return
 	}

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -22,13 +23,13 @@ func (c *core) leave(e leaveEvent) {
 		return
 	}
 	if req.Version < 3 {
-		resp.ErrorCode = int16(c.leaveOne(g, req.MemberID, nil))
+		resp.ErrorCode = int16(c.leaveOne(g, req.MemberID, nil, nil))
 	} else {
 		for i := range req.Members {
 			asked := &req.Members[i]
 			resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{
 				MemberID: asked.MemberID, InstanceID: asked.InstanceID,
-				ErrorCode: int16(c.leaveOne(g, asked.MemberID, asked.InstanceID)),
+				ErrorCode: int16(c.leaveOne(g, asked.MemberID, asked.InstanceID, asked.Reason)),
 			})
 		}
 	}
@@ -41,7 +42,7 @@ func (c *core) leave(e leaveEvent) {
 	}
 }
 
-func (c *core) leaveOne(g *group, memberID string, instanceID *string) protocol.ErrorCode {
+func (c *core) leaveOne(g *group, memberID string, instanceID, reason *string) protocol.ErrorCode {
 	if g == nil {
 		return protocol.ErrUnknownMemberID
 	}
@@ -49,6 +50,7 @@ func (c *core) leaveOne(g *group, memberID string, instanceID *string) protocol.
 		if instanceID == nil || g.static[*instanceID] == nil {
 			return protocol.ErrUnknownMemberID
 		}
+		c.reportChange(g.id, adminapi.MemberLeft, g.static[*instanceID].participant(), reason)
 		c.removeMember(g, g.static[*instanceID], protocol.ErrUnknownMemberID)
 		return protocol.None
 	}
@@ -60,6 +62,7 @@ func (c *core) leaveOne(g *group, memberID string, instanceID *string) protocol.
 	if code != protocol.None {
 		return code
 	}
+	c.reportChange(g.id, adminapi.MemberLeft, m.participant(), reason)
 	c.removeMember(g, m, protocol.ErrUnknownMemberID)
 	return protocol.None
 }

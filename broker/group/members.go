@@ -131,6 +131,7 @@ type memberBase[U assignable[U], S assignment[U, S]] struct {
 	clientID, clientHost string
 	rebalanceTimeoutMs   int32
 	classic              *classicMemberState // nil unless the member of a consumer group speaks the classic protocol
+	arrival
 
 	epoch, previousEpoch int32
 	state                memberState
@@ -403,7 +404,8 @@ func (r *memberTable[U, S, M]) markTemporarilyLeft(m M) {
 }
 
 // updateTargets calls the function assign, which computes new targets, and returns the members whose targets have changed.
-func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
+// moved is the number of exclusive units that are new in these targets.
+func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M, moved int) {
 	before := make(map[string]S, len(r.members))
 	for id, m := range r.members {
 		before[id] = m.common().target
@@ -413,9 +415,10 @@ func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
 	for _, id := range slices.Sorted(maps.Keys(r.members)) {
 		if m := r.members[id]; !before[id].isKnown() || !before[id].equal(m.common().target) {
 			changed = append(changed, m)
+			moved += countAdded(before[id].exclusiveUnits(), m.common().target.exclusiveUnits())
 		}
 	}
-	return changed
+	return changed, moved
 }
 
 // noteAssignment notes that the targets are new.

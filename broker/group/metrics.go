@@ -22,6 +22,8 @@ type Stats struct {
 	SessionsExpired       int64
 	PendingMembersExpired int64
 
+	ConsumerRebalances, ShareRebalances, StreamsRebalances int64 // new assignments
+
 	// Gauges.
 	Groups              int
 	GroupsEmpty         int
@@ -71,6 +73,9 @@ func (s *Stats) add(o *Stats) {
 	s.RebalancesCompleted += o.RebalancesCompleted
 	s.SessionsExpired += o.SessionsExpired
 	s.PendingMembersExpired += o.PendingMembersExpired
+	s.ConsumerRebalances += o.ConsumerRebalances
+	s.ShareRebalances += o.ShareRebalances
+	s.StreamsRebalances += o.StreamsRebalances
 }
 
 // addGauges adds the core's current numbers of groups, members and offsets to s.

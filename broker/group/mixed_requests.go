@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -70,8 +71,8 @@ func (c *core) classicJoinConsumerResponse(g *group, e joinEvent) (resp joinResu
 			return reject(protocol.ErrFencedInstanceID)
 		}
 	}
-	changed := memberChanged
-	if m == nil {
+	changed, isNew := memberChanged, m == nil
+	if isNew {
 		m = newConsumerMember(id)
 		changed = groupChanged
 		if req.InstanceID != nil {
@@ -93,6 +94,12 @@ func (c *core) classicJoinConsumerResponse(g *group, e joinEvent) (resp joinResu
 	m.assignor = ""
 	m.clientID, m.clientHost, m.rebalanceTimeoutMs = intern(e.rc.ClientID), intern(e.rc.ClientHost), rebalanceTimeout(req)
 	m.classic = &classicMemberState{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
+	// The client's reason is left out. It can name topics, which a consumer group shows only with a permission on them.
+	if isNew {
+		m.reportJoin(c, g.id, e.rc, changed != groupChanged)
+	} else {
+		c.reportSubscription(g, m, changed)
+	}
 	owned := c.resolveTopicIDs(s.owned)
 	records = append(records, c.reconcileMember(g, m, e.topics, owned, changed, true)...)
 	if m.state == memberMustRevoke && cg.reconcile(m, owned, nil) { // the member revoked everything before it joined
@@ -196,7 +203,7 @@ func (c *core) classicLeaveConsumerGroup(g *group, e leaveEvent) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = req.Version
 	var leaving []*consumerMember
-	leave := func(id string, instanceID *string) int16 {
+	leave := func(id string, instanceID, reason *string) int16 {
 		m := g.consumer.members[id]
 		if instanceID != nil {
 			// An empty member id selects whichever member has the instance id.
@@ -209,16 +216,17 @@ func (c *core) classicLeaveConsumerGroup(g *group, e leaveEvent) {
 		}
 		if !m.leaving {
 			m.leaving = true
+			c.reportChange(g.id, adminapi.MemberLeft, m.participant(), reason)
 			leaving = append(leaving, m)
 		}
 		return 0
 	}
 	if req.Version < 3 {
-		resp.ErrorCode = leave(req.MemberID, nil)
+		resp.ErrorCode = leave(req.MemberID, nil, nil)
 	} else {
 		for _, asked := range req.Members {
 			resp.Members = append(resp.Members,
-				kmsg.LeaveGroupResponseMember{MemberID: asked.MemberID, InstanceID: asked.InstanceID, ErrorCode: leave(asked.MemberID, asked.InstanceID)})
+				kmsg.LeaveGroupResponseMember{MemberID: asked.MemberID, InstanceID: asked.InstanceID, ErrorCode: leave(asked.MemberID, asked.InstanceID, asked.Reason)})
 		}
 	}
 	if len(leaving) == 0 {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -74,9 +75,11 @@ func (c *core) onJoinDeadline(g *group) {
 // completeJoin starts the next generation with the members that have joined. Static members stay in the group even if they
 // have not joined, because they may be restarting.
 func (c *core) completeJoin(g *group) {
+	deadlineMs := g.joinDeadlineMs
 	g.joinDeadlineMs, g.initialJoin = 0, false
 	for _, m := range g.members {
 		if m.join == nil && !m.isStatic {
+			c.reportTimeout(g, m, adminapi.MemberLate, deadlineMs)
 			g.unlinkMember(m)
 		}
 	}
@@ -94,6 +97,7 @@ func (c *core) completeJoin(g *group) {
 		g.protocol, g.hasProtocol = "", false
 		g.subscribed, g.subscribedKnown = g.subscribedTopics()
 		c.setState(g, stateEmpty)
+		c.reportAssignment(g.id, g.generation, 0)
 		// If this write fails, the next coordinator loads the previous generation. Its members are gone and will time out,
 		// so the error needs no handling.
 		c.writeGroup(g, nil, func(*core, protocol.ErrorCode) {})
@@ -130,12 +134,14 @@ func (g *group) electJoinedLeader() bool {
 
 // removeUnsyncedMembers removes the members that joined but never asked for their assignment.
 func (c *core) removeUnsyncedMembers(g *group) {
+	deadlineMs := g.syncDeadlineMs
 	g.syncDeadlineMs = 0
 	if (g.state != stateCompletingRebalance && g.state != stateStable) || g.pendingSyncs == 0 {
 		return
 	}
 	for _, m := range g.members {
 		if m.pendingSync {
+			c.reportTimeout(g, m, adminapi.MemberLate, deadlineMs)
 			// A static member may have rejoined, and its JoinGroup may still be waiting for the group record to be written.
 			c.respondToJoin(g, m, joinFailed("", protocol.ErrUnknownMemberID))
 			c.respondToSync(m, syncResult{code: protocol.ErrUnknownMemberID})

@@ -62,6 +62,9 @@ func (s *shard) Written(w *write, _ int64, err error) machineActions {
 // Unload implements [coordinator.Machine].
 func (s *shard) Unload() machineActions {
 	a := s.Step(unloadEvent{})
+	for id := range s.core.charges {
+		s.coordinator.history.forget(id)
+	}
 	for id := range s.timers {
 		s.stopTimer(id)
 	}
@@ -75,7 +78,7 @@ func (s *shard) stopTimer(groupID string) {
 	}
 }
 
-// applyTimers sets the timers that the core has asked for, and returns the other actions.
+// applyTimers sets the timers that the core has asked for, records the changes of groups, and returns the other actions.
 func (s *shard) applyTimers(out actions) machineActions {
 	if s.stats != (Stats{}) {
 		s.coordinator.mu.Lock()
@@ -89,7 +92,12 @@ func (s *shard) applyTimers(out actions) machineActions {
 		wait := time.Duration(w.atMs-s.core.now.monotonicMs) * time.Millisecond
 		s.timers[w.groupID] = s.coordinator.clock.AfterFunc(wait, func() { _ = p.Do(tickEvent(w)) })
 	}
+	for _, ch := range out.changes {
+		s.coordinator.history.add(ch)
+		out.replies = append(out.replies, func() { s.coordinator.logChange(ch) })
+	}
 	for _, id := range out.dropped {
+		s.coordinator.history.forget(id)
 		s.stopTimer(id)
 	}
 	s.mostTimers = max(s.mostTimers, len(s.timers))

@@ -228,6 +228,7 @@ func (c *core) expireShareMembers(sg *shareGroup) {
 	sg.armedMs = 0
 	if late := sg.overdueMembers(c.now.monotonicMs); len(late) > 0 {
 		c.stats.SessionsExpired += int64(len(late))
+		sg.reportTimeouts(c, sg.id, late, c.cfg.settings(sg.id).ShareSessionTimeout)
 		c.saveShareGroup(sg, c.removeShareMembers(sg, late), func(protocol.ErrorCode) {})
 	}
 	c.scheduleShareGroupTick(sg)
@@ -262,7 +263,10 @@ func (c *core) reassignShareGroup(sg *shareGroup) []record {
 	sg.unassigned = false
 	sg.noteAssignment(c.now.monotonicMs)
 	var records []record
-	for _, m := range sg.updateTargets(sg.computeTargets) {
+	changed, moved := sg.updateTargets(sg.computeTargets)
+	c.reportAssignment(sg.id, sg.epoch, moved)
+	c.stats.ShareRebalances++
+	for _, m := range changed {
 		records = append(records, sg.targetAssignmentRecord(m))
 	}
 	return append(records, sg.groupRecords()...)

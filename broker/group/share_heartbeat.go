@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -73,6 +74,7 @@ func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 		return
 	}
 	if e.req.MemberEpoch == epochLeave {
+		m.reportLeave(c, sg.id, epochLeave)
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		resp.Version, resp.MemberID, resp.MemberEpoch = e.req.Version, &m.id, epochLeave
 		c.saveShareGroup(sg, c.removeShareMembers(sg, []*shareMember{m}), func(code protocol.ErrorCode) {
@@ -182,6 +184,11 @@ func (c *core) updateShareMember(sg *shareGroup, e *shareHeartbeat) (m *shareMem
 		return nil, false, fencedMemberEpochError("share", req.MemberEpoch, m.epoch)
 	}
 	resubscribed := m.applyHeartbeat(e)
+	if changed {
+		m.reportJoin(c, sg.id, e.rc, false)
+	} else if resubscribed && req.MemberEpoch != epochLeave {
+		c.reportChange(sg.id, adminapi.MemberResubscribed, m.participant(), nil)
+	}
 	return m, changed || resubscribed, nil
 }
 

@@ -114,6 +114,7 @@ func (c *core) streamsHeartbeatResponse(e *streamsHeartbeatEvent) (*kmsg.Streams
 		return nil, nil, err
 	}
 	if req.MemberEpoch < 0 {
+		m.reportLeave(c, g.id, req.MemberEpoch)
 		return c.streamsLeave(g, m, req)
 	}
 	owned := ownedTasks(req)
@@ -265,6 +266,9 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 			records = append(records, g.streamsTargetAssignmentRecord(m))
 		}
 		sg.add(m)
+		m.reportJoin(c, g.id, e.rc, replaced != nil)
+	} else if m.epoch == epochStaticLeave {
+		m.reportJoin(c, g.id, e.rc, true)
 	}
 	sg.noteProcess(m, req.ProcessID)
 	m.applyHeartbeat(req)
@@ -491,12 +495,15 @@ func (c *core) reassignTasks(g *group, standbys int) []record {
 	sg := g.streams
 	sg.epoch++
 	var records []record
-	for _, m := range sg.updateTargets(func() { sg.assignTasks(standbys) }) {
+	changed, moved := sg.updateTargets(func() { sg.assignTasks(standbys) })
+	for _, m := range changed {
 		records = append(records, g.streamsTargetAssignmentRecord(m))
 	}
 	sg.outdated, sg.delayUntilMs = false, 0
 	sg.noteAssignment(c.now.monotonicMs)
 	c.stats.RebalancesBegun++
+	c.reportAssignment(g.id, sg.epoch, moved)
+	c.stats.StreamsRebalances++
 	return append(records, g.streamsGroupRecords()...)
 }
 
@@ -543,6 +550,7 @@ func (c *core) removeStreamsMembers(g *group, members []*streamsMember) []record
 func (sg *streamsGroup) removeOverdueMembers(c *core, g *group) (removed int, records []record) {
 	late := sg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
+		sg.reportTimeouts(c, g.id, late, c.cfg.settings(g.id).StreamsSessionTimeout)
 		records = c.removeStreamsMembers(g, late)
 	}
 	return len(late), records

@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -152,8 +153,9 @@ func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGro
 		}
 		// The assignment is replicated and its generation is still the current one. Only now may members see it.
 		c.stats.RebalancesCompleted++
+		c.reportAssignment(g.id, generation, g.countMoved(assigned))
 		for _, m := range g.members {
-			m.assignment = assigned[m.id]
+			m.assignment, m.hasLostAssignment = assigned[m.id], false
 		}
 		c.setState(g, stateStable)
 		for _, m := range g.members {
@@ -168,12 +170,14 @@ func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGro
 // failSyncsAndRebalance sends an error to the members that wait for their assignment, and begins another
 // rebalance.
 func (c *core) failSyncsAndRebalance(g *group, code protocol.ErrorCode) {
+	c.reportChange(g.id, adminapi.AssignmentFailed, participant{}, nil)
 	c.failSyncs(g, code)
 	c.prepareRebalance(g)
 }
 
 func (c *core) failSyncs(g *group, code protocol.ErrorCode) {
 	for _, m := range g.members {
+		m.hasLostAssignment = m.hasLostAssignment || m.assignment != nil
 		m.assignment = nil
 		if c.respondToSync(m, syncResult{code: code}) {
 			c.extendSession(m)

@@ -29,9 +29,10 @@ type Info struct {
 	Name string
 	Doc  string // what the method does, for the reference
 
-	// A caller needs all that these three fields ask for. A method that asks for nothing is denied to all callers.
+	// A caller needs all that these four fields ask for. A method that asks for nothing is denied to all callers.
 	OnCluster   []acl.Operation
 	OnTopics    acl.Operation // on each topic that the request names; 0 for none
+	OnGroup     acl.Operation // on the group that the request names; 0 for none
 	ConsoleOnly bool          // the connection must be one that a broker has opened for a user of its HTTP listeners
 
 	// Filters lists the permissions by which the handler leaves names out of its response. A check for any other permission is denied.
@@ -68,6 +69,9 @@ type Paged[In, Item any] struct {
 
 // topicNamer is the request of a method with Info.OnTopics.
 type topicNamer interface{ namedTopics() []string }
+
+// groupNamer is the request of a method with Info.OnGroup.
+type groupNamer interface{ namedGroup() string }
 
 func newMethod[In, Out any](info Info, audit func(In) []Change) Method[In, Out] {
 	info.In, info.Out = reflect.TypeFor[In](), reflect.TypeFor[Out]()

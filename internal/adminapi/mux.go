@@ -95,6 +95,9 @@ func run[In, Out any](ctx context.Context, caller Caller, req *protocol.AdminReq
 	if err := m.authorizeOnTopics(caller, in); err != nil {
 		return out, err
 	}
+	if m.OnGroup != 0 && !caller.Authorize(m.OnGroup, acl.Group(any(in).(groupNamer).namedGroup())) {
+		return out, protocol.Errorf(protocol.ErrGroupAuthorizationFailed, "this user lacks %s on the group", m.OnGroup.Name())
+	}
 	may := func(op acl.Operation, resource acl.Resource) bool {
 		return slices.Contains(m.Filters, Permission{op, resource.Type}) && caller.MayQuietly(op, resource)
 	}
@@ -113,7 +116,7 @@ func run[In, Out any](ctx context.Context, caller Caller, req *protocol.AdminReq
 }
 
 func (m *Info) authorizeOnCluster(caller Caller) error {
-	asksForNothing := len(m.OnCluster) == 0 && m.OnTopics == 0 && !m.ConsoleOnly
+	asksForNothing := len(m.OnCluster) == 0 && m.OnTopics == 0 && m.OnGroup == 0 && !m.ConsoleOnly
 	if asksForNothing || (m.ConsoleOnly && !caller.IsConsole()) {
 		return protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "only the console may call %s", m.Name)
 	}

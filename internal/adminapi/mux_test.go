@@ -57,6 +57,9 @@ func TestEachRowHasUniqueNameAndRequiresPermission(t *testing.T) {
 		if m.In.Implements(reflect.TypeFor[topicNamer]()) != (m.OnTopics != 0) {
 			t.Errorf("%s: its request and its permissions disagree on whether it names topics", m.Name)
 		}
+		if m.In.Implements(reflect.TypeFor[groupNamer]()) != (m.OnGroup != 0) {
+			t.Errorf("%s: its request and its permissions disagree on whether it names a group", m.Name)
+		}
 		if m.MaxBytes != 0 && len(m.OnCluster) == 0 {
 			t.Errorf("%s decodes a large request of a caller without permissions", m.Name)
 		}

@@ -15,7 +15,7 @@ import (
 
 func groupDescribeCommand() *command {
 	return &command{
-		name: "describe", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show a group's state, members, assignments and lag",
+		name: "describe", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show a group's state, members, assignments, lag and last changes",
 		complete: []string{"group"},
 		run: func(e *env, groups []string) error {
 			return e.withAdmin(func(_ context.Context, a *admin) error {
@@ -23,13 +23,19 @@ func groupDescribeCommand() *command {
 				err := e.forEachGroup(groups, func(ctx context.Context, name string) error {
 					d, err := a.DescribeGroup(ctx, name)
 					if err == nil {
+						a.AddGroupHistory(ctx, &d)
 						described = append(described, d)
 					}
 					return err
 				})
 				parts := make([]func(io.Writer) error, len(described))
 				for i := range described {
-					parts[i] = func(w io.Writer) error { return writeGroupDescription(w, &described[i]) }
+					parts[i] = func(w io.Writer) error {
+						if err := writeGroupDescription(w, &described[i]); err != nil {
+							return err
+						}
+						return writeGroupHistory(w, described[i].GroupHistory)
+					}
 				}
 				if len(described) == 0 && err != nil {
 					return err

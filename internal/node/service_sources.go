@@ -33,6 +33,7 @@ func (n *Node) newWatch() *health.Watch {
 		Certificates:     n.ownCertificates,
 		Positions:        n.groupPositions,
 		GivenUp:          parts.Shares.RecentlyGivenUp,
+		UnstableMembers:  parts.Groups.UnstableMembers,
 		Services:         n.serviceIncidents,
 		NextStart:        n.nextStart,
 		Lines:            n.opts.Loggers.Lines,

@@ -162,6 +162,7 @@ var testsOfAdvice = map[string]string{
 	"checkConnectionFlood: config describe broker":            "TestAdviceForAFloodOfConnections",
 	"checkConnectionFlood: config set cluster":                "TestAdviceForAFloodOfConnections",
 	"checkDirs: cluster can-restart":                          "TestAdviceForAFailedDirectory",
+	"checkRebalances: group describe":                         "TestMemberThatKeepsDroppingOutIsNamed",
 	"checkGivenUp: consume":                                   "TestGivenUpJobIsReported",
 	"checkHangingTransactions: cluster hanging-transactions":  "TestHangingTransactionIsReportedAndEnded",
 	"checkQuorum: cluster recover":                            "TestAdviceForDifferingSettingsAndALostQuorum",

@@ -24,6 +24,9 @@ type GroupDescription struct {
 	LagDetails
 
 	GroupType string // see Group.Type
+
+	GroupHistory  // see Admin.AddGroupHistory
+	coordinatorID int32
 }
 
 // MemberDescription is one member of a [GroupDescription].
@@ -62,7 +65,7 @@ func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescript
 		return d, err
 	}
 	d = GroupDescription{Group: name, State: g.State, ProtocolType: g.ProtocolType, Assignor: g.Assignor,
-		Coordinator: brokerText(g.Coordinator), Members: []MemberDescription{}, GroupType: g.Type}
+		Coordinator: brokerText(g.Coordinator), Members: []MemberDescription{}, GroupType: g.Type, coordinatorID: g.Coordinator.NodeID}
 	for _, m := range g.Members {
 		d.Members = append(d.Members, MemberDescription{MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: m.Assigned})
 	}

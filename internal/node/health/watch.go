@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
@@ -51,6 +52,8 @@ type Sources struct {
 	Positions func() []Position
 	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.
 	GivenUp func() []share.GivenUp
+	// UnstableMembers returns the members that keep their groups rebalancing. It may be nil.
+	UnstableMembers func() []group.UnstableMember
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
 	Services func() []incident.Incident
 	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.
@@ -157,6 +160,7 @@ func (w *Watch) Check(now func() time.Time) {
 		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkTransactions(now()))
 	found = append(found, w.checkOwnSlowness(now())...)
 	found = append(found, w.checkClientTroubles()...)
+	found = append(found, w.markAsThisBroker(w.checkRebalances())...)
 	for i := range found {
 		found[i].observed = true
 	}

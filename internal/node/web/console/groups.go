@@ -183,6 +183,7 @@ type groupPage struct {
 	Planned     bool                  // a preview of a reset was requested
 	Moved       int                   // number of offsets that a reset has just changed
 	Failure     *displayedError
+	History     ops.GroupHistory // the newest change first
 
 	offsets *ops.GroupOffsets // all committed offsets, for the plan of a reset
 }
@@ -223,6 +224,8 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	for i := range p.Positions {
 		p.Positions[i].Chart = charts[p.Positions[i].TopicPartition]
 	}
+	p.History = ops.ReadGroupHistory(v.cluster.ctx, brokerRequestor{v.cluster, p.Coordinator}, p.ID)
+	slices.Reverse(p.History.Changes)
 	return v.showPage("group", "Group "+escapeUnprintable(p.ID), "groups", p)
 }
 
