@@ -59,7 +59,7 @@ const (
 type Subject struct {
 	Group  string `json:"group,omitempty"`
 	Topic  string `json:"topic,omitempty"`
-	Client string `json:"client,omitempty"` // a client id
+	Client string `json:"client,omitempty"` // a client id, or the host of a client without one
 }
 
 // FaultKey returns the key of the incident of [KindFault] for a broker, or for a node as a voter of the metadata quorum.

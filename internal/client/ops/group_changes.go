@@ -26,15 +26,5 @@ func ReadGroupHistory(ctx context.Context, coordinator kmsg.Requestor, id string
 
 // AddGroupHistory fills in the history of a group that [Admin.DescribeGroup] has returned.
 func (a *Admin) AddGroupHistory(ctx context.Context, d *GroupDescription) {
-	d.GroupHistory = ReadGroupHistory(ctx, coordinatorRequestor{a.AsClient(), d.coordinatorID}, d.Group)
-}
-
-type coordinatorRequestor struct {
-	client Client
-	id     int32
-}
-
-// Request implements kmsg.Requestor.
-func (r coordinatorRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return r.client.RequestBroker(ctx, r.id, req)
+	d.GroupHistory = ReadGroupHistory(ctx, timedRequestor{a.AsClient(), d.coordinatorID, BrokerTimeout}, d.Group)
 }

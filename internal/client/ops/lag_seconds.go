@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
@@ -34,7 +32,7 @@ func ReadLagSeconds(ctx context.Context, client Client, groups ...*GroupOffsets)
 	}
 	for leader, positions := range byLeader {
 		for offsets := range slices.Chunk(slices.Collect(maps.Keys(positions)), adminapi.MaxLogOffsets) {
-			seconds, err := adminapi.LagSeconds.Call(ctx, leaderRequestor{client, leader}, adminapi.LogOffsets{Offsets: offsets})
+			seconds, err := adminapi.LagSeconds.Call(ctx, timedRequestor{client, leader, 2 * BrokerTimeout}, adminapi.LogOffsets{Offsets: offsets})
 			if err != nil || len(seconds) != len(offsets) {
 				break
 			}
@@ -45,19 +43,6 @@ func ReadLagSeconds(ctx context.Context, client Client, groups ...*GroupOffsets)
 			}
 		}
 	}
-}
-
-// leaderRequestor sends requests to one broker, and does not wait long for it.
-type leaderRequestor struct {
-	client Client
-	id     int32
-}
-
-// Request implements kmsg.Requestor.
-func (r leaderRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout)
-	defer cancel()
-	return r.client.RequestBroker(ctx, r.id, req)
 }
 
 // FormatLagSeconds writes a lag in seconds with its two largest units, such as 3m20s or 2d5h, and "-" if it is not known.

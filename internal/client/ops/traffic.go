@@ -28,15 +28,16 @@ func (u Unreported) Err() error {
 	return fmt.Errorf("no report from %s %s: %w", Plural(len(ids), "broker"), FormatIDs(ids), u[ids[0]])
 }
 
-// timedRequestor sends requests to one broker, and waits up to BrokerTimeout for each.
+// timedRequestor sends requests to one broker, and limits the wait for each.
 type timedRequestor struct {
-	client Client
-	id     int32
+	client  Client
+	id      int32
+	timeout time.Duration
 }
 
 // Request implements kmsg.Requestor.
 func (r timedRequestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	return r.client.RequestBroker(ctx, r.id, req)
 }
@@ -48,7 +49,7 @@ func collectReports[T any](client Client, brokers []int32, ask func(kmsg.Request
 	for i, id := range brokers {
 		asking.Go(func() {
 			defer fault.Recover(&errs[i])
-			results[i], errs[i] = ask(timedRequestor{client, id})
+			results[i], errs[i] = ask(timedRequestor{client, id, BrokerTimeout})
 		})
 	}
 	asking.Wait()

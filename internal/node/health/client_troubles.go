@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 
@@ -27,7 +28,7 @@ func (w *Watch) checkClientTroubles() (found []finding) {
 
 func describeTrouble(t activity.Trouble, broker int32) finding {
 	client := nameClient(t.Client)
-	f := finding{subject: incident.Subject{Client: t.Client.ClientID}}
+	f := finding{subject: incident.Subject{Client: cmp.Or(t.Client.ClientID, t.Client.Host)}}
 	if t.HasManyIDs {
 		client += ", one of many ids,"
 		f.subject.Client = trafficapi.Many

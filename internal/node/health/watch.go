@@ -156,11 +156,8 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
-	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(),
-		w.checkUnreadResponses(), w.checkStalledGroups(now())), w.checkTransactions(now()))
-	found = append(found, w.checkOwnSlowness(now())...)
-	found = append(found, w.checkClientTroubles()...)
-	found = append(found, w.markAsThisBroker(w.checkRebalances())...)
+	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadResponses()), w.checkOwnSlowness(now()),
+		w.checkStalledGroups(now()), w.checkRebalances(), w.checkTransactions(now()), w.checkClientTroubles())
 	for i := range found {
 		found[i].observed = true
 	}
