@@ -107,7 +107,7 @@ func (f *Finder) addPending(leader int32, n int) bool {
 }
 
 func newRequest(calls []*call) kmsg.Request {
-	body, _ := json.Marshal(adminapi.LogOffsets{Offsets: calls[0].offsets}) // no field can fail
+	body, _ := json.Marshal(adminapi.PeerLogOffsets{Offsets: calls[0].offsets}) // no field can fail
 	return &protocol.AdminRequest{Method: adminapi.Backlogs.Name, Body: body}
 }
 
@@ -124,7 +124,7 @@ func (f *Finder) complete(calls []*call, response kmsg.Response, err error) {
 }
 
 // HandleBacklogs serves [adminapi.Backlogs].
-func (f *Finder) HandleBacklogs(ctx context.Context, _ adminapi.Filter, in adminapi.LogOffsets) ([]adminapi.Backlog, error) {
+func (f *Finder) HandleBacklogs(ctx context.Context, _ adminapi.Filter, in adminapi.PeerLogOffsets) ([]adminapi.Backlog, error) {
 	if len(in.Offsets) > adminapi.MaxLogOffsets {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "a request may have at most %d offsets", adminapi.MaxLogOffsets)
 	}
@@ -144,7 +144,7 @@ func (f *Finder) HandleLagSeconds(ctx context.Context, may adminapi.Filter, in a
 			in.Offsets[i].ShareGroup = ""
 		}
 	}
-	backlogs, err := f.HandleBacklogs(ctx, may, in)
+	backlogs, err := f.HandleBacklogs(ctx, may, adminapi.PeerLogOffsets(in))
 	for _, b := range backlogs {
 		seconds = append(seconds, b.Seconds())
 	}

@@ -15,7 +15,7 @@ var (
 		OnTopics: acl.Describe, Filters: []Permission{{acl.Describe, acl.GroupResource}},
 	}, nil)
 
-	Backlogs = newMethod[LogOffsets, []Backlog](Info{
+	Backlogs = newMethod[PeerLogOffsets, []Backlog](Info{
 		Name: "lag.backlogs", Doc: "reports to another broker the first record from each of some offsets on, and how near its deletion is",
 		OnCluster: all(acl.ClusterAction),
 	}, nil)
@@ -45,10 +45,13 @@ func SharedLogOffset(groupID string, tp protocol.TopicPartition, start, finished
 	return o
 }
 
-// LogOffsets is the request of [LagSeconds] and [Backlogs].
+// LogOffsets is the request of [LagSeconds].
 type LogOffsets struct {
 	Offsets []LogOffset `json:"offsets"`
 }
+
+// PeerLogOffsets is the request of [Backlogs], which needs no permission on its topics.
+type PeerLogOffsets LogOffsets
 
 func (in LogOffsets) namedTopics() (topics []string) {
 	for _, o := range in.Offsets {
