@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
@@ -34,7 +35,7 @@ func clientCommand() *command {
 					return unreported.Err()
 				}
 				if err := unreported.Err(); err != nil {
-					fmt.Fprintln(e.Stderr, "barnabas: warning: clients may be missing, and rates too low:", e.ExplainError(err))
+					fmt.Fprintln(e.Stderr, "barnabas: warning: clients may be missing, and rates too low:", incident.Reason(err))
 				}
 				return e.show(clients, clientTable(clients).writeTo)
 			})
@@ -70,7 +71,7 @@ func (a *admin) addClientsToSample(ctx context.Context, s *topSample, brokers []
 		return
 	}
 	if err != nil {
-		s.Notices = append(s.Notices, "Clients may be missing, and their rates too low: "+err.Error())
+		s.Notices = append(s.Notices, "Clients may be missing, and their rates too low: "+incident.Reason(err))
 	}
 }
 

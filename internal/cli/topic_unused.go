@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
@@ -69,8 +69,11 @@ func (e *env) listUnusedTopics(duration string, withInternal bool) error {
 		if found.unreported == 0 {
 			return nil
 		}
-		return errors.Join(fmt.Errorf("cannot judge %s: a broker with a replica is offline or has not reported", ops.FormatCount(found.unreported, "topic")),
-			unreported.Err())
+		reason := "a broker with a replica is offline, or its metadata is behind"
+		if err := unreported.Err(); err != nil {
+			reason = incident.Reason(err) // a wrapped error would be explained as one of the bootstrap server
+		}
+		return fmt.Errorf("cannot judge %s: %s", ops.FormatCount(found.unreported, "topic"), reason)
 	})
 }
 
