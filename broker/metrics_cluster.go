@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
@@ -14,12 +15,14 @@ type ClusterMetrics struct {
 	store metadata.Store
 
 	elections, uncleanElections atomic.Int64 // partition leader elections seen since this node started
+	eligibleElections           atomic.Int64
+	firstControllerEpoch        int32
 	cancelWatch                 func()
 }
 
 // NewClusterMetrics starts to count events for a node, until Close is called.
 func NewClusterMetrics(node int32, store metadata.Store) *ClusterMetrics {
-	m := &ClusterMetrics{node: node, store: store}
+	m := &ClusterMetrics{node: node, store: store, firstControllerEpoch: store.Image().ControllerEpoch()}
 	m.cancelWatch = store.Subscribe(m.countElections)
 	return m
 }
@@ -58,6 +61,9 @@ func (m *ClusterMetrics) countElections(d *metadata.Delta, _ *metadata.Image) {
 			continue
 		}
 		m.elections.Add(1)
+		if eligible := p.Before.Eligible; eligible != nil && slices.Contains(eligible.Leaders, p.After.Leader) {
+			m.eligibleElections.Add(1)
+		}
 		if !p.Before.InISR(p.After.Leader) && p.After.Recovery == metadata.LeaderRecovering {
 			m.uncleanElections.Add(1)
 		}
@@ -105,6 +111,10 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge("barnabas_cluster_demoted_brokers", "Brokers that run but make no progress, and have given up their roles.", demoted)
 	w.Counter("kafka_controller_controllerstats_uncleanleaderelections_total",
 		"Unclean leader elections in the cluster: the new leader was not in sync, so records were lost. Every node counts them.", m.uncleanElections.Load())
+	w.Counter("kafka_controller_controllerstats_electionfromeligibleleaderreplicas_total",
+		"Elections of an eligible leader replica from outside the ISR (KIP-966). Every node counts them.", m.eligibleElections.Load())
+	w.Gauge(controller+"newactivecontrollerscount", "Controller epochs that have begun since this node's start.",
+		int64(max(0, image.ControllerEpoch()-m.firstControllerEpoch)))
 	w.Counter("barnabas_controller_leader_elections_total", "Partition leader changes in the cluster. Every node counts them.", m.elections.Load())
 	w.Gauge("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being reassigned.", moving)
 	w.Gauge("barnabas_metadata_version", "Version of the current metadata image; it grows with each change.", image.Version())
@@ -125,11 +135,14 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 			end = r.LogEndOffset
 		}
 	}
-	w.Gauge("kafka_server_raft_metrics_current_leader", "Node that leads the metadata quorum; -1 if this node knows none.", int64(q.LeaderID))
-	w.Gauge("kafka_server_raft_metrics_current_epoch", "Epoch of the metadata quorum; it grows with each election there.", int64(q.LeaderEpoch))
-	w.Gauge("kafka_server_raft_metrics_high_watermark", "First entry of the metadata log that is not known to be committed.", q.HighWatermark)
-	w.Gauge("kafka_server_raft_metrics_log_end_offset", "Index of the next entry in this node's metadata log.", end)
-	w.Gauge("kafka_server_raft_metrics_number_of_voters", "Nodes that vote in the metadata quorum.", int64(len(q.Voters)))
+	w.Gauge("kafka_server_raftmetrics_current_leader", "Node that leads the metadata quorum; -1 if this node knows none.", int64(q.LeaderID))
+	w.Gauge("kafka_server_raftmetrics_current_epoch", "Epoch of the metadata quorum; it grows with each election there.", int64(q.LeaderEpoch))
+	w.Gauge("kafka_server_raftmetrics_high_watermark", "First entry of the metadata log that is not known to be committed.", q.HighWatermark)
+	w.Gauge("kafka_server_raftmetrics_log_end_offset", "Index of the next entry in this node's metadata log.", end)
+	w.Gauge("kafka_server_raftmetrics_number_of_voters", "Nodes that vote in the metadata quorum.", int64(len(q.Voters)))
+	if store, ok := store.(interface{ WriteMetrics(*exposition.Writer) }); ok {
+		store.WriteMetrics(w)
+	}
 }
 
 // WriteZooKeeperMetrics writes the metrics of the session, which Apache Kafka has in kafka.server:type=SessionExpireListener.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/log"
@@ -232,6 +233,7 @@ func (b *Broker) writeReplicaMetrics(w *exposition.Writer) {
 	w.Gauge(manager+"atminisrpartitioncount", "Partitions led here with exactly min.insync.replicas replicas in sync.", atMinISR)
 	w.Gauge("kafka_server_replicafetchermanager_maxlag", "Largest lag of any follower replica on this broker, in committed records.")
 	w.Int(lag, "clientId", "Replica")
+	w.Counter(manager+"failedisrupdates_total", "Changes of in-sync replicas for which the controller returned an error.", b.Replicas.FailedISRChanges())
 	shrinks, expands := b.Replicas.ISRChanges()
 	w.Counter("kafka_server_replicamanager_isrshrinks_total", "Followers of partitions led here that this broker took out of the in-sync replicas.", shrinks)
 	w.Counter("kafka_server_replicamanager_isrexpands_total", "Followers of partitions led here that joined the in-sync replicas.", expands)
@@ -321,6 +323,22 @@ func (b *Broker) writeGroupMetrics(w *exposition.Writer) {
 	w.Counter(coordinator+"offset_expiration_count", "Committed offsets that expired.", s.OffsetExpirations)
 	w.Counter(coordinator+"offset_deletion_count", "Offsets deleted by OffsetDelete.", s.OffsetDeletions)
 	w.Counter(coordinator+"group_completed_rebalance_count", "Rebalances completed.", s.RebalancesCompleted)
+	w.Counter(coordinator+"consumer_group_rebalance_count", "New assignments of consumer groups (KIP-848).", s.ConsumerRebalances)
+	w.Counter(coordinator+"share_group_rebalance_count", "New assignments of share groups.", s.ShareRebalances)
+	w.Counter(coordinator+"streams_group_rebalance_count", "New assignments of streams groups.", s.StreamsRebalances)
+	byState := func(kind string, n group.StateCounts) {
+		w.Gauge(coordinator+kind+"_group_count", "Groups of the type "+kind+" coordinated here, by state.")
+		w.Int(n.Empty, "state", "empty")
+		w.Int(n.Assigning, "state", "assigning")
+		w.Int(n.Reconciling, "state", "reconciling")
+		w.Int(n.Stable, "state", "stable")
+	}
+	byState("consumer", s.Consumer)
+	byState("streams", s.Streams)
+	w.Int(s.Streams.NotReady, "state", "not_ready")
+	w.Gauge(coordinator+"num_partitions", "Partitions of __consumer_offsets that this broker leads, by state.")
+	w.Int(int64(s.PartitionsLed), "state", "active")
+	w.Int(int64(s.PartitionsLoading), "state", "loading")
 	w.Gauge("barnabas_group_members", "Members of all groups coordinated here.", int64(s.Members))
 	w.Gauge("barnabas_group_partitions_led", "Partitions of __consumer_offsets for which this broker is the coordinator.", int64(s.PartitionsLed))
 	w.Gauge("barnabas_group_partitions_loading", "Partitions of __consumer_offsets whose groups this broker is still loading.", int64(s.PartitionsLoading))
@@ -390,6 +408,18 @@ func (b *Broker) writePartitionMetrics(w *exposition.Writer) {
 	}
 	for _, m := range logMetrics {
 		write(m.name, m.help, func(o one) int64 { return m.value(o.log) })
+	}
+	w.Gauge("kafka_log_log_retentionsizein_percent", "Size of the log in percent of retention.bytes. Missing without that limit, and for tiered topics.")
+	for _, o := range all {
+		if c := o.log.Config(); c.RetentionSize > 0 && !c.RemoteStorage {
+			w.Int(100*o.log.Size()/c.RetentionSize, "topic", o.p.Topic, "partition", strconv.Itoa(int(o.p.Partition)))
+		}
+	}
+	w.Gauge("kafka_server_fetcherlagmetrics_consumerlag", "Committed records that a follower replica on this broker is known to lack.")
+	for _, o := range all {
+		if o.role.Leader != b.NodeID && o.role.Leader >= 0 {
+			w.Int(o.p.Lag(), "topic", o.p.Topic, "partition", strconv.Itoa(int(o.p.Partition)))
+		}
 	}
 	for _, m := range leaderMetrics {
 		write(m.name, m.help, func(o one) int64 {

@@ -17,6 +17,8 @@ func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
 	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.",
 		b.Sockets.Metrics.Authentications.Load())
 	w.Counter("barnabas_broker_authentications_failed_total", "Authentications that failed.", b.Sockets.Metrics.FailedAuthentications.Load())
+	w.Gauge("kafka_network_socketserver_expiredconnectionskilledcount", "Kafka's name for barnabas_broker_sessions_expired_total.",
+		b.Sockets.Metrics.ExpiredSessions.Load())
 	w.Counter("barnabas_broker_sessions_expired_total", "Connections closed because their session had expired.", b.Sockets.Metrics.ExpiredSessions.Load())
 	unauthenticated := b.Sockets.Unauthenticated()
 	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections on TLS or SASL listeners that have not authenticated yet.",

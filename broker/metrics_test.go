@@ -85,6 +85,9 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 		`kafka_server_group_coordinator_metrics_classic_group_count{state="Stable"} 1` + "\n",
 		"kafka_server_group_coordinator_metrics_offset_count 1\n",
 		"barnabas_group_members 1\n",
+		`barnabas_group_changes_total{consumergroup="watchers",reason="joined"} 1` + "\n",
+		`kafka_server_raftmetrics_current_state{current_state="leader"} 1` + "\n",
+		"kafka_server_raftmetrics_current_vote 1\n",
 		`kafka_consumergroup_current_offset{consumergroup="watchers",partition="0",topic="seen"} 3` + "\n",
 		`kafka_consumergroup_lag{consumergroup="watchers",partition="0",topic="seen"} 0` + "\n",
 		`kafka_log_log_logendoffset{partition="0",topic="seen"} 3` + "\n",
@@ -180,7 +183,7 @@ func TestDocumentMetricsListsThemAll(t *testing.T) {
 	if _, err := (prometheus.Gatherers{node, &process}).Gather(); err != nil {
 		t.Errorf("a scrape would leave out series: %v", err)
 	}
-	want := metricsMarkdown(node, &process)
+	want := append(metricsMarkdown(node, &process), checkApacheMetrics(t, node)...)
 	if flag.Lookup("update").Value.String() == "true" {
 		if err := os.WriteFile(metricsDocument, want, 0o644); err != nil {
 			t.Fatal(err)
@@ -211,7 +214,14 @@ var beans = []struct{ prefix, bean string }{
 	{"kafka_server_replicamanager_", "kafka.server:type=ReplicaManager,name=*"},
 	{"kafka_server_replicafetchermanager_", "kafka.server:type=ReplicaFetcherManager,name=*,clientId=Replica"},
 	{"kafka_server_sessionexpirelistener_", "kafka.server:type=SessionExpireListener,name=*"},
-	{"kafka_server_raft_metrics_", "kafka.server:type=raft-metrics"},
+	{"kafka_server_raftmetrics_", "kafka.server:type=raft-metrics"},
+	{"kafka_server_raftchannelmetrics_", "kafka.server:type=raft-channel-metrics"},
+	{"kafka_server_brokermetadatametrics_", "kafka.server:type=broker-metadata-metrics"},
+	{"kafka_server_metadataloader_", "kafka.server:type=MetadataLoader,name=*"},
+	{"kafka_server_fetcherlagmetrics_", "kafka.server:type=FetcherLagMetrics,name=*,clientId=*,topic=*,partition=*"},
+	{"kafka_server_sharesessioncache_", "kafka.server:type=ShareSessionCache,name=*"},
+	{"kafka_server_share_coordinator_metrics_", "kafka.server:type=share-coordinator-metrics"},
+	{"kafka_controller_controllereventmanager_", "kafka.controller:type=ControllerEventManager,name=*"},
 	{"kafka_controller_controllerstats_", "kafka.controller:type=ControllerStats,name=*"},
 	{"kafka_controller_kafkacontroller_", "kafka.controller:type=KafkaController,name=*"},
 	{"kafka_log_logmanager_", "kafka.log:type=LogManager,name=*"},
@@ -250,8 +260,8 @@ for this machine, at localhost: use ssh or ` + "`kubectl port-forward`" + `. Bot
 and the request must have no header of a proxy, such as X-Forwarded-For. That keeps out a sidecar that connects to the address
 of its pod. A TCP forwarder that connects to localhost looks like a local program: with one, set ` + "`barnabas.admin.debug.enable=false`" + `.
 
-Where Kafka has a metric, it has the name here that Prometheus' JMX exporter gives it with the rules most
-dashboards are written for: the bean's domain, type and name in lower case, counters with ` + "`_total`" + ` for the
+Where Kafka has a metric, it has the name here that Prometheus' JMX exporter gives it with the rules of
+Strimzi's examples: the bean's domain, type and name in lower case, counters with ` + "`_total`" + ` for the
 attribute Count of a ...PerSec meter. Rates and percentiles, which Kafka computes itself, Prometheus
 computes here: ` + "`rate(kafka_server_brokertopicmetrics_bytesin_total[1m])`" + ` for OneMinuteRate of BytesInPerSec,
 ` + "`histogram_quantile(0.99, rate(barnabas_broker_request_duration_seconds_bucket{api=\"Produce\"}[5m]))`" + ` for

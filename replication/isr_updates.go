@@ -30,12 +30,16 @@ type isrUpdates struct {
 	pending map[*Partition]isrUpdate // proposals not yet sent; at most one per partition
 
 	shrinks, expands atomic.Int64 // ISR changes that the controller has accepted
+	failures         atomic.Int64
 }
 
 // ISRChanges returns the number of ISR shrinks and expansions made by partition leaders on this broker.
 func (m *Manager) ISRChanges() (shrinks, expands int64) {
 	return m.isrs.shrinks.Load(), m.isrs.expands.Load()
 }
+
+// FailedISRChanges returns the number of ISR changes for which the controller has returned an error.
+func (m *Manager) FailedISRChanges() int64 { return m.isrs.failures.Load() }
 
 type isrUpdate struct {
 	leaderEpoch int32
@@ -206,6 +210,9 @@ func (u *isrUpdate) isApplied(r metadata.AlterPartitionResult) bool {
 func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResult) bool {
 	logger := p.manager.opts.Logger.With("topic", p.Topic, "partition", p.Partition, "isr", u.proposal.isr)
 	rejected := event{kind: proposalRejected, partitionEpoch: u.proposal.partitionEpoch}
+	if r.Err != nil {
+		p.manager.isrs.failures.Add(1)
+	}
 	var code protocol.ErrorCode
 	switch {
 	case u.isApplied(r):

@@ -37,6 +37,9 @@ func TestHistoryOfNewerGroups(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			b := newBudgeted(t, newMemoryStorage(1), smallBudgetBytes)
+			if kind != "share" {
+				b.commit(offsetsOf{group: "g", count: 1}) // an empty group without offsets would expire
+			}
 			join(b, "a")
 			join(b, "b")
 			// A group rejects the requests of the other two kinds.
@@ -47,6 +50,9 @@ func TestHistoryOfNewerGroups(t *testing.T) {
 				func(*kmsg.StreamsGroupHeartbeatResponse, []InternalTopic) {})
 			b.clock.Advance(time.Minute, func() {})
 			b.wantChanges("joined 2 100, joined 3 50, left 4 50, session_timeout 5 0")
+			if s := b.Stats(); s.ConsumerRebalances+s.ShareRebalances+s.StreamsRebalances != 4 || s.Consumer.Empty+s.Streams.Empty+int64(s.ShareGroups) != 1 {
+				t.Errorf("the counters are %+v", s)
+			}
 			b.DeleteGroups(b.context(), &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, nil, func(*kmsg.DeleteGroupsResponse) {})
 			b.wantChanges("")
 		})
@@ -75,6 +81,7 @@ func TestHistoryOfSubscriptionsAndStaticMembers(t *testing.T) {
 
 func TestHistoryOfClassicGroup(t *testing.T) {
 	b := newBudgeted(t, newMemoryStorage(1), smallBudgetBytes)
+	b.commit(offsetsOf{group: "g", count: 1})
 	leader := b.join(3, "g", nil).MemberID
 	assign := func(generation int32, owners ...string) {
 		req, partitions := &kmsg.SyncGroupRequest{Group: "g", MemberID: leader, Generation: generation}, map[string][]partitionKey{}

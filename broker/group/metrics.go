@@ -37,6 +37,25 @@ type Stats struct {
 
 	ConsumerGroups, ShareGroups, StreamsGroups int
 	Classic                                    ClassicCounts
+	Consumer, Streams                          StateCounts
+}
+
+// StateCounts has the numbers of consumer or streams groups in each state.
+type StateCounts struct{ Empty, NotReady, Assigning, Reconciling, Stable int64 }
+
+func (n *StateCounts) add(stateName string) {
+	switch stateName {
+	case "Empty":
+		n.Empty++
+	case "NotReady":
+		n.NotReady++
+	case "Assigning":
+		n.Assigning++
+	case "Reconciling":
+		n.Reconciling++
+	case "Stable":
+		n.Stable++
+	}
 }
 
 // ClassicCounts has the numbers of classic groups in each state.
@@ -50,8 +69,10 @@ func (s *Stats) countByProtocol(g *group) {
 	switch {
 	case g.consumer != nil:
 		s.ConsumerGroups++
+		s.Consumer.add(g.consumer.stateName())
 	case g.streams != nil:
 		s.StreamsGroups++
+		s.Streams.add(g.streams.stateName())
 	case g.state == stateEmpty:
 		s.Classic.Empty++
 	case g.state == statePreparingRebalance:

@@ -43,6 +43,8 @@ type activity struct {
 	rejected, exhausted                int64 // the records that were given up, by reason
 	deadLetterFailures                 int64
 	givenUp                            GivenUp
+
+	deadLetters, deadLetterBatches, failedDeadLetterBatches int64
 }
 
 // GivenUp describes the last records that a share group has given up in a topic.
@@ -188,4 +190,6 @@ func (h *Handlers) WriteMetrics(w *exposition.Writer) {
 	write(func(a *activity) int64 { return a.exhausted }, "reason", "delivery_limit")
 	w.Counter("barnabas_share_dead_letter_failures_total", "Failed writes of one or more dead letters. Their records are given up without them.")
 	write(func(a *activity) int64 { return a.deadLetterFailures })
+	writeDeadLetterMetrics(w, all)
+	h.writeStateMetrics(w, all)
 }

@@ -178,6 +178,7 @@ func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
 // deadLetters is a batch of dead letters for the source records at the offsets first through last.
 type deadLetters struct {
 	first, last int64
+	count       int64
 	batch       []byte
 }
 
@@ -193,6 +194,7 @@ func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *pro
 	}
 	for _, letters := range all {
 		err := w.p.h.produceWithRetry(w.ctx, w.to, letters.batch)
+		w.p.countDeadLetters(letters.count, err)
 		if errors.Is(err, protocol.ErrMessageTooLarge) || errors.Is(err, protocol.ErrRecordListTooLarge) {
 			half, rest := *d, *d
 			half.First, rest.Last = letters.first, letters.last
@@ -227,6 +229,7 @@ func (w *deadLetterWriter) buildDeadLetters(d *locks.DeadLetters, batch []byte, 
 			return nil
 		}
 		var err error
+		next.count = int64(w.builder.Count())
 		next.batch, err = w.builder.Finish()
 		all = append(all, next)
 		w.builder.Reset(nil, protocol.BatchOptions{})

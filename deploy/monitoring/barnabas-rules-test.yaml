@@ -47,9 +47,9 @@ tests:
     input_series:
       - *west
       - *east
-      - {series: 'kafka_server_raft_metrics_current_leader{job="barnabas",instance="a"}', values: '1x4 -1x10'}
-      - {series: 'kafka_server_raft_metrics_current_leader{job="barnabas",instance="b"}', values: '1x14'}
-      - {series: 'kafka_server_raft_metrics_current_leader{job="kafka",instance="k"}', values: '1x4 -1x10'}
+      - {series: 'kafka_server_raftmetrics_current_leader{job="barnabas",instance="a"}', values: '1x4 -1x10'}
+      - {series: 'kafka_server_raftmetrics_current_leader{job="barnabas",instance="b"}', values: '1x14'}
+      - {series: 'kafka_server_raftmetrics_current_leader{job="kafka",instance="k"}', values: '1x4 -1x10'}
     alert_rule_test:
       - {alertname: BarnabasNoMetadataLeader, eval_time: 4m}
       - alertname: BarnabasNoMetadataLeader

@@ -34,7 +34,7 @@ groups:
       - alert: BarnabasNoMetadataLeader
         expr: |-
           max by (job, cluster_id) (
-            kafka_server_raft_metrics_current_leader
+            kafka_server_raftmetrics_current_leader
             * on (job, instance) group_left (cluster_id) barnabas_cluster_info) < 0
         for: 1m
         labels: {severity: critical}

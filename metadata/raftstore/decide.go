@@ -394,10 +394,12 @@ func (s *Store) proposeBatch(b *commandBatch) (version uint64, err error) {
 	if len(data) > maxEntryBytes {
 		return 0, errTooLarge
 	}
+	began := time.Now()
 	future := s.raft.Apply(data, 0)
 	if err := s.await(future); err != nil {
 		return 0, s.proposalError(err)
 	}
+	s.metrics.commitMs.add(1000*time.Since(began).Seconds(), time.Now())
 	switch response := future.Response().(type) {
 	case uint64:
 		s.proof.note()

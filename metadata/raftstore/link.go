@@ -515,6 +515,7 @@ func readMessage(r io.Reader, maxBytes int, value any) error {
 
 // raftStream gives Raft's transport its connections. It implements raft.StreamLayer.
 type raftStream struct {
+	metrics *raftMetrics
 	links   *nodeConnections
 	address raft.ServerAddress
 	closed  chan struct{}
@@ -539,7 +540,11 @@ func (s *raftStream) Addr() net.Addr { return raftAddr(s.address) }
 
 func (s *raftStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if to != s.address {
-		return s.links.connect(raftLink, s.links.route(to))
+		conn, err := s.links.connect(raftLink, s.links.route(to))
+		if err != nil {
+			return nil, err
+		}
+		return countedConn{conn, s.metrics}, nil
 	}
 	// The node sends a message to itself; see Store.campaign.
 	ctx, cancel := context.WithTimeout(s.links.ctx, timeout)

@@ -22,6 +22,7 @@ type retryingTransport struct {
 	closed    <-chan struct{}
 	// isAbstaining reports whether requests must not be sent; see step_down.go.
 	isAbstaining func() bool
+	metrics      *raftMetrics
 }
 
 // AppendEntries implements raft.Transport.
@@ -30,9 +31,11 @@ func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 	for {
 		err := errAbstaining
 		if !t.isAbstaining() {
+			t.metrics.requests.Add(1)
 			err = t.NetworkTransport.AppendEntries(id, target, args, resp)
 		}
 		if err == nil {
+			t.metrics.responses.Add(1)
 			t.heard(id, args.Term, resp.LastLog)
 			if resp.Success && len(args.Entries) > 0 {
 				t.delivered(id)

@@ -26,6 +26,7 @@ type stateMachine struct {
 	empty     *metadata.Image          // with the operator's keys and the newest level of this node
 	origin    atomic.Pointer[Position] // see Store.Origin
 	growth    logGrowth
+	restores  atomic.Int64 // snapshots loaded
 
 	// Used only by Raft's goroutine.
 	image *metadata.Image // the newest image, which is published or about to be
@@ -195,6 +196,7 @@ func (m *stateMachine) Restore(src io.ReadCloser) error {
 	if err != nil {
 		return m.failPermanently(fmt.Errorf("restore metadata snapshot: %w", err))
 	}
+	m.restores.Add(1)
 	m.requests = requests
 	m.origin.Store(originOf(requests))
 	delta := metadata.Diff(m.image, image)

@@ -52,6 +52,7 @@ type failureReportingLog struct {
 	*storage.Log
 	failWrite, failRead func(error)
 	writes              *stall.Operations
+	count               func(entries int)
 }
 
 // GetLog implements raft.LogStore.
@@ -72,6 +73,7 @@ func (l failureReportingLog) StoreLog(entry *raft.Log) error { return l.StoreLog
 func (l failureReportingLog) StoreLogs(entries []*raft.Log) error {
 	end := l.writes.Begin()
 	defer end()
+	l.count(len(entries))
 	return l.reportWrite(l.Log.StoreLogs(entries))
 }
 

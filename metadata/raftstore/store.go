@@ -51,6 +51,7 @@ type Store struct {
 	suspects  suspects
 	voters    voterTable
 	proof     commitProof
+	metrics   raftMetrics
 	writes    stall.Operations // those to the log and to Raft's state
 	inherited *Inherited       // result of Options.Inherited; set before nodeConnections.start
 	hadState  bool             // the directory had the metadata of a member when the store was opened
@@ -206,7 +207,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		}
 	}
 	// The node has Raft state, has just founded a cluster, or waits to be added to one.
-	logs := failureReportingLog{Log: s.log, failWrite: s.failWrite, failRead: s.failRead, writes: &s.writes}
+	logs := failureReportingLog{Log: s.log, failWrite: s.failWrite, failRead: s.failRead, writes: &s.writes, count: s.countStored}
 	stable := failureReportingStableStore{StableStore: s.log, failed: s.failWrite, writes: &s.writes}
 	s.raft, err = newRaft(config, s.machine, logs, stable, snapshots, s.transport)
 	if err != nil {
@@ -335,14 +336,14 @@ func (s *Store) createTransport(logger *raftLogger) {
 	s.links.called = s.connectBackWithLogin
 	s.links.lost = s.noteLostConnection
 	s.links.isFailing = s.voters.isFailing
-	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
+	stream := &raftStream{links: s.links, metrics: &s.metrics, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
 		// No pipeline: its sender can block for ever once a follower has rejected an entry. The controller waits for each entry anyway.
 		MaxRPCsInFlight: 1,
 	})
 	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse,
-		delivered: s.tracker.noteDelivery, isAbstaining: s.isAbstaining,
+		delivered: s.tracker.noteDelivery, isAbstaining: s.isAbstaining, metrics: &s.metrics,
 		leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 			node := s.running.Load()
 			return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&

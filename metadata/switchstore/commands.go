@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -269,3 +270,10 @@ func (s *Store) Checkup(ctx context.Context) (metadata.Checkup, error) {
 
 // IsStale implements metadata.CheckedStore.
 func (s *Store) IsStale() bool { return metadata.IsStale(s.Current()) }
+
+// WriteMetrics writes the metrics of the current store, if it has any.
+func (s *Store) WriteMetrics(w *exposition.Writer) {
+	if store, ok := s.Current().(interface{ WriteMetrics(*exposition.Writer) }); ok {
+		store.WriteMetrics(w)
+	}
+}

@@ -64,6 +64,8 @@ func TestRejectedRecordsGoToDeadLetterQueue(t *testing.T) {
 			if len(letters) != 1 {
 				t.Fatalf("%d dead letters, %v", len(letters), fetches.Err())
 			}
+			awaitMetrics(t, b, `deadletterqueuerecordcount_count{group="workers"} 1`, `deadletterqueuetotalproducerequests_total{group="workers"} 1`,
+				`deadletterqueuefailedproducerequests_total{group="workers"} 0`)
 			headers := map[string]string{}
 			for _, h := range letters[0].Headers {
 				headers[h.Key] = string(h.Value)

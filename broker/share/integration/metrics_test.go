@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
+	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -14,9 +15,14 @@ import (
 
 func (w *shareWorker) awaitMetrics(lines ...string) {
 	w.T.Helper()
-	testkit.Eventually(w.T, "the metrics", func() error {
+	awaitMetrics(w.T, w.broker, lines...)
+}
+
+func awaitMetrics(t testing.TB, b *brokertest.Broker, lines ...string) {
+	t.Helper()
+	testkit.Eventually(t, "the metrics", func() error {
 		var out exposition.Writer
-		inspect.Broker(w.broker).WriteMetrics(&out, false)
+		inspect.Broker(b).WriteMetrics(&out, false)
 		text := string(out.Bytes())
 		for _, line := range lines {
 			if !strings.Contains(text, line+"\n") {
@@ -39,6 +45,7 @@ func TestMetricsFollowTheJobs(t *testing.T) {
 	w.acknowledge(jobs[8:], fixture.RejectJob)
 	w.acknowledge(jobs[8:], fixture.RejectJob) // fails, and does not count
 	w.awaitMetrics(lag + "1")                  // although the start offset is still 0
+	w.awaitMetrics(`inflightmessagecount{group="workers",topic="jobs"} 10`, "sharesessionscount 1", "sharepartitionscount 1")
 
 	w.broker.Advance(10 * time.Minute)
 	w.expect(job{deliveries: 2})
