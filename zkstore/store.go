@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +29,8 @@ type Options struct {
 	TLS            func(host string) *tls.Config // returns the TLS config for each new connection; nil means no TLS
 	SASL           sasl.Mechanism                // for logging in to ZooKeeper; nil means no login
 	SetACL         bool                          // zookeeper.set.acl: only clients with this broker's credentials may write
+	// RequireProtection makes Open return the error of [Store.CheckProtection].
+	RequireProtection bool
 	// SessionFile is the file in which the session id is saved for the next process that uses the same data directories. The
 	// two processes must not run at the same time. If it is empty, the id is not saved.
 	SessionFile string
@@ -111,6 +112,8 @@ type Store struct {
 
 	recentChanges recentChanges
 
+	openZnodes atomic.Pointer[OpenZnodesError]
+
 	offsets offsetsBudget
 	// offsetRequests limits the requests for the offsets of all clients together, so that a revocation waits behind few of them.
 	offsetRequests semaphore
@@ -188,6 +191,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	s.wg.Go(s.watchLoop)
 	s.wg.Go(s.removalLoop)
+	s.wg.Go(s.protectionLoop)
 	return s, nil
 }
 
@@ -233,13 +237,7 @@ func (s *Store) aclFor(path string) []zk.ACL {
 	if !s.opts.SetACL || path == consumersPath {
 		return zk.WorldACL(zk.PermAll)
 	}
-	acl := []zk.ACL{{Perms: zk.PermAll, Scheme: "auth"}}
-	for _, secret := range []string{"/config/users", "/config/brokers", tokensPath} {
-		if strings.HasPrefix(path, secret) {
-			return acl
-		}
-	}
-	return append(acl, zk.ACL{Perms: zk.PermRead, Scheme: "world", ID: "anyone"})
+	return protectedACL(path, zk.AuthACL(zk.PermAll)...)
 }
 
 // beginSession connects, finds out which broker is the controller or becomes it, registers the broker again if it was
@@ -263,6 +261,11 @@ func (s *Store) beginSession(ctx context.Context) error {
 	clusterID, err := s.clusterID()
 	if err != nil {
 		return err
+	}
+	if s.Image().ClusterID() == "" { // only in the first session: open znodes must not end a running broker
+		if err := s.updateProtection(); err != nil && s.opts.RequireProtection {
+			return err
+		}
 	}
 	if s.opts.LacksLog != nil && s.Image().ClusterID() == "" { // in the first session, before this broker can become the controller
 		if err := s.awaitLeavingISRs(ctx, clusterID); err != nil {
