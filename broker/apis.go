@@ -37,6 +37,7 @@ type handlers struct {
 	requestLog   *requestlog.Log
 	table        []api
 	apis         *apiIndex // the rows of the field table, indexed by API key
+	mayGainAPIs  bool      // the store may get [metadata.NewGroups] while the broker runs
 
 	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
 }

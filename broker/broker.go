@@ -190,7 +190,7 @@ func (b *Broker) applyChange(d *metadata.Delta, image *metadata.Image) {
 	b.warnOfUnauditedTopics(d)
 	b.telemetry.Apply(d, image)
 	if b.tenants.Apply(image) && b.opts.Store.Supports(metadata.TenantRules) != nil {
-		b.Logger.Warn("while ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
+		b.Logger.Warn("while nodes of Apache Kafka can join the cluster, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
 	}
 	b.updates.update(d, image)
 }

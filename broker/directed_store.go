@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"reflect"
-	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -30,17 +29,9 @@ type controllerDirectedStore interface {
 }
 
 // controllerDirectedAPITable returns the API table of a broker with a controllerDirectedStore. It adds the requests that brokers of such a cluster
-// send to each other, and leaves out consumer (KIP-848), share and streams groups, as Apache Kafka does. These groups are
-// left out because the next coordinator may be an Apache broker. Kafka versions before 3.4.1 cannot load a partition of
-// __consumer_offsets that contains records of such groups, and would lose the offsets of all other groups in that partition.
+// send to each other.
 func controllerDirectedAPITable() []api {
-	rows := slices.DeleteFunc(apiTable(), func(a api) bool {
-		switch a.Key {
-		case protocol.KeyConsumerGroupHeartbeat, protocol.KeyShareGroupHeartbeat, protocol.KeyAlterShareGroupOffsets, protocol.KeyStreamsGroupHeartbeat:
-			return true
-		}
-		return false
-	})
+	rows := apiTable()
 	for _, key := range []int16{protocol.KeyLeaderAndISR, protocol.KeyStopReplica, protocol.KeyUpdateMetadata, protocol.KeyControlledShutdown,
 		protocol.KeyAlterPartition, protocol.KeyAllocateProducerIDs} {
 		s := schema.Lookup(key)

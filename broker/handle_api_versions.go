@@ -58,8 +58,8 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 const apiVersionsBytes = 1024
 
 // apiVersionsResponse returns the response that lists the APIs and features of this broker. Nearly every connection begins
-// with this request, so the response is cached, and the caller must not modify it. Only the features and their
-// epoch, which is the version of the image, change while the broker runs.
+// with this request, so the response is cached, and the caller must not modify it. It changes with the version of the
+// image, which is the epoch of the features.
 func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersionsResponse {
 	known := h.apiVersions.Load()
 	// Tools raise each feature that is listed, and Apache Kafka's controllers would reject the whole request with ours.
@@ -69,12 +69,20 @@ func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersi
 		return known
 	}
 	resp := &protocol.APIVersionsResponse{APIs: known.APIs, FinalizedFeaturesEpoch: image.Version()}
+	if h.mayGainAPIs {
+		resp.APIs = h.supportedVersions().APIs
+	}
 	if hasLevels {
 		resp.SupportedFeatures = []protocol.SupportedFeature{
 			{Name: metadata.LevelFeature, Min: int16(metadata.FirstLevel), Max: int16(image.NewestLevel())}}
 	}
 	for _, f := range SupportedFeatures() {
 		resp.SupportedFeatures = append(resp.SupportedFeatures, protocol.SupportedFeature{Name: f.Name, Min: f.Min, Max: f.Max})
+	}
+	if !hasLevels && image.Feature(metadata.LevelFeature) > 0 { // a closed cluster on ZooKeeper
+		resp.SupportedFeatures = slices.DeleteFunc(resp.SupportedFeatures, func(f protocol.SupportedFeature) bool { return !metadata.IsZooKeeperFeature(f.Name) })
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			protocol.SupportedFeature{Name: metadata.LevelFeature, Min: int16(metadata.FirstLevel), Max: int16(metadata.FirstLevel)})
 	}
 	for _, name := range image.Features() {
 		level := image.Feature(name)
@@ -84,12 +92,15 @@ func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersi
 	return resp
 }
 
-// supportedVersions returns the part of the response to ApiVersions that does not depend on the metadata.
+// supportedVersions returns the response to ApiVersions without the features.
 func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1, APIs: make([]protocol.APIVersionRange, 0, len(h.table))}
 	for i := range h.table {
 		a := &h.table[i]
 		if !h.telemetry.Enabled() && (a.Key == protocol.KeyGetTelemetrySubscriptions || a.Key == protocol.KeyPushTelemetry) {
+			continue
+		}
+		if featureOf[a.Key] != "" && h.Metadata.Supports(metadata.NewGroups) != nil {
 			continue
 		}
 		resp.APIs = append(resp.APIs, protocol.APIVersionRange{Key: a.Key, Min: a.Min, Max: a.Max})

@@ -124,7 +124,8 @@ Apache Kafka skips them.
 | %d | the principal of an Envelope | the issuer and the serial number of that user's certificate, for the audit log |
 | %d | the partitions of ListOffsets | the state of producers, for a follower that begins after the remote segments |
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
-`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagProducers, protocol.TagStopRequest)
+| %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
+`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics)
 }
 
 func versionRange(low, high int16) string {

@@ -16,9 +16,11 @@ var featureOf = map[int16]string{
 }
 
 // requireFeatures makes the broker reject groups of a newer kind until the cluster has finalized the matching feature. It
-// is for clusters with Apache Kafka controllers, in which the next coordinator may be a broker that does not support such
-// groups. A cluster of only Barnabas nodes serves them at feature level 0 too, also right after the move to our controllers.
+// is for clusters that Apache Kafka can join, in which the next coordinator may be a broker that does not support such
+// groups. Versions before 3.4.1 cannot even load their partition of __consumer_offsets, and would lose the offsets of all other
+// groups in it. A cluster of only Barnabas nodes serves them at feature level 0 too, also right after the move to our controllers.
 func (h *handlers) requireFeatures() {
+	h.mayGainAPIs = true
 	for i := range h.table {
 		feature := featureOf[h.table[i].Key]
 		if feature == "" {

@@ -15,13 +15,15 @@ const (
 	StoreUndecided StoreKind = iota // a node that starts has not found out yet
 	StoreEmbedded                   // the Raft quorum of Barnabas nodes, or this node alone
 	StoreZooKeeper
-	StoreApache // controllers of Apache Kafka in KRaft mode
+	StoreApache          // controllers of Apache Kafka in KRaft mode
+	StoreClosedZooKeeper // ZooKeeper, in a cluster that brokers of Apache Kafka can no longer join
 )
 
 // Capability is something that not every [Store] can do. [Store.Supports] says whether a store can do it now.
 type Capability int
 
-// The embedded store has all capabilities. The others lack most, because nodes of Apache Kafka can join their clusters.
+// The embedded store has all capabilities. The others lack some, because nodes of Apache Kafka can join their clusters, or
+// because ZooKeeper has no znodes for them.
 const (
 	Encryption        Capability = iota // it keeps keys for encryption at rest; see [KeyCommands]
 	TieredStorage                       // it keeps the list of remote segments; see [TieringCommands]
@@ -38,6 +40,7 @@ const (
 	QuickRegistration                   // a restarted broker registers without waiting for the session of its previous process
 	Demotions                           // its controller demotes a broker that makes no progress; see [CheckedStore]
 	Undelete                            // it keeps deleted topics; see [UndeleteCommands]
+	ReplicaStreams                      // its cluster has finalized a level; see [Image.HasReplicaStreams]
 )
 
 // AllCapabilities returns each capability once.
@@ -59,21 +62,21 @@ var capabilities = [...]struct {
 	TieredStorage: {"[tiered storage](../guides/tiered-storage.md), and the restore from a bucket", nil,
 		needsOurControllers(protocol.ErrPolicyViolation, "Tiered storage needs")},
 	Mirrors: {"[mirrors](../guides/second-site.md)", nil, needsOurControllers(protocol.ErrInvalidRequest, "Mirrors need")},
-	TenantRules: {"[rules for tenants](../guides/tenants.md)", nil,
-		needsOurControllers(protocol.ErrInvalidConfig, "Rules for tenants need")},
-	PasswordTimes: {"the ages of passwords in the [security report](../guides/security-report.md)", nil,
-		needsOurControllers(protocol.ErrInvalidRequest, "The ages of passwords need")},
-	OldPasswords: {"an [old password](../guides/security.md#change-a-password-without-downtime) that stays valid after a change", nil,
-		needsOurControllers(protocol.ErrInvalidRequest, "Keeping an old password needs")},
+	TenantRules: {"[rules for tenants](../guides/tenants.md)", onceClosed,
+		needsOnlyBarnabas(protocol.ErrInvalidConfig, "Rules for tenants need")},
+	PasswordTimes: {"the ages of passwords in the [security report](../guides/security-report.md)", onceClosed,
+		needsOnlyBarnabas(protocol.ErrInvalidRequest, "The ages of passwords need")},
+	OldPasswords: {"an [old password](../guides/security.md#change-a-password-without-downtime) that stays valid after a change", onceClosed,
+		needsOnlyBarnabas(protocol.ErrInvalidRequest, "Keeping an old password needs")},
 	Levels: {"[formats](stability.md#formats) above level 1", nil,
 		needsOurControllers(protocol.ErrInvalidUpdateVersion, LevelFeature+" needs")},
-	NewGroups: {"consumer (KIP-848), share and streams groups", []StoreKind{StoreApache},
+	NewGroups: {"consumer (KIP-848), share and streams groups", []StoreKind{StoreApache, StoreClosedZooKeeper},
 		protocol.ErrUnsupportedVersion},
-	UnfinalizedGroups: {"those groups before their features are finalized", nil, protocol.ErrUnsupportedVersion},
-	GroupSettings:     {"settings of groups and of client metrics", []StoreKind{StoreApache}, protocol.ErrUnsupportedVersion},
-	OwnTopicSettings: {"topic settings that Apache Kafka does not have", []StoreKind{StoreZooKeeper},
+	UnfinalizedGroups: {"those groups before their features are finalized", onceClosed, protocol.ErrUnsupportedVersion},
+	GroupSettings:     {"settings of groups and of client metrics", []StoreKind{StoreApache, StoreClosedZooKeeper}, protocol.ErrUnsupportedVersion},
+	OwnTopicSettings: {"topic settings that Apache Kafka does not have", []StoreKind{StoreZooKeeper, StoreClosedZooKeeper},
 		protocol.ErrInvalidConfig},
-	DrainedPlacement: {"new partitions leave out drained brokers", []StoreKind{StoreZooKeeper},
+	DrainedPlacement: {"new partitions leave out drained brokers", []StoreKind{StoreZooKeeper, StoreClosedZooKeeper},
 		protocol.ErrUnsupportedVersion},
 	QuickRegistration: {"a broker that was killed registers before its old session has expired", nil,
 		protocol.ErrDuplicateBrokerRegistration},
@@ -81,6 +84,14 @@ var capabilities = [...]struct {
 		needsOurControllers(protocol.ErrUnsupportedVersion, "Demotions need")},
 	Undelete: {"a deleted topic can be [undeleted](../guides/undelete.md)", nil,
 		needsOurControllers(protocol.ErrInvalidRequest, "Undeleting a topic needs")},
+	ReplicaStreams: {"[replica streams](../decisions/0010-replica-stream.md)", onceClosed, protocol.ErrUnsupportedVersion},
+}
+
+var onceClosed = []StoreKind{StoreClosedZooKeeper}
+
+func needsOnlyBarnabas(code protocol.ErrorCode, subject string) error {
+	return &protocol.Error{Code: code,
+		Message: subject + " the controllers of Barnabas, or a cluster on ZooKeeper after `barnabas cluster close-to-apache`."}
 }
 
 func needsOurControllers(code protocol.ErrorCode, subject string) error {

@@ -17,8 +17,12 @@ The controllers of Barnabas keep the metadata unless a cluster has [ZooKeeper](.
 features are off there. A broker has them as soon as it follows the controllers of Barnabas, but it needs a restart to
 get its first key or an object store.
 
-| feature | Barnabas | ZooKeeper | Apache Kafka's controllers |
-|---|---|---|---|
+A cluster on ZooKeeper gets more features when you
+[close it to Apache Kafka](../guides/zookeeper.md#close-the-cluster-to-apache-kafka). Rules for tenants also need
+protected znodes there.
+
+| feature | Barnabas | ZooKeeper, closed | ZooKeeper | Apache Kafka's controllers |
+|---|---|---|---|---|
 `
 
 func TestStoresDocumentIsCurrent(t *testing.T) {
@@ -30,7 +34,7 @@ func TestStoresDocumentIsCurrent(t *testing.T) {
 			t.Errorf("capability %d has no title or no rejection", c)
 		}
 		fmt.Fprintf(&page, "| %s |", row.title)
-		for _, kind := range []StoreKind{StoreEmbedded, StoreZooKeeper, StoreApache} {
+		for _, kind := range []StoreKind{StoreEmbedded, StoreClosedZooKeeper, StoreZooKeeper, StoreApache} {
 			if kind.Supports(Capability(c)) == nil {
 				page.WriteString(" yes |")
 			} else {

@@ -6,9 +6,19 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// LevelFeature is the feature (KIP-584) that has the cluster's [Level]. Only the embedded store finalizes it. It is never
-// sent to ZooKeeper or to Apache Kafka's controllers.
+// LevelFeature is the feature (KIP-584) that has the cluster's [Level]. The embedded store always finalizes it. On
+// ZooKeeper, finalizing it closes the cluster to Apache Kafka. It is never sent to Apache Kafka's controllers.
 const LevelFeature = "barnabas.metadata.version"
+
+// IsZooKeeperFeature reports whether a closed cluster on ZooKeeper can finalize a feature. None of these features adds
+// metadata that has no znode, as eligible leader replicas would.
+func IsZooKeeperFeature(name string) bool {
+	switch name {
+	case LevelFeature, "group.version", "share.version", "streams.version":
+		return true
+	}
+	return false
+}
 
 // Level numbers the formats that are Barnabas's own: metadata records, calls between nodes, objects in the object store,
 // and what brokers add to logs and to Kafka's requests. A program reads all formats up to its [NewestLevel], and writes

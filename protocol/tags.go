@@ -21,4 +21,8 @@ const (
 	// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
 	// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and responds without it.
 	TagStopRequest = 10_000
+	// TagCreateTopics is in an AlterPartition request without partitions, in a closed cluster on ZooKeeper. It has topics for
+	// the controller to create, and in the response their results, both as JSON. A CreateTopics request would need more
+	// permissions than brokers have, and would be audited and charged to a quota a second time.
+	TagCreateTopics = 10_001
 )

@@ -31,9 +31,17 @@ func runDecision[T any](ctx context.Context, run decisionRunner,
 
 // CreateTopics implements metadata.Store.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
-	if in.OnDemand && !s.isController.Load() {
+	switch {
+	case s.isController.Load():
+	case isClosedCluster(s.Image()):
+		return s.createTopicsOnController(ctx, in)
+	case in.OnDemand:
 		return s.createTopicsWithoutController(ctx, in)
 	}
+	return s.createTopicsAsController(ctx, in)
+}
+
+func (s *Store) createTopicsAsController(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	var names []string
 	for _, t := range in.Topics {
 		names = append(names, t.Name)
@@ -163,7 +171,13 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 				}
 			}
 		}
-		return a.Resource, checkResourceStorable(a.Resource)
+		addsRules := func(c metadata.ConfigChange) bool {
+			return c.Op != metadata.ConfigDelete && c.Op != metadata.ConfigSubtract && s.isNewTenantRules(a.Resource, c.Name, c.Value)
+		}
+		if slices.ContainsFunc(a.Changes, addsRules) {
+			return a.Resource, s.checkTenantRulesHold()
+		}
+		return a.Resource, s.checkResourceStorable(a.Resource)
 	}
 	return alterConfigs(in.Alterations, check,
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
@@ -183,7 +197,10 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 				return r.Resource, err
 			}
 		}
-		return r.Resource, checkResourceStorable(r.Resource)
+		if slices.ContainsFunc(r.Entries, func(c metadata.ConfigEntry) bool { return s.isNewTenantRules(r.Resource, c.Name, c.Value) }) {
+			return r.Resource, s.checkTenantRulesHold()
+		}
+		return r.Resource, s.checkResourceStorable(r.Resource)
 	}
 	return alterConfigs(in.Replacements, check,
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
@@ -220,15 +237,6 @@ func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error
 	return rejected, nil
 }
 
-// checkResourceStorable returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
-// invalid for other reasons are left for the controller to reject.
-func checkResourceStorable(r metadata.ConfigResource) error {
-	if r.Name == "" || (r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource) {
-		return nil
-	}
-	return protocol.Errorf(protocol.ErrUnsupportedVersion, "Settings of %s are not supported with metadata in ZooKeeper.", r)
-}
-
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
 	h.Progress = nil // the znodes have no place for a demotion
@@ -257,9 +265,4 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
 		return c.AllocateProducerIDs(m, broker, epoch)
 	})
-}
-
-// UpdateFeatures implements metadata.Store. Clusters on ZooKeeper have no feature levels.
-func (s *Store) UpdateFeatures(context.Context, []metadata.FeatureUpdate, bool) ([]metadata.FeatureResult, error) {
-	return nil, protocol.ErrUnsupportedVersion
 }

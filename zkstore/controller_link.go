@@ -65,7 +65,10 @@ func (l *controllerLink) cancelRequest() {
 // askController sends a request to the controller. If there is no controller or it does not respond, the error is ErrNotController,
 // and the caller should retry.
 func (s *Store) askController(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
-	l := s.link
+	return s.askControllerOver(ctx, s.link, request)
+}
+
+func (s *Store) askControllerOver(ctx context.Context, l *controllerLink, request kmsg.Request) (kmsg.Response, error) {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()

@@ -10,6 +10,8 @@
 // ACLs, users, quotas and tokens are called security data here. They have a lock and goroutines of their own, so that no work on
 // topics holds up a revocation; see securityCache.
 //
+// A cluster of only Barnabas brokers can be closed to Apache Kafka, and then has more capabilities; see isClosedCluster.
+//
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //
 // All methods may be called from any goroutine.

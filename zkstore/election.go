@@ -14,7 +14,7 @@ import (
 )
 
 // findOrBecomeController finds out which broker is the controller. If there is none, this broker becomes the controller, except
-// in two cases: an Apache Kafka broker is registered, or other brokers are registered while this one is not yet. In a new
+// in two cases: an Apache Kafka broker is a member, or other brokers are registered while this one is not yet. In a new
 // session it also reads all metadata. The caller must hold mu.
 func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) error {
 	data, _, err := s.session.get(migrationPath)
@@ -41,10 +41,14 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 			return nil
 		}
 		s.isController.Store(false)
-		// This broker does not act as the controller. If the znode is missing, it runs for election. A lost race and a lost
+		isVacant, err := s.isControllerVacant(stat)
+		if err != nil {
+			return err
+		}
+		// This broker does not act as the controller. If no member does, it runs for election. A lost race and a lost
 		// response both lead to another read of the znode.
-		if stat == nil {
-			all, err := s.reader().readBrokers()
+		if isVacant {
+			all, err := s.readMembers()
 			if err != nil {
 				return err
 			}
@@ -52,11 +56,11 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 			if s.nonBarnabasBrokerID(all) >= 0 || (len(all) > 0 && s.registration == nil) {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
-			epoch, err := s.tryBecomeController()
+			epoch, err := s.tryBecomeController(stat)
 			switch {
 			case err == nil:
 				return s.startAsController(epoch)
-			case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown):
+			case isConflict(err), errors.Is(err, errUnknown):
 				attempts++
 				continue
 			}
@@ -90,8 +94,8 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 }
 
 // tryBecomeController tries to make this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller
-// epoch, in one transaction.
-func (s *Store) tryBecomeController() (epoch int32, err error) {
+// epoch, in one transaction. If foreign is not nil, that transaction first deletes the znode with this stat.
+func (s *Store) tryBecomeController(foreign *zk.Stat) (epoch int32, err error) {
 	if err := s.session.ensurePaths(s.aclFor, controllerEpochPath); err != nil {
 		return 0, err
 	}
@@ -103,13 +107,17 @@ func (s *Store) tryBecomeController() (epoch int32, err error) {
 	// controller with a lower epoch.
 	epoch = max(before, s.Image().ControllerEpoch()) + 1
 	node := encode(&controllerNode{Version: 2, BrokerID: s.opts.NodeID, Timestamp: strconv.FormatInt(time.Now().UnixMilli(), 10), KRaftEpoch: -1})
-	responses, err := s.session.multi(
-		&zk.CreateRequest{Path: controllerPath, Data: node, Acl: s.aclFor(controllerPath), Flags: zk.FlagEphemeral},
-		&zk.SetDataRequest{Path: controllerEpochPath, Data: []byte(strconv.Itoa(int(epoch))), Version: version})
+	operations, err := s.removalOfController(foreign)
 	if err != nil {
 		return 0, err
 	}
-	s.epochVersion = responses[1].Stat.Version
+	responses, err := s.session.multi(append(operations,
+		&zk.CreateRequest{Path: controllerPath, Data: node, Acl: s.aclFor(controllerPath), Flags: zk.FlagEphemeral},
+		&zk.SetDataRequest{Path: controllerEpochPath, Data: []byte(strconv.Itoa(int(epoch))), Version: version})...)
+	if err != nil {
+		return 0, err
+	}
+	s.epochVersion = responses[len(responses)-1].Stat.Version
 	return epoch, nil
 }
 
@@ -182,7 +190,7 @@ func (s *Store) startAsController(epoch int32) error {
 // elections and reassignments. The caller must hold mu.
 func (s *Store) finishTakeover() error {
 	// The steps are independent. One that fails, for example on a malformed znode, must not hold up the others.
-	err := errors.Join(s.deleteMarkedTopics(), s.electInitialLeaders(),
+	err := errors.Join(s.restoreFeatures(), s.deleteMarkedTopics(), s.electInitialLeaders(),
 		s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 			return c.TakeOver(m), nil
 		}), s.handleFailedDirReports(), s.runRequestedElections(), s.runRequestedReassignments())
@@ -220,7 +228,7 @@ func (s *Store) readAllMetadata(controller, epoch int32) error {
 	if err != nil {
 		return err
 	}
-	brokers, err := r.readBrokers()
+	brokers, err := s.readMembers()
 	if err != nil {
 		return err
 	}

@@ -109,6 +109,7 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 	take := func(records []metadata.Record, err error) { failed = errors.Join(failed, err, s.apply(records)) }
 	settings, err := s.reader().readChangedConfigs(changed)
 	take(settings, err)
+	take(s.reader().readNewGroupConfigs(changed))
 	brokersChanged := false
 	var topics []string
 	for path := range changed {
@@ -116,6 +117,8 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		topic, isTopic := strings.CutPrefix(path, topicsPath+"/")
 		r := s.reader()
 		switch {
+		case path == ownFeaturesPath:
+			take(r.readFeatures())
 		case path == topicsPath && leads:
 			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
@@ -166,7 +169,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 		}
 		return nil
 	}
-	all, err := s.reader().readBrokers()
+	all, err := s.readMembers()
 	if err != nil {
 		return err
 	}

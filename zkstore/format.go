@@ -64,6 +64,8 @@ type (
 	configNode struct {
 		Version int               `json:"version"`
 		Config  map[string]string `json:"config"`
+		// Passwords is written only by Barnabas, for users. Its keys are those of the credentials in Config.
+		Passwords map[string]passwordHistory `json:"barnabas_passwords,omitempty"`
 	}
 	changeNode struct {
 		Version    int    `json:"version"`

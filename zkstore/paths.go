@@ -101,8 +101,8 @@ func quotaEntityOf(path string) (e metadata.QuotaEntity, ok bool) {
 	return e, true
 }
 
-// configPathOf returns the path, relative to /config, of the znode that holds the settings of a topic or broker. The result
-// ok is false for other resource types, whose settings are not stored in ZooKeeper.
+// configPathOf returns the path, relative to /config, of the znode that holds the settings of a resource. The result
+// ok is false for resources whose settings are not stored in ZooKeeper.
 func configPathOf(r metadata.ConfigResource) (path string, ok bool) {
 	switch r.Type {
 	case metadata.TopicResource:
@@ -113,10 +113,10 @@ func configPathOf(r metadata.ConfigResource) (path string, ok bool) {
 		}
 		return "brokers/" + r.Name, true
 	}
-	return "", false
+	return groupConfigPathOf(r)
 }
 
-// configResourceOf returns the topic or broker whose settings are in the znode with the given absolute path.
+// configResourceOf returns the resource whose settings are in the znode with the given absolute path.
 func configResourceOf(path string) (r metadata.ConfigResource, ok bool) {
 	switch dir, name := splitPath(path); {
 	case dir == configPath+"/topics":
@@ -126,7 +126,7 @@ func configResourceOf(path string) (r metadata.ConfigResource, ok bool) {
 	case dir == configPath+"/brokers":
 		return metadata.ConfigResource{Type: metadata.BrokerResource, Name: name}, true
 	}
-	return r, false
+	return groupResourceOf(path)
 }
 
 // splitPath returns the parent and the name of a znode.

@@ -102,7 +102,7 @@ func isUnusable(err error) bool {
 
 // readAll reads all znodes that make up the image, except those of the brokers, the controller and the security data.
 func (r *reader) readAll() ([]metadata.Record, error) {
-	return readSequentially(r.readNewTopics, r.readBrokerConfigs, func() ([]metadata.Record, error) {
+	return readSequentially(r.readFeatures, r.readNewTopics, r.readBrokerConfigs, r.readAllGroupConfigs, func() ([]metadata.Record, error) {
 		records, err := r.readProducerIDs()
 		return records, tolerate(err, r.skip) // each allocation reads the znode again, and fails
 	})
@@ -277,7 +277,7 @@ func (r *reader) readBrokerConfigs() ([]metadata.Record, error) {
 	return r.readChangedConfigs(map[string]struct{}{configPath + "/brokers": {}})
 }
 
-// readChangedConfigs reads the settings of the topics and brokers whose znodes are among the changed paths. The path
+// readChangedConfigs reads the settings of the resources whose znodes are among the changed paths. The path
 // /config/brokers stands for all brokers, and /config for all brokers and topics.
 func (r *reader) readChangedConfigs(changed map[string]struct{}) ([]metadata.Record, error) {
 	resources := map[metadata.ConfigResource]struct{}{}
@@ -310,7 +310,7 @@ func (r *reader) readChangedConfigs(changed map[string]struct{}) ([]metadata.Rec
 	return readEach(slices.Collect(maps.Keys(resources)), r.rereadConfig)
 }
 
-// rereadConfig reads the settings of a broker, or of a topic that is in the image.
+// rereadConfig reads the settings of a resource. It skips a topic that is not in the image.
 func (r *reader) rereadConfig(resource metadata.ConfigResource) ([]metadata.Record, error) {
 	isTopic := resource.Type == metadata.TopicResource
 	if isTopic && r.image.Topic(resource.Name) == nil {

@@ -27,8 +27,11 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 	case *kmsg.ControlledShutdownRequest:
 		return s.controlledShutdown(ctx, r)
 	case *kmsg.AlterPartitionRequest:
-		if _, ok := stopRequestField(&r.UnknownTags); ok {
+		if _, ok := taggedField(&r.UnknownTags, protocol.TagStopRequest); ok {
 			return s.handleStopRequest(ctx, r)
+		}
+		if command, ok := taggedField(&r.UnknownTags, protocol.TagCreateTopics); ok {
+			return s.handleForwardedCreation(ctx, r, command)
 		}
 		return s.alterPartition(ctx, r)
 	case *kmsg.AllocateProducerIDsRequest:
@@ -153,7 +156,7 @@ func (s *Store) checkControllerRequest(controller, controllerEpoch int32, broker
 	switch known := s.Image().ControllerEpoch(); {
 	case brokerEpoch >= 0 && brokerEpoch < s.brokerEpoch:
 		return protocol.ErrStaleBrokerEpoch
-	case controllerEpoch < known, isKRaft:
+	case controllerEpoch < known, isKRaft, mayBeForeignController(s.Image(), controller):
 		return protocol.ErrStaleControllerEpoch
 	case controllerEpoch == known && controller == s.Image().ControllerID():
 		return protocol.None

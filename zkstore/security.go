@@ -122,11 +122,11 @@ func entityChanges(image *metadata.Image, e metadata.QuotaEntity, path string, d
 	if len(data) > 0 {
 		unreadable = decode(path, data, &node)
 	}
-	removals, _ := credentialChanges(image, e, nil)
+	removals, _ := credentialChanges(image, e, configNode{})
 	if unreadable != nil {
 		return removals, unreadable
 	}
-	credentials, failed := credentialChanges(image, e, node.Config)
+	credentials, failed := credentialChanges(image, e, node)
 	var records []metadata.Record
 	before := image.Quotas(e)
 	for key, text := range node.Config {
@@ -156,17 +156,18 @@ func entityChanges(image *metadata.Image, e metadata.QuotaEntity, path string, d
 // isUser reports whether an entity is one that can have credentials.
 func isUser(e metadata.QuotaEntity) bool { return e.User.Name != "" && !e.ClientID.Set }
 
-// credentialChanges returns the records that give a user the valid credentials in config, and an error if one is not valid.
-func credentialChanges(image *metadata.Image, e metadata.QuotaEntity, config map[string]string) (records []metadata.Record, failed error) {
+// credentialChanges returns the records that give a user the valid credentials of its znode, and an error if one is not valid.
+func credentialChanges(image *metadata.Image, e metadata.QuotaEntity, node configNode) (records []metadata.Record, failed error) {
 	if !isUser(e) {
 		return nil, nil
 	}
 	for key, mechanism := range scramMechanisms {
 		known := image.ScramCredential(e.User.Name, mechanism)
-		text, isSet := config[key]
+		text, isSet := node.Config[key]
 		credential, err := parseScram(e.User.Name, mechanism, text)
+		node.Passwords[key].addTo(&credential)
 		switch {
-		case err == nil && (known == nil || scramText(known) != scramText(&credential)):
+		case err == nil && !isSameCredential(known, &credential):
 			records = append(records, &metadata.ScramCredentialRecord{ScramCredential: credential})
 		case err != nil && known != nil:
 			records = append(records, &metadata.RemoveScramCredentialRecord{ScramDeletion: metadata.ScramDeletion{User: e.User.Name, Mechanism: mechanism}})

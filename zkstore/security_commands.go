@@ -43,6 +43,9 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 		if isController {
 			records, results = c.AlterUserScramCredentials(m, deletions, upsertions)
 		}
+		if isClosedCluster(m) {
+			return c.WithPasswordTimes(records)
+		}
 		return records
 	})
 	if err != nil {

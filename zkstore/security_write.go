@@ -22,6 +22,7 @@ type securityChange struct {
 	records []metadata.Record
 	// If mustExist is true, the change is rejected if the znode has gone. A renewal must not bring back a removed token.
 	mustExist bool
+	decidedOn *metadata.Image
 
 	isDone    bool
 	rejection error // why the change is done without an effect
@@ -164,7 +165,7 @@ func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*
 		}
 		c := byPath[path]
 		if c == nil {
-			c = &securityChange{path: path, mustExist: mustExist, isDone: rejection != nil, rejection: rejection}
+			c = &securityChange{path: path, mustExist: mustExist, decidedOn: image, isDone: rejection != nil, rejection: rejection}
 			byPath[path] = c
 			changes = append(changes, c)
 		}
@@ -301,6 +302,10 @@ func (s *Store) planWrite(c *securityChange, z *securityZnode, after *metadata.I
 		c.reject(protocol.ErrDelegationTokenNotFound)
 		return w, nil
 	}
+	if err := c.checkPasswordsUnchanged(s.Image()); err != nil {
+		c.reject(err)
+		return w, nil
+	}
 	var data []byte // nil removes the znode
 	_, isACL := aclResourceOf(c.path)
 	entity, isEntity := entityOf(c.path)
@@ -312,7 +317,7 @@ func (s *Store) planWrite(c *securityChange, z *securityZnode, after *metadata.I
 		}
 	case isEntity:
 		if config := entityConfig(after, entity); len(config) > 0 {
-			data = configData(config)
+			data = encode(&configNode{Version: 1, Config: config, Passwords: passwordHistories(after, entity)})
 		}
 	case after.DelegationToken(id) != nil:
 		data = encode(tokenNodeOf(after.DelegationToken(id)))

@@ -32,7 +32,7 @@ func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, 
 	if response.ErrorCode != 0 {
 		return result, protocol.ErrorCode(response.ErrorCode)
 	}
-	if reason, decided := stopRequestField(&response.UnknownTags); decided {
+	if reason, decided := taggedField(&response.UnknownTags, protocol.TagStopRequest); decided {
 		result.MayStop, result.WaitReason = reason == "", reason
 	}
 	return result, nil
@@ -69,10 +69,10 @@ func (s *Store) handleStopRequest(ctx context.Context, r *kmsg.AlterPartitionReq
 	return resp
 }
 
-// stopRequestField returns the value of the tagged field protocol.TagStopRequest, and whether it is present.
-func stopRequestField(tags *kmsg.Tags) (value string, ok bool) {
+// taggedField returns the value of a tagged field, and whether it is present.
+func taggedField(tags *kmsg.Tags, wanted uint32) (value string, ok bool) {
 	tags.Each(func(tag uint32, data []byte) {
-		if tag == protocol.TagStopRequest {
+		if tag == wanted {
 			value, ok = string(data), true
 		}
 	})

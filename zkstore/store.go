@@ -85,6 +85,7 @@ type Store struct {
 	logger    *slog.Logger
 	publisher *metadata.Publisher
 	link      *controllerLink
+	topicLink *controllerLink // for forwardCreation, which must not delay changes of ISRs
 	failed    chan error
 	closing   chan struct{}
 	closeOnce sync.Once
@@ -170,11 +171,13 @@ func (opts *Options) setDefaults() {
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	opts.Controller.LocalBroker = opts.NodeID
+	opts.Controller.TenantsNeedLevel = true
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(metadata.EmptyImage()), failed: make(chan error, 1), link: newControllerLink(),
 		closing: make(chan struct{}), controller: controller.New(opts.Controller), updaters: map[int32]*brokerUpdater{},
 		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balanceTimer: time.NewTimer(opts.RebalanceInterval),
 		removalWake: make(chan struct{}, 1)}
 	s.security.controller = controller.New(controller.Options{Budget: opts.Controller.Budget})
+	s.topicLink = newControllerLink()
 	s.security.growing = make(semaphore, 1)
 	s.offsets.creating = make(semaphore, 1)
 	s.offsetRequests = make(semaphore, maxReads)
@@ -204,7 +207,12 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 }
 
 // Supports implements metadata.Store.
-func (s *Store) Supports(c metadata.Capability) error { return metadata.StoreZooKeeper.Supports(c) }
+func (s *Store) Supports(c metadata.Capability) error {
+	if isClosedCluster(s.Image()) {
+		return metadata.StoreClosedZooKeeper.Supports(c)
+	}
+	return metadata.StoreZooKeeper.Supports(c)
+}
 
 // Failed returns a channel that receives a fatal error. This store never sends one: it waits for ZooKeeper, however long the
 // outage lasts.
@@ -226,6 +234,7 @@ func (s *Store) Close() error {
 		}
 		s.mu.Unlock()
 		s.link.close()
+		s.topicLink.close()
 		s.wg.Wait()
 	})
 	return nil
@@ -431,6 +440,7 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 	s.publishing.Unlock()
 	if delta.Controller {
 		s.link.cancelRequest()
+		s.topicLink.cancelRequest()
 	}
 	if s.isController.Load() && len(delta.Brokers) > 0 {
 		s.reconcileUpdaters()
@@ -516,7 +526,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 func (s *Store) reload() error {
 	r := s.reader()
 	if !s.isController.Load() {
-		records, err := r.readBrokerConfigs()
+		records, err := readSequentially(r.readBrokerConfigs, r.readAllGroupConfigs)
 		if err != nil {
 			return err
 		}

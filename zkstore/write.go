@@ -104,6 +104,9 @@ func (s *Store) write(delta *metadata.Delta) error {
 	}
 	t.writePartitions(delta, created)
 	t.writeConfigs(delta, func(topic string) bool { return deleted[topic] || created[topic] })
+	if delta.Features {
+		t.writeFeatures(after)
+	}
 	if after.NextProducerID() != delta.Before.NextProducerID() {
 		t.writeProducerIDs(delta.Before.NextProducerID(), after.NextProducerID())
 	}
@@ -186,7 +189,7 @@ func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]
 	}
 }
 
-// writeConfigs writes the settings of topics and brokers that changed, each in one step with its notification.
+// writeConfigs writes the settings that changed. Those of a topic or a broker are in one step with their notification.
 func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic string) bool) {
 	resources := slices.DeleteFunc(slices.Clone(delta.Configs), func(r metadata.ConfigResource) bool {
 		_, isStored := configPathOf(r)
@@ -194,6 +197,11 @@ func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic stri
 	})
 	if len(resources) == 0 {
 		return
+	}
+	for _, resource := range resources {
+		if dir, ok := groupConfigDirs[resource.Type]; ok {
+			t.parents = append(t.parents, dir)
+		}
 	}
 	r := t.store.reader()
 	steps := make([]step, len(resources))
@@ -211,6 +219,10 @@ func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic stri
 		if errors.As(err, &differs) {
 			stale[i] = differs.records
 			return nil
+		}
+		if _, ok := groupConfigDirs[resource.Type]; ok {
+			steps[i] = t.store.groupConfigStep(path, config, stat)
+			return err
 		}
 		steps[i] = step{t.store.put(path, configData(config), stat), t.store.notification(path)}
 		return err

@@ -32,7 +32,8 @@ const (
 func (n *Node) Register(ctx context.Context) error {
 	r := n.registration()
 	r.PreviousEpoch = n.previousEpoch()
-	isKafkaFeature := func(name string) bool { return name != metadata.LevelFeature } // the store has finalized that one
+	// The store has finalized the level. Metadata that was copied from ZooKeeper may also have the features of groups.
+	isKafkaFeature := func(name string) bool { return !metadata.IsZooKeeperFeature(name) }
 	isNewCluster := len(n.Image().Brokers()) == 0 && !slices.ContainsFunc(n.Image().Features(), isKafkaFeature)
 	var failing request.RetryLog
 	began := time.Now()
@@ -40,7 +41,7 @@ func (n *Node) Register(ctx context.Context) error {
 		epoch, err := n.Metadata.RegisterBroker(ctx, r)
 		if err == nil {
 			n.setEpoch(epoch)
-			if isNewCluster && !n.opts.Directed { // clusters on ZooKeeper have no features
+			if isNewCluster && !n.opts.Directed { // on ZooKeeper, the operator closes the cluster first
 				n.finalizeFeatures(ctx)
 			}
 			return nil

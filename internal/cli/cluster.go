@@ -23,6 +23,7 @@ func clusterCommand() *command {
 		clusterPlanCommand(), clusterStatusCommand(), clusterQuorumCommand(), clusterCanRestartCommand(), clusterLatencyCommand(),
 		clusterReassignCommand(), clusterDrainCommand(), clusterRemoveCommand(), clusterBalanceCommand(),
 		clusterElectCommand(), clusterFeaturesCommand(), clusterMoveLogsCommand(), clusterRecoverCommand(),
+		clusterCloseCommand(),
 		clusterInfoCommand(), clusterBrokersCommand(), clusterLogDirsCommand(), clusterAPIVersionsCommand(), clusterProducersCommand(), clusterHangingCommand(),
 	}}
 }

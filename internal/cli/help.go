@@ -82,7 +82,7 @@ var helpGroups = map[string][]struct{ heading, commands string }{
 	"barnabas cluster": {
 		{"Look", "status info brokers quorum log-dirs api-versions producers can-restart"},
 		{"Move replicas and leaders", "balance reassign drain remove elect move-logs"},
-		{"Set up and upgrade", "plan features"},
+		{"Set up and upgrade", "plan features close-to-apache"},
 		{"Repair", "hanging-transactions recover restore"},
 	},
 }

@@ -194,6 +194,7 @@ func (n *Node) controllerOptions() controller.Options {
 		Budget:                   metadataBudget(b),
 		OperatorKeys:             n.operatorKeys,
 		Features:                 broker.SupportedFeatures(),
+		TenantSettings:           config.TenantSettings{Current: func() *config.Config { return n.opts.Config }},
 		Schema: &config.Schema{
 			Node:    n.logs.NodeID(),
 			Current: n.currentConfig,

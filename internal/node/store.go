@@ -26,8 +26,6 @@ type store interface {
 
 // embeddedOptions returns the options of an embedded store in dir, apart from its cluster and its first records.
 func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
-	// Only this store has one controller that decides every change, which the rules for tenants need.
-	decisions.TenantSettings = config.TenantSettings{Current: func() *config.Config { return n.opts.Config }}
 	decisions.KeepsDeletedTopics, decisions.UndeleteWindow, decisions.RemoteDeleteDelay = true, b.Topics.UndeleteWindow, b.RemoteDeleteDelay
 	options := raftstore.Options{
 		Dir: dir, NodeID: n.logs.NodeID(), DirectoryID: n.directoryID(),

@@ -23,9 +23,11 @@ type Options struct {
 	Budget metadata.Budget
 	// Schema validates configurations. Without it every value is valid and no key is a list.
 	Schema metadata.ConfigSchema
-	// TenantSettings lets the controller enforce the rules for tenants. It must be nil unless this controller decides all
+	// TenantSettings lets the controller enforce the rules for tenants. It must be nil unless Barnabas decides all
 	// changes of the cluster. Without it, rules are rejected when they are set.
 	TenantSettings tenant.Settings
+	// TenantsNeedLevel has TenantSettings count as nil until the cluster has finalized [metadata.LevelFeature].
+	TenantsNeedLevel bool
 	// Features are the features and levels this program supports.
 	Features []metadata.FeatureRange
 	// SessionTimeout is broker.session.timeout.ms; 9 s.
@@ -180,6 +182,9 @@ func (c *Controller) NoteServedVersion(broker int32, version int64) {
 
 // newTenantChecker returns the checker for the items of one command.
 func (c *Controller) newTenantChecker(m *metadata.Image) *tenant.Checker {
+	if c.opts.TenantsNeedLevel && m.Feature(metadata.LevelFeature) == 0 {
+		return tenant.NewChecker(m, nil)
+	}
 	return tenant.NewChecker(m, c.opts.TenantSettings)
 }
 

@@ -136,6 +136,7 @@ for node in 1 2; do barnabas migrate copy $node.properties; done
 for node in 1 2; do on $node `+cancel+`; done
 for node in 1 2; do launch $node barnabas start $node.properties; done
 eventually prints "All brokers are Barnabas" barnabas migrate plan 1.properties
+`+parse(t, page, "close").Script+`
 barnabas produce orders three
 for node in 1 2; do halt $node; done
 cp 1.properties old.properties

@@ -146,6 +146,7 @@ func (c *fixture) clusterCommands() []commandLine {
 		command("cluster balance --leaders", isPlan),
 		command("cluster elect", isPlan),
 		command("cluster features --latest", isPlan),
+		command("cluster close-to-apache", has("does not use ZooKeeper")).isRejected(),
 		command("cluster move-logs 1", has("replicas, .* to move")).with("--from", c.dataDir(1, "a"), "--to", c.dataDir(1, "b")),
 		command("migrate plan", has(": %d partitions", c.allPartitions())),
 		command("migrate check 2", has("node 2 is a controller")).hasFindings(),
