@@ -95,6 +95,9 @@ func (b *clusterBench) open(ctx context.Context) error {
 	}
 	options := cluster.Options{Dir: b.dir, Kinds: []peers.Kind{programOf(b.kind)}, Brokers: b.size, Voters: min(b.size, clusterSize),
 		ZooKeeper: b.onZooKeeper, SparePorts: 1, Configure: b.configureNode, Log: os.Stderr}
+	if b.kind == closedBarnabas {
+		options.ZooKeeper, options.ZooKeeperServers, options.Closed = true, 3, true
+	}
 	if b.kind == otherBarnabas {
 		options.Program = b.other
 	}

@@ -52,6 +52,9 @@ const (
 	tunedApache = publishedApache + tunedSuffix
 )
 
+// closedBarnabas is a closed cluster on three ZooKeeper servers, which are near to all brokers. Only -distance knows it.
+const closedBarnabas peers.Kind = "barnabas-zookeeper"
+
 // tunedSettings are what an operator gives Apache Kafka for a long link. A socket buffer of -1 is sized by the kernel, which
 // lets it grow to megabytes. A fixed size would be cut to net.core.rmem_max, which is about 200 KB on many systems.
 var tunedSettings = map[string]string{
@@ -191,6 +194,12 @@ func configureFarNode(kind peers.Kind, n *cluster.Node, config map[string]string
 	config["listeners"] = fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,FAR://:%d,CONTROLLER://:%d", near, far, controller)
 	config["advertised.listeners"] += fmt.Sprintf(",FAR://%s:%d", farHost, far)
 	config["listener.security.protocol.map"] += ",FAR:PLAINTEXT"
+	if kind == closedBarnabas {
+		delete(config, "controller.quorum.voters")
+		config["listeners"] = fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,FAR://:%d", near, far)
+		config["advertised.listeners"] = fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,FAR://%s:%d", near, farHost, far)
+		config["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT"
+	}
 	config["inter.broker.listener.name"] = "FAR"
 	config["min.insync.replicas"] = "2"
 	maps.Copy(config, internalTopicDefaults)

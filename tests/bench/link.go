@@ -52,6 +52,9 @@ func runInOwnNetwork(cache *peers.Cache, o options, more ...string) error {
 	if o.link {
 		kinds = append(kinds, peers.Apache44) // the source
 	}
+	if slices.Contains(kinds, closedBarnabas) {
+		kinds = append(kinds, peers.Apache39) // it brings ZooKeeper
+	}
 	for _, kind := range kinds {
 		if !kind.IsApache() {
 			continue

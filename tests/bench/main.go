@@ -131,6 +131,9 @@ func parseFlags() (options, error) {
 	if !o.tiering && strings.Contains(o.brokers, string(s3Barnabas)) {
 		return o, fmt.Errorf("%s needs -tiering", s3Barnabas)
 	}
+	if !o.distance && strings.Contains(o.brokers, string(closedBarnabas)) {
+		return o, fmt.Errorf("%s needs -distance", closedBarnabas)
+	}
 	if o.fill < 0.001 {
 		return o, errors.New("-fill is 0.001 at least")
 	}

@@ -356,6 +356,10 @@ var faults = []fault{
 				return r.waitForService(time.Now())
 			}, nil
 		}},
+	{name: "killZooKeeperServer", what: "one server of ZooKeeper is killed, which may be its leader", onlyByName: true,
+		needs: zookeeper, least: time.Second, most: cluster.SessionTimeout, start: func(r *run, _ *cluster.Node) (func() error, error) {
+			return r.c.KillZooKeeperServer(), nil
+		}},
 	{name: "loseZooKeeper", what: "ZooKeeper is offline for a minute, and all leaders go on",
 		needs: zookeeper, start: func(r *run, _ *cluster.Node) (func() error, error) {
 			// A leader that was paused before may yet put its followers out of the ISR, and could not take them back then.

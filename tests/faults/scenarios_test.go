@@ -74,6 +74,9 @@ var zooKeeperScenarios = []scenario{
 		victim: "turn", only: []string{"cutOff"}, leaderAcks: true, ledgers: leaderLoad, length: length{count: 9}},
 	{name: "soak", Options: cluster.Options{ZooKeeper: true, Kinds: []peers.Kind{peers.Barnabas, peers.Apache39OverZK, peers.Apache39OverZK}},
 		victim: "turn", only: zooKeeperFaults, length: length{duration: time.Hour}},
+	{name: "closed", Options: cluster.Options{ZooKeeper: true, ZooKeeperServers: 3, Closed: true},
+		victim: "turn", only: append([]string{"killZooKeeperServer"}, zooKeeperFaults...), rate: 20, length: length{duration: time.Hour},
+		ledgers: []string{"input", "records", "compacted", "offsets", "created", "probes", "transactions", "copies", "members", "shares"}},
 	{name: "replace", Options: cluster.Options{ZooKeeper: true}, replace: true},
 }
 

@@ -28,12 +28,17 @@ func startCluster(opts options, kind peers.Kind, dir string) (_ *target, stop fu
 	config := opts.settings()
 	maps.Copy(config, map[string]string{"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
 		"share.coordinator.state.topic.replication.factor": "3"})
+	isClosed := opts.closed && !kind.IsApache()
 	c, err := cluster.New(cluster.Options{Dir: dir, Brokers: clusterNodes, Kinds: []peers.Kind{kind}, Config: config, JVM: jvmOptions,
-		Configure: keepAdminListener})
+		Configure: keepAdminListener, ZooKeeper: isClosed, ZooKeeperServers: 3, Closed: isClosed})
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := c.StartAll(); err != nil {
+	startNodes := c.StartAll
+	if isClosed {
+		startNodes = c.StartInOrder // the scripts do not look for the controller
+	}
+	if err := startNodes(); err != nil {
 		return nil, c.Close, err
 	}
 	first := c.Addresses()[0]

@@ -46,6 +46,7 @@ type options struct {
 	sample  bool                  // play the hand-written scripts only in the oldest and the newest version of their API
 	nodes   int                   // 3 compares clusters: the scripts talk to the first broker, which leads all partitions
 	kraft   bool                  // each broker has a separate controller of the first peer's version
+	closed  bool                  // with 3 nodes: ours are a closed cluster on three ZooKeeper servers
 	generated
 }
 

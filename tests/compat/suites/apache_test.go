@@ -55,6 +55,14 @@ func runApacheTests(j *job) ([]result, error) {
 	if j.kind.IsApache() && j.kind.Version() != apacheVersion {
 		return nil, fmt.Errorf("the tests are those of Apache Kafka %s and start its broker only", apacheVersion)
 	}
+	if *closedFlag {
+		ensemble, err := j.cache.StartEnsemble(j.dir, 3, nil)
+		if err != nil {
+			return nil, err
+		}
+		defer ensemble.Close()
+		j.ensemble = ensemble.Connect()
+	}
 	ctx := j.t.Context()
 	classes := apacheClasses
 	if j.sample {
@@ -134,7 +142,7 @@ func (j *job) junit(ctx context.Context, lane int, name, wanted string, classes 
 	report := filepath.Join(dir, "report")
 	args := []string{"-Xmx1500m", "-Xss4m", "-XX:+UseParallelGC", "-XX:TieredStopAtLevel=1",
 		"-Djava.io.tmpdir=" + filepath.Join(dir, "tmp"),
-		"-Dbarnabas.report=" + report, "-Dbarnabas.run=" + wanted, "-Dbarnabas.skip=" + strings.Join(skip, ","),
+		"-Dbarnabas.zookeeper=" + j.ensemble, "-Dbarnabas.report=" + report, "-Dbarnabas.run=" + wanted, "-Dbarnabas.skip=" + strings.Join(skip, ","),
 		"--add-opens=java.security.jgss/sun.security.krb5=ALL-UNNAMED"}
 	for _, p := range []string{"io", "lang", "net", "nio", "text", "time", "util", "util.concurrent", "util.regex", "util.stream"} {
 		args = append(args, "--add-opens=java.base/java."+p+"=ALL-UNNAMED")

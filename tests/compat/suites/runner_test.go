@@ -18,6 +18,7 @@ import (
 var (
 	brokerFlag = flag.String("broker", "barnabas", "the broker to start: barnabas, apache-3.9.2, apache-4.3.1, "+
 		"apache-3.9.2-zk; or one for each broker of a cluster under a controller of Apache Kafka, separated by commas")
+	closedFlag   = flag.Bool("closed-zookeeper", false, "in the suite apache-kafka, our brokers are closed clusters on three ZooKeeper servers")
 	listedFlag   = flag.Bool("listed", false, "also run the cases that are listed as unable to pass")
 	nodesFlag    = flag.Int("nodes", 1, "brokers of the cluster that each suite runs against")
 	protocolFlag = flag.String("protocol", "classic", "group protocol of librdkafka's consumers: classic or consumer")
@@ -56,6 +57,7 @@ type job struct {
 	program  program
 	list     map[string]string // tests that cannot pass: the reason of each
 	skip     map[string]bool   // tests not to run
+	ensemble string            // the addresses of ZooKeeper, with -closed-zookeeper
 }
 
 // newRunner returns a runner for brokers, which has the syntax of the flag -broker.

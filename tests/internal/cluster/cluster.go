@@ -58,6 +58,9 @@ type Options struct {
 	ZooKeeperConfig map[string]string // of the server
 	ZooKeeperJVM    []string          // more options of its JVM
 
+	ZooKeeperServers int  // 1 by default
+	Closed           bool // with ZooKeeper: StartAll and StartInOrder close the cluster to Apache Kafka, without a login
+
 	Config     map[string]string // more settings of all nodes; it may be set after New, when the ports are known
 	JVM        []string          // options of Apache Kafka's JVM instead of those of its start script
 	FirstPort  int               // Node.Port of broker 1, for clients that cannot use a free port
@@ -186,7 +189,12 @@ func (c *Cluster) prepare() (err error) {
 }
 
 // StartAll starts all nodes at once, since they need each other, and waits until they listen.
-func (c *Cluster) StartAll() error { return c.StartNodes(c.nodes...) }
+func (c *Cluster) StartAll() error {
+	if err := c.StartNodes(c.nodes...); err != nil {
+		return err
+	}
+	return c.closeToApache()
+}
 
 // StartInOrder starts one node after the other, dedicated controllers first. On ZooKeeper, broker 1 so becomes the controller.
 // A quorum of several voters needs StartAll.
@@ -196,7 +204,7 @@ func (c *Cluster) StartInOrder() error {
 			return err
 		}
 	}
-	return nil
+	return c.closeToApache()
 }
 
 // AddBroker starts one more broker, which is no controller.

@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os/exec"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,33 +20,33 @@ import (
 // SessionTimeout is zookeeper.session.timeout.ms. It is longer than replica.lag.time.max.ms, so that a broker can leave the ISR and keep its session.
 const SessionTimeout = 10 * time.Second
 
-// ensemble is the ZooKeeper server with a connection of our own.
+// ensemble is the ZooKeeper servers with a connection of our own.
 type ensemble struct {
-	server *peers.ZooKeeper
-	conn   *zk.Conn // nil without Options.Faults
+	*peers.Ensemble
+	conn *zk.Conn // nil without Options.Faults
 }
 
 func (c *Cluster) startEnsemble() (*ensemble, error) {
-	server, err := c.cache.StartZooKeeperWith(c.Dir, c.ZooKeeperConfig, c.ZooKeeperJVM...)
+	servers, err := c.cache.StartEnsemble(c.Dir, cmp.Or(c.ZooKeeperServers, 1), c.ZooKeeperConfig, c.ZooKeeperJVM...)
 	if err != nil {
 		return nil, err
 	}
 	if !c.Faults {
-		return &ensemble{server: server}, nil
+		return &ensemble{Ensemble: servers}, nil
 	}
-	conn, _, err := zk.Connect([]string{server.Addr}, 10*time.Second, zk.WithLogger(silent{}))
+	conn, _, err := zk.Connect(strings.Split(servers.Connect(), ","), 10*time.Second, zk.WithLogger(silent{}))
 	if err != nil {
-		server.Close()
+		servers.Close()
 		return nil, err
 	}
-	return &ensemble{server: server, conn: conn}, nil
+	return &ensemble{Ensemble: servers, conn: conn}, nil
 }
 
 func (e *ensemble) close() {
 	if e.conn != nil {
 		e.conn.Close()
 	}
-	e.server.Close()
+	e.Close()
 }
 
 // waitForEnd waits until the session of a broker's earlier process is over. A broker of Apache Kafka gives up before that.
@@ -68,17 +71,47 @@ func (c *Cluster) DeposeController() error {
 	})
 }
 
-// ZooKeeperAddress returns the address of the server.
-func (c *Cluster) ZooKeeperAddress() string { return c.ensemble.server.Addr }
+// ZooKeeperAddress returns the addresses of the servers, with commas between.
+func (c *Cluster) ZooKeeperAddress() string { return c.ensemble.Connect() }
 
 // LeaveZooKeeper has the nodes that are replaced from now on keep the metadata themselves. The server runs on.
 func (c *Cluster) LeaveZooKeeper() { c.ZooKeeper = false }
 
-// KillZooKeeper ends the server, until StartZooKeeper.
-func (c *Cluster) KillZooKeeper() { c.ensemble.server.Kill() }
+// KillZooKeeper ends all servers, until StartZooKeeper.
+func (c *Cluster) KillZooKeeper() {
+	for _, server := range c.ensemble.Servers {
+		server.Kill()
+	}
+}
 
-// StartZooKeeper starts the server again.
-func (c *Cluster) StartZooKeeper() error { return c.ensemble.server.Start() }
+// StartZooKeeper starts the servers again.
+func (c *Cluster) StartZooKeeper() (err error) {
+	for _, server := range c.ensemble.Servers {
+		err = errors.Join(err, server.Start())
+	}
+	return err
+}
+
+// KillZooKeeperServer ends a random server, and returns the function that starts it again.
+func (c *Cluster) KillZooKeeperServer() (start func() error) {
+	server := c.ensemble.Servers[c.Random.Intn(len(c.ensemble.Servers))]
+	server.Kill()
+	return server.Start
+}
+
+// closeToApache closes a running cluster if it has Options.Closed.
+func (c *Cluster) closeToApache() error {
+	if !c.Closed || !c.ZooKeeper {
+		return nil
+	}
+	return c.WaitFor("the cluster to be closed", func(ctx context.Context) error {
+		out, err := exec.CommandContext(ctx, c.Program, "cluster", "close-to-apache", "--execute", "-b", c.Addresses()[0]).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
 
 // CutFromZooKeeper silences the node's connections to ZooKeeper until the function is called that it returns.
 func (n *Node) CutFromZooKeeper() (connect func()) {
@@ -89,11 +122,10 @@ func (n *Node) CutFromZooKeeper() (connect func()) {
 // link leads the connections of one node to ZooKeeper. While it is cut, connections are open and silent.
 type link struct {
 	net.Listener
-	target string
-	cut    sync.RWMutex // held for writing while it is
+	cut sync.RWMutex // held for writing while it is
 }
 
-func (e *ensemble) newLink(machines bool) (*link, error) {
+func (e *ensemble) newLink(node int32, machines bool) (*link, error) {
 	host := "127.0.0.1"
 	if machines {
 		host = gateway
@@ -102,22 +134,22 @@ func (e *ensemble) newLink(machines bool) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{Listener: listener, target: e.server.Addr}
+	l := &link{Listener: listener}
 	go func() {
-		for {
+		for turn := int(node); ; turn++ { // each node begins with another server
 			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			go l.serve(conn)
+			go l.serve(conn, e.Servers[turn%len(e.Servers)].Addr)
 		}
 	}()
 	return l, nil
 }
 
-func (l *link) serve(conn net.Conn) {
+func (l *link) serve(conn net.Conn, target string) {
 	defer conn.Close()
-	server, err := net.Dial("tcp", l.target)
+	server, err := net.Dial("tcp", target)
 	if err != nil {
 		return
 	}

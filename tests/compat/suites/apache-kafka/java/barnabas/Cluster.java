@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
+import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 
@@ -22,6 +23,7 @@ public final class Cluster implements AutoCloseable {
     public final Map<Integer, Node> nodes = new TreeMap<>();
     private final Map<Integer, Integer> controllerPorts = new TreeMap<>();
     private final Authorizer authorizer = Fakes.authorizer(this);
+    private final String chroot = "/" + UUID.randomUUID();
     private String store; // a directory in place of the object store of Apache's tests
 
     public Cluster(Set<Integer> controllerIds) {
@@ -45,6 +47,7 @@ public final class Cluster implements AutoCloseable {
             props.put("barnabas.remote.storage.verify.delay.ms", "0");
         }
         Node node = new Node(props);
+        if (Node.ON_ZOOKEEPER) node.useZooKeeper(chroot, controllerListener);
         nodes.put(id, node);
         return node;
     }

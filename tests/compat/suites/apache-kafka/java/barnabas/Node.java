@@ -26,6 +26,9 @@ public final class Node {
     /** A listener that every broker has beside those of the test, with the permissions of a super user. */
     static final String OWN = "SUITE";
     private static final String PROGRAM = System.getProperty("barnabas.program");
+    private static final String ZOOKEEPER = System.getProperty("barnabas.zookeeper", "");
+    /** The brokers are a closed cluster on ZooKeeper, and a node that is only a controller has no process. */
+    static final boolean ON_ZOOKEEPER = !ZOOKEEPER.isEmpty();
     private static final Path LOGS = Path.of(System.getProperty("barnabas.logs"));
     private static final int FIRST_PORT = Integer.getInteger("barnabas.ports"), PORTS = 5000;
     private static final AtomicInteger ASKED = new AtomicInteger();
@@ -54,6 +57,21 @@ public final class Node {
         }
         for (String key : List.of("listeners", "advertised.listeners"))
             this.props.computeIfPresent(key, (k, listeners) -> withPorts(listeners));
+    }
+
+    /** Replaces the settings of the quorum. */
+    void useZooKeeper(String chroot, String controllerListener) {
+        props.keySet().removeAll(List.of("process.roles", "controller.quorum.voters", "controller.listener.names", "metadata.log.dir"));
+        for (String key : List.of("listeners", "advertised.listeners"))
+            props.computeIfPresent(key, (k, listeners) -> listeners.replaceAll("\\b" + controllerListener + "://[^,]*,", ""));
+        props.put("zookeeper.connect", ZOOKEEPER + chroot);
+        props.put("zookeeper.connection.timeout.ms", "60000");
+    }
+
+    /** Closes the cluster, unless it is closed, and returns whether that has worked. */
+    private boolean closeToApache() throws IOException, InterruptedException {
+        return new ProcessBuilder(PROGRAM, "cluster", "close-to-apache", "--execute", "-b", "localhost:" + port(OWN))
+            .redirectErrorStream(true).redirectOutput(new File(log + ".close")).start().waitFor() == 0;
     }
 
     /** Sets keys that do what some tests use Java classes for. */
@@ -162,7 +180,7 @@ public final class Node {
 
     /** Starts the process without waiting for it. */
     synchronized void launch() throws IOException {
-        if (alive()) return;
+        if (alive() || (ON_ZOOKEEPER && !broker)) return;
         Files.createDirectories(LOGS);
         String name = String.format("%04d-node%d", STARTED.incrementAndGet(), id);
         log = LOGS.resolve(name + ".log");
@@ -179,9 +197,10 @@ public final class Node {
 
     /** Waits until the process serves. If it rejects a Java class that the test names, the test is skipped. */
     void await() throws IOException, InterruptedException {
+        if (ON_ZOOKEEPER && !broker) return;
         for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);;) {
             String said = Files.readString(log);
-            if (said.contains(" Kafka Server started")) return;
+            if (said.contains(" Kafka Server started") && (!ON_ZOOKEEPER || closeToApache())) return;
             if (!process.isAlive()) {
                 String[] lines = said.trim().split("\n");
                 String why = "node " + id + " does not start: " + lines[lines.length - 1];

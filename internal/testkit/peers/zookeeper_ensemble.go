@@ -1,0 +1,72 @@
+package peers
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Ensemble is the servers of one ZooKeeper.
+type Ensemble struct {
+	Servers []*ZooKeeper
+
+	releasePorts func()
+}
+
+// StartEnsemble is [Cache.StartZooKeeperWith] for several servers. It returns when they listen, which may be before they have a
+// leader. A single server runs standalone.
+func (c *Cache) StartEnsemble(dir string, servers int, config map[string]string, jvm ...string) (*Ensemble, error) {
+	ports, release, err := HoldPorts(2 * servers)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]string{"initLimit": "30", "syncLimit": "10"}
+	for i := 0; i < servers && servers > 1; i++ {
+		all[fmt.Sprint("server.", i+1)] = fmt.Sprintf("127.0.0.1:%d:%d", ports[2*i], ports[2*i+1])
+	}
+	maps.Copy(all, config)
+	e := &Ensemble{releasePorts: release}
+	for id := 1; id <= servers; id++ {
+		own := dir
+		if servers > 1 {
+			own = filepath.Join(dir, fmt.Sprint("zookeeper-", id))
+		}
+		server, err := c.startMember(own, id, all, jvm)
+		if err != nil {
+			e.Close()
+			return nil, err
+		}
+		e.Servers = append(e.Servers, server)
+	}
+	return e, nil
+}
+
+func (c *Cache) startMember(dir string, id int, config map[string]string, jvm []string) (*ZooKeeper, error) {
+	data := filepath.Join(dir, "zookeeper")
+	if err := mkdirs(data); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(data, "myid"), fmt.Append(nil, id), 0o644); err != nil {
+		return nil, err
+	}
+	return c.StartZooKeeperWith(dir, config, jvm...)
+}
+
+// Connect returns the addresses of the servers, as in zookeeper.connect.
+func (e *Ensemble) Connect() string {
+	var addresses []string
+	for _, server := range e.Servers {
+		addresses = append(addresses, server.Addr)
+	}
+	return strings.Join(addresses, ",")
+}
+
+// Close stops the servers.
+func (e *Ensemble) Close() {
+	for _, server := range e.Servers {
+		server.Close()
+	}
+	e.releasePorts()
+}
