@@ -139,7 +139,9 @@ func (b *Broker) buildDataPath() {
 	})
 	b.requestLog = requestlog.New(b.namedLogger(requestlog.AllName), b.namedLogger(requestlog.SlowName))
 	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
+	mayBeReplaced := func() bool { return b.directed != nil && b.directed.MayBeReplaced() }
 	b.fetches = fetch.New(b.Context, fetch.Options{
+		MayBeReplaced: mayBeReplaced,
 		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
 		SessionMemory: b.Sockets.Memory.Limit(),
 		Sending:       lifecycle.SendingThrottle(b.Context),
@@ -149,7 +151,7 @@ func (b *Broker) buildDataPath() {
 		Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
 			b.transactions.Verify(w, partitions, done) // b.transactions is built later
 		},
-		MayBeReplaced:      func() bool { return b.directed != nil && b.directed.MayBeReplaced() },
+		MayBeReplaced:      mayBeReplaced,
 		RemoveKnownSchemas: b.opts.RemoveKnownSchemas,
 	})
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
@@ -130,6 +131,31 @@ func TestApacheBrokerCannotJoinAClosedCluster(t *testing.T) {
 	}
 	c.WaitForISR("orders", 2, 1, 2, 3)
 	c.CheckRecords("orders")
+}
+
+// A consumer can have an offset from the next leader, and metadata from the broker that has lost its session.
+func TestBrokerWithoutSessionResetsNoConsumer(t *testing.T) {
+	c := startCluster(t, nil, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1})
+	waitForCode := func(want protocol.ErrorCode) {
+		t.Helper()
+		testkit.Eventually(t, want.Error(), func() bool {
+			conn, err := peers.Dial(c.Brokers[1].Addr, "test")
+			if err != nil {
+				return false
+			}
+			defer conn.Close()
+			_, code, _ := conn.Fetch(protocol.TopicPartition{Topic: "orders"}, 10)
+			return code == want
+		}, testkit.Within(cluster.WaitTimeout), testkit.Every(200*time.Millisecond))
+	}
+	waitForCode(protocol.ErrOffsetOutOfRange)
+	c.Cluster.KillZooKeeper()
+	waitForCode(protocol.ErrNotLeaderOrFollower)
+	if err := c.Cluster.StartZooKeeper(); err != nil {
+		t.Fatal(err)
+	}
+	waitForCode(protocol.ErrOffsetOutOfRange)
 }
 
 func TestApacheToolsWorkOnAClosedCluster(t *testing.T) {
