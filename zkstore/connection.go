@@ -124,7 +124,7 @@ func (c *connection) establishSession() (resp []byte, err error) {
 		if c.mechanism != nil {
 			if err := c.authenticate(); err != nil {
 				err = fmt.Errorf("authenticate at ZooKeeper by %s: %w", c.mechanism.Name(), err)
-				if errors.Is(err, errAuthentication) {
+				if errors.Is(err, ErrAuthentication) {
 					select {
 					case c.authFailed <- err:
 					default:
@@ -177,7 +177,7 @@ func (c *connection) authenticate() error {
 			return errors.New("the response is too short")
 		}
 		if code := int32(binary.BigEndian.Uint32(body[12:])); code != 0 {
-			return fmt.Errorf("%w (error %d)", errAuthentication, code)
+			return fmt.Errorf("%w (error %d)", ErrAuthentication, code)
 		}
 		var challenge []byte
 		if body = body[16:]; len(body) >= 4 {
@@ -194,8 +194,8 @@ func (c *connection) authenticate() error {
 	}
 }
 
-// errAuthentication means that ZooKeeper rejected this broker's credentials.
-var errAuthentication = errors.New("the server rejected the credentials")
+// ErrAuthentication means that ZooKeeper rejected this broker's credentials.
+var ErrAuthentication = errors.New("the server rejected the credentials")
 
 // sessionLease tracks how long a session is guaranteed to last. A server ends a session when it has heard nothing from the client
 // for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have

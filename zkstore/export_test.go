@@ -53,3 +53,10 @@ func (s *Store) Resign() error { return s.resign() }
 func (s *Store) PurgeNotifications(before time.Time) {
 	s.purgeNotifications(s.currentSession.Load(), before)
 }
+
+// SetACL replaces the ACL of a znode.
+func (s *Store) SetACL(path string, acl []zk.ACL) error {
+	session := s.currentSession.Load()
+	_, err := session.conn.SetACL(session.rooted(path), acl, -1)
+	return err
+}

@@ -88,7 +88,7 @@ func (s *Store) CheckProtection() error {
 	if err := session.checkProtected(fixedPaths()); err != nil {
 		return err
 	}
-	for _, dir := range slices.Concat(securityDirs, []string{configPath + "/brokers", brokersPath}) {
+	for _, dir := range slices.Concat(securityDirs, []string{configPath + "/brokers", brokersPath, configPath, parent(clusterIDPath)}) {
 		names, err := session.list(dir)
 		if err != nil {
 			return fmt.Errorf("list %s in ZooKeeper: %w", dir, err)
@@ -100,8 +100,15 @@ func (s *Store) CheckProtection() error {
 	return nil
 }
 
-// OpenZnodes returns what the last periodic [Store.CheckProtection] has found, or nil. It returns at once.
-func (s *Store) OpenZnodes() *OpenZnodesError { return s.openZnodes.Load() }
+// OpenZnodes returns what the last periodic [Store.CheckProtection] has found, or nil, as it does after Close. It returns at once.
+func (s *Store) OpenZnodes() *OpenZnodesError {
+	select {
+	case <-s.closing:
+		return nil
+	default:
+		return s.openZnodes.Load()
+	}
+}
 
 // updateProtection runs CheckProtection for OpenZnodes, whose result stays if ZooKeeper does not respond.
 func (s *Store) updateProtection() error {

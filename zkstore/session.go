@@ -76,7 +76,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	}
 	s := &session{logger: opts.Logger, chroot: chroot, ended: make(chan struct{}), watches: newWatches()}
 	ready, authFailed := make(chan struct{}), make(chan error, 1)
-	var failure atomic.Pointer[error] // error of the last connection attempt
+	failure := &opts.events.lastFailure
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
 		zk.WithHostProvider(&hostProvider{}),
@@ -132,6 +132,7 @@ func (s *session) noteState(state zk.State, opts *Options) {
 		s.connects.Add(1)
 		s.connected.Store(true)
 		opts.events.connects.Add(1)
+		opts.events.lastFailure.Store(nil)
 		if s.wasDisconnected.Load() {
 			opts.Logger.Info("the connection to ZooKeeper is back")
 			// The library sets its watches again in the background. If the connection is lost once more before it has

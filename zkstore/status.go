@@ -11,6 +11,16 @@ import (
 // sessionEvents counts what has happened to the sessions of a store.
 type sessionEvents struct {
 	connects, disconnects, expirations, authFailures atomic.Int64
+	// lastFailure is nil after a successful connection.
+	lastFailure atomic.Pointer[error]
+}
+
+// ConnectError returns why the last attempt to connect and log in has failed, or nil.
+func (s *Store) ConnectError() error {
+	if err := s.opts.events.lastFailure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // ZooKeeperStatus implements metadata.ZooKeeperStore. It takes no lock.

@@ -44,7 +44,12 @@ func TestMain(m *testing.M) {
 		if err != nil {
 			panic(err)
 		}
-		if server, err = cache.StartZooKeeper(dir); err != nil {
+		logins := `Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_kafka="secret" user_other="secret"; };`
+		if err := os.WriteFile(dir+"/jaas", []byte(logins), 0o600); err != nil {
+			panic(err)
+		}
+		sasl := map[string]string{"authProvider.sasl": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
+		if server, err = cache.StartZooKeeperWith(dir, sasl, "-Djava.security.auth.login.config="+dir+"/jaas"); err != nil {
 			panic(err)
 		}
 		defer server.Close()
