@@ -14,7 +14,8 @@ import (
 var KafkaTools = []string{"kafka-acls.sh", "kafka-broker-api-versions.sh", "kafka-configs.sh", "kafka-console-consumer.sh", "kafka-console-producer.sh",
 	"kafka-consumer-perf-test.sh", "kafka-producer-perf-test.sh",
 	"kafka-consumer-groups.sh", "kafka-delegation-tokens.sh", "kafka-dump-log.sh", "kafka-get-offsets.sh",
-	"kafka-log-dirs.sh", "kafka-reassign-partitions.sh", "kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh"}
+	"kafka-log-dirs.sh", "kafka-reassign-partitions.sh", "kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh",
+	"zookeeper-security-migration.sh"}
 
 // Binary compiles the static binary for Linux on one CPU architecture from the repository at source
 // and writes it to path. The same sources give the same bytes.

@@ -61,6 +61,7 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d.operatorKeys, err = readOperatorKeys(ctx, opts.Config, d.Store)
 	d.reject("encryption", err)
 	d.reject("security", checkKeyFiles(opts.Config, d.operatorKeys.Known()))
+	d.reject("security", checkZnodeProfile(opts.Config, nil))
 	return d
 }
 

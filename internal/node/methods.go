@@ -42,6 +42,7 @@ func (n *Node) securityFacts(context.Context, adminapi.Filter, adminapi.None) (*
 	f := n.broker.SecurityFacts()
 	f.Listeners = append(f.Listeners, n.listenerFacts()...)
 	f.Weaknesses = append(f.Weaknesses, keyFileWeaknesses(n.opts.Config, n.operatorKeys.Known())...)
+	f.Weaknesses = append(f.Weaknesses, n.znodeWeaknesses()...)
 	c := n.broker.Config().Broker()
 	f.HasObjectStore = c.RemoteStorageURL != ""
 	for _, proxy := range c.TrustedProxies {

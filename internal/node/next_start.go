@@ -154,6 +154,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	if b.ZooKeeper.Connect != "" {
 		_, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
 		add("its login to ZooKeeper", withoutContent(err))
+		add("the permissions of the znodes", checkZnodeProfile(c, s.node.openZnodes()))
 	}
 	if b.Metadata.NoBroker {
 		return found

@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
 // DefaultNodeID is the id of a broker whose configuration and data directory name none.
@@ -87,6 +88,7 @@ type Node struct {
 
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
+	znodes  *zkstore.Store     // nil unless the node has started on ZooKeeper
 
 	operatorKeys *keys.Source      // nil if the node has none
 	startChanges []audit.OwnChange // what the start has changed before the audit log was open

@@ -35,6 +35,7 @@ func (n *Node) newWatch() *health.Watch {
 		GivenUp:          parts.Shares.RecentlyGivenUp,
 		UnstableMembers:  parts.Groups.UnstableMembers,
 		Services:         n.serviceIncidents,
+		ZooKeeper:        n.zooKeeperHealth,
 		NextStart:        n.nextStart,
 		Lines:            n.opts.Loggers.Lines,
 		Logger:           n.namedLogger("incident"),

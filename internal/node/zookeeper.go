@@ -78,7 +78,7 @@ func allocateZooKeeperBrokerID(ctx context.Context, c *config.Config, logger *sl
 	}
 	id, err := zkstore.DrawBrokerID(ctx, options, c.Broker().ZooKeeper.ReservedBrokerMaxID)
 	if err != nil {
-		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", err)
+		return -1, fmt.Errorf("allocate a broker id in ZooKeeper: %w", withZooKeeperAdvice(err))
 	}
 	logger.Info("this broker got its id from ZooKeeper", "broker", id)
 	return id, nil
@@ -99,6 +99,7 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
 	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
+	options.RequireProtection = c.IsStrict()
 	missing := missingMetaProperties(b.LogDirs)
 	if len(missing) > 0 {
 		options.LacksLog = func(p protocol.TopicPartition) bool { return n.logs.Get(p) == nil }
@@ -110,6 +111,12 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 			"`barnabas cluster elect TOPIC --unclean --execute`. To give the records up instead: (echo broker.id=%d; echo cluster.id=%s) | tee %s",
 			err, options.NodeID, empty.ClusterID, strings.Join(missing, " "))
 	}
+	if open, ok := errors.AsType[*zkstore.OpenZnodesError](err); ok {
+		return checkZnodeProfile(c, open)
+	}
+	if ZooKeeperAdvice(err) != "" {
+		return fmt.Errorf("open the metadata store: %w", withZooKeeperAdvice(err))
+	}
 	if err != nil {
 		return fmt.Errorf("open the metadata store: %w (zookeeper.connect=%s; to use the embedded store, "+
 			"which needs no ZooKeeper, start with --override zookeeper.connect=)",
@@ -120,6 +127,7 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 			fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
 				count, b.ZooKeeper.Connect), opened.Close())
 	}
+	n.znodes = opened
 	n.store = opened
 	return nil
 }

@@ -25,6 +25,7 @@ func excusedCommands() map[string]string {
 			"kubernetes create-secrets", "kubernetes prepare-pod"},
 		"it runs in a pod, and only calls commands of this table": {"kubernetes before-change",
 			"kubernetes after-change", "kubernetes restore", "kubernetes recover"},
+		"it only changes znodes":       {"security protect-znodes", "zookeeper-security-migration"},
 		"it starts brokers of its own": {"start", "dev-cluster", "test-broker", "kafka-server-start"},
 		"it reads ZooKeeper":           {"migrate copy", "migrate cancel", "migrate verify", "migrate offsets"},
 	} {

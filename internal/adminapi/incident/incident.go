@@ -24,6 +24,7 @@ const ListName = "barnabas.incidents"
 const (
 	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and ACLs may be old
 	KindUnreadable = "unreadable" // znodes with permissions cannot be read
+	KindOpenZnodes = "znodes"     // every client of ZooKeeper can change znodes; see Incident.IsNotice
 	KindCommit     = "commit"     // the active controller has not committed the write of a check
 	KindFault      = "fault"      // a node runs, but makes no progress; see FaultKey
 	KindBroker     = "broker"     // a broker is down
@@ -99,7 +100,7 @@ func (i Incident) Kind() string {
 // IsNotice reports whether the incident does no harm yet, or no more, or only to one application. Tools show it, but call the
 // cluster healthy.
 func (i Incident) IsNotice() bool {
-	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved}, i.Kind())
+	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved, KindOpenZnodes}, i.Kind())
 }
 
 // IsOfApplication reports whether the incident concerns one application or its topic, while the brokers work as they should.

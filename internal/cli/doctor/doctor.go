@@ -20,7 +20,7 @@ import (
 // Options of an examination.
 type Options struct {
 	Load    config.Options // how to load the configuration
-	Offline bool           // skip the checks that contact other machines: KDC, token issuer, name server, object store
+	Offline bool           // skip the checks that contact other machines: KDC, token issuer, name server, ZooKeeper, object store
 	Import  bool           // the broker would be started with --import, to convert Apache Kafka's directories
 	System  System
 }
@@ -63,6 +63,7 @@ func Examine(ctx context.Context, o Options) *Report {
 		}
 	}
 	x.checkControllers(ctx)
+	x.checkZooKeeper(ctx)
 	x.checkSettingsDrift(ctx)
 	x.checkHTTPListeners(ctx)
 	x.checkAdminPort(ctx)

@@ -191,6 +191,9 @@ var testsOfAdvice = map[string]string{
 	"topicIncident: mirror recopy":                            "TestAdviceForAMirror",
 	"topicIncident: mirror undo":                              "TestAdviceForAMirror",
 
+	// It needs ZooKeeper. TestOpenZnodesAreReportedAndProtected in tests/compat/zookeeper runs it.
+	"ProtectZnodesAdvice: security protect-znodes": "",
+
 	// A half-broken node needs root. Each case in tests/faults/gray runs this command at another broker.
 	"checkQuorum: cluster status": "",
 }

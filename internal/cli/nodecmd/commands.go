@@ -50,6 +50,8 @@ func Commands(args []string, s cli.Streams, version string) []*cobra.Command {
 		debugCommand(s),
 		versionCommand(s, version),
 		kubernetesCommand(s),
+		protectZnodesCommand(s),
+		securityMigrationCommand(s),
 		kafkaToolCommand("kafka-server-start", func(args []string) int { return runKafkaServerStart(args, s, version) }),
 		kafkaToolCommand("kafka-storage", func(args []string) int { return storage.Run(args, s.Stdout, s.Stderr) }),
 	}

@@ -21,7 +21,8 @@ func doctorCommand(s cli.Streams) *cobra.Command {
 		Long: `
 It checks the configuration, the network, certificates and data directories.
 It changes nothing, except that it writes and deletes a small object if an object store is set.
-The exit code is 1 if the broker would not start or clients could not use it.`,
+The exit code is 1 if the broker would not start, clients could not use it, or znodes are open despite
+zookeeper.set.acl.`,
 		Args: cli.ArgCount(0, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if f.output != "table" && f.output != "json" {
@@ -32,7 +33,7 @@ The exit code is 1 if the broker would not start or clients could not use it.`,
 	}
 	f.addTo(cmd.Flags())
 	f.addImportTo(cmd.Flags())
-	cmd.Flags().BoolVar(&f.offline, "offline", false, "skip checks that contact a name server, KDC, token issuer or object store")
+	cmd.Flags().BoolVar(&f.offline, "offline", false, "skip checks that contact a name server, KDC, token issuer, ZooKeeper or object store")
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "output format: `table|json`")
 	return cmd
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -143,7 +144,7 @@ func (w *Watch) checkQuorum() []finding {
 		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "ZooKeeper is reached again",
 			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
 				"a permission that was revoked still holds there", w.NodeID),
-			do: "start ZooKeeper, or repair the network to it; to enforce a revocation at once, stop this broker"}})
+			do: cmp.Or(w.zooKeeper().ConnectAdvice, "start ZooKeeper, or repair the network to it") + "; to enforce a revocation at once, stop this broker"}})
 	}
 	return []finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "The metadata quorum has a leader again",
 		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+

@@ -48,3 +48,10 @@ func TestUnreadableZnodesAreCountedAndNotNamed(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestFailedLoginToZooKeeperHasItsOwnAdvice(t *testing.T) {
+	w := New(Sources{Store: zooKeeperStore{}, ZooKeeper: func() ZooKeeper { return ZooKeeper{ConnectAdvice: "start the KDC"} }})
+	if found := w.checkQuorum(); len(found) != 1 || !strings.HasPrefix(found[0].do, "start the KDC; ") {
+		t.Errorf("%+v", found)
+	}
+}

@@ -19,7 +19,7 @@ func (f *finding) incident(since time.Time) incident.Incident {
 // checkLocalState returns the findings that follow from the present state alone, and need no response from another node. Any
 // goroutine may call it.
 func (w *Watch) checkLocalState(now time.Time) []finding {
-	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkDemotions(now), w.checkMetadataImage(), w.checkMetadataBudget(),
+	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkOpenZnodes(), w.checkDemotions(now), w.checkMetadataImage(), w.checkMetadataBudget(),
 		w.checkSettingsDrift(), w.checkServices(), w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now), w.checkBudget(),
 			w.checkNextStart()))
 }

@@ -66,6 +66,8 @@ type Sources struct {
 	// coordinators about some of them, and may wait for other brokers.
 	OpenTransactions func() []hanging.Transaction
 	FindHanging      func([]hanging.Transaction) (hanging.Result, error)
+	// ZooKeeper may be nil, and any goroutine may call it.
+	ZooKeeper func() ZooKeeper
 	// NextStart has the reasons why the node could not start again. It may be nil.
 	NextStart *NextStart
 	// Lines returns how many lines the process has logged.

@@ -101,7 +101,7 @@ func TestKerberosToZooKeeper(t *testing.T) {
 		t.Error("a broker without a valid key is still there after a minute")
 	}
 	log, err := os.ReadFile(broker.LogPath)
-	if err != nil || !strings.Contains(string(log), "authenticate at ZooKeeper by GSSAPI: ") {
+	if err != nil || !strings.Contains(string(log), "authenticate at ZooKeeper by GSSAPI: ") || !strings.Contains(string(log), "To do: replace the keytab") {
 		t.Errorf("the log does not say why, %v:\n%s", err, log)
 	}
 }

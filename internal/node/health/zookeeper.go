@@ -1,0 +1,31 @@
+package health
+
+import "github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+
+// ProtectZnodesAdvice says what to do about open znodes.
+const ProtectZnodesAdvice = "give all brokers a login to ZooKeeper, then zookeeper.set.acl=true, " +
+	"and then run `barnabas security protect-znodes server.properties`"
+
+// ZooKeeper has what is wrong with the security of ZooKeeper. A field is empty if nothing is known.
+type ZooKeeper struct {
+	OpenZnodes    string // describes them, in lower case
+	ConnectAdvice string // for the reason why the last connection has failed
+}
+
+func (w *Watch) zooKeeper() ZooKeeper {
+	if w.ZooKeeper == nil {
+		return ZooKeeper{}
+	}
+	return w.ZooKeeper()
+}
+
+// checkOpenZnodes finds znodes that every client of ZooKeeper can change. The cluster still counts as healthy, because the repair
+// needs rolling restarts, which wait for a healthy cluster.
+func (w *Watch) checkOpenZnodes() []finding {
+	open := w.zooKeeper().OpenZnodes
+	if open == "" {
+		return nil
+	}
+	return []finding{{key: incident.KindOpenZnodes, daily: true, over: "No znodes are open any more",
+		cause: "The metadata is not protected, because " + open, do: ProtectZnodesAdvice}}
+}
