@@ -158,8 +158,10 @@ func (c *cluster) startAll(start func(*Broker) error) error {
 		return err
 	}
 	if len(c.brokers) == 1 {
-		// Nearly every test has a producer, whose first record would wait for this.
-		return inspect.Broker(c.brokers[0]).Parts().ReserveProducerIDs(context.Background())
+		// Nearly every test has a producer, whose first record would wait for this. A controller outside this cluster may not know
+		// the broker yet.
+		ctx := context.Background()
+		return retryUntilOK(ctx, func() error { return inspect.Broker(c.brokers[0]).Parts().ReserveProducerIDs(ctx) })
 	}
 	// A broker starts serving as soon as it knows of its own registration. Wait until it knows the other brokers too, or a
 	// client could get an incomplete list of brokers.

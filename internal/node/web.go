@@ -104,7 +104,7 @@ func (w *httpListeners) open(ctx context.Context, n *Node) error {
 // listenConsole opens the listener of the console.
 func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n *Node) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
-		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: n.watch.IsQuorumLost})
+		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: n.watch.IsQuorumLost, Controller: n.controllerForRequests})
 	provider, err := w.oidcProvider(l)
 	if err != nil {
 		return err
@@ -116,6 +116,14 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n 
 	w.servers = append(w.servers, s)
 	n.recorder.EnableHistory()
 	return nil
+}
+
+// controllerForRequests implements [console.Options].Controller. Brokers forward requests to the controller, except on ZooKeeper.
+func (n *Node) controllerForRequests() int32 {
+	if image := n.store.Image(); n.znodes != nil && image.IsAlive(image.ControllerID()) {
+		return image.ControllerID()
+	}
+	return n.NodeID()
 }
 
 // oidcProvider returns the OpenID Connect provider of the console, or nil if none is set.

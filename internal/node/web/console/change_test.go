@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // withSCRAM are more options for secured.
@@ -83,7 +84,7 @@ func (p *person) link(start string) string {
 // Two brokers begin the same. One gets each form, the other one the command line that the form shows. A user without permissions
 // is rejected.
 func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
-	byForm, byCommand := brokertest.Start(t, secured(withSCRAM...)...), brokertest.Start(t, secured(withSCRAM...)...)
+	byForm, byCommand := startBroker(t, secured(withSCRAM...)...), startBroker(t, secured(withSCRAM...)...)
 	for _, b := range []*brokertest.Broker{byForm, byCommand} {
 		run(t, b, "barnabas topic create t -p 1 -c retention.ms=5000 && barnabas user create erik -m SCRAM-SHA-256 -m SCRAM-SHA-512 && "+
 			"barnabas acl create --allow-principal User:bob --operation Describe --topic t --group=-g && "+
@@ -147,7 +148,12 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	alice.lacks("a form that has failed", "fifth")
 	alice.post("/security/password?name=dora", "do", "command")
 	run(t, byCommand, alice.page)
+	salt := func() string {
+		return string(inspect.Store(byForm).Image().ScramCredential("dora", metadata.ScramSHA256).Salt)
+	}
+	oldSalt := salt()
 	alice.post("/security/password?name=dora", "password", "fifth")
+	testkit.Eventually(t, "the new password to arrive from the controller", func() bool { return salt() != oldSalt })
 	logIn(t, byForm, "dora", "fifth")
 	alice.post(deleteACL)
 	alice.wants("the same ACL again", 200, "There is no such ACL")
@@ -162,7 +168,7 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 }
 
 func TestSettingsThatDropRecordsNeedAConfirmation(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	produce(t, asAlice(t, b), &kgo.Record{Topic: "t", Value: []byte("old"), Timestamp: time.Now().Add(-50 * time.Hour)})
 	alice := logIn(t, b, "alice", "secret")
 	const confirmation = `["retention.ms=1d"] []`

@@ -65,13 +65,24 @@ func (c *cluster) connTo(broker int32) *brokerConn {
 	return l
 }
 
-// anyBroker is the broker id to use when any broker can respond. The request goes to the broker that serves the page.
+// anyBroker is the broker id to use when any broker can respond. The request goes to the broker that serves the page, unless it
+// is for the controller.
 const anyBroker = -1
+
+// brokerFor returns the broker that anyBroker stands for.
+func (c *cluster) brokerFor(req kmsg.Request) int32 {
+	switch kmsg.Key(req.Key()) {
+	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments,
+		kmsg.ListPartitionReassignments, kmsg.AlterUserSCRAMCredentials:
+		return c.options.Controller()
+	}
+	return c.options.NodeID
+}
 
 // sendRequest sends a request to a broker and returns its response.
 func sendRequest[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (none R, err error) {
 	if broker == anyBroker {
-		broker = c.options.NodeID
+		broker = c.brokerFor(req)
 	}
 	l := c.connTo(broker)
 	l.mu.Lock()

@@ -5,12 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 func TestNamesAndLinksAddNoOptionsToCommands(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	c := asAlice(t, b)
 	if _, err := kadm.NewClient(c).CreateTopics(t.Context(), 1, 1, nil, "t", "--help"); err != nil {
 		t.Fatal(err)

@@ -31,6 +31,9 @@ const waitTimeout = time.Minute
 // pictures is where the browser test writes pictures of the pages.
 var pictures = flag.String("pictures", "", "directory for pictures of the pages")
 
+// startBroker starts the broker whose console a test uses. The tests of other metadata stores replace it.
+var startBroker = brokertest.Start
+
 // secured returns the options of a broker whose users log in. alice may do everything.
 func secured(more ...string) []string {
 	return append([]string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT",
@@ -161,7 +164,7 @@ func produce(t *testing.T, c *kgo.Client, records ...*kgo.Record) {
 }
 
 func TestTopicsAndRecordsAreMadeAndFound(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")
 	p := visitor(t, b)
 	p.get("/")
 	p.wants("an empty broker", 200, "Partitions", "User:ANONYMOUS")
@@ -208,7 +211,7 @@ func TestTopicsAndRecordsAreMadeAndFound(t *testing.T) {
 
 // The newest records come first, and the links lead through all of a partition.
 func TestPagesOfRecordsLeaveOutNone(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=1")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=1")
 	c := client(t, b, kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
 	const records, onPage = 25, 10
 	for i := range records {
@@ -241,7 +244,7 @@ func TestPagesOfRecordsLeaveOutNone(t *testing.T) {
 }
 
 func TestOffsetsMoveAsPreviewed(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")
 	c := client(t, b, kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for i := range 10 {
 		produce(t, c, &kgo.Record{Topic: "t", Partition: int32(i % 2), Value: []byte("x")})
@@ -275,7 +278,7 @@ func TestOffsetsMoveAsPreviewed(t *testing.T) {
 
 // Responses have data from records, groups and clients of other people. None of it may become a part of a page.
 func TestPagesEscapeWhatClientsWrite(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=1")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=1")
 	const mark = `"'><b id=x>`
 	c := client(t, b, kgo.ClientID(mark), kgo.AllowAutoTopicCreation(), kgo.ConsumerGroup(mark), kgo.ConsumeTopics("t"), kgo.InstanceID(mark))
 	produce(t, c, &kgo.Record{Topic: "t", Key: []byte(mark), Value: []byte(mark + "\u202e"), Headers: []kgo.RecordHeader{{Key: mark, Value: []byte(mark)}}},
@@ -302,7 +305,7 @@ func TestPagesEscapeWhatClientsWrite(t *testing.T) {
 
 // A user sees and does what the ACLs allow, as with every other client.
 func TestPagesShowWhatACLsAllow(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	alice := client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()), kgo.AllowAutoTopicCreation())
 	produce(t, alice, &kgo.Record{Topic: "treasury", Value: []byte("treasure")}, &kgo.Record{Topic: "orders", Value: []byte("tea")})
 	offsets := kadm.Offsets{}
@@ -344,7 +347,7 @@ func TestPagesShowWhatACLsAllow(t *testing.T) {
 	admin := logIn(t, b, "alice", "secret")
 	admin.post("/security/allow", "principal", "User:bob", "operation", "Read", "type", "Topic", "name", "orders")
 	admin.wants("an ACL", 200, "User:bob", "Read")
-	bob.get("/topics/orders/records")
+	bob.until("/topics/orders/records", "tea") // the leader may be another broker
 	bob.wants("records after the ACL", 200, "tea")
 }
 

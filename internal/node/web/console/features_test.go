@@ -100,7 +100,7 @@ func TestTenantsShowTheirUseBesideTheirLimits(t *testing.T) {
 }
 
 func TestViewingPagesRecordsNoDenials(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	run(t, b, "barnabas topic create orders && barnabas acl create --allow-principal User:bob --operation Describe --topic orders")
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	for _, path := range []string{"/", "/topics", "/topics/orders", "/groups", "/brokers", "/schemas"} {
@@ -114,7 +114,7 @@ func TestViewingPagesRecordsNoDenials(t *testing.T) {
 }
 
 func TestOverviewCountsTheTopicsOfTheList(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	behind(t, asAlice(t, b), "billing", "orders", 1)
 	alice := logIn(t, b, "alice", "secret")
 	alice.get("/topics")
@@ -127,7 +127,7 @@ func TestOverviewCountsTheTopicsOfTheList(t *testing.T) {
 }
 
 func TestDeniedUserIsNotAdvisedToAskForAnAllowingACL(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	run(t, b, "barnabas acl create --deny-principal User:* --operation All --topic pi --resource-pattern-type prefixed")
 	bob := logIn(t, b, "bob", "other")
 	bob.get("/topics/pii")
@@ -137,7 +137,7 @@ func TestDeniedUserIsNotAdvisedToAskForAnAllowingACL(t *testing.T) {
 }
 
 func TestBrokerWithoutARegistryTakesNoSchema(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	alice := logIn(t, b, "alice", "secret")
 	alice.post("/schemas/register", "subject", "orders-value", "schema", `"long"`)
 	alice.wants("a schema", 400, "set barnabas.http.listeners")
@@ -146,7 +146,7 @@ func TestBrokerWithoutARegistryTakesNoSchema(t *testing.T) {
 }
 
 func TestSchemasAreRegisteredAndCompared(t *testing.T) {
-	b := brokertest.Start(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0")...)
+	b := startBroker(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0")...)
 	run(t, b, "barnabas acl create --allow-principal User:bob --operation Describe --topic orders")
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	const first = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"}]}`

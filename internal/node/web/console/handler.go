@@ -38,6 +38,8 @@ type Options struct {
 	Registry func(who *request.Caller) (*sr.Client, error)
 	// Connect returns a connection to a broker. Requests on the connection are authorized as the caller who.
 	Connect func(ctx context.Context, who *request.Caller, broker int32) (Conn, error)
+	// Controller returns the broker that takes the requests for the controller.
+	Controller func() int32
 	// IsQuorumLost reports whether this node is cut off from the metadata. Every page then says that it may be old.
 	IsQuorumLost func() bool
 }

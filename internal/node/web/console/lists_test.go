@@ -34,7 +34,7 @@ func (p *person) beginsWith(path string, names ...string) {
 
 // The largest topic and the group with the most lag are last by name, and so not on the first page of that order.
 func TestListsAreSortedOverAllPages(t *testing.T) {
-	b := brokertest.Start(t, secured(fastHistory, "num.partitions=1", "offsets.topic.num.partitions=1")...)
+	b := startBroker(t, secured(fastHistory, "num.partitions=1", "offsets.topic.num.partitions=1")...)
 	c := asAlice(t, b)
 	var names []string
 	for n := range 100 {
@@ -91,7 +91,7 @@ func register(t *testing.T, b *brokertest.Broker, subject, text string) {
 }
 
 func TestRecordIsWrittenWithItsSchemas(t *testing.T) {
-	b := brokertest.Start(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0")...)
+	b := startBroker(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0")...)
 	run(t, b, "barnabas topic create payments -p 7")
 	register(t, b, "payments-key", `"long"`)
 	register(t, b, "payments-value", paymentSchema)

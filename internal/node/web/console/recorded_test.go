@@ -60,7 +60,7 @@ func TestLatencyNeedsDescribeOnTheCluster(t *testing.T) {
 }
 
 func TestHistoryShowsWhatACLsAllowNow(t *testing.T) {
-	b := brokertest.Start(t, secured(fastHistory, "num.partitions=1")...)
+	b := startBroker(t, secured(fastHistory, "num.partitions=1")...)
 	c := asAlice(t, b)
 	behind(t, c, "billing", "orders", 3)
 	behind(t, c, "billing", "treasury", 40)
@@ -113,7 +113,7 @@ func TestHistoryIsOfAllBrokers(t *testing.T) {
 }
 
 func TestDenialsShowWhatACLsAllow(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	produce(t, asAlice(t, b), &kgo.Record{Topic: "treasury"}, &kgo.Record{Topic: "orders"})
 	run(t, b, "barnabas acl create --deny-principal User:bob --operation Describe --topic closed")
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
@@ -158,7 +158,7 @@ func TestDenialsShowWhatACLsAllow(t *testing.T) {
 
 // Only a console can ask a recorder, because only it has authenticated the person.
 func TestKafkaClientCannotAskTheRecorder(t *testing.T) {
-	b := brokertest.Start(t)
+	b := startBroker(t)
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", b.Address())
 	if err != nil {
 		t.Fatal(err)
@@ -189,7 +189,7 @@ func TestCertificateThatExpiresSoonIsATrouble(t *testing.T) {
 	if err := os.WriteFile(store, pair.Joined(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := brokertest.Start(t, secured("barnabas.metrics.listener=HTTPS://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location="+store)...)
+	b := startBroker(t, secured("barnabas.metrics.listener=HTTPS://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location="+store)...)
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	for _, path := range []string{"/", "/brokers"} {
 		alice.get(path)
@@ -200,7 +200,7 @@ func TestCertificateThatExpiresSoonIsATrouble(t *testing.T) {
 }
 
 func TestRecordsByKeyAndLive(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=3")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=3")
 	c := client(t, b, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for n := range int32(3) { // not only where the hash of the key leads
 		produce(t, c, &kgo.Record{Partition: n, Key: []byte("k1"), Value: fmt.Appendf(nil, "wanted %d", n)},
@@ -221,7 +221,7 @@ func TestRecordsByKeyAndLive(t *testing.T) {
 }
 
 func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
-	b := brokertest.Start(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")...)
+	b := startBroker(t, secured("barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")...)
 	registry, err := sr.NewClient(sr.URLs("http://"+b.Address("HTTP")), sr.BasicAuth("alice", "secret"))
 	if err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ func (p *person) cookie() string {
 }
 
 func TestALoginBeginsANewSession(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	p := visitor(t, b)
 	p.get("/topics?find=x")
 	p.wants("a page before the login", 401, `name="next" value="/topics?find=x"`)
@@ -74,7 +74,7 @@ func TestALoginBeginsANewSession(t *testing.T) {
 
 // A user whose password has changed, or that is gone, is logged out.
 func TestNewPasswordEndsSessions(t *testing.T) {
-	b := brokertest.Start(t, secured("sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "barnabas.scram.users=SCRAM-SHA-256=[name=dora,password=fourth]",
+	b := startBroker(t, secured("sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "barnabas.scram.users=SCRAM-SHA-256=[name=dora,password=fourth]",
 		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
 	dora, bob := logIn(t, b, "dora", "fourth"), logIn(t, b, "bob", "other")
 	admin := kadm.NewClient(client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
@@ -129,7 +129,7 @@ func TestSessionEndsWhenUserIsDeleted(t *testing.T) {
 func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
 	const key, module = "listener.name.sasl_plaintext.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule ` +
 		`required user_alice="secret"`
-	b := brokertest.Start(t, secured(key+"="+module+` user_bob="other" user_carl="third";`)...)
+	b := startBroker(t, secured(key+"="+module+` user_bob="other" user_carl="third";`)...)
 	alice, bob, carl := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other"), logIn(t, b, "carl", "third")
 	admin := kadm.NewClient(client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
 	changed, err := admin.AlterBrokerConfigs(t.Context(),
@@ -152,7 +152,7 @@ func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
 
 // After several wrong passwords a client has to wait before the next login. Other clients can still log in.
 func TestGuessingPasswordsIsSlow(t *testing.T) {
-	b := brokertest.Start(t, secured()...)
+	b := startBroker(t, secured()...)
 	p := visitor(t, b)
 	p.get("/login")
 	tries := 0
@@ -174,7 +174,7 @@ func TestGuessingPasswordsIsSlow(t *testing.T) {
 }
 
 func TestOtherSitesCannotUseTheConsole(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "barnabas.console.hosts=console.example")
+	b := startBroker(t, "barnabas.console.listener=HTTP://127.0.0.1:0", "barnabas.console.hosts=console.example")
 	p := visitor(t, b)
 	p.get("/new-topic")
 	for _, tt := range []struct {
@@ -246,7 +246,7 @@ func withTLS(t *testing.T) []string {
 }
 
 func TestCookieGoesOverTLSAlone(t *testing.T) {
-	b := brokertest.Start(t, secured(withTLS(t)...)...)
+	b := startBroker(t, secured(withTLS(t)...)...)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	defer client.CloseIdleConnections()
 	resp, err := client.Get("https://" + b.Address("CONSOLE"))

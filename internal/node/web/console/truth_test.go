@@ -11,14 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 // withTopic starts a broker with a topic t of two partitions.
 func withTopic(t *testing.T, settings ...string) (*kgo.Client, *person) {
 	t.Helper()
-	b := brokertest.Start(t, append(settings, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")...)
+	b := startBroker(t, append(settings, "barnabas.console.listener=HTTP://127.0.0.1:0", "num.partitions=2")...)
 	c := client(t, b, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	produce(t, c, kgo.StringRecord("first"), kgo.StringRecord("second"), kgo.StringRecord("third"))
 	p := visitor(t, b)
