@@ -41,7 +41,7 @@ const defaultLogDirs = "/var/lib/barnabas"
 const plannedValidity = 2 * 365 * 24 * time.Hour
 
 func clusterPlanCommand() *command {
-	var hosts, racks, givenLogDirs string
+	var hosts, racks, givenLogDirs, zooKeeper, zooKeeperCA, zooKeeperLogin string
 	var secure bool
 	out := defaultPlanDir
 	return &command{
@@ -52,12 +52,20 @@ and with --secure brokers connect to each other at PORT+2. Each node has the web
 asks for a login only with --secure.
 Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
 administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
-ones unchanged. To correct a plan, delete its directory first.`,
+ones unchanged. To correct a plan, delete its directory first.
+With --zookeeper, an existing ensemble keeps the metadata. With --secure too, the brokers connect to it by TLS with their
+certificates, so it must trust certs/ca.pem of the output directory.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
 			f.String(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
 			f.Bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
 			f.String(&givenLogDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+defaultLogDirs+")")
+			f.NotEmpty()
+			f.String(&zooKeeper, "zookeeper", 0, "HOST:PORT,.../PATH", "keep the metadata in this ZooKeeper ensemble, below PATH")
+			f.NotEmpty()
+			f.String(&zooKeeperCA, "zookeeper-ca", 0, "FILE", "use TLS to ZooKeeper, and trust this PEM file (default with --secure: the cluster's CA)")
+			f.NotEmpty()
+			f.String(&zooKeeperLogin, "zookeeper-login", 0, "FILE", "log in to ZooKeeper by SASL, with the section Client of this JAAS file")
 			f.NotEmpty()
 			f.String(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
 		},
@@ -76,6 +84,9 @@ ones unchanged. To correct a plan, delete its directory first.`,
 				return err
 			}
 			w := planWriter{dir: dir, shown: filepath.Clean(out), nodePlan: nodePlan{secure: secure, logDirs: logDirs}}
+			if w.ensemble, err = readEnsemble(zooKeeper, zooKeeperCA, zooKeeperLogin); err != nil {
+				return err
+			}
 			_, err = os.Stat(dir)
 			if errors.Is(err, fs.ErrNotExist) {
 				err = w.planNewCluster(nodes)
@@ -123,7 +134,10 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	defer os.RemoveAll(temporary) //nolint:errcheck // cleanup of a temporary directory
 	secret := make([]byte, 32)
 	rand.Read(secret)
-	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n"
+	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n" + w.ensemble.properties(w.secure)
+	if err := w.ensemble.writeFiles(temporary); err != nil {
+		return err
+	}
 	if w.secure {
 		if err := w.createCAAndAdminCredentials(temporary, nodes); err != nil {
 			return err
@@ -143,7 +157,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 
 // assignNodeID assigns a node its id, and makes it a voter if there are not enough voters yet.
 func (w *planWriter) assignNodeID(n *plannedNode, id int32) {
-	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters
+	n.ID, n.Votes = id, len(w.voters) < maxPlannedVoters && w.ensemble.connect == ""
 	if n.Votes {
 		w.voters = append(w.voters, n.voterEntry())
 	}
@@ -179,6 +193,9 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
+	if err := w.ensemble.writeFiles(dir); err != nil {
+		return err
+	}
 	if w.secure {
 		// Use the same names as `barnabas cert server barnabas-node HOST`, so that the certificate can be renewed with that
 		// command: a running broker does not reload a certificate with different names.
@@ -211,6 +228,9 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 		return &session.Failure{What: "the cluster in " + w.shown + " was planned without --secure", Advice: "--out names another directory, for a new cluster."}
 	}
 	w.secure = planned
+	if err := w.loadEnsemble(); err != nil {
+		return err
+	}
 	before, err := w.readNodes()
 	if err != nil {
 		return err
@@ -373,13 +393,22 @@ func (w *planWriter) nextSteps() planSteps {
 	if len(nodes) == 0 { // no new files: show the commands for the existing ones again
 		nodes = w.kept
 	}
-	s := planSteps{Machine: []string{
-		"sudo install -o barnabas -g barnabas -m 600 barnabas-files/* " + configDir,
+	var s planSteps
+	asBroker := "sudo -u barnabas "
+	if w.ensemble.has(zooKeeperLoginFile) {
+		asBroker += "env " + zooKeeperLoginVariable + " "
+		s.Machine = []string{
+			"sudo install -D -m 644 -t /etc/systemd/system/barnabas.service.d barnabas-files/" + zooKeeperUnitFile,
+			"sudo systemctl daemon-reload",
+		}
+	}
+	s.Machine = append(s.Machine,
+		"sudo install -o barnabas -g barnabas -m 600 barnabas-files/* "+configDir,
 		"rm -r barnabas-files",
-		"sudo -u barnabas barnabas doctor " + configDir + "/" + nodeFile + " &&",
+		asBroker+"barnabas doctor "+configDir+"/"+nodeFile+" &&",
 		"sudo systemctl enable barnabas &&",
 		"sudo systemctl restart --no-block barnabas", // without --no-block, the first node would wait for the others
-	}}
+	)
 	for _, n := range nodes {
 		host := n.Host
 		if strings.Contains(host, ":") {
@@ -404,7 +433,7 @@ func (w *planWriter) nextSteps() planSteps {
 // printSummary prints which files were written and what to do next.
 func (w *planWriter) printSummary(e *env) error {
 	steps := w.nextSteps()
-	if w.size == 2 {
+	if w.size == 2 && w.ensemble.connect == "" {
 		fmt.Fprintln(e.Stderr,
 			"barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
 	}

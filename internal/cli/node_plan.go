@@ -33,6 +33,8 @@ type nodePlan struct {
 	secure  bool
 	common  string // the secret properties that all nodes share
 	logDirs string
+
+	ensemble plannedEnsemble
 }
 
 const (
@@ -141,15 +143,22 @@ func (p *nodePlan) properties(n *plannedNode) string {
 		advertised = append(advertised, listener("BROKERS", n.Host, n.Port+2))
 	}
 	line("node.id=%d", n.ID)
-	line("process.roles=%s", roles)
+	hasControllers := p.ensemble.connect == ""
+	protocols, authorizer := "SASL_SSL:SASL_SSL,BROKERS:SSL", "kafka.security.authorizer.AclAuthorizer"
+	if hasControllers {
+		protocols, authorizer = "SASL_SSL:SASL_SSL,CONTROLLER:SSL,BROKERS:SSL", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+		line("process.roles=%s", roles)
+	}
 	line("listeners=%s", strings.Join(listeners, ","))
 	line("advertised.listeners=%s", strings.Join(advertised, ","))
 	if p.secure {
-		line("listener.security.protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SSL,BROKERS:SSL")
+		line("listener.security.protocol.map=%s", protocols)
 		line("inter.broker.listener.name=BROKERS")
 	}
-	line("controller.listener.names=CONTROLLER")
-	line("controller.quorum.voters=%s", strings.Join(p.voters, ","))
+	if hasControllers {
+		line("controller.listener.names=CONTROLLER")
+		line("controller.quorum.voters=%s", strings.Join(p.voters, ","))
+	}
 	line("log.dirs=%s", p.logDirs)
 	if n.Rack != "" {
 		line("broker.rack=%s", n.Rack)
@@ -169,7 +178,7 @@ func (p *nodePlan) properties(n *plannedNode) string {
 		b.WriteString(`
 # The broker does not start with a setting that is not safe.
 security.profile=strict
-authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+authorizer.class.name=` + authorizer + `
 super.users=User:` + adminName + `;User:` + nodeName + `
 barnabas.node.principals=User:` + nodeName + `
 
