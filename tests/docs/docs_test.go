@@ -35,6 +35,7 @@ exec "$@"
 case $1 in
 -u) shift 2 ;;
 install) # -o barnabas -g barnabas -m 600 FILES /etc/barnabas
+	if [ "$2" = -D ]; then exec cp "${@: -1}" service.conf; fi
 	mkdir -p etc
 	install -m 600 "${@:8:$#-8}" etc
 	sed -i "s#/etc/barnabas#$PWD/etc#; s#/var/lib/barnabas#$PWD/data/old,$PWD/data/new#" etc/server.properties
@@ -51,6 +52,7 @@ case $1 in stop | restart | disable)
 	fi
 esac
 case $1 in start | restart)
+	if [ -e service.conf ]; then export "$(sed -n 's#/etc/barnabas#etc#; s/^Environment=//p' service.conf)"; fi
 	barnabas start etc/server.properties >> broker.log 2>&1 &
 	echo $! > pid
 esac
@@ -63,7 +65,7 @@ on_new_machines() {
 follow() {
 	"$@" > plan.txt
 	cat plan.txt
-	sed -e '/^wrote /d' -e '/^kept /d' -e 's#/etc/barnabas/#etc/#' \
+	sed -e '/^wrote /d' -e '/^kept /d' -e 's#/etc/barnabas/#etc/#g' \
 	  -e "s/^# On each machine.*/on_new_machines <<'END'/" -e 's/^# Here again.*/END/' plan.txt > plan-commands.sh
 	. ./plan-commands.sh
 }
