@@ -11,7 +11,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
@@ -76,6 +78,9 @@ func startScene(t *testing.T) *scene {
 		for i := range membersOfService {
 			v.startMember(i)
 		}
+		// On a small machine, the logins of all clients at once would time out.
+		testkit.Eventually(t, "the clients of "+v.topic, func() bool { return strings.Count(s.run("client list "+v.topic), v.topic) == 10 },
+			testkit.Within(5*time.Minute), testkit.Every(time.Second))
 	}
 	return s
 }
