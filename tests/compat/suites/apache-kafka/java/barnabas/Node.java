@@ -200,7 +200,7 @@ public final class Node {
         if (ON_ZOOKEEPER && !broker) return;
         for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);;) {
             String said = Files.readString(log);
-            if (said.contains(" Kafka Server started") && (!ON_ZOOKEEPER || closeToApache())) return;
+            if (ON_ZOOKEEPER ? said.contains("] started") && closeToApache() : said.contains(" Kafka Server started")) return;
             if (!process.isAlive()) {
                 String[] lines = said.trim().split("\n");
                 String why = "node " + id + " does not start: " + lines[lines.length - 1];
