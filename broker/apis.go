@@ -25,7 +25,7 @@ type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
 	// These fields do not change once the broker accepts connections.
-	directed     controllerDirectedStore // the metadata store if its controller sends commands (ZooKeeper); else nil
+	directed     controllerDirectedStore // the metadata store of the start, if its controller sends commands (ZooKeeper); else nil
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
 	groupAPIs    *group.Handlers

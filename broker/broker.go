@@ -54,6 +54,8 @@ type Options struct {
 	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is
 	// required if a topic validates schemas.
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
+	// FormerOffsets is nil unless the broker is prepared to leave ZooKeeper.
+	FormerOffsets group.FormerOffsets
 	// StopWaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	StopWaitOver <-chan struct{}
 	// Progress returns the observations of the node's disks and process. If it is nil, the broker reports no progress, and is never
@@ -110,6 +112,8 @@ type Broker struct {
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see ReplicasBehind
 	ready    atomic.Bool
+	// mustReconcile is true from EndDirection until the next image is applied.
+	mustReconcile atomic.Bool
 	// highestDurability is the highest log.Durability that a topic has set for itself; see stateTopics.
 	highestDurability atomic.Uint32
 
@@ -208,6 +212,7 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 		b.logs.ReleaseKept()
 	}
 	b.applyToCoordinators(d, image) // a coordinator needs the replicas of the same change
+	b.mustReconcile.Store(false)
 }
 
 // noteDeletedTopics updates the set of recently deleted topic names, request.Context.Deleted.
@@ -266,7 +271,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 			b.groups.TopicRestored(t.ID)
 		}
 	}
-	if b.directed != nil {
+	if b.node.IsDirected() || b.mustReconcile.Load() {
 		return // with ZooKeeper, applyControllerCommands has already notified the coordinators
 	}
 	for _, p := range d.Partitions {

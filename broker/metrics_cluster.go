@@ -32,14 +32,14 @@ func (m *ClusterMetrics) Close() { m.cancelWatch() }
 
 // HasLeader reports whether the metadata quorum has a leader, as far as this node knows.
 func (m *ClusterMetrics) HasLeader() bool {
-	store, ok := m.store.(metadata.QuorumStore)
+	store, ok := metadata.Serving(m.store).(metadata.QuorumStore)
 	return ok && store.LocalQuorum().LeaderID >= 0
 }
 
 // isController reports whether this node is the active controller. A leader that has lost its majority cannot write that to
 // the metadata, so the image still names it.
 func (m *ClusterMetrics) isController(image *metadata.Image) bool {
-	store, hasQuorum := m.store.(metadata.QuorumStore)
+	store, hasQuorum := metadata.Serving(m.store).(metadata.QuorumStore)
 	return image.ControllerID() == m.node && (!hasQuorum || store.LocalQuorum().LeaderID == m.node)
 }
 
@@ -121,10 +121,10 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge("barnabas_metadata_cut_off", "1 while this node reaches no active controller or no ZooKeeper, or is stale: its ACLs and users may be old.")
 	w.Bool(metadata.IsCutOff(m.store))
 	writeMetadataBudget(w, image.Size(), metadata.BudgetOf(m.store))
-	if store, ok := m.store.(metadata.ZooKeeperStore); ok {
+	if store, ok := metadata.Serving(m.store).(metadata.ZooKeeperStore); ok {
 		WriteZooKeeperMetrics(w, store.ZooKeeperStatus())
 	}
-	store, ok := m.store.(metadata.QuorumStore)
+	store, ok := metadata.Serving(m.store).(metadata.QuorumStore)
 	if !ok {
 		return
 	}

@@ -103,7 +103,7 @@ func (b *Broker) buildHandlerContext() {
 // buildAPITable chooses the APIs that the broker serves with its kind of metadata store.
 func (b *Broker) buildAPITable() {
 	b.table = apiTable()
-	if b.directed, _ = b.opts.Store.(controllerDirectedStore); b.directed != nil {
+	if b.directed, _ = metadata.Serving(b.opts.Store).(controllerDirectedStore); b.directed != nil {
 		b.table = controllerDirectedAPITable()
 	}
 	if b.opts.Store.Supports(metadata.UnfinalizedGroups) != nil {
@@ -139,7 +139,7 @@ func (b *Broker) buildDataPath() {
 	})
 	b.requestLog = requestlog.New(b.namedLogger(requestlog.AllName), b.namedLogger(requestlog.SlowName))
 	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
-	mayBeReplaced := func() bool { return b.directed != nil && b.directed.MayBeReplaced() }
+	mayBeReplaced := func() bool { return b.node.IsDirected() && b.directed.MayBeReplaced() }
 	b.fetches = fetch.New(b.Context, fetch.Options{
 		MayBeReplaced: mayBeReplaced,
 		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
@@ -189,7 +189,6 @@ func (b *Broker) buildControlPath() (err error) {
 	})
 	b.admin = admin.New(b.Context, admin.Options{
 		Clustered:   b.opts.Clustered,
-		Directed:    b.directed != nil,
 		Logs:        b.logs,
 		Loggers:     b.opts.Loggers,
 		Tokens:      b.security.Tokens(),
@@ -263,7 +262,7 @@ func (b *Broker) buildCoordinators() {
 	})
 	b.shares.Start(b.groups)
 	b.tenants.WatchGroups(b.groups.EachStored)
-	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
+	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic, FormerOffsets: b.opts.FormerOffsets})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
 		Config:          b.transactionConfig(c),
 		Logger:          b.namedLogger("txn"),

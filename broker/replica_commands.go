@@ -13,7 +13,9 @@ func (b *Broker) applyDeltaToLocalReplicas(d *metadata.Delta, image *metadata.Im
 	if b.updateHighestDurability(d) { // first, so that no new durable topic is served before the state topics are durable
 		b.Replicas.Configure(settingsOf, stateTopics...)
 	}
-	if b.directed == nil {
+	if b.mustReconcile.Load() {
+		b.reconcileReplicas(d, image)
+	} else if !b.node.IsDirected() {
 		b.Replicas.Apply(replication.CommandsFor(d.ReplicaCommands(b.NodeID), b.NodeID), settingsOf)
 		b.node.StartWantedMoves()
 		if slices.ContainsFunc(d.Partitions, func(p metadata.PartitionDelta) bool {

@@ -23,7 +23,7 @@ func IsCutOff(store Store) bool {
 	if IsStale(store) {
 		return true
 	}
-	switch store := store.(type) {
+	switch store := Serving(store).(type) {
 	case QuorumStore:
 		return store.LocalQuorum().LeaderID < 0
 	case ZooKeeperStore:
@@ -36,4 +36,13 @@ func IsCutOff(store Store) bool {
 func IsStale(store Store) bool {
 	checked, ok := store.(CheckedStore)
 	return ok && checked.IsStale()
+}
+
+// Serving returns the store that serves now, for methods that only some kinds of store have. A broker changes its store while it
+// runs when its cluster leaves ZooKeeper or Apache Kafka's controllers.
+func Serving(store Store) Store {
+	if changing, ok := store.(interface{ Serving() Store }); ok {
+		return changing.Serving()
+	}
+	return store
 }

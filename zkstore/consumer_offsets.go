@@ -53,16 +53,10 @@ func (s *Store) consumerOffset(ctx context.Context, path string) (int64, error) 
 
 // ReadConsumerOffsets returns all offsets in /consumers, by group.
 func ReadConsumerOffsets(ctx context.Context, opts Options) (map[string]map[protocol.TopicPartition]int64, error) {
-	opts.setDefaults()
-	connecting, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
-	defer cancel()
-	session, err := connect(connecting, &opts)
-	if err != nil {
-		return nil, err
-	}
-	defer session.close()
-	stop := context.AfterFunc(ctx, session.close) // the library's requests take no context
-	defer stop()
+	return withSession(ctx, opts, readConsumerOffsets)
+}
+
+func readConsumerOffsets(session *session) (map[string]map[protocol.TopicPartition]int64, error) {
 	all := map[string]map[protocol.TopicPartition]int64{}
 	groups, err := session.children(consumersPath)
 	if err != nil {

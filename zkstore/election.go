@@ -17,6 +17,16 @@ import (
 // in two cases: an Apache Kafka broker is a member, or other brokers are registered while this one is not yet. In a new
 // session it also reads all metadata. The caller must hold mu.
 func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) error {
+	isFrozen, err := s.checkMove(isNewSession)
+	if err != nil {
+		return err
+	}
+	if isFrozen { // the image keeps its controller, to which clients send the requests that then wait
+		s.isController.Store(false)
+		s.forgetDeletions()
+		s.reconcileUpdaters()
+		return nil
+	}
 	data, _, err := s.session.get(migrationPath)
 	if err != nil {
 		return err

@@ -36,6 +36,8 @@ type (
 		Timestamp string            `json:"timestamp"`
 		// Program is written only by Barnabas. Apache Kafka ignores unknown fields.
 		Program string `json:"program,omitempty"`
+		// Voters is Options.MoveVoters.
+		Voters []int32 `json:"barnabas_voters,omitempty"`
 	}
 	controllerNode struct {
 		Version    int    `json:"version"`

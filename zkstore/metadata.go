@@ -22,28 +22,32 @@ type Metadata struct {
 	// Unfinished describes pending work that only running brokers can complete: topic deletions, partitions that were never
 	// online, and the like.
 	Unfinished []string
+	// Move was read before all else.
+	Move *Move
+
+	storedBrokerConfigs map[string]map[string]string // by znode, with encrypted passwords
 }
 
 // RegisteredBroker is a broker that has a session with ZooKeeper.
 type RegisteredBroker struct {
 	*metadata.Broker
 	IsOurs bool // the broker runs Barnabas
+	// Voters is the broker's [Options].MoveVoters.
+	Voters []int32
 }
 
 // ReadMetadata reads all of a cluster's metadata from ZooKeeper, without changing anything. It decrypts the passwords of
 // all brokers with opts.Passwords.
 func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
-	opts.setDefaults()
-	connecting, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
-	defer cancel()
-	session, err := connect(connecting, &opts)
+	return withSession(ctx, opts, func(s *session) (*Metadata, error) { return readMetadata(s, opts) })
+}
+
+func readMetadata(session *session, opts Options) (*Metadata, error) {
+	move, err := session.readMove()
 	if err != nil {
 		return nil, err
 	}
-	defer session.close()
-	stop := context.AfterFunc(ctx, session.close) // the library's requests take no context
-	defer stop()
-	out := &Metadata{Controller: metadata.NoLeader}
+	out := &Metadata{Controller: metadata.NoLeader, Move: move, storedBrokerConfigs: map[string]map[string]string{}}
 	var mu sync.Mutex
 	notRead := map[string]error{} // errors for passwords that cannot be decrypted, by znode and key
 	r := &reader{session: session, image: metadata.EmptyImage(), isDeleted: func(string) bool { return false },
@@ -51,6 +55,9 @@ func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 			if !strings.HasPrefix(path, "brokers/") {
 				return config
 			}
+			mu.Lock()
+			out.storedBrokerConfigs[path] = config
+			mu.Unlock()
 			return opts.Passwords.decodeAll(config, func(key string, err error) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -137,7 +144,7 @@ func (m *Metadata) readState(r *reader) error {
 		return err
 	}
 	for _, b := range all {
-		m.Brokers = append(m.Brokers, RegisteredBroker{b.Broker, b.isOurs})
+		m.Brokers = append(m.Brokers, RegisteredBroker{Broker: b.Broker, IsOurs: b.isOurs, Voters: b.voters})
 	}
 	slices.SortFunc(m.Brokers, func(a, b RegisteredBroker) int { return int(a.ID) - int(b.ID) })
 	return nil

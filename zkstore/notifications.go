@@ -143,7 +143,7 @@ func sequenceOf(name string) int {
 func (s *Store) purgeNotifications(session *session, before time.Time) {
 	for _, dir := range notificationDirs {
 		err := purgeDir(session, dir, before)
-		isExpected := err == nil || isConflict(err) || session.dead.Load() // all brokers purge, so they may collide
+		isExpected := err == nil || isConflict(err) || errors.Is(err, errFrozen) || session.dead.Load() // all brokers purge, so they may collide
 		if !isExpected {
 			s.logger.Warn("old change notifications cannot be removed from ZooKeeper", "znode", dir, "err", err)
 		}

@@ -403,6 +403,7 @@ type brokerZnode struct {
 	*metadata.Broker
 	isOurs  bool  // the broker runs Barnabas
 	session int64 // the session that owns the znode
+	voters  []int32
 }
 
 // readBrokers reads the registered brokers.
@@ -433,7 +434,9 @@ func (r *reader) readBrokers() (map[int32]brokerZnode, error) {
 			continue // no request can reach this broker, so it counts as down
 		}
 		broker.Epoch = stat.Czxid
-		all[int32(id)] = brokerZnode{Broker: broker, isOurs: isOurs, session: stat.EphemeralOwner}
+		var node brokerNode
+		_ = decode(path, data, &node) // brokerOf has parsed it
+		all[int32(id)] = brokerZnode{Broker: broker, voters: node.Voters, isOurs: isOurs, session: stat.EphemeralOwner}
 	}
 	return all, nil
 }

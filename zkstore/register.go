@@ -78,7 +78,9 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 // an earlier process left a znode, createBrokerZnode may have to wait until that process's session expires.
 func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
-	node := encode(brokerNodeOf(r, time.Now().UnixMilli()))
+	content := brokerNodeOf(r, time.Now().UnixMilli())
+	content.Voters = s.opts.MoveVoters
+	node := encode(content)
 	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
 	for {

@@ -156,7 +156,7 @@ func (s *Store) checkControllerRequest(controller, controllerEpoch int32, broker
 	switch known := s.Image().ControllerEpoch(); {
 	case brokerEpoch >= 0 && brokerEpoch < s.brokerEpoch:
 		return protocol.ErrStaleBrokerEpoch
-	case controllerEpoch < known, isKRaft, mayBeForeignController(s.Image(), controller):
+	case controllerEpoch < known, isKRaft, s.closed, mayBeForeignController(s.Image(), controller):
 		return protocol.ErrStaleControllerEpoch
 	case controllerEpoch == known && controller == s.Image().ControllerID():
 		return protocol.None

@@ -81,8 +81,25 @@ func (s *session) multi(operations ...any) ([]zk.MultiResponse, error) {
 	return s.multiBelow(s.chroot, operations)
 }
 
-// multiBelow is like multi, for paths below the given root.
-func (s *session) multiBelow(root string, operations []any) (responses []zk.MultiResponse, err error) {
+// multiBelow is like multi, for paths below the given root, which is the chroot or empty.
+func (s *session) multiBelow(root string, operations []any) ([]zk.MultiResponse, error) {
+	fence := s.moveFence.Load()
+	if fence == nil {
+		return s.multiUnfenced(root, operations)
+	}
+	check := &zk.CheckVersionRequest{Path: s.chroot[len(root):] + fence.Path, Version: fence.Version}
+	responses, err := s.multiUnfenced(root, append([]any{check}, operations...))
+	switch {
+	case len(responses) == 0:
+		return nil, err
+	case responses[0].Error != nil:
+		return nil, errFrozen
+	}
+	return responses[1:], err
+}
+
+// multiUnfenced is like multiBelow, but also writes while the metadata is frozen.
+func (s *session) multiUnfenced(root string, operations []any) (responses []zk.MultiResponse, err error) {
 	rooted := make([]any, len(operations))
 	size := requestHeaderBytes + operationHeaderBytes
 	for i, o := range operations {

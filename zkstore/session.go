@@ -45,6 +45,10 @@ type session struct {
 	// revocation in that znode needs it.
 	hasLargeZnodes atomic.Bool
 
+	// moveFence is added to each write. It fails once the cluster has begun to leave ZooKeeper, and is nil unless the broker is
+	// prepared for that.
+	moveFence atomic.Pointer[zk.CheckVersionRequest]
+
 	endOnce sync.Once
 
 	connected       atomic.Bool // a server serves the session

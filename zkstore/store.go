@@ -48,6 +48,9 @@ type Options struct {
 	NoRebalance         bool
 	NoTopicDeletion     bool            // delete.topic.enable=false: the controller ignores deletions that tools request
 	Passwords           PasswordEncoder // encrypts this broker's own passwords
+	// MoveVoters are the sorted ids of the embedded store's voters, if this broker is prepared to leave ZooKeeper. The caller must
+	// then call [Store.AwaitMove].
+	MoveVoters []int32
 	// Dial connects to the inter-broker listener of another broker. If it is nil, the store contacts no other broker.
 	Dial   func(ctx context.Context, broker *metadata.Broker) (Conn, error)
 	Logger *slog.Logger // nil discards the output
@@ -118,6 +121,8 @@ type Store struct {
 	offsets offsetsBudget
 	// offsetRequests limits the requests for the offsets of all clients together, so that a revocation waits behind few of them.
 	offsetRequests semaphore
+
+	move moveView
 
 	security securityCache
 	// follower belongs to the last session that has read all security data.
@@ -258,6 +263,9 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.session != nil { // commits of offsets use the new session at once
+		session.moveFence.Store(s.session.moveFence.Load())
+	}
 	s.session = session
 	s.currentSession.Store(session)
 	s.wg.Go(session.endWhenAbandoned)
@@ -275,6 +283,9 @@ func (s *Store) beginSession(ctx context.Context) error {
 		if err := s.updateProtection(); err != nil && s.opts.RequireProtection {
 			return err
 		}
+	}
+	if _, err := s.checkMove(true); err != nil {
+		return err
 	}
 	if s.opts.LacksLog != nil && s.Image().ClusterID() == "" { // in the first session, before this broker can become the controller
 		if err := s.awaitLeavingISRs(ctx, clusterID); err != nil {

@@ -28,7 +28,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	store, ok := h.Metadata.(metadata.QuorumStore)
+	store, ok := h.servingStore().(metadata.QuorumStore)
 	if !ok {
 		resp.ErrorCode, resp.ErrorMessage = request.Explain(protocol.ErrUnsupportedVersion)
 		r.Reply(resp)
@@ -162,7 +162,8 @@ func removeFromDrainedBrokers(ctx context.Context, store metadata.Store, id int3
 func (h *Handlers) HandleRemoveRaftVoter(r *network.Request) {
 	req := r.Msg.(*kmsg.RemoveRaftVoterRequest)
 	resp := kmsg.NewPtrRemoveRaftVoterResponse()
-	store, isQuorum := h.Metadata.(metadata.QuorumStore)
+	_, isQuorum := h.servingStore().(metadata.QuorumStore)
+	store, _ := h.Metadata.(metadata.QuorumStore)
 	clusterID := h.Image().ClusterID()
 	var err error
 	switch {

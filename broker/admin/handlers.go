@@ -17,8 +17,6 @@ import (
 // Options has what the handlers need in addition to a [request.Context].
 type Options struct {
 	Clustered bool // true unless this broker runs standalone
-	// Directed is true with ZooKeeper, where one broker is the controller and sends commands to the others.
-	Directed bool
 	// OnController is true on a controller listener, where the handlers have only the metadata and Loggers.
 	OnController bool
 	Logs         *log.Manager
@@ -48,19 +46,13 @@ func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context:
 // Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.
 func (h *Handlers) Wait() { h.wg.Wait() }
 
-// servingStore returns the store that serves now, for methods that only some stores have. A broker under Apache Kafka's
-// controllers changes its store when they are replaced.
-func (h *Handlers) servingStore() metadata.Store {
-	if s, ok := h.Metadata.(interface{ Current() metadata.QuorumStore }); ok {
-		return s.Current()
-	}
-	return h.Metadata
-}
+// servingStore returns the store that serves now; see [metadata.Serving].
+func (h *Handlers) servingStore() metadata.Store { return metadata.Serving(h.Metadata) }
 
 // controllerID returns the broker that clients should use as the controller. In a cluster where every broker can serve
 // controller requests, it returns this broker: the client has just reached it, whereas any other broker might be down.
 func (h *Handlers) controllerID(image *metadata.Image) int32 {
-	if h.opts.Clustered && !h.opts.Directed {
+	if _, onZooKeeper := h.servingStore().(metadata.ZooKeeperStore); h.opts.Clustered && !onZooKeeper {
 		return h.NodeID
 	}
 	return image.ControllerID()

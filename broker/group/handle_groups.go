@@ -145,7 +145,7 @@ func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 		}
 		return len(t.Partitions) == 0 && h.omitsPartitionlessTopic(r, topic)
 	})
-	if store, ok := h.Metadata.(v0OffsetStore); ok && r.Version == 0 {
+	if store, ok := metadata.Serving(h.Metadata).(v0OffsetStore); ok && r.Version == 0 {
 		h.commitV0Offsets(r, req, store)
 		return
 	}
@@ -186,7 +186,7 @@ func mergeCommitResponseTopics(resp *kmsg.OffsetCommitResponse) {
 // HandleOffsetFetch serves API key 9, v0-v10 (KIP-447, KIP-709, KIP-848). Needs Describe on each group and on each topic.
 func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetFetchRequest)
-	if store, ok := h.Metadata.(v0OffsetStore); ok && r.Version == 0 {
+	if store, ok := metadata.Serving(h.Metadata).(v0OffsetStore); ok && r.Version == 0 {
 		h.fetchV0Offsets(r, req, store)
 		return
 	}
@@ -205,7 +205,12 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 		}
 	}
 	h.groups.OffsetFetch(ContextOf(r), req, h.Filter(r, acl.Describe), h.Lookup(r, acl.Describe),
-		func(resp *kmsg.OffsetFetchResponse) { r.Reply(resp) })
+		func(resp *kmsg.OffsetFetchResponse) {
+			if r.Version == 0 && h.opts.FormerOffsets != nil {
+				h.addFormerOffsets(req.Group, resp)
+			}
+			r.Reply(resp)
+		})
 }
 
 func unknownTopicError(image *metadata.Image, id protocol.UUID) int {

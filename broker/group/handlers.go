@@ -12,6 +12,8 @@ import (
 type HandlerOptions struct {
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
+	// FormerOffsets may be nil.
+	FormerOffsets FormerOffsets
 }
 
 // createTimeout bounds the creation of the internal topics of a streams group.

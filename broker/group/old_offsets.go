@@ -102,3 +102,29 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 	}
 	r.Reply(resp)
 }
+
+// FormerOffsets returns the offsets that a group had in ZooKeeper when the cluster left it. It must not block.
+type FormerOffsets func(group string) (offsets map[protocol.TopicPartition]int64, isLoaded bool)
+
+// FormerOffsetMetadata is the metadata of an offset that only the former ZooKeeper has.
+const FormerOffsetMetadata = "zookeeper"
+
+// addFormerOffsets fills in the offsets that the coordinator lacks in a response to OffsetFetch v0. A partition that the client may
+// not see has another error code.
+func (h *Handlers) addFormerOffsets(group string, resp *kmsg.OffsetFetchResponse) {
+	offsets, isLoaded := h.opts.FormerOffsets(group)
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+			if p.ErrorCode != int16(protocol.ErrUnknownTopicOrPartition) || h.Image().Partition(tp) == nil {
+				continue
+			}
+			if offset, ok := offsets[tp]; ok {
+				p.Offset, p.Metadata, p.ErrorCode = offset, new(FormerOffsetMetadata), 0
+			} else if !isLoaded {
+				p.ErrorCode = int16(protocol.ErrCoordinatorLoadInProgress)
+			}
+		}
+	}
+}

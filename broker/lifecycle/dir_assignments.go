@@ -68,7 +68,7 @@ func failedReplicasToReport(failed []failedReplica, most int) []protocol.TopicPa
 // one for a new replica. Without AssignDirs, such a replica could not become leader, or it would stay leader when its disk
 // fails.
 func (n *Node) AssignDirs(ctx context.Context) {
-	if _, ok := n.Metadata.(metadata.QuorumStore); !ok {
+	if _, ok := metadata.Serving(n.Metadata).(metadata.QuorumStore); !ok {
 		return
 	}
 	image := n.Image()

@@ -157,7 +157,7 @@ func (m *dirMoves) resumeMove(future *log.Log) error {
 		return nil // this process has begun the move itself
 	}
 	isHosted := m.n.Replicas.Get(tp.Topic, tp.Partition) != nil
-	if p := m.n.Image().Partition(tp); !isHosted && m.n.opts.Directed && p != nil && p.HasReplica(m.n.NodeID) {
+	if p := m.n.Image().Partition(tp); !isHosted && m.n.IsDirected() && p != nil && p.HasReplica(m.n.NodeID) {
 		return nil
 	}
 	if err := m.n.opts.Logs.DeleteFuture(tp); err != nil {

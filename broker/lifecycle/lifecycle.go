@@ -77,7 +77,7 @@ func logRegistrationWait(logger *slog.Logger, err error, waited time.Duration) {
 func (n *Node) registration() metadata.BrokerRegistration {
 	r := metadata.BrokerRegistration{
 		ID: n.NodeID, Incarnation: n.incarnation, Rack: n.Config().Broker().Rack,
-		PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.opts.Directed, Logs: n.replicaLogs(),
+		PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.IsDirected(), Logs: n.replicaLogs(),
 	}
 	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()))
 	r.Features = append(r.Features, metadata.DirRanges(n.Config().Broker().LogDirs, n.Config().StaticCordonedDirs())...)
@@ -179,7 +179,7 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 // Epoch returns the broker epoch. With ZooKeeper, the metadata store can register the broker again without this Node's
 // involvement, so the epoch is read from the metadata.
 func (n *Node) Epoch() int64 {
-	if n.opts.Directed {
+	if n.IsDirected() {
 		if registered := n.Image().Broker(n.NodeID); registered != nil {
 			return registered.Epoch
 		}
@@ -203,7 +203,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	h.FailedReplicas = failedReplicas(n.Replicas, func(p *replication.Partition, dir string) bool {
 		id, isOffline := offline[dir]
 		known := n.Image().Partition(p.TopicPartition)
-		return isOffline && (n.opts.Directed || (known != nil && known.Directory(n.NodeID) == id))
+		return isOffline && (n.IsDirected() || (known != nil && known.Directory(n.NodeID) == id))
 	})
 	h.RecoveredReplicas = n.Replicas.Recoveries()
 	h.Progress, h.Logs = n.progress(), n.unlistedLogs()

@@ -42,9 +42,11 @@ type Node struct {
 	dirsAssigned atomic.Pointer[metadata.Image]
 	// logsListed is the last image in which unlistedLogs found nothing.
 	logsListed atomic.Pointer[metadata.Image]
-	observed   observations
-	verdict    atomic.Int32 // see noteVerdict
-	wg         sync.WaitGroup
+	// directionEnded is true once the cluster has left ZooKeeper.
+	directionEnded atomic.Bool
+	observed       observations
+	verdict        atomic.Int32 // see noteVerdict
+	wg             sync.WaitGroup
 }
 
 // New returns a node that is not registered yet.
@@ -52,6 +54,16 @@ func New(c *request.Context, opts Options) *Node {
 	n := &Node{Context: c, opts: opts, incarnation: protocol.NewUUID()}
 	n.moves = newDirMoves(n, cmp.Or(c.Config().Broker().Replication.AlterLogDirsThreads, len(c.Config().Broker().LogDirs)))
 	return n
+}
+
+// IsDirected reports whether a controller sends commands to this broker now.
+func (n *Node) IsDirected() bool { return n.opts.Directed && !n.directionEnded.Load() }
+
+// EndDirection makes the node continue its registration in ZooKeeper, which has this epoch, at the controllers.
+func (n *Node) EndDirection(epoch int64) {
+	n.epoch.Store(epoch)
+	n.opts.Logs.NoteBrokerEpoch(epoch)
+	n.directionEnded.Store(true)
 }
 
 // MoveReplica moves a replica of this broker to another data directory (KIP-113).

@@ -23,14 +23,14 @@ func (n *Node) previousEpoch() int64 {
 // setEpoch notes the broker epoch of a registration.
 func (n *Node) setEpoch(epoch int64) {
 	n.epoch.Store(epoch)
-	if n.opts.Clustered && !n.opts.Directed {
+	if n.opts.Clustered && !n.IsDirected() {
 		n.opts.Logs.NoteBrokerEpoch(epoch)
 	}
 }
 
 // replicaLogs lists this broker's logs for its registration. It must be called before the broker creates the logs that it lacks.
 func (n *Node) replicaLogs() []metadata.ReplicaLog {
-	if !n.opts.Clustered || n.opts.Directed {
+	if !n.opts.Clustered || n.IsDirected() {
 		return nil
 	}
 	logs := []metadata.ReplicaLog{}
@@ -48,7 +48,7 @@ func (n *Node) unlistedLogs() (logs []metadata.ReplicaLog) {
 	image := n.Image()
 	// The epochs of a log may have to be read from its disk, and a heartbeat must not wait for that.
 	isStalled := n.opts.Logs.DiskProgress().Stall >= n.limits().Suspect()
-	if n.logsListed.Load() == image || n.opts.Directed || isStalled {
+	if n.logsListed.Load() == image || n.IsDirected() || isStalled {
 		return nil
 	}
 	for topic := range image.Topics() {

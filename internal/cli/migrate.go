@@ -59,7 +59,8 @@ func migrateCheckCommand(supported []metadata.FeatureRange) *command {
 		name: "check", args: "BROKER|controllers", minArgs: 1, maxArgs: 1, summary: "say whether a broker, or the controllers, can be replaced now",
 		detail: `
 Run it before a broker of Apache Kafka is replaced by Barnabas, before a rollback, and before the controllers
-are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,
+are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.
+With a server.properties that sets zookeeper.connect as its argument, it waits for the next step of 'migrate plan'.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")
 			f.Bool(&o.EmptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")

@@ -79,7 +79,7 @@ var timeoutArguments = map[string][]string{
 	"mirror schemas": {"--from-registry http://$SILENT"}, "remote accept-loss": {"t"},
 	"apply": {"$DIR/topics.yaml --execute"}, "tenant add": {"$NEW. max.topics=1"},
 	"migrate plan": {"", "$DIR/zookeeper"}, "migrate check": {"1"}, "migrate copy": {"$DIR/zookeeper"}, "migrate cancel": {"$DIR/zookeeper"},
-	"migrate verify": {"$DIR/zookeeper"}, "migrate offsets": {"$DIR/zookeeper"},
+	"migrate verify": {"$DIR/zookeeper"}, "migrate offsets": {"$DIR/zookeeper"}, "migrate leave": {"$DIR/zookeeper"},
 	"topic list": {"", "--unused 1d", "-C $DIR/oauth --bootstrap-server $SASL"},
 }
 

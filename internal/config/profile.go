@@ -111,7 +111,7 @@ func (c *Config) reportControllerWeaknesses(add func(local bool, key, format str
 	const key = "barnabas.cluster.secret"
 	m := &c.broker.Metadata
 	i := slices.IndexFunc(c.broker.Listeners, func(l Listener) bool { return l.Controller })
-	if m.Secret != "" || c.broker.ZooKeeper.Connect != "" || (i < 0 && !m.NoController) {
+	if m.Secret != "" || (i < 0 && !m.NoController) {
 		return
 	}
 	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // the remote controllers' listener

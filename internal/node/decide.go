@@ -124,7 +124,7 @@ func (d *Decisions) err() error {
 func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking) {
 	c := opts.Config
 	b := c.Broker()
-	if b.ZooKeeper.Connect != "" {
+	if b.ZooKeeper.Connect != "" && !hasLeftZooKeeper(c) {
 		d.Store = metadata.StoreZooKeeper
 		d.reject("storage", checkNoLocalMetadata(b))
 		return

@@ -203,7 +203,7 @@ func (s startChecker) checkSecretIsKnown(next *config.Broker) error {
 
 // authenticatingListeners returns the listeners for which a start reads TLS and SASL settings.
 func authenticatingListeners(b *config.Broker, hasSecret bool) (listeners []config.Listener) {
-	if l := controllerListener(b); l != nil && !hasSecret && b.ZooKeeper.Connect == "" {
+	if l := controllerListener(b); l != nil && !hasSecret {
 		listeners = append(listeners, *l)
 	}
 	if b.Metadata.NoBroker {
@@ -244,7 +244,7 @@ func checkDialers(c *config.Config, secret *interbroker.Secret) (err error) {
 	b := c.Broker()
 	own := controllerListener(b)
 	switch {
-	case b.ZooKeeper.Connect != "":
+	case b.ZooKeeper.Connect != "" && !b.PreparesToLeaveZooKeeper():
 	case own != nil:
 		_, err = interbroker.NewDialer(c, own.Name, own.Protocol, secret)
 	case b.Metadata.NoController:

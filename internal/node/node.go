@@ -89,6 +89,7 @@ type Node struct {
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 	znodes  *zkstore.Store     // nil unless the node has started on ZooKeeper
+	former  *formerZooKeeper   // nil unless the broker is prepared to leave ZooKeeper
 
 	operatorKeys *keys.Source      // nil if the node has none
 	startChanges []audit.OwnChange // what the start has changed before the audit log was open

@@ -149,8 +149,13 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 	storeDir := filepath.Join(metadataDir, raftstore.DirName)
 	controlling := n.controllerOptions()
 	embedded := n.embeddedOptions(b, storeDir, controlling, n.namedLogger("raftstore"))
-	switch {
-	case b.ZooKeeper.Connect != "":
+	if b.PreparesToLeaveZooKeeper() {
+		n.former = &formerZooKeeper{node: n, dir: metadataDir}
+	}
+	switch onZooKeeper := metadataDir == ""; {
+	case onZooKeeper && n.former != nil:
+		metadataDir, err = n.openPreparedStore(ctx, embedded, authorizer)
+	case onZooKeeper:
 		err = n.openZooKeeper(ctx, c, &n.serving, controlling, n.namedLogger("zkstore"))
 	case n.apache != nil:
 		if err = n.openApacheStore(ctx, c, embedded, n.namedLogger("kraftstore")); !errors.Is(err, errMoved) {
@@ -246,6 +251,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		ScramPepper:        scramPepper,
 		ReservedFiles:      httpFileDescriptors(b),
 		RemoveKnownSchemas: n.http.removeKnownSchemas,
+		FormerOffsets:      n.formerOffsets(),
 		StopWaitOver:       n.stopWaitOver,
 		Progress:           n.machineProgress,
 		Intercept:          n.opts.Intercept,

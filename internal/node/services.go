@@ -88,6 +88,9 @@ func (n *Node) openServices() {
 		Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
 
 	n.services = []Service{n.tiering, deletions, mirrors, latencies, balancer, reporter, n.watch, n.recorder, n.traffic}
+	if n.former != nil {
+		n.services = append(n.services, n.former)
+	}
 	for _, s := range n.services {
 		s.Register(b.Methods())
 	}

@@ -88,7 +88,8 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	if n.cluster, err = n.openControllerListener(ctx, c, authorizer); err != nil {
 		return err
 	}
-	if (n.cluster == nil || n.cluster.onlyVoter) && !raftstore.Exists(dir) {
+	isAlone := n.cluster == nil || n.cluster.onlyVoter
+	if isAlone && !raftstore.Exists(dir) && !hasLeftZooKeeper(c) {
 		if _, err := initial(); err != nil {
 			return err // fail before a new store is created
 		}
@@ -111,7 +112,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			}
 		}
 	}
-	opened, err := raftstore.Open(ctx, options)
+	opened, err := openRaftStore(ctx, options)
 	if err != nil {
 		return fmt.Errorf("open the metadata store: %w", err)
 	}

@@ -98,6 +98,7 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	options.NodeID, options.ClusterID, options.Controller = n.logs.NodeID(), n.logs.ClusterID(), decisions
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
+	options.MoveVoters = moveVoters(b)
 	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
 	options.RequireProtection = c.IsStrict()
 	missing := missingMetaProperties(b.LogDirs)
@@ -105,6 +106,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 		options.LacksLog = func(p protocol.TopicPartition) bool { return n.logs.Get(p) == nil }
 	}
 	opened, err := zkstore.Open(ctx, options)
+	if moved, ok := errors.AsType[*zkstore.MovedError](err); ok {
+		return moved
+	}
 	var empty *zkstore.EmptyDiskError
 	if errors.As(err, &empty) {
 		return fmt.Errorf("%w. Mount the old disk, or start the other brokers first; if none of them is in the ISR, elect one by "+

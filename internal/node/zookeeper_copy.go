@@ -21,9 +21,14 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
+// ZooKeeperOptions returns the options with which a tool connects to the ensemble that zookeeper.connect names.
+func ZooKeeperOptions(c *config.Config) (zkstore.Options, error) {
+	return zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+}
+
 // ReadZooKeeper reads the metadata of the cluster that zookeeper.connect names.
 func ReadZooKeeper(ctx context.Context, c *config.Config) (*zkstore.Metadata, error) {
-	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	options, err := ZooKeeperOptions(c)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +37,7 @@ func ReadZooKeeper(ctx context.Context, c *config.Config) (*zkstore.Metadata, er
 
 // ReadConsumerOffsets reads the offsets in /consumers of the ensemble that zookeeper.connect names, by group.
 func ReadConsumerOffsets(ctx context.Context, c *config.Config) (map[string]map[protocol.TopicPartition]int64, error) {
-	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	options, err := ZooKeeperOptions(c)
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +91,14 @@ func readZooKeeperSnapshot(dirs []string) (*ZooKeeperSnapshot, error) {
 		return out, nil
 	}
 	return nil, nil
+}
+
+// encodeZooKeeperSnapshot returns the content of a file with these records, which lack the cluster id.
+func encodeZooKeeperSnapshot(m *zkstore.Metadata, timeMs int64, records []metadata.Record) []byte {
+	body := binary.BigEndian.AppendUint64(nil, uint64(timeMs))
+	body = binary.BigEndian.AppendUint64(body, uint64(m.ControllerEpoch))
+	body = metadata.AppendRecords(body, append([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: m.Image.ClusterID()}}, records...))
+	return append(binary.BigEndian.AppendUint32([]byte(zooKeeperSnapshotMagic), crc32.Checksum(body, castagnoli)), body...)
 }
 
 func parseZooKeeperSnapshot(data []byte) (*ZooKeeperSnapshot, error) {
@@ -173,22 +186,18 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 			return "", fmt.Errorf("there is a metadata store in %s already", dir)
 		}
 	}
-	records := append([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: m.Image.ClusterID()}}, m.OfflineRecords()...)
-	body := binary.BigEndian.AppendUint64(nil, uint64(timeMs))
-	body = binary.BigEndian.AppendUint64(body, uint64(m.ControllerEpoch))
-	body = metadata.AppendRecords(body, records)
-	data := binary.BigEndian.AppendUint32([]byte(zooKeeperSnapshotMagic), crc32.Checksum(body, castagnoli))
+	records := m.OfflineRecords()
 	path = ZooKeeperSnapshotPath(c)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
 	}
 	// The file contains passwords. The command runs as the broker's user, which therefore owns it.
-	if err := privatefile.Replace(path, append(data, body...), privatefile.Options{}); err != nil {
+	if err := privatefile.Replace(path, encodeZooKeeperSnapshot(m, timeMs, records), privatefile.Options{}); err != nil {
 		return "", err
 	}
 	back, err := readZooKeeperSnapshot([]string{filepath.Dir(path)})
-	if err == nil && len(back.Records) != len(records)-1 {
-		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records)-1)
+	if err == nil && len(back.Records) != len(records) {
+		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records))
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s cannot be read back: %w", path, err)

@@ -44,6 +44,9 @@ type Options struct {
 	// ContinuesLog is true if Inherited describes a metadata log of Apache Kafka. The image versions and controller epochs of
 	// the new cluster then continue the offsets and epochs of that log; see origin.go.
 	ContinuesLog bool
+	// Founders, if set, create a new cluster together, as with ContinuesLog. This node is one of them. All must have the same
+	// Founders, Initial and Inherited. A node that has lost its store must not get them again.
+	Founders []Founder
 	// NewestLevel is the highest level that this node reads, and the level of a cluster that it founds;
 	// [metadata.NewestLevel]. Only tests set it.
 	NewestLevel metadata.Level

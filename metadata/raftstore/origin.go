@@ -62,8 +62,9 @@ func (s *Store) bootstrapFromInherited(snapshots raft.SnapshotStore, voters raft
 	if err != nil {
 		return err
 	}
+	founder, _ := parseServerID(voters.Servers[0].ID)
 	draft := metadata.NewDraft(metadata.EmptyImage())
-	for _, r := range append(records, &metadata.ControllerRecord{ID: s.opts.NodeID, Epoch: origin.Epoch}) {
+	for _, r := range append(records, &metadata.ControllerRecord{ID: founder, Epoch: origin.Epoch}) {
 		if err := draft.Apply(r); err != nil {
 			return err
 		}

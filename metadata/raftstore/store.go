@@ -281,6 +281,9 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 		s.links.start()
 		return false, nil
 	}
+	if len(s.opts.Founders) > 0 {
+		return true, s.foundTogether(snapshots)
+	}
 	if s.links != nil {
 		if s.opts.Inherited != nil {
 			if s.inherited, err = s.opts.Inherited(); err != nil {

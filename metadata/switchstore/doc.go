@@ -1,5 +1,5 @@
 // Package switchstore is a [metadata.Store] that changes from one store to another while the broker runs. It serves the move
-// of a cluster's metadata from Apache Kafka's controllers to the embedded store.
+// of a cluster's metadata from ZooKeeper or Apache Kafka's controllers to the embedded store.
 //
 // A [Store] goes through three states and never goes back:
 //

@@ -23,7 +23,7 @@ type Source interface {
 type Store struct {
 	publisher   *metadata.Publisher
 	first       Source
-	unsubscribe func() // from the store that serves
+	unsubscribe func() // from the first store
 
 	retired    context.Context // ends when the first store stops serving
 	retire     context.CancelFunc
@@ -55,7 +55,9 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 // Retire closes the first store. When it returns, the image does not change until Continue is called.
 func (s *Store) Retire() error {
 	s.retire()
-	return s.closeFirst()
+	err := s.closeFirst()
+	s.unsubscribe() // a command that the store has begun may still publish
+	return err
 }
 
 // Continue lets second serve. It is called once, after Retire. It returns an error if the image of second cannot follow the
@@ -71,8 +73,7 @@ func (s *Store) Continue(second metadata.QuorumStore) error {
 		return fmt.Errorf("the new metadata has version %d of controller epoch %d, and this broker already has version %d of epoch %d",
 			next.Version(), next.ControllerEpoch(), last.Version(), last.ControllerEpoch())
 	}
-	s.unsubscribe()
-	s.unsubscribe = second.Subscribe(s.publish)
+	second.Subscribe(s.publish)
 	s.second = second
 	close(s.continued)
 	return nil
@@ -86,6 +87,9 @@ func (s *Store) Current() metadata.QuorumStore {
 	}
 	return s.first
 }
+
+// Serving returns Current, for [metadata.Serving].
+func (s *Store) Serving() metadata.Store { return s.Current() }
 
 func isClosed(c <-chan struct{}) bool {
 	select {

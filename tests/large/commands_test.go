@@ -27,7 +27,7 @@ func excusedCommands() map[string]string {
 			"kubernetes after-change", "kubernetes restore", "kubernetes recover"},
 		"it only changes znodes":       {"security protect-znodes", "zookeeper-security-migration"},
 		"it starts brokers of its own": {"start", "dev-cluster", "test-broker", "kafka-server-start"},
-		"it reads ZooKeeper":           {"migrate copy", "migrate cancel", "migrate verify", "migrate offsets"},
+		"it reads ZooKeeper":           {"migrate leave", "migrate copy", "migrate cancel", "migrate verify", "migrate offsets"},
 	} {
 		for _, name := range names {
 			excused[name] = reason

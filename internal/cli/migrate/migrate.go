@@ -1,5 +1,5 @@
 // Package migrate moves a cluster of Apache Kafka on ZooKeeper to Barnabas, one broker after the other, and then away from ZooKeeper.
-// It reads ZooKeeper and never writes there. Package kraft is for a cluster in KRaft mode.
+// Only the steps leave and cancel write to ZooKeeper. Package kraft is for a cluster in KRaft mode.
 package migrate
 
 import (
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/owner"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/zkstore"
@@ -24,6 +25,8 @@ type command struct {
 	config        *config.Config
 	bootstrap     string
 	commandConfig string
+	wait          time.Duration
+	freezeLimit   time.Duration
 	stdout        io.Writer
 }
 
@@ -35,13 +38,16 @@ type Options struct {
 	ConfigFile    string // a broker's server.properties, which sets zookeeper.connect
 	Bootstrap     string // for verify and offsets: brokers to connect to; if empty, localhost:9092
 	CommandConfig string // for verify and offsets: a file of client properties; may be empty
+
+	Wait        time.Duration // for plan: how long to wait until the next step can be taken
+	FreezeLimit time.Duration // for leave
 }
 
-// Run runs one step of a migration: plan, copy, cancel, verify or offsets. It returns nil if the next step can be done, or
+// Run runs one step of a migration: plan, leave, copy, cancel, verify or offsets. It returns nil if the next step can be done, or
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
-	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, stdout: stdout}
-	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy,
+	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, wait: o.Wait, freezeLimit: o.FreezeLimit, stdout: stdout}
+	run := map[string]func(context.Context) error{"plan": c.plan, "leave": c.leave, "copy": c.copy,
 		"cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
 	if run == nil {
 		return fmt.Errorf("there is no step %q", step)
@@ -84,17 +90,23 @@ func (c *command) readZooKeeper(ctx context.Context) (*zkstore.Metadata, error) 
 	return node.ReadZooKeeper(ctx, c.config)
 }
 
+// plan prints the plan once its next step can be taken, or the wait is over.
 func (c *command) plan(ctx context.Context) error {
-	m, err := c.readZooKeeper(ctx)
-	if err != nil {
-		return err
+	for deadline := time.Now().Add(c.wait); ; {
+		m, err := c.readZooKeeper(ctx)
+		if err != nil {
+			return err
+		}
+		text, isReady := describeMigrationPlan(ctx, m, isListening)
+		if !isReady && time.Now().Before(deadline) && pace.Sleep(ctx, time.Second) == nil {
+			continue
+		}
+		fmt.Fprint(c.stdout, text)
+		if !isReady {
+			return ErrReported
+		}
+		return nil
 	}
-	text, isReady := describeMigrationPlan(ctx, m, isListening)
-	fmt.Fprint(c.stdout, text)
-	if !isReady {
-		return ErrReported
-	}
-	return nil
 }
 
 // copy writes a local copy of the metadata, and then reads ZooKeeper again to check that nothing changed during the copy.
@@ -130,6 +142,9 @@ func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, er
 	if err != nil {
 		return nil, err
 	}
+	if m.Move.State != zkstore.MoveIdle {
+		return nil, errors.New("the cluster has begun to leave ZooKeeper while it ran: start the brokers, which finish or abort that move")
+	}
 	if len(m.Brokers) > 0 || m.Controller >= 0 {
 		var ids []string
 		for _, b := range m.Brokers {
@@ -144,7 +159,10 @@ func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, er
 	return m, checkNoTieredTopics(m.Image)
 }
 
-func (c *command) cancel(context.Context) error {
+func (c *command) cancel(ctx context.Context) error {
+	if _, err := os.Stat(node.ZooKeeperSnapshotPath(c.config)); err != nil && c.config.Broker().PreparesToLeaveZooKeeper() {
+		return c.abortMove(ctx)
+	}
 	path, err := node.RemoveZooKeeperSnapshot(c.config)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	groups "github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -81,6 +82,9 @@ func missingOffsets(ctx context.Context, client *kgo.Client, group string,
 			tp := protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			switch code := protocol.ErrorCode(p.ErrorCode); code {
 			case protocol.None:
+				if p.Metadata != nil && *p.Metadata == groups.FormerOffsetMetadata {
+					missing[tp] = offsets[tp]
+				}
 			case protocol.ErrUnknownTopicOrPartition:
 				missing[tp] = offsets[tp]
 			default:

@@ -40,6 +40,12 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 		fmt.Fprintf(&out, "Stop: %v.\n", err)
 		return out.String(), false
 	}
+	switch m.Move.State {
+	case zkstore.MoveCommitted:
+		return out.String() + afterMoveText, true
+	case zkstore.MoveFrozen:
+		return out.String() + frozenText, false
+	}
 	counts := map[int32]*replicaCounts{}
 	behind, firstBehind := 0, ""
 	for t := range m.Image.Topics() {
@@ -110,8 +116,8 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 	case m.Controller < 0:
 		out.WriteString("Wait: there is no controller. Run this command again later.\n")
 	case len(apache) == 0:
-		out.WriteString("All brokers are Barnabas. You can keep running this way. To continue without ZooKeeper: stop all brokers, then barnabas migrate copy.\n")
-		return out.String(), true
+		next, isReady := describeLeaving(m)
+		return out.String() + "All brokers are Barnabas. You can keep running this way.\n" + next, isReady
 	default:
 		next := apache[0]
 		if next == m.Controller && len(apache) > 1 {

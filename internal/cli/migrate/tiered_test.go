@@ -23,7 +23,7 @@ func TestTieredTopicBlocksThePlan(t *testing.T) {
 			}
 		}
 		image, _ := draft.Finish(1)
-		text, isReady := describeMigrationPlan(t.Context(), &zkstore.Metadata{Image: image, Controller: -1}, nil)
+		text, isReady := describeMigrationPlan(t.Context(), &zkstore.Metadata{Image: image, Controller: -1, Move: new(zkstore.Move)}, nil)
 		if isReady != wantReady || strings.Contains(text, "old.\n"+tieredSteps) == wantReady {
 			t.Errorf("%s: ready %t: %s", value, isReady, text)
 		}

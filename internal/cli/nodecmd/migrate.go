@@ -23,23 +23,25 @@ func migrateCommand(s cli.Streams) *cobra.Command {
 		Long: `
 For a cluster in KRaft mode, use plan and check.
 
-For a cluster on ZooKeeper, use plan, copy, cancel, verify and offsets, each with a broker's server.properties, which
-must set zookeeper.connect. Nothing in ZooKeeper is changed. The exit code is 0 if the next step can be done, or
-nothing differs.`,
+For a cluster on ZooKeeper, each command takes a broker's server.properties, which must set zookeeper.connect. Only
+leave and cancel write to ZooKeeper. The exit code is 0 if the next step can be done, or nothing differs.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	plan, check := cli.MigrateCommands(s, broker.SupportedFeatures())
-	planForKRaft := plan.RunE
 	plan.Annotations = map[string]string{cli.SingleDashFlags: ""}
-	plan.RunE = func(plan *cobra.Command, args []string) error {
-		if len(args) > 0 && migrate.NamesZooKeeper(args[len(args)-1]) {
-			return planForZooKeeper(plan, args, s.Stdout)
+	for _, shared := range []*cobra.Command{plan, check} {
+		forKRaft := shared.RunE
+		shared.RunE = func(shared *cobra.Command, args []string) error {
+			if len(args) > 0 && migrate.NamesZooKeeper(args[len(args)-1]) {
+				return planForZooKeeper(shared, args, s.Stdout)
+			}
+			return forKRaft(shared, args)
 		}
-		return planForKRaft(plan, args)
 	}
 	cmd.AddCommand(plan, check,
+		zooKeeperMigrationCommand(s, "leave", "move the metadata of a running cluster from ZooKeeper to its own controllers; there is no rollback"),
 		zooKeeperMigrationCommand(s, "copy", "when all brokers have stopped: copy the metadata from ZooKeeper, for this broker to start without it"),
-		zooKeeperMigrationCommand(s, "cancel", "delete the copy; possible until a broker has started without ZooKeeper"),
+		zooKeeperMigrationCommand(s, "cancel", "abort leave before its commit, or delete the copy before a broker has started without ZooKeeper"),
 		zooKeeperMigrationCommand(s, "verify", "compare the metadata in ZooKeeper with that of the running cluster"),
 		zooKeeperMigrationCommand(s, "offsets", "commit the offsets that old consumers keep in ZooKeeper (/consumers), unless the cluster has them"),
 	)
@@ -62,17 +64,23 @@ func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Comma
 	cmd.Flags().StringVar(&o.Bootstrap, "bootstrap-server", "", "for verify and offsets: the `ADDRESSES` of brokers to connect to (default: localhost:9092)")
 	cmd.Flags().StringVar(&o.CommandConfig, "command-config", "", "for verify and offsets: a `FILE` of client properties")
 	cmd.Flags().DurationVar(&timeout, "timeout", zooKeeperTimeout, "time limit for the command, a `DURATION`")
+	if step == "leave" {
+		cmd.Flags().DurationVar(&o.FreezeLimit, "freeze-limit", 30*time.Second, "the `DURATION` after which the brokers abort a move that is not committed")
+	}
 	return cmd
 }
 
-// planForZooKeeper runs `migrate plan` for a cluster on ZooKeeper. The command has the flags for KRaft mode, so it rejects
+// planForZooKeeper runs `migrate plan` or `migrate check` for a cluster on ZooKeeper. The command has the flags for KRaft mode, so it rejects
 // those that the other steps for ZooKeeper do not have.
 func planForZooKeeper(plan *cobra.Command, args []string, stdout io.Writer) error {
 	err := cli.ArgCount(1, 1)(plan, args)
-	timeout := zooKeeperTimeout
+	timeout, o := zooKeeperTimeout, migrate.Options{ConfigFile: args[0]}
 	plan.Flags().Visit(func(flag *pflag.Flag) {
-		if !slices.Contains([]string{"bootstrap-server", "command-config", "timeout"}, flag.Name) {
+		if !slices.Contains([]string{"bootstrap-server", "command-config", "timeout", "wait"}, flag.Name) {
 			err = cli.UsageError("--%s is not for a cluster on ZooKeeper", flag.Name)
+		}
+		if flag.Name == "wait" {
+			o.Wait, _ = time.ParseDuration(flag.Value.String()) // the flag has accepted the text
 		}
 		if flag.Name == "timeout" {
 			timeout, _ = time.ParseDuration(flag.Value.String()) // the flag has accepted the text
@@ -81,7 +89,7 @@ func planForZooKeeper(plan *cobra.Command, args []string, stdout io.Writer) erro
 	if err != nil {
 		return err
 	}
-	return runZooKeeperStep("plan", migrate.Options{ConfigFile: args[0]}, timeout, stdout)
+	return runZooKeeperStep("plan", o, timeout+o.Wait, stdout)
 }
 
 func runZooKeeperStep(step string, o migrate.Options, timeout time.Duration, stdout io.Writer) error {

@@ -140,7 +140,7 @@ func (w *Watch) checkQuorum() []finding {
 			cause: fmt.Sprintf("The metadata of broker %d stays behind, so it is fenced, serves no records, and its permissions are stale", w.NodeID),
 			do:    "run `barnabas cluster status` at another broker, which names the cause; this broker returns by itself"}})
 	}
-	if _, ok := w.Store.(metadata.ZooKeeperStore); ok {
+	if _, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore); ok {
 		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "ZooKeeper is reached again",
 			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
 				"a permission that was revoked still holds there", w.NodeID),
@@ -157,7 +157,7 @@ func (w *Watch) checkQuorum() []finding {
 // checkZnodes finds znodes with permissions that cannot be used. Their paths have names that clients chose, so only the store's own
 // log lines give them.
 func (w *Watch) checkZnodes() []finding {
-	store, ok := w.Store.(metadata.ZooKeeperStore)
+	store, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore)
 	if !ok {
 		return nil
 	}
@@ -179,7 +179,7 @@ type clockState struct {
 // checkClockSkew compares this machine's clock with the controller's. The controller's LastCaughtUp timestamp is its current
 // time, because the leader is always caught up with the metadata log.
 func (w *Watch) checkClockSkew(now func() time.Time) []finding {
-	store, ok := w.Store.(metadata.QuorumStore)
+	store, ok := metadata.Serving(w.Store).(metadata.QuorumStore)
 	before := now()
 	if !ok || before.Sub(w.clock.compared) < clockInterval {
 		return w.clock.found
