@@ -154,3 +154,51 @@ eventually barnabas cluster status --wait 1s --brokers 2
 		walk.AtEnd(`holds "one two three" orders`+"\n"),
 	), "kafka-1:9092", "kafka-2:9092", "kafka-1:9093", "kafka-2:9093")
 }
+
+// Two brokers of Barnabas leave ZooKeeper while they run.
+func TestLeavingZooKeeperRunsAsWritten(t *testing.T) {
+	cache := openCacheForMigration(t)
+	zookeeper, err := cache.StartZooKeeper(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer zookeeper.Close()
+	const page = "zookeeper.md"
+	quorum := regexp.MustCompile("(?s)```properties live\n(.*?) *```").FindStringSubmatch(readGuide(t, page))
+	if quorum == nil {
+		t.Fatal("the page lacks the settings of the quorum")
+	}
+	first := strings.Replace(quorum[1], ",3@kafka-3:9093", "", 1)
+	runOnFreeAddresses(t, insert(t, parse(t, page, "live"),
+		walk.Before("barnabas migrate check", apacheFunctions(t, cache, peers.Apache39OverZK)+`
+export BARNABAS_BOOTSTRAP=kafka-1:9092,kafka-2:9092
+restart() {
+	halt "$1"
+	launch "$1" barnabas start "$1.properties"
+	eventually barnabas cluster status --wait 1s --brokers 2 > /dev/null
+}
+configure 1 kafka-1:9092
+configure 2 kafka-2:9092
+for node in 1 2; do
+	printf '%s\n' broker.id=$node zookeeper.connect=`+zookeeper.Addr+`/kafka zookeeper.connection.timeout.ms=120000 >> $node.properties
+	launch $node barnabas start $node.properties
+done
+eventually barnabas topic create orders --replicas 2
+barnabas produce orders one
+sed -i '/^listeners=/d' 1.properties 2.properties
+cat >> 1.properties <<END
+`+first+`END
+cat >> 2.properties <<END
+`+strings.ReplaceAll(first, "//kafka-1", "//kafka-2")+`END
+for node in 1 2; do restart $node; done
+on 1 `),
+		walk.Before("barnabas migrate leave", "on 1 "),
+		walk.Before("barnabas migrate verify", "barnabas produce orders two\non 1 "),
+		walk.Before("barnabas migrate offsets", "on 1 "),
+		walk.Before("barnabas cluster status", `
+sed -i '/^zookeeper/d' 1.properties 2.properties
+for node in 1 2; do restart $node; done
+`),
+		walk.AtEnd(`holds "one two" orders`+"\n"),
+	), "kafka-1:9092", "kafka-2:9092", "kafka-1:9093", "kafka-2:9093")
+}

@@ -94,6 +94,8 @@ type Cluster struct {
 	Connections Connections
 	Waits       Waits
 	Store       *Store // nil without Tiering
+	// Login, if not nil, returns more options for the client with a name.
+	Login func(client string) []kgo.Opt
 
 	cache     *peers.Cache
 	nodes     []*Node // the brokers, numbered from 1, then the controllers
@@ -321,6 +323,9 @@ func (c *Cluster) Addresses() (list []string) {
 func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
 	if c.Encrypted {
 		more = append([]kgo.Opt{kgo.WithHooks(marking{})}, more...)
+	}
+	if c.Login != nil {
+		more = slices.Concat(c.Login(name), more)
 	}
 	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(c.Addresses()...), kgo.Dialer(c.Connections.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
