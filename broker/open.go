@@ -141,7 +141,7 @@ func (b *Broker) buildDataPath() {
 	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
 	mayBeReplaced := func() bool { return b.node.IsDirected() && b.directed.MayBeReplaced() }
 	b.fetches = fetch.New(b.Context, fetch.Options{
-		MayBeReplaced: mayBeReplaced,
+		MayBeReplaced: func() bool { return mayBeReplaced() || metadata.IsCutOff(b.opts.Store) },
 		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
 		SessionMemory: b.Sockets.Memory.Limit(),
 		Sending:       lifecycle.SendingThrottle(b.Context),

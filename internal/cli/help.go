@@ -80,7 +80,7 @@ var helpGroups = map[string][]struct{ heading, commands string }{
 		{"Nodes", "start doctor health debug dev-cluster test-broker"},
 	},
 	"barnabas cluster": {
-		{"Look", "status info brokers quorum log-dirs api-versions producers can-restart"},
+		{"Look", "status latency info brokers quorum log-dirs api-versions producers can-restart"},
 		{"Move replicas and leaders", "balance reassign drain remove elect move-logs"},
 		{"Set up and upgrade", "plan features close-to-apache"},
 		{"Repair", "hanging-transactions recover restore"},
