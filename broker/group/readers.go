@@ -61,8 +61,7 @@ func (r Readers) addGroup(g *group) {
 		}
 	case g.protocolType == consumerProtocolType:
 		for _, m := range g.members {
-			partitions, _, _ := parseAssignment(m.assignment) // a malformed assignment names no reader
-			for _, p := range partitions {
+			for p := range assignedPartitions(m.assignment) { // a malformed assignment names no reader
 				if _, ok := g.offsets[p]; ok {
 					r.add(g.id, p, m.clientID, m.clientHost, m.rebalanceTimeoutMs)
 				}
