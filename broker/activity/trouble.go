@@ -166,12 +166,14 @@ func (t *Table) advanceStreaks() {
 	}
 }
 
-// Troubles returns the present troubles: of each kind, the ten with the most events.
+// Troubles returns the present troubles: of each kind, the ten with the most events. The first of each source comes before the second
+// of any, so that one source cannot hide the others.
 func (t *Table) Troubles() (troubles []Trouble) {
 	t.troubleMu.Lock()
 	defer t.troubleMu.Unlock()
 	for kind, all := range t.streaks {
 		var open []Trouble
+		sources := map[string]string{} // by Trouble.Key
 		for key, s := range all.byKey {
 			found, family := s.last, all.byKey[key.family()]
 			found.Events, _ = s.count(rules[kind].window)
@@ -181,8 +183,15 @@ func (t *Table) Troubles() (troubles []Trouble) {
 			}
 			found.Key, found.HasManyIDs = fmt.Sprintf("%q %q %t", key.Name, key.resource, key.isFamily), key.isFamily
 			open = append(open, found)
+			sources[found.Key] = s.source
 		}
 		slices.SortFunc(open, func(a, b Trouble) int { return cmp.Or(cmp.Compare(b.Events, a.Events), strings.Compare(a.Key, b.Key)) })
+		ranks, counts := map[string]int{}, map[string]int{}
+		for _, found := range open {
+			ranks[found.Key] = counts[sources[found.Key]]
+			counts[sources[found.Key]]++
+		}
+		slices.SortStableFunc(open, func(a, b Trouble) int { return cmp.Compare(ranks[a.Key], ranks[b.Key]) })
 		troubles = append(troubles, open[:min(len(open), maxTroubles)]...)
 	}
 	return troubles

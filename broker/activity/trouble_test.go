@@ -102,3 +102,17 @@ func TestChangingIDsDoNotHideAnotherCulprit(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestOneSourceDoesNotTakeAllTroubles(t *testing.T) {
+	table := newTimedTable()
+	for range 5 {
+		for i := range 4 * maxTroubles {
+			failLogin(table, string(rune('a'+i/2)))
+		}
+		table.NoteFailedLogin("User:admin", "quiet", netip.MustParseAddr("192.0.2.1"), "PLAIN")
+		table.pass(1)
+	}
+	if got := table.Troubles(); len(got) != maxTroubles || got[1].Client.ClientID != "quiet" {
+		t.Errorf("got %+v", got)
+	}
+}
