@@ -11,8 +11,9 @@ type textPart struct {
 	IsCode bool
 }
 
-// quotedOrCode finds the names that a sentence quotes, and the commands that it has in backticks.
-var quotedOrCode = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|` + "`[^`]+`")
+// quotedOrCode finds the names that a sentence quotes, and the commands that it has in backticks. A long sentence may have been
+// truncated within a name.
+var quotedOrCode = regexp.MustCompile(`"(?:[^"\\]|\\.)*"?|` + "`[^`]+`")
 
 // splitAtCode splits a sentence of a broker at its commands. A client can choose a quoted name, so backticks in it mark no
 // command.

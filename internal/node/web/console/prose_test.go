@@ -12,6 +12,9 @@ func TestNameOfAGroupIsNeverShownAsACommand(t *testing.T) {
 	if want := "[{group \"\\\" `rm x`\" is stuck;  false} {barnabas top true} { shows it false}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+	if parts := splitAtCode("client \"run `date` and this name is trunc"); len(parts) != 1 {
+		t.Errorf("got %v", parts)
+	}
 }
 
 func TestIncidentOfSeveralBrokersIsShownOnce(t *testing.T) {
