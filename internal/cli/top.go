@@ -25,6 +25,9 @@ import (
 // minTopInterval keeps top from putting constant load on a large cluster.
 const minTopInterval = 500 * time.Millisecond
 
+// topProblems is the number of problems and notices that top shows.
+const topProblems = 5
+
 // topSample is the state of a cluster at one moment, with rates since the previous sample.
 type topSample struct {
 	Time       time.Time  `json:"time"`
@@ -266,7 +269,9 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"),
 		session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), partitions)
 	shown := slices.Concat(s.Problems, s.Notices)
-	shown = shown[:min(len(shown), 5)]
+	if more := len(shown) - topProblems; more > 0 {
+		shown = append(shown[:topProblems], fmt.Sprintf("and %d more: see `barnabas cluster status`", more))
+	}
 	for _, p := range shown {
 		fmt.Fprintln(w, "  "+session.EscapeControls(p))
 	}
