@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -88,7 +89,7 @@ func (g *groupProgress) report(kind string, applies func(*progress) bool, badnes
 }
 
 func describeStuck(p *progress) finding {
-	who := fmt.Sprintf("Client %.200q at %s", p.holder.ClientID, p.holder.Host)
+	who := fmt.Sprintf("Client %.200q at %s", p.holder.ClientID, strings.TrimPrefix(p.holder.Host, "/"))
 	switch {
 	case p.holder.Members == 0:
 		who = "No member is assigned the partition"
