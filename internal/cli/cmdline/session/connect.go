@@ -89,7 +89,8 @@ func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
 	return e.Config, nil
 }
 
-// Connect creates a client. The client does not open a connection until its first request.
+// Connect creates a client. The client does not open a connection until its first request. If there are several bootstrap
+// servers, the first call finds those that respond.
 func (e *Env) Connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	c, err := e.ClientConfig()
 	if err != nil {
@@ -102,7 +103,10 @@ func (e *Env) Connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	if c.Mechanism != nil {
 		settings.Mechanism = timedMechanism{Mechanism: c.Mechanism, timeout: e.Timeout}
 	}
-	connection := []kgo.Opt{kgo.SeedBrokers(cmdline.SplitList(e.Bootstrap)...), kgo.Dialer(e.dialer(c))}
+	e.findSeeds.Do(func() {
+		e.seeds = respondingSeeds(e.Ctx, c.Dialer(e.Timeout), cmdline.SplitList(e.Bootstrap), e.Timeout/4)
+	})
+	connection := []kgo.Opt{kgo.SeedBrokers(e.seeds...), kgo.Dialer(e.dialer(c))}
 	cl, err := kgo.NewClient(slices.Concat(ops.ClientOptions(e.Timeout), settings.Kgo(), connection, opts)...)
 	if err != nil {
 		return nil, &Failure{What: "cannot use these settings", Cause: err}

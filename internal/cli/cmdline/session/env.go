@@ -58,6 +58,9 @@ type Env struct {
 	firstConnectAt time.Time // when the wait for such a broker began
 	silent         sync.Map  // has the addresses at which a connection has timed out
 
+	findSeeds sync.Once
+	seeds     []string // see respondingSeeds
+
 	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
 	lines  *bufio.Reader      // reads the replies to prompts from stdin
 }

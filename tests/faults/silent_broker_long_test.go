@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,4 +41,21 @@ func TestLeaderWithoutQuorumResetsNoConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitForCode(protocol.ErrOffsetOutOfRange)
+}
+
+func TestCommandsWorkWhileABootstrapServerHangs(t *testing.T) {
+	c := cluster.Start(t, cluster.Options{Brokers: 3})
+	paused := c.Nodes()[0]
+	if err := paused.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the others to fence the broker", func() bool {
+		ids, _ := peers.BrokersAt(c.Nodes()[1].Addr)
+		return len(ids) == 2
+	}, testkit.Within(cluster.WaitTimeout), testkit.Every(time.Second))
+	for range 6 {
+		if err := c.Command(t.Context(), "cluster", "status"); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
