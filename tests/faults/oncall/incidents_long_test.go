@@ -62,7 +62,6 @@ func TestIncidentsAreNamed(t *testing.T) {
 	s.hasSlowBroker = true
 	stop := s.Nodes()[2].PauseRepeatedly()
 	s.awaitNames(append(staged, expect(time.Minute, "/brokers", `^(Broker 3 is paused|Writes wait for broker 3)`)))
-	s.picture("slow-broker", "/brokers")
 	s.must(stop())
 	s.checkProgress(map[string]int64{})
 	for _, line := range s.loggedIncidents() {

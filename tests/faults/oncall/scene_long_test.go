@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -160,6 +161,7 @@ type status struct {
 func (s *scene) status() (out status) {
 	s.t.Helper()
 	s.must(json.Unmarshal([]byte(s.run("cluster status -o json")), &out))
+	out.Notices = slices.DeleteFunc(out.Notices, func(line string) bool { return strings.Contains(line, "% full") }) // the disk of this machine
 	return out
 }
 
