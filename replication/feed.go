@@ -248,3 +248,22 @@ func (p *Partition) IsAtMinISR() bool {
 	role := p.role.Load()
 	return len(role.ISR) <= role.MinISR
 }
+
+// HasWaitingConsumer reports whether a fetch of a consumer or of a share group waits for records of the partition. A session alone
+// does not count, because it can outlive its client.
+func (p *Partition) HasWaitingConsumer() bool {
+	p.waiters.mu.Lock()
+	defer p.waiters.mu.Unlock()
+	for e := p.waiters.first; e != nil; e = e.next {
+		if e.waiter.upTo != log.UpToLogEnd {
+			return true
+		}
+	}
+	return slices.ContainsFunc(p.waiters.feeds, func(e *FeedEntry) bool { return e.feed.Follower < 0 && e.feed.hasWaiter() })
+}
+
+func (f *Feed) hasWaiter() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.waiter != nil && !f.waiter.fired.Load()
+}

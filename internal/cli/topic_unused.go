@@ -14,7 +14,7 @@ import (
 
 const unusedDetail = `--unused lists a topic only if the brokers know its use for the whole time. The exit code is 1 if a topic cannot be
 judged because a broker has not reported. Names that begin with _, such as _schemas, need --internal. A consumer that
-waits and gets no records does not count as a use.`
+waits for records counts as a use.`
 
 // unusedTopics has the topics for which no broker has reported a use since a time.
 type unusedTopics struct {

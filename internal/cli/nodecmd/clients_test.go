@@ -98,6 +98,22 @@ func TestUseOfTopicsSurvivesARestart(t *testing.T) {
 	n.command(2, "topic list --unused 0")
 }
 
+// Kafka Connect, for example, keeps its connectors in a topic that may get no record for months.
+func TestTopicWithAWaitingConsumerIsUsed(t *testing.T) {
+	t.Parallel()
+	n := newWatched(t)
+	startWatched(t, n)
+	n.command(0, "topic create idle session sessionless shared")
+	for topic, option := range map[string]kgo.Opt{"session": kgo.ClientID("app"), "sessionless": kgo.DisableFetchSessions(), "shared": kgo.ShareGroup("g")} {
+		go n.client(option, kgo.ConsumeTopics(topic)).PollFetches(t.Context())
+	}
+	n.await("only the topic without a consumer to be unused", func() bool {
+		var found struct{ Unused []ops.TopicUse }
+		err := json.Unmarshal([]byte(n.command(0, "topic list -o json --unused 1ms")), &found)
+		return err == nil && len(found.Unused) == 1 && found.Unused[0].Name == "idle"
+	})
+}
+
 func TestFailingLoginsAreNamedWithoutSecrets(t *testing.T) {
 	t.Parallel()
 	for user, pattern := range map[string]string{

@@ -147,7 +147,11 @@ func (s *Service) save(isFinal bool) int {
 
 // observeLocked brings the ledger up to date. The counters of a replica that has moved away stay until its topic is deleted.
 func (s *Service) observeLocked() {
+	awaited := map[string]bool{}
 	for p := range s.opts.Partitions() {
+		if !awaited[p.Topic] && p.HasWaitingConsumer() {
+			awaited[p.Topic] = true
+		}
 		if countsOf(p.Traffic) != (counts{}) && s.partitions[p.Traffic] == nil {
 			s.partitions[p.Traffic] = &partition{TopicPartition: p.TopicPartition, topicID: p.TopicID}
 		}
@@ -157,6 +161,9 @@ func (s *Service) observeLocked() {
 	if image.Version() != s.version {
 		s.version = image.Version()
 		s.ledger.setTopics(image.Topics())
+	}
+	for topic := range awaited {
+		s.ledger.noteUse(topic)
 	}
 	for counters, p := range s.partitions {
 		if now := countsOf(counters); now != p.seen {
