@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -134,7 +133,7 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 		for i := range counts {
 			counts[i] = a.Buckets[i].Load()
 		}
-		w.Buckets(bounds, counts, time.Duration(a.Nanos.Load()).Seconds(), "api", name)
+		w.Buckets(bounds, counts, float64(a.Micros.Load())/1e6, "api", name)
 	})
 	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes of memory still available for decoded requests.",
 		b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())

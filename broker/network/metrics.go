@@ -58,7 +58,7 @@ const versionSlots = 25
 type APIMetrics struct {
 	details  atomic.Pointer[apiDetails] // nil until the API is used
 	Versions [versionSlots]atomic.Int64 // requests by version
-	Nanos    atomic.Int64
+	Micros   atomic.Int64               // the sum of their times; see apiDetails for the unit
 	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
 }
 
@@ -133,7 +133,7 @@ func (f *finishedRequests) flushToMetrics(m *Metrics) {
 		if a == nil {
 			continue
 		}
-		a.Nanos.Add(f.nanos)
+		addMicros(&a.Micros, time.Duration(f.nanos))
 		a.Buckets[f.bucket].Add(f.count)
 		shard := &a.ensureDetails().shards[f.shard]
 		for phase, d := range f.times {

@@ -84,3 +84,16 @@ func TestNestedErrorCodesAreCounted(t *testing.T) {
 		}
 	})
 }
+
+func TestTimesOfAYearDoNotOverflow(t *testing.T) {
+	const consumers, year = 10_000, 365 * 24 * time.Hour
+	m := new(Metrics)
+	for range consumers {
+		var f finishedRequests
+		f.add(m, &Request{Outcome: Outcome{Total: year}})
+		f.flushToMetrics(m)
+	}
+	if got := m.APIs[0].Micros.Load(); got != consumers*year.Microseconds() {
+		t.Errorf("%d microseconds", got)
+	}
+}
