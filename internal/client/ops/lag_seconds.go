@@ -4,10 +4,15 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
+
+// lagRequestsInFlight is the limit for each leader. One after the other, 50,000 offsets would take 400 round trips.
+const lagRequestsInFlight = 8
 
 // ReadLagSeconds sets LagSeconds in the positions that [ReadLag] has filled in. The figure stays unknown where the leader does not
 // respond, or is Apache Kafka or an earlier version.
@@ -30,19 +35,32 @@ func ReadLagSeconds(ctx context.Context, client Client, groups ...*GroupOffsets)
 			}
 		}
 	}
+	// The error of a leader only leaves its figures unknown.
+	var asking sync.WaitGroup
 	for leader, positions := range byLeader {
-		for offsets := range slices.Chunk(slices.Collect(maps.Keys(positions)), adminapi.MaxLogOffsets) {
-			seconds, err := adminapi.LagSeconds.Call(ctx, timedRequestor{client, leader, 2 * BrokerTimeout}, adminapi.LogOffsets{Offsets: offsets})
-			if err != nil || len(seconds) != len(offsets) {
-				break
-			}
-			for i, o := range offsets {
-				for _, p := range positions[o] {
-					p.LagSeconds = seconds[i]
-				}
+		offsets := slices.Collect(maps.Keys(positions))
+		for part := range slices.Chunk(offsets, max(adminapi.MaxLogOffsets, len(offsets)/lagRequestsInFlight+1)) {
+			asking.Go(func() { _ = askLagSeconds(ctx, timedRequestor{client, leader, 2 * BrokerTimeout}, part, positions) })
+		}
+	}
+	asking.Wait()
+}
+
+// askLagSeconds fills in the positions at some offsets, until a request fails.
+func askLagSeconds(ctx context.Context, leader timedRequestor, all []adminapi.LogOffset, positions map[adminapi.LogOffset][]*Position) (err error) {
+	defer fault.Recover(&err)
+	for offsets := range slices.Chunk(all, adminapi.MaxLogOffsets) {
+		seconds, err := adminapi.LagSeconds.Call(ctx, leader, adminapi.LogOffsets{Offsets: offsets})
+		if err != nil || len(seconds) != len(offsets) {
+			return err
+		}
+		for i, o := range offsets {
+			for _, p := range positions[o] {
+				p.LagSeconds = seconds[i]
 			}
 		}
 	}
+	return nil
 }
 
 // FormatLagSeconds writes a lag in seconds with its two largest units, such as 3m20s or 2d5h, and "-" if it is not known.
