@@ -58,7 +58,7 @@ var allowed = map[string]string{
 	"broker/activity":                  "protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",
-	"broker/backlog":                   "acl log metadata protocol broker/interbroker/brokerclient",
+	"broker/backlog":                   "acl log metadata protocol broker/interbroker/brokerclient broker/request",
 	"broker/coordinator":               "protocol",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
 	"broker/drift":                     "log metadata protocol",

@@ -3,8 +3,12 @@ package backlog
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -98,4 +102,31 @@ func TestEstimateRemote(t *testing.T) {
 	if timeMs, laterBytes, ok := estimateRemote(remote, 25); timeMs != 2000 || laterBytes != 307 || !ok {
 		t.Error(timeMs, laterBytes, ok)
 	}
+}
+
+func TestHangingDiskLeavesTheBacklogUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := New(brokerclient.New(&request.Context{Ctx: t.Context()}, nil), nil)
+		reads, repaired := make(chan struct{}, 100), make(chan struct{})
+		state := func() adminapi.BacklogState {
+			backlogs := map[adminapi.LogOffset]adminapi.Backlog{{}: {}}
+			f.fill(backlogs, metadata.EmptyImage(), func(ctx context.Context, _ adminapi.LogOffset) adminapi.Backlog {
+				reads <- struct{}{}
+				<-repaired
+				<-ctx.Done() // the disk is still slow
+				return adminapi.Backlog{State: adminapi.BacklogReadable}
+			})
+			return backlogs[adminapi.LogOffset{}].State
+		}
+		for range 20 {
+			if got := state(); got != adminapi.BacklogUnknown || len(reads) > maxPending/localWeight {
+				t.Errorf("state %d, and %d reads wait", got, len(reads))
+			}
+		}
+		close(repaired)
+		synctest.Wait()
+		if got := state(); got != adminapi.BacklogReadable {
+			t.Errorf("state %d after the repair", got)
+		}
+	})
 }

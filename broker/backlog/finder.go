@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -21,6 +22,8 @@ const (
 	timeout = 3 * time.Second
 	// maxPending limits the requests that wait for one leader. They would pile up behind a leader that never responds.
 	maxPending = 800
+	// localWeight is what a search of this broker's logs counts in maxPending. On a disk that hangs, it holds a thread.
+	localWeight = maxPending / 8
 )
 
 // ShareGroups has the states of share groups in the partitions that this broker leads.
@@ -59,11 +62,19 @@ func New(peers *brokerclient.Pool, shares ShareGroups) *Finder {
 func (f *Finder) Close() { f.remote.Close() }
 
 // Fill stores the backlog of each key of the map. It stays unknown if the leader does not respond in time, or lacks the method.
+// A disk that hangs counts as such a leader: it must block neither a scrape nor the stop of the node.
 func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
+	f.fill(backlogs, f.peers.Image(), f.findLocal)
+}
+
+// localSearch is [Finder.findLocal].
+type localSearch func(context.Context, adminapi.LogOffset) adminapi.Backlog
+
+func (f *Finder) fill(backlogs map[adminapi.LogOffset]adminapi.Backlog, image *metadata.Image, find localSearch) {
 	ctx, cancel := context.WithTimeout(f.peers.Ctx, timeout)
 	defer cancel()
 	var local []adminapi.LogOffset
-	image, remote := f.peers.Image(), map[int32][]adminapi.LogOffset{}
+	remote := map[int32][]adminapi.LogOffset{}
 	for o := range backlogs {
 		if p := image.Partition(o.TopicPartition); p != nil && p.Leader >= 0 && p.Leader != f.peers.NodeID {
 			remote[p.Leader] = append(remote[p.Leader], o)
@@ -71,7 +82,7 @@ func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
 			local = append(local, o)
 		}
 	}
-	done, sent := make(chan *call, len(remote)+len(backlogs)/adminapi.MaxLogOffsets), 0
+	done, sent := make(chan *call, 1+len(remote)+len(backlogs)/adminapi.MaxLogOffsets), 0
 	for leader, all := range remote {
 		for offsets := range slices.Chunk(all, adminapi.MaxLogOffsets) {
 			if f.addPending(leader, 1) {
@@ -80,8 +91,9 @@ func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
 			}
 		}
 	}
-	for _, o := range local {
-		backlogs[o] = f.findLocal(ctx, o)
+	if len(local) > 0 && f.addPending(f.peers.NodeID, localWeight) {
+		go f.serveLocally(ctx, &call{leader: f.peers.NodeID, offsets: local, done: done}, find)
+		sent++
 	}
 	for sent > 0 && (ctx.Err() == nil || len(done) > 0) {
 		select {
@@ -93,6 +105,17 @@ func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// serveLocally stops reading the disk early, so that its results arrive while the caller still waits.
+func (f *Finder) serveLocally(ctx context.Context, c *call, find localSearch) {
+	ctx, cancel := context.WithTimeout(ctx, timeout*2/3)
+	defer cancel()
+	for _, o := range c.offsets {
+		c.backlogs = append(c.backlogs, find(ctx, o))
+	}
+	f.addPending(c.leader, -localWeight)
+	c.done <- c
 }
 
 // addPending changes the count of a leader's requests, unless it would exceed the limit.
