@@ -66,6 +66,7 @@ func (n *Node) openServices() {
 		HasClusterSecret: b.ByProof,
 		TrafficByTopic:   b.Replicas.TrafficByTopic,
 		Lags:             n.broker.EachLag,
+		IsLoadingGroups:  func() bool { return b.Parts().Groups.Stats().PartitionsLoading > 0 },
 		Readers:          n.readersOf,
 		Listeners:        n.listenerStates,
 		Tenants:          b.Tenants,

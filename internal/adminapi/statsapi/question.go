@@ -65,6 +65,8 @@ type Response struct {
 	ProduceMicros Series
 	// LagGaps counts, for each sample of the curve of Lag, the partitions whose lag was not known. It is nil if there are none.
 	LagGaps Series `json:",omitempty"`
+	// GroupGaps is 1 for each sample at which no coordinator had loaded some groups. Any curve of a lag may be too low there.
+	GroupGaps Series `json:",omitempty"`
 }
 
 // Listener is the state of a listener.

@@ -26,7 +26,9 @@ const (
 	liveBrokers = statsapi.DiskUsed + 1
 	// produceMicros is for Response.ProduceMicros.
 	produceMicros = liveBrokers + 1
-	figures       = produceMicros + 1
+	// groupGaps is for Response.GroupGaps.
+	groupGaps = produceMicros + 1
+	figures   = groupGaps + 1
 )
 
 // seriesKey identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all

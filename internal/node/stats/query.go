@@ -122,6 +122,9 @@ func (h *history) addToResponse(a *statsapi.Response, q *statsapi.Question, may 
 		a.ProduceMicros = h.zeroCurveLocked()
 		h.addToCurveLocked(a.ProduceMicros, s)
 	}
+	if s := h.series[seriesKey{figure: groupGaps}]; s != nil {
+		a.GroupGaps = h.addGapsLocked(nil, s)
+	}
 	a.LiveBrokers = h.zeroCurveLocked()
 	if s := h.series[seriesKey{figure: liveBrokers}]; s != nil {
 		h.addToCurveLocked(a.LiveBrokers, s)

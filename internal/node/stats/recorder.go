@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,6 +42,8 @@ type Options struct {
 	// Lags calls the given function for every partition of the groups that this broker coordinates. lag is negative
 	// if it is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
+	// IsLoadingGroups reports whether Lags leaves out groups that this broker has not loaded yet.
+	IsLoadingGroups func() bool
 	// Readers returns the groups that this broker coordinates and that have an offset in a topic. It may repeat them.
 	Readers func(topic string) []string
 	// Listeners returns the state of the broker's listeners.
@@ -172,6 +175,11 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 		if behind > 0 {
 			sample = append(sample, reading{seriesKey{figure: statsapi.UnderReplicated, topic: t.Name}, behind})
 		}
+	}
+	offsets := image.Topic(metadata.OffsetsTopic)
+	lacksCoordinator := offsets != nil && slices.ContainsFunc(offsets.Partitions, func(p *metadata.Partition) bool { return p.Leader < 0 })
+	if lacksCoordinator || r.opts.IsLoadingGroups() {
+		sample = append(sample, reading{seriesKey{figure: groupGaps}, -1})
 	}
 	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
 		if lag != 0 {

@@ -12,6 +12,9 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func everything(acl.Operation, acl.Resource) bool { return true }
@@ -34,6 +37,17 @@ func TestSmallNumbersAreClose(t *testing.T) {
 	}
 	if toFloat16(1<<62) != 1<<16-1 {
 		t.Error("a huge number is not the largest")
+	}
+}
+
+func TestLoadingGroupsLeaveAGap(t *testing.T) {
+	r := New(Options{Image: metadata.EmptyImage, Logs: new(log.Manager), Lags: func(func(string, protocol.TopicPartition, int64)) {}})
+	for _, isLoading := range []bool{false, true, false} {
+		r.opts.IsLoadingGroups = func() bool { return isLoading }
+		r.history.add(r.appendGaugeReadings(nil))
+	}
+	if got := ask(r.history, statsapi.Question{Group: "g"}, everything).GroupGaps; !slices.Equal(got, statsapi.Series{0, 1, 0}) {
+		t.Errorf("gaps %v", got)
 	}
 }
 

@@ -127,6 +127,7 @@ func (all brokerStats) charts() (charts []chart) {
 				own.partial = nil
 			}
 			if f.figure == statsapi.Lag {
+				own = all.lagTimeline()
 				for _, a := range all {
 					own = own.withGaps(a.LagGaps, a.Interval)
 				}
@@ -137,10 +138,19 @@ func (all brokerStats) charts() (charts []chart) {
 	return charts
 }
 
+// lagTimeline is timeline with a gap wherever some groups had no coordinator.
+func (all brokerStats) lagTimeline() timeline {
+	times := all.timeline()
+	for _, a := range all {
+		times = times.withGaps(a.GroupGaps, a.Interval)
+	}
+	return times
+}
+
 // lagCharts returns the lag charts of a group by partition. If the group's coordinator has changed, several brokers each hold a
 // part of the history.
 func (all brokerStats) lagCharts() map[protocol.TopicPartition]*chart {
-	found, times := map[protocol.TopicPartition]*chart{}, all.timeline()
+	found, times := map[protocol.TopicPartition]*chart{}, all.lagTimeline()
 	for _, a := range all {
 		for _, p := range a.Partitions {
 			c := cmp.Or(found[p.TopicPartition], &chart{times: times})

@@ -57,7 +57,10 @@ func TestUnknownLagIsNotDrawnAsZero(t *testing.T) {
 	zeros, ones := statsapi.Series{0, 0}, statsapi.Series{1, 1}
 	all := brokerStats{1: {Interval: time.Minute, LiveBrokers: ones, Curves: map[statsapi.Metric]statsapi.Series{statsapi.Lag: zeros}, LagGaps: ones,
 		Partitions: []statsapi.PartitionLag{{Curve: zeros, Gaps: ones}}}}
-	for _, c := range []chart{all.charts()[0], *all.lagCharts()[all[1].Partitions[0].TopicPartition]} {
+	loading := brokerStats{1: {Interval: time.Minute, LiveBrokers: ones, Curves: all[1].Curves, Partitions: []statsapi.PartitionLag{{Curve: zeros}}},
+		2: {Interval: time.Minute, LiveBrokers: ones, GroupGaps: ones}}
+	partition := all[1].Partitions[0].TopicPartition
+	for _, c := range []chart{all.charts()[0], *all.lagCharts()[partition], loading.charts()[0], *loading.lagCharts()[partition]} {
 		if c.Now != "not known" || c.Bound() != "not known" || c.Line != "" {
 			t.Errorf("%+v", c)
 		}
