@@ -35,12 +35,12 @@ func (distantLeaders) RequestBroker(_ context.Context, _ int32, req kmsg.Request
 func TestLagSecondsTakeFewRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &GroupOffsets{Group: new(Group)}
-		for i := range int64(50_000) {
+		for i := range int64(6000) {
 			g.Positions = append(g.Positions, Position{Committed: i, Lag: 1, leader: int32(i % 3)})
 		}
 		began := time.Now()
 		ReadLagSeconds(t.Context(), distantLeaders{}, g)
-		if trips := int(time.Since(began) / roundTrip); trips > 17 {
+		if trips := int(time.Since(began) / roundTrip); trips > 2 {
 			t.Errorf("%d round trips", trips)
 		}
 		for _, p := range g.Positions {
