@@ -113,7 +113,7 @@ func (c *fixture) clusterVisits() []visit {
 	return []visit{
 		get("/", all(c.failed), fact("Topics", c.allTopics()-1), fact("Partitions", c.allPartitions()),
 			fact("Groups", c.allGroups())),
-		get("/brokers", times(">"+number(c.allPartitions())+"<", 2*brokerCount)), // replicas, and those in sync
+		get("/brokers", times(strings.Repeat(`<td class="n">`+number(c.allPartitions())+"</td>", 2), brokerCount)), // replicas, and those in sync
 		get("/brokers/1/settings", has("log.dirs")),
 		get("/brokers/all/settings", has("barnabas.tenant.rules")),
 		get("/reassignments", has("No partition is being reassigned")),
