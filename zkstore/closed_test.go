@@ -143,6 +143,21 @@ func TestSettingsOfGroupsReachAllBrokersAndLeaveNoZnode(t *testing.T) {
 	}
 }
 
+func TestClosingAndSettingsOfGroupsAreReadAfterLostWatches(t *testing.T) {
+	c := newCluster(t, 2)
+	err := c.stores[2].MissChanges(func() {
+		c.write("/cluster/barnabas_features", `{"features":{"barnabas.metadata.version":{"max_version_level":1}}}`)
+		c.write("/config/groups", "")
+		c.write("/config/groups/readers", `{"version":1,"config":{"key":"value"}}`)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.waitOnAllStores("the level and the setting", func(m *metadata.Image) bool {
+		return m.HasReplicaStreams() && m.Config(metadata.GroupResource, "readers")["key"] == "value"
+	})
+}
+
 func TestOldPasswordEndsWhenAnotherProgramReplacesThePassword(t *testing.T) {
 	c := newCluster(t, 2)
 	c.closeToApache()

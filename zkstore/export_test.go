@@ -27,6 +27,17 @@ func (s *Store) EndSessionAnd(f func()) {
 	f()
 }
 
+// MissChanges drops the events of watches while f runs, as two lost connections in a row can.
+func (s *Store) MissChanges(f func()) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	err := s.session.sync(configPath)
+	s.session.watches.cluster.take()
+	s.session.watches.noteEverything()
+	return err
+}
+
 // WriteAndRemove creates, changes and deletes a znode in one transaction, without the checks of commands.
 func (s *Store) WriteAndRemove(path string, data []byte) error {
 	_, err := s.currentSession.Load().multi(s.creation(path, data), &zk.SetDataRequest{Path: path, Version: -1},

@@ -119,6 +119,8 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		switch {
 		case path == ownFeaturesPath:
 			take(r.readFeatures())
+		case path == configPath: // a watch may have been lost
+			take(readSequentially(r.readFeatures, r.readAllGroupConfigs))
 		case path == topicsPath && leads:
 			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
