@@ -60,6 +60,9 @@ func (s *Store) refreshMove(session *session) (*Move, error) {
 	if err != nil {
 		return nil, err
 	}
+	if m.State == MoveCommitted { // the embedded store elects leaders, and this broker may be unable to reach it
+		s.mayBeReplaced.Store(true)
+	}
 	isFrozen := m.State != MoveIdle
 	hasChanged := false
 	if !isFrozen && s.isPrepared() {

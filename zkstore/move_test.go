@@ -159,6 +159,21 @@ func TestFrozenClusterWritesNothing(t *testing.T) {
 	}
 }
 
+// A session with ZooKeeper no longer proves that a broker leads its partitions.
+func TestBrokerMayBeReplacedAfterCommit(t *testing.T) {
+	c := newMovingCluster(t)
+	result := c.leave(time.Hour)
+	c.lastVote <- nil
+	if m := result(); m.State != zkstore.MoveCommitted {
+		t.Fatal(m.Reason)
+	}
+	<-c.committed
+	<-c.committed
+	if !c.stores[1].MayBeReplaced() {
+		t.Error("the broker still acknowledges records alone")
+	}
+}
+
 func TestMoveIsAborted(t *testing.T) {
 	for reason, cause := range map[string]func(*movingCluster){
 		"broker 2: not ready":      func(c *movingCluster) { c.lastVote <- errors.New("not ready") },
