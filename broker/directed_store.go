@@ -133,7 +133,8 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 		return role.LeaderEpoch, nil
 	}
 	isStaleInEpoch := c.State.LeaderEpoch == role.LeaderEpoch && c.State.PartitionEpoch <= role.PartitionEpoch
-	if c.State.LeaderEpoch < role.LeaderEpoch || isStaleInEpoch {
+	bringsID := !c.TopicID.IsZero() && p.TopicID.IsZero() && b.Replicas.GetByID(c.TopicID, c.Partition) == nil
+	if c.State.LeaderEpoch < role.LeaderEpoch || (isStaleInEpoch && !bringsID) {
 		return role.LeaderEpoch, protocol.ErrStaleControllerEpoch
 	}
 	return role.LeaderEpoch, nil

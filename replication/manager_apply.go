@@ -152,7 +152,7 @@ func (m *Manager) createLogs(commands []Command) {
 
 // hostedTopicFor returns the hostedTopic for a command, or a new one if no partition of the topic is hosted here. If a topic with
 // the same name but another id is hosted, its partitions are closed when the new topic gets its first replica. That
-// happens if this broker missed the topic's deletion, or if the topic had no id before.
+// happens if this broker missed the topic's deletion.
 func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 	t := m.byID.Get(c.TopicID)
 	if t == nil {
@@ -162,6 +162,9 @@ func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 		return t
 	}
 	replaced := t != nil && (c.Action == BecomeLeader || c.Action == BecomeFollower)
+	if replaced && t.mayAdoptID(c.TopicID) {
+		return m.adoptID(*t, c.TopicID)
+	}
 	if replaced {
 		m.byID.Remove(t.id, t)
 		for _, p := range t.partitions {
@@ -172,6 +175,39 @@ func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 		}
 	}
 	return &hostedTopic{name: c.Topic, id: c.TopicID, traffic: new(topicTraffic)}
+}
+
+// mayAdoptID reports whether the topic has no id, and none of its logs has another one.
+func (t *hostedTopic) mayAdoptID(id protocol.UUID) bool {
+	return t.id.IsZero() && !slices.ContainsFunc(t.logs(), func(l *log.Log) bool { return !l.TopicID().IsZero() && l.TopicID() != id })
+}
+
+func (t *hostedTopic) logs() (logs []*log.Log) {
+	for _, p := range t.partitions {
+		if p == nil {
+			continue
+		}
+		if l, err := p.Log(); err == nil {
+			logs = append(logs, l)
+		}
+	}
+	return logs
+}
+
+// adoptID gives a topic and its logs their first id. Its partitions stay open, because the controller does not repeat their roles.
+// Their field TopicID stays zero until the next start.
+func (m *Manager) adoptID(t hostedTopic, id protocol.UUID) *hostedTopic {
+	for _, l := range t.logs() {
+		if !l.TopicID().IsZero() {
+			continue
+		}
+		if err := l.SetTopicID(id); err != nil {
+			m.opts.Logger.Warn("cannot store the topic id; the next start tries again", "topic", t.name, "partition", l.Partition().Partition, "err", err)
+		}
+	}
+	t.id = id
+	m.publish(&t, t.partitions)
+	return m.byID.Get(id)
 }
 
 // publish makes the given partitions of a topic visible to lookups. If there are none, it removes the topic.

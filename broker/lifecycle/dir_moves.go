@@ -218,7 +218,7 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 	var buf []byte
 	for ctx.Err() == nil {
 		partition := replicas.Get(tp.Topic, tp.Partition)
-		if partition == nil || partition.TopicID != future.TopicID() {
+		if partition == nil || !partition.IsOf(future.TopicID()) {
 			return false, protocol.ErrUnknownTopicOrPartition
 		}
 		current, err := partition.Log()
