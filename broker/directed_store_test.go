@@ -83,35 +83,38 @@ func (commandedStore) HandleRequest(_ context.Context, r kmsg.Request) kmsg.Resp
 	return r.ResponseKind()
 }
 
+// startWithStore starts a broker on two directories, whose embedded store is wrapped.
+func startWithStore(t *testing.T, dirs []string, wrap func(metadata.Store) metadata.Store) (b *broker.Broker, logs *log.Manager, stop func()) {
+	ctx := context.Background()
+	c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dirs[0] + "," + dirs[1]}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if logs, err = log.OpenManager(ctx, log.ManagerOptions{Dirs: dirs, NodeID: 1, Config: c.Topic(nil)}); err != nil {
+		t.Fatal(err)
+	}
+	store, err := raftstore.Open(ctx, raftstore.Options{
+		Dir: filepath.Join(dirs[0], raftstore.DirName), NodeID: 1, DirectoryID: logs.Dirs()[0].ID, ClusterID: logs.ClusterID(),
+		Controller: controller.Options{DefaultPartitions: 1, DefaultReplicationFactor: 1, Features: broker.SupportedFeatures()},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b, err = fixture.StartBare(ctx, broker.Options{NodeID: 1, HostName: "localhost", Config: c, Logs: logs, Store: wrap(store)}); err != nil {
+		t.Fatal(err)
+	}
+	return b, logs, func() {
+		b.Close(ctx)
+		logs.Close(ctx)
+		store.Close()
+	}
+}
+
 // On ZooKeeper, a broker has no replicas after its start until the controller sends the first command.
 func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
 	t.Parallel()
-	ctx, dirs := context.Background(), []string{t.TempDir(), t.TempDir()}
-	start := func(wrap func(metadata.Store) metadata.Store) (b *broker.Broker, logs *log.Manager, stop func()) {
-		c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dirs[0] + "," + dirs[1]}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if logs, err = log.OpenManager(ctx, log.ManagerOptions{Dirs: dirs, NodeID: 1, Config: c.Topic(nil)}); err != nil {
-			t.Fatal(err)
-		}
-		store, err := raftstore.Open(ctx, raftstore.Options{
-			Dir: filepath.Join(dirs[0], raftstore.DirName), NodeID: 1, DirectoryID: logs.Dirs()[0].ID, ClusterID: logs.ClusterID(),
-			Controller: controller.Options{DefaultPartitions: 1, DefaultReplicationFactor: 1, Features: broker.SupportedFeatures()},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if b, err = fixture.StartBare(ctx, broker.Options{NodeID: 1, HostName: "localhost", Config: c, Logs: logs, Store: wrap(store)}); err != nil {
-			t.Fatal(err)
-		}
-		return b, logs, func() {
-			b.Close(ctx)
-			logs.Close(ctx)
-			store.Close()
-		}
-	}
-	b, logs, stop := start(func(s metadata.Store) metadata.Store { return s })
+	dirs := []string{t.TempDir(), t.TempDir()}
+	b, logs, stop := startWithStore(t, dirs, func(s metadata.Store) metadata.Store { return s })
 	fixture.AutoCreateTopic(fixture.DialAddress(t, b.Addresses()["PLAINTEXT"]), "moving")
 	tp := protocol.TopicPartition{Topic: "moving"}
 	to := dirs[0]
@@ -122,11 +125,44 @@ func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
-	b, logs, stop = start(func(s metadata.Store) metadata.Store { return commandedStore{s} })
+	b, logs, stop = startWithStore(t, dirs, func(s metadata.Store) metadata.Store { return commandedStore{s} })
 	defer stop()
 	image := b.Metadata.Image()
 	if errs := b.FollowController(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(1)); errors.Join(errs...) != nil {
 		t.Fatal(errs)
 	}
 	testkit.Eventually(t, "the log to move", func() bool { return logs.Get(tp).DataDir() == to })
+}
+
+// The last controller on ZooKeeper was deposed before it sent one role and one stop. The next change names neither partition.
+func TestReplicasAreReconciledWhenDirectionEnds(t *testing.T) {
+	t.Parallel()
+	b, logs, stop := startWithStore(t, []string{t.TempDir(), t.TempDir()}, func(s metadata.Store) metadata.Store { return commandedStore{s} })
+	defer stop()
+	create := func(name string) {
+		results, err := b.Metadata.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
+		if err != nil || results[0].Err != nil {
+			t.Fatal(results, err)
+		}
+	}
+	create("unsent")
+	image, left := b.Image(), protocol.TopicPartition{Topic: "left"}
+	if errs := b.FollowController(image, []metadata.ReplicaCommand{{TopicPartition: left, TopicID: protocol.NewUUID(), IsNew: true,
+		ControllerEpoch: image.ControllerEpoch(), State: image.Topic("unsent").Partitions[0]}}); errs[0] != nil {
+		t.Fatal(errs)
+	}
+	dir := logs.Get(left).DataDir()
+	if tp, _ := b.ReplicaWithoutRole(); tp.Topic != "unsent" {
+		t.Errorf("the replica without a role is %v", tp)
+	}
+
+	b.EndDirection(image.Broker(1).Epoch)
+	create("first")
+	create("second")
+	if tp, found := b.ReplicaWithoutRole(); found {
+		t.Errorf("%v has no role", tp)
+	}
+	if kept, _ := filepath.Glob(filepath.Join(dir, "left-0*-stray")); len(kept) != 1 || b.Replicas.Get("left", 0) != nil {
+		t.Errorf("the replica is not stopped, or its log is not kept: %s", kept)
+	}
 }

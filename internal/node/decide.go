@@ -133,6 +133,9 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	if d.metadataDir, err = MetadataDir(c); d.reject("storage", err) {
 		return
 	}
+	if d.reject("storage", checkMoveIsDecided(d.metadataDir)) {
+		return
+	}
 	if b.Metadata.NoController {
 		if _, _, err := loadFollowedPosition(d.metadataDir); d.reject("storage", err) {
 			return

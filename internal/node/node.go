@@ -25,7 +25,6 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
 // DefaultNodeID is the id of a broker whose configuration and data directory name none.
@@ -88,7 +87,6 @@ type Node struct {
 
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
-	znodes  *zkstore.Store     // nil unless the node has started on ZooKeeper
 	former  *formerZooKeeper   // nil unless the broker is prepared to leave ZooKeeper
 
 	operatorKeys *keys.Source      // nil if the node has none

@@ -120,7 +120,7 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n 
 
 // controllerForRequests implements [console.Options].Controller. Brokers forward requests to the controller, except on ZooKeeper.
 func (n *Node) controllerForRequests() int32 {
-	if image := n.store.Image(); n.znodes != nil && image.IsAlive(image.ControllerID()) {
+	if image := n.store.Image(); n.znodes() != nil && image.IsAlive(image.ControllerID()) {
 		return image.ControllerID()
 	}
 	return n.NodeID()

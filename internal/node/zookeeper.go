@@ -131,7 +131,6 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 			fmt.Errorf("the data directories hold partitions (%d), but ZooKeeper at %s knows no topic: is the chroot path in zookeeper.connect correct?",
 				count, b.ZooKeeper.Connect), opened.Close())
 	}
-	n.znodes = opened
 	n.store = opened
 	return nil
 }

@@ -186,6 +186,9 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 			return "", fmt.Errorf("there is a metadata store in %s already", dir)
 		}
 	}
+	if err := removeFrozenCopy(b.MetadataLogDir); err != nil { // of an aborted move
+		return "", err
+	}
 	records := m.OfflineRecords()
 	path = ZooKeeperSnapshotPath(c)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -55,6 +55,18 @@ func hasLeftZooKeeper(c *config.Config) bool {
 	})
 }
 
+// checkMoveIsDecided is for a start without ZooKeeper. It returns an error if this node has voted, and does not know the result.
+// After a commit, the quorum may need the identity that the node has voted with.
+func checkMoveIsDecided(dir string) error {
+	_, noCopy := os.Stat(filepath.Join(dir, frozenCopyName))
+	_, noCommit := os.Stat(filepath.Join(dir, committedMoveName))
+	if noCopy != nil || noCommit == nil {
+		return nil
+	}
+	return fmt.Errorf("this broker stopped during the move from ZooKeeper: start it once more with zookeeper.connect. "+
+		"If ZooKeeper is gone, copy %s from another broker to %s", committedMoveName, dir)
+}
+
 func writeCommittedMove(dir string, move *zkstore.Move) error {
 	data, err := json.Marshal(move)
 	if err != nil {

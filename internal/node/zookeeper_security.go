@@ -5,18 +5,18 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
 // SurveyZnodes is [zkstore.SurveyZnodes] with a broker's login.
 func SurveyZnodes(ctx context.Context, c *config.Config) (*zkstore.ZnodeSurvey, error) {
-	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	options, err := ZooKeeperOptions(c)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +25,7 @@ func SurveyZnodes(ctx context.Context, c *config.Config) (*zkstore.ZnodeSurvey, 
 
 // ProtectZnodes is [zkstore.ProtectZnodes] with a broker's login.
 func ProtectZnodes(ctx context.Context, c *config.Config, o zkstore.ProtectOptions) (*zkstore.ZnodeSurvey, error) {
-	options, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
+	options, err := ZooKeeperOptions(c)
 	if err != nil {
 		return nil, err
 	}
@@ -85,12 +85,19 @@ func checkZnodeProfile(c *config.Config, open *zkstore.OpenZnodesError) error {
 	return withZooKeeperAdvice(fmt.Errorf("security.profile=strict: %w", open))
 }
 
+// znodes returns the store on ZooKeeper, or nil if the node has none or has left it.
+func (n *Node) znodes() *zkstore.Store {
+	store, _ := metadata.Serving(n.store).(*zkstore.Store)
+	return store
+}
+
 // openZnodes returns nil if the znodes are protected, or if the node does not use ZooKeeper.
 func (n *Node) openZnodes() *zkstore.OpenZnodesError {
-	if n.znodes == nil {
+	znodes := n.znodes()
+	if znodes == nil {
 		return nil
 	}
-	return n.znodes.OpenZnodes()
+	return znodes.OpenZnodes()
 }
 
 // znodeWeaknesses returns the finding for the security report.
@@ -105,10 +112,11 @@ func (n *Node) znodeWeaknesses() []config.Weakness {
 
 // zooKeeperHealth implements health.Sources.ZooKeeper.
 func (n *Node) zooKeeperHealth() (h health.ZooKeeper) {
-	if n.znodes == nil {
+	znodes := n.znodes()
+	if znodes == nil {
 		return h
 	}
-	h.ConnectAdvice = ZooKeeperAdvice(n.znodes.ConnectError())
+	h.ConnectAdvice = ZooKeeperAdvice(znodes.ConnectError())
 	// Without an authorizer, every client of the broker may change the metadata too.
 	b := n.opts.Config.Broker()
 	needsProtection := b.ZooKeeper.SetACL || b.Authorization.ClassName != ""

@@ -20,7 +20,7 @@ const connectTimeout = 3 * time.Second
 // checkControllers checks what the connections between this node and the controllers need: names, ports and the secret.
 func (x *examination) checkControllers(ctx context.Context) {
 	b := x.c.Broker()
-	if b.ZooKeeper.Connect != "" {
+	if x.start.Store == metadata.StoreZooKeeper {
 		return
 	}
 	own := x.start.ControllerListener

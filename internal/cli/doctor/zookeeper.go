@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
@@ -15,7 +16,7 @@ import (
 func (x *examination) checkZooKeeper(ctx context.Context) {
 	const area = "zookeeper"
 	settings := x.c.Broker().ZooKeeper
-	if settings.Connect == "" {
+	if x.start.Store != metadata.StoreZooKeeper {
 		return
 	}
 	if x.o.Offline || len(x.start.Rejections) > 0 {

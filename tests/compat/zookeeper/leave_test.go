@@ -63,6 +63,7 @@ func TestRunningClusterLeavesZooKeeper(t *testing.T) {
 	if out, err := m.migrate("cancel", m.properties(1)); err == nil {
 		t.Errorf("there is a rollback after the commit: %s", out)
 	}
+	m.run("", "cluster", "status", "--wait", "3m") // the open znodes are no incident any more
 	m.checkDirectWriteIsReported()
 
 	// A start needs no ZooKeeper, with the setting or without it.
