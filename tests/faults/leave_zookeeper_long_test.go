@@ -248,8 +248,8 @@ func startEnsemble(t *testing.T, servers int) *peers.Ensemble {
 // preparedOptions returns the options of a cluster on ZooKeeper whose first three brokers are prepared as voters.
 func preparedOptions(t *testing.T, brokers int, connect string) cluster.Options {
 	return cluster.Options{Dir: workdir.New(t), Brokers: brokers, Voters: 3, Faults: true, Config: map[string]string{
-		"zookeeper.connect": connect, "zookeeper.connection.timeout.ms": "180000", "auto.leader.rebalance.enable": "false",
-		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"}}
+		"zookeeper.connect": connect, "zookeeper.connection.timeout.ms": "180000", "zookeeper.session.timeout.ms": "30000",
+		"auto.leader.rebalance.enable": "false", "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"}}
 }
 
 func TestLargeClusterLeavesZooKeeper(t *testing.T) {
@@ -291,13 +291,15 @@ type interruption struct {
 	conn     *zk.Conn
 	root     string
 	command  *exec.Cmd
+	sleeper  int // this broker stays paused
 }
 
-// At each step of the move, one process is killed. The clusters are closed to Apache Kafka in every second case.
+// At each step of the move, processes are killed, or a founder sleeps until its session has expired.
+// The clusters are closed to Apache Kafka in every second case.
 func TestInterruptedMoveFromZooKeeper(t *testing.T) {
 	ensemble := startEnsemble(t, 3)
 	for s, step := range []string{"frozen", "voted", "committed", "switching"} {
-		for v, victim := range []string{"command", "founder", "broker", "zookeeper", "all-brokers"} {
+		for v, victim := range []string{"command", "founder", "broker", "zookeeper", "all-brokers", "sleeper"} {
 			t.Run(step+"-"+victim, func(t *testing.T) {
 				i := &interruption{ensemble: ensemble, root: "/" + step + "-" + victim}
 				c := cluster.Start(t, preparedOptions(t, 4, ensemble.Connect()+i.root))
@@ -335,6 +337,9 @@ func TestInterruptedMoveFromZooKeeper(t *testing.T) {
 
 func (i *interruption) signal(s syscall.Signal, ids ...int) {
 	for _, id := range ids {
+		if id == i.sleeper {
+			continue
+		}
 		if err := i.c.Nodes()[id-1].Signal(s); !errors.Is(err, syscall.ESRCH) {
 			i.must(err)
 		}
@@ -443,6 +448,17 @@ func (i *interruption) kill(victim string) (restart func() error) {
 	switch victim {
 	case "command":
 		i.must(i.command.Process.Kill())
+	case "sleeper":
+		i.signal(syscall.SIGSTOP, 2)
+		i.sleeper = 2
+		return func() error {
+			return errors.Join(i.c.WaitFor("the end of its session", func(context.Context) error {
+				if exists, _, err := i.conn.Exists(i.root + "/brokers/ids/2"); exists || err != nil {
+					return cmp.Or(err, errors.New("it is registered"))
+				}
+				return nil
+			}), all[1].Signal(syscall.SIGCONT))
+		}
 	case "zookeeper":
 		leader := slices.IndexFunc(i.ensemble.Servers, leadsEnsemble)
 		if leader < 0 {
