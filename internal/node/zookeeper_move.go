@@ -293,7 +293,7 @@ func (l *leavingStore) CheckReady(ctx context.Context) error {
 		return errors.New("it is starting or stopping")
 	}
 	if tp, found := running.ReplicaWithoutRole(); found {
-		return fmt.Errorf("it has not got its role for %s from the controller", tp)
+		return fmt.Errorf("it has not got its role for %s from the controller; restart it if this repeats", tp)
 	}
 	for _, v := range l.node.cluster.voters {
 		conn, err := l.node.cluster.network.Dial(ctx, v.Address)

@@ -116,7 +116,8 @@ func (s *scene) startLibrary(name, program string, args ...string) {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		if err := process.Wait(); s.t.Context().Err() == nil {
+		err := process.Wait()
+		if s.t.Context().Err() == nil {
 			s.t.Errorf("the clients of %s have exited: %v", name, err)
 		}
 	}()
