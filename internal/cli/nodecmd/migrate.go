@@ -1,9 +1,11 @@
 package nodecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -58,6 +60,8 @@ func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Comma
 		Annotations: map[string]string{cli.SingleDashFlags: ""},
 		RunE: func(_ *cobra.Command, args []string) error {
 			o.ConfigFile = args[0]
+			o.Bootstrap = cmp.Or(o.Bootstrap, os.Getenv("BARNABAS_BOOTSTRAP"))
+			o.CommandConfig = cmp.Or(o.CommandConfig, os.Getenv("BARNABAS_COMMAND_CONFIG"))
 			return runZooKeeperStep(step, o, timeout, s.Stdout)
 		},
 	}
