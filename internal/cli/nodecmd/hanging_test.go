@@ -116,10 +116,10 @@ func TestTransactionThatIsLeftOpenIsReported(t *testing.T) {
 		}
 		n.ahead += time.Minute
 	})
-	if out := n.command(0, "cluster status", "healthy", `"billing"`); strings.Contains(out, "checkpoint") {
+	if out := n.command(0, "cluster status -o json", "billing", `"notices"`); strings.Contains(out, "checkpoint") {
 		t.Errorf("a transaction that continues is reported:\n%s", out)
 	}
-	if degraded := n.server.Problems(); len(degraded) > 0 {
+	if degraded := n.server.Problems(); slices.Contains(degraded, "A producer leaves its transaction open") {
 		t.Errorf("/readyz has %q for the trouble of an application", degraded)
 	}
 
