@@ -26,7 +26,11 @@ func TestIncidentOfSeveralBrokersIsShownOnce(t *testing.T) {
 		on(1, "full /a", "The disk of /a is full"), on(2, "full /a", "The disk of /a is full"), on(2, "full /b", "The disk of /b is full"),
 		on(1, "remote", "It fails: no response"), on(2, "remote", "It fails: no permission"), on(3, "remote", "It fails: no response"),
 	}) {
-		got = append(got, fmt.Sprint(p.Text, " ", p.Brokers, " ", p.Details))
+		var details []string
+		for _, d := range p.Details {
+			details = append(details, fmt.Sprintf("{%s %v}", d.Text, d.Brokers))
+		}
+		got = append(got, fmt.Sprint(p.Text, " ", p.Brokers, " ", details))
 	}
 	const want = "[The disk of /a is full [1 2] [] The disk of /b is full [2] [] It fails [1 2 3] [{no response [1 3]} {no permission [2]}]]"
 	if fmt.Sprint(got) != want {
