@@ -98,6 +98,7 @@ function stackWideTables(within) {
 		const table = frame.querySelector("table");
 		const labels = [...table.tHead.rows[0].cells].map(heading => heading.querySelector(".unseen") ? "" : heading.textContent);
 		for (const row of table.tBodies[0].rows) {
+			if (row.cells.length < labels.length) continue; // a note that spans columns
 			labels.forEach((label, i) => { if (label) row.cells[i].dataset.label = label; });
 		}
 		frame.classList.add("cards");
