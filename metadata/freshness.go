@@ -4,6 +4,8 @@ package metadata
 type ZooKeeperStatus struct {
 	// IsConnected is true while the store has a session that has read all ACLs, users and quotas, and that is notified of changes.
 	IsConnected bool
+	// HasMoved is true once the cluster has left ZooKeeper. No change of the metadata reaches this store any more.
+	HasMoved bool
 	// These count events since the store was opened.
 	Connects, Disconnects, Expirations, AuthFailures int64
 	// Unreadable has the sorted paths of the znodes with ACLs, users, quotas or tokens that cannot be read or parsed.
@@ -27,7 +29,8 @@ func IsCutOff(store Store) bool {
 	case QuorumStore:
 		return store.LocalQuorum().LeaderID < 0
 	case ZooKeeperStore:
-		return !store.ZooKeeperStatus().IsConnected
+		status := store.ZooKeeperStatus()
+		return !status.IsConnected || status.HasMoved
 	}
 	return false
 }

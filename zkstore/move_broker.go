@@ -32,6 +32,8 @@ type moveView struct {
 	// isFrozen is true unless the state is idle. Invariant: it is true before this broker votes. So no command is decided on
 	// ZooKeeper's metadata after the embedded store has made a change, not even one that writes nothing.
 	isFrozen atomic.Bool
+	// isCommitted stays true. The embedded store then elects leaders and changes ACLs, and this broker may be unable to reach it.
+	isCommitted atomic.Bool
 }
 
 // Participant is the part of a broker's vote that lies outside the store. An error aborts the move.
@@ -60,8 +62,8 @@ func (s *Store) refreshMove(session *session) (*Move, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.State == MoveCommitted { // the embedded store elects leaders, and this broker may be unable to reach it
-		s.mayBeReplaced.Store(true)
+	if m.State == MoveCommitted {
+		s.move.isCommitted.Store(true)
 	}
 	isFrozen := m.State != MoveIdle
 	hasChanged := false

@@ -172,6 +172,9 @@ func TestBrokerMayBeReplacedAfterCommit(t *testing.T) {
 	if !c.stores[1].MayBeReplaced() {
 		t.Error("the broker still acknowledges records alone")
 	}
+	if !metadata.IsCutOff(c.stores[1]) {
+		t.Error("the broker takes its ACLs for current")
+	}
 }
 
 func TestMoveIsAborted(t *testing.T) {

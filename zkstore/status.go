@@ -28,6 +28,7 @@ func (s *Store) ZooKeeperStatus() metadata.ZooKeeperStatus {
 	events := s.opts.events
 	return metadata.ZooKeeperStatus{
 		IsConnected:  s.follower.Load().session.isConnected(),
+		HasMoved:     s.move.isCommitted.Load(),
 		Connects:     events.connects.Load(),
 		Disconnects:  events.disconnects.Load(),
 		Expirations:  events.expirations.Load(),

@@ -563,7 +563,7 @@ func (s *Store) ownedByPreviousSession(stat *zk.Stat) bool {
 // MayBeReplaced reports whether other brokers may have taken over partitions that this broker believes it leads. That is
 // possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
 func (s *Store) MayBeReplaced() bool {
-	return s.mayBeReplaced.Load() || !s.currentSession.Load().lease.isCertainlyAlive()
+	return s.mayBeReplaced.Load() || s.move.isCommitted.Load() || !s.currentSession.Load().lease.isCertainlyAlive()
 }
 
 // commandLocalReplicas executes commands for this broker's own replicas.

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -36,6 +37,11 @@ func (c *command) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	settings, err := describeClientSettings(ctx, client, m.Image)
+	if err != nil {
+		return err
+	}
+	there = append(there, settings...)
 	lost, added := difference(here, there), difference(there, here)
 	for _, line := range lost {
 		fmt.Fprintln(c.stdout, "only in ZooKeeper:     ", line)
@@ -80,10 +86,14 @@ const (
 	topicLine     = "cluster %s, topic %s, id %s, partition %d, replicas %d"
 	topicKeyLine  = "topic %s, %s=%s"
 	brokerKeyLine = "broker %s, %s=%s"
+	clientKeyLine = "%s %q, %s=%s"
 	aclLine       = "ACL, type %d, pattern %d, name %q, principal %q, host %s, operation %d, permission %d"
 	userLine      = "user %q, mechanism %d, %d iterations"
 	quotaLine     = "quota of %s, %s=%g"
 )
+
+// clientResources names the resources that have settings in ZooKeeper only if the cluster is closed to Apache Kafka.
+var clientResources = map[metadata.ResourceType]string{metadata.GroupResource: "group", metadata.ClientMetricsResource: "client metrics"}
 
 // metadataLines renders the metadata that is visible to clients as sorted lines of text. It leaves out passwords.
 func metadataLines(m *metadata.Image) (lines []string) {
@@ -100,6 +110,13 @@ func metadataLines(m *metadata.Image) (lines []string) {
 		for key, value := range m.Config(metadata.BrokerResource, broker) {
 			if !metadata.IsNodeState(key) {
 				add(brokerKeyLine, broker, key, displayValue(key, &value))
+			}
+		}
+	}
+	for kind, label := range clientResources {
+		for _, name := range m.ConfigNames(kind) {
+			for key, value := range m.Config(kind, name) {
+				add(clientKeyLine, label, name, key, value)
 			}
 		}
 	}
@@ -197,6 +214,33 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 	lines = append(lines, security...)
 	slices.Sort(lines)
 	return lines, err
+}
+
+// describeClientSettings queries the brokers for those of the clientResources that have settings in m.
+func describeClientSettings(ctx context.Context, client *kgo.Client, m *metadata.Image) (lines []string, _ error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for kind := range clientResources {
+		for _, name := range m.ConfigNames(kind) {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(kind), ResourceName: name})
+		}
+	}
+	if len(req.Resources) == 0 {
+		return nil, nil
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		for _, c := range r.Configs {
+			isOwn := c.Source == kmsg.ConfigSourceGroupConfig || c.Source == kmsg.ConfigSourceClientMetricsConfig
+			if isOwn && c.Value != nil {
+				lines = append(lines, fmt.Sprintf(clientKeyLine, clientResources[metadata.ResourceType(r.ResourceType)], r.ResourceName, c.Name, *c.Value))
+			}
+		}
+	}
+	slices.Sort(lines)
+	return lines, ops.ConfigsError(resp.Resources)
 }
 
 func querySecurityLines(ctx context.Context, client *kadm.Client) (lines []string, err error) {

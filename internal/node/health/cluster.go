@@ -140,7 +140,7 @@ func (w *Watch) checkQuorum() []finding {
 			cause: fmt.Sprintf("The metadata of broker %d stays behind, so it is fenced, serves no records, and its permissions are stale", w.NodeID),
 			do:    "run `barnabas cluster status` at another broker, which names the cause; this broker returns by itself"}})
 	}
-	if _, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore); ok {
+	if store, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore); ok && !store.ZooKeeperStatus().HasMoved {
 		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, gracePeriod: electionGracePeriod, over: "ZooKeeper is reached again",
 			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
 				"a permission that was revoked still holds there", w.NodeID),

@@ -80,6 +80,31 @@ func TestRunningClusterLeavesZooKeeper(t *testing.T) {
 	m.awaitOldOffset(offsets)
 }
 
+func TestVerifyComparesSettingsOfClosedCluster(t *testing.T) {
+	tools.Need(t, "java", "mvn")
+	t.Parallel()
+	nodes := cluster.NewForTest(t, cluster.Options{Brokers: 1, ZooKeeper: true})
+	nodes.LeaveZooKeeper()
+	nodes.Config = map[string]string{"zookeeper.connect": nodes.ZooKeeperAddress(), "zookeeper.connection.timeout.ms": "60000"}
+	if err := errors.Join(nodes.StartInOrder(), nodes.Connect()); err != nil {
+		t.Fatal(err)
+	}
+	m := &migration{t: t, c: mixed.NewChecker(t, nodes)}
+	m.run("", "cluster", "close-to-apache", "--execute")
+	m.run("", "config", "set", "group", "workers", "share.auto.offset.reset=earliest")
+	m.run("", "config", "set", "client-metrics", "all", "interval.ms=60000")
+	m.run("has left ZooKeeper", "migrate", "leave", "--freeze-limit", "3m", "--timeout", "5m", m.properties(1))
+	m.run("are the same", "migrate", "verify", m.properties(1))
+
+	m.run("", "config", "set", "group", "workers", "share.auto.offset.reset=latest")
+	verify := exec.Command(nodes.Program, "migrate", "verify", m.properties(1))
+	verify.Env = append(os.Environ(), "BARNABAS_BOOTSTRAP="+m.c.Brokers[1].Addr)
+	out, _ := verify.CombinedOutput()
+	if !strings.Contains(string(out), `group "workers", share.auto.offset.reset=earliest`) {
+		t.Errorf("verify does not name the setting:\n%s", out)
+	}
+}
+
 // run runs a command against broker 1, which must succeed and print a text.
 func (m *migration) run(want string, args ...string) {
 	m.t.Helper()
