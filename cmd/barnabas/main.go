@@ -10,12 +10,16 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
 )
 
 // version is set by the linker. If it is not, versionString uses the module version from the build information.
 var version string
 
 func main() {
+	if script := strimzi.Script(os.Args); script != "" {
+		os.Exit(nodecmd.RunStrimziScript(script, versionString(), os.Stdout, os.Stderr))
+	}
 	args := os.Args[1:]
 	if tool := kafkatools.ToolName(os.Args[0]); tool != "" {
 		args = append([]string{tool}, args...) // called as kafka-topics.sh and the like

@@ -142,6 +142,9 @@ func rootFS(binary, license []byte) ([]byte, error) {
 		l.link("opt/bitnami/kafka/bin/"+tool, "/usr/bin/barnabas")
 		l.link("usr/bin/"+strings.TrimSuffix(tool, ".sh"), "barnabas")
 	}
+	for _, script := range []string{"kafka_run.sh", "kafka_liveness.sh", "kafka_readiness.sh"} { // Strimzi's pods call these
+		l.link("opt/kafka/"+script, "/usr/bin/barnabas")
+	}
 	return l.bytes()
 }
 

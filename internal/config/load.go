@@ -25,6 +25,9 @@ type Options struct {
 	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user and on Environ.
 	DefaultDataDir string
 
+	// Providers has further config providers, by the names of their Java classes.
+	Providers map[string]Provider
+
 	// SecureListeners allows listeners with TLS or SASL. Without it they are rejected: a listener must never be opened
 	// with less protection than configured.
 	SecureListeners bool

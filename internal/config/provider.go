@@ -28,6 +28,10 @@ var variablePattern = sync.OnceValue(func() *regexp.Regexp {
 // provider returns the value of a key at a path. If it returns errNotFound, the variable is left as it is.
 type provider func(path, key string) (string, error)
 
+// Provider is a config provider that is not Apache Kafka's. Each load calls it once, and gets the function that returns the value
+// of a key at a path.
+type Provider func() func(path, key string) (string, error)
+
 // resolveProviders replaces the ${...} variables in all static settings with the values from the config providers.
 func (c *Config) resolveProviders(o Options) Problems {
 	aliases, ok := c.static["config.providers"]
@@ -115,8 +119,11 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 		}
 		return newEnvProvider(o, re), nil
 	}
+	if open := o.Providers[s.Value]; open != nil {
+		return open(), nil
+	}
 	return nil, &Problem{Setting: s, Reason: "Barnabas does not have this config provider",
-		Allowed: strings.Join([]string{fileProvider, directoryProvider, envProvider}, ", ")}
+		Allowed: strings.Join(append([]string{fileProvider, directoryProvider, envProvider}, slices.Sorted(maps.Keys(o.Providers))...), ", ")}
 }
 
 // isInAllowedDir reports whether a path is in one of the allowed directories. An empty list allows all paths.

@@ -138,6 +138,7 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 		options.Authorize, options.AuthorizeTool = out.access.authorize, out.access.authorizeTool
 	}
 	out.network = interbroker.NewNetwork(socket, options)
+	n.enter(PhaseListening)
 	return out, nil
 }
 

@@ -158,7 +158,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	default:
 		d.Store = metadata.StoreEmbedded
 		if !moved && !opts.Import {
-			d.reject("storage", checkApacheDirs(b, d.metadataDir))
+			d.reject("storage", CheckApacheDirs(b, d.metadataDir))
 		}
 	}
 }

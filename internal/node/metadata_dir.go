@@ -51,15 +51,25 @@ func MetadataDir(c *config.Config) (string, error) {
 	const effect = "A new store would not know the topics, users and ACLs of this broker."
 	switch {
 	case len(found) > 0:
-		return "", fmt.Errorf("the metadata store %s is missing, but there is one in %s. %s Start with metadata.log.dir=%s, or move the directory %s from there",
-			filepath.Join(configured, raftstore.DirName), strings.Join(found, " and "), effect, found[0], raftstore.DirName)
+		return "", &MissingStoreError{Dir: found[0], IsThere: true, text: fmt.Sprintf(
+			"the metadata store %s is missing, but there is one in %s. %s Start with metadata.log.dir=%s, or move the directory %s from there",
+			filepath.Join(configured, raftstore.DirName), strings.Join(found, " and "), effect, found[0], raftstore.DirName)}
 	case len(noted) > 0:
-		return "", fmt.Errorf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. "+
+		return "", &MissingStoreError{Dir: noted[0], text: fmt.Sprintf("the metadata store %s is missing. %s Mount its disk or restore the directory from a copy. "+
 			"To begin a new cluster, remove %s from all log.dirs",
-			filepath.Join(noted[0], raftstore.DirName), effect, log.MetaPropertiesName)
+			filepath.Join(noted[0], raftstore.DirName), effect, log.MetaPropertiesName)}
 	}
 	return configured, nil
 }
+
+// MissingStoreError means that a node had a metadata store, and that it is not in metadata.log.dir.
+type MissingStoreError struct {
+	Dir     string // where the store is, or was
+	IsThere bool
+	text    string
+}
+
+func (e *MissingStoreError) Error() string { return e.text }
 
 // ApacheDirError means that a data directory belongs to Apache Kafka in KRaft mode, and that the broker was started without
 // --import.
@@ -72,9 +82,9 @@ func (e *ApacheDirError) Error() string {
 		"and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
 }
 
-// checkApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
+// CheckApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
 // has never run there. metadataDir is what MetadataDir returned.
-func checkApacheDirs(b *config.Broker, metadataDir string) error {
+func CheckApacheDirs(b *config.Broker, metadataDir string) error {
 	if hasStore(metadataDir) {
 		return nil // already imported; Apache's metadata directory is left in place
 	}

@@ -84,15 +84,20 @@ func (n *Node) reportWaitingForQuorum() {
 	}
 }
 
-// reportOnAdminPort makes the administration port, if there is one, report on the node, which has started.
+// reportOnAdminPort makes the administration port and Options.MetricsPort, if they exist, report on the node, which has started.
 func (n *Node) reportOnAdminPort() {
-	switch {
-	case n.adminPort == nil:
-	case n.broker != nil:
-		n.adminPort.SetBroker(brokerMonitorSource{n})
-	default:
+	if n.adminPort == nil && n.opts.MetricsPort == nil {
+		return
+	}
+	var source monitor.Broker = brokerMonitorSource{n}
+	if n.broker == nil {
 		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close
-		n.adminPort.SetBroker(controllerMonitorSource{metrics, n.nextStart})
+		source = controllerMonitorSource{metrics, n.nextStart}
+	}
+	for _, port := range []*monitor.Server{n.adminPort, n.opts.MetricsPort} {
+		if port != nil {
+			port.SetBroker(source)
+		}
 	}
 }

@@ -100,7 +100,7 @@ func (n *Node) prepareMove(b *config.Broker, dir string) error {
 	switch id := n.logs.ClusterID(); {
 	case awaitsControllerMigration(b, dir):
 		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
-	case b.Metadata.NoController && n.apache == nil && id != "" && checkApacheDirs(b, dir) != nil:
+	case b.Metadata.NoController && n.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
 		return followedPosition{clusterID: id}.write(dir)
 	}
 	return nil

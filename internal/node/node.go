@@ -43,6 +43,10 @@ type Options struct {
 	Loggers *loggers.Registry
 	// Hurry ends the waits with which [Run] delays a stop (barnabas.shutdown.wait.ms), once it is closed. It may be nil.
 	Hurry <-chan struct{}
+	// OnPhase is called when the node enters a phase. It may be nil.
+	OnPhase func(Phase)
+	// MetricsPort reports on the node as the administration port does. The caller opens and closes it. It may be nil.
+	MetricsPort *monitor.Server
 	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *network.Request, handle func(*network.Request))
 	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
@@ -231,6 +235,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	n.closed = true
 	close(n.done)
+	n.enter(PhaseStopping)
 	select {
 	case <-n.storeFailed:
 		if n.broker != nil {

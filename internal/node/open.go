@@ -61,9 +61,11 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	for _, w := range keyFileWeaknesses(opts.Config, n.operatorKeys.Known()) {
 		n.logger.Warn("insecure: "+w.Text, "key", w.Key) //nolint:sloglint // The text is shared with the CLI.
 	}
+	n.enter(PhaseRecovering)
 	if err := n.openLogs(ctx, decided.NodeID); err != nil {
 		return nil, err
 	}
+	n.enter(PhaseJoining)
 	b := opts.Config.Broker()
 	n.observeMachine(controllerListener(b) != nil || b.Metadata.NoController)
 	secretsDir, err := n.openStore(ctx, decided.metadataDir, decided.authorizer)
@@ -81,6 +83,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	n.auditControllerListener(b.Audit, decided.authorizer)
 	n.stopChecks = n.watchNextStart()
 	n.reportOnAdminPort()
+	n.enter(PhaseRunning)
 	return n, nil
 }
 

@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +12,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,8 +20,8 @@ import (
 )
 
 const (
-	// accountDir has the token of a pod's service account, its namespace, and the authority of the API server.
-	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	// AccountDir has the token of a pod's service account, its namespace, and the authority of the API server.
+	AccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 	// maxObjectSize is above the 1.5 MiB that Kubernetes stores for one object.
 	maxObjectSize = 4 << 20
 )
@@ -38,7 +40,15 @@ type API struct {
 }
 
 // InCluster returns the API as the service account of this pod sees it.
-func InCluster() (*API, error) {
+func InCluster() (*API, error) { return WithAccount(AccountDir, ServerAddress()) }
+
+// ServerAddress returns the address of the API server inside a pod.
+func ServerAddress() string {
+	return net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))
+}
+
+// WithAccount returns the API at an address, for the service account whose files are in a directory.
+func WithAccount(accountDir, address string) (*API, error) {
 	files := map[string]string{}
 	for _, name := range []string{"token", "namespace", "ca.crt"} {
 		content, err := os.ReadFile(filepath.Join(accountDir, name))
@@ -50,11 +60,19 @@ func InCluster() (*API, error) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(files["ca.crt"])) // with an empty pool, each request fails
 	return &API{
-		url:       "https://" + net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
+		url:       "https://" + address,
 		namespace: files["namespace"],
 		token:     files["token"],
 		client:    &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
 	}, nil
+}
+
+// ReadSecret returns the data of a Secret. An empty namespace is the pod's own. It leaves no connection open.
+func (a *API) ReadSecret(ctx context.Context, namespace, name string) (map[string][]byte, error) {
+	defer a.client.CloseIdleConnections()
+	var secret struct{ Data map[string][]byte }
+	err := a.get(ctx, "/api/v1/namespaces/"+url.PathEscape(cmp.Or(namespace, a.namespace))+"/secrets/"+url.PathEscape(name), &secret)
+	return secret.Data, err
 }
 
 // get reads the object at a path. It returns errNotFound if there is none.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/spf13/cobra"
@@ -60,7 +61,7 @@ func (f *configFlags) addImportTo(flags *pflag.FlagSet) {
 
 // options returns where the configuration comes from. args is empty or has the path of a server.properties.
 func (f *configFlags) options(args []string) config.Options {
-	return config.Options{File: optionalArg(args), Overrides: withApplyFiles(f.overrides, f.apply), MapEnvironment: f.env}
+	return config.Options{File: optionalArg(args), Overrides: withApplyFiles(f.overrides, f.apply), MapEnvironment: f.env, Providers: strimzi.Providers()}
 }
 
 const applyUsage = "create, once, what this `FILE` or directory declares; may be repeated; sets barnabas.apply.files"
@@ -93,14 +94,22 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 			return 1
 		}
 	}
+	return runNode(c, version, stdout, stderr, func(ctx context.Context, o node.Options) error {
+		if options.MapEnvironment {
+			for _, dir := range unusedDataDirs(volumes, c.Broker().LogDirs) {
+				o.Logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories",
+					"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
+			}
+		}
+		o.Import = imports
+		return node.Run(ctx, o)
+	})
+}
+
+// runNode prepares the process for a node: its log, signals and memory. It calls run, and returns the exit code.
+func runNode(c *config.Config, version string, stdout, stderr io.Writer, run func(context.Context, node.Options) error) int {
 	registry := loggers.New(rootLogLevel(c.Broker().LogLevel))
 	logger := registry.Logger(loggers.Root, newLogHandler(stdout, c.Broker().LogFormat))
-	if options.MapEnvironment {
-		for _, dir := range unusedDataDirs(volumes, c.Broker().LogDirs) {
-			logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories",
-				"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
-		}
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 	defer stop()
 	hurry, stopCounting := secondSignal()
@@ -111,7 +120,7 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	}
 	setRuntimeMemoryLimit(logger)
 	go releaseMemoryPeriodically(ctx)
-	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports, Hurry: hurry})
+	err := run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Hurry: hurry})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 		fmt.Fprintln(stderr, "barnabas:", err)

@@ -14,6 +14,7 @@ import (
 
 // foreign lists names that the checks cannot resolve: those of other software, and ours that only look like settings or metrics.
 var foreign = strings.Fields(`
+	cruiseControl kafkaContainer kafkaExporter spec.kafka.config spec.kafka.template tieredStorage
 	MemoryMax LoadCredential producer.properties kafka.truststore.pem
 	java.security jdk.certpath.* jdk.disabled.* kerberos.removeHostFromPrincipal kerberos.removeRealmFromPrincipal
 	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ NewMessageHasherSHA256 onMessageDelivered

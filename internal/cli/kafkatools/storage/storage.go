@@ -179,6 +179,15 @@ func format(o options, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
+	return formatNode(b, o, stdout)
+}
+
+// FormatNew does what `format --ignore-formatted --release-version` does, for a configuration that is loaded already.
+func FormatNew(b *config.Broker, clusterID, release string, stdout io.Writer) error {
+	return formatNode(b, options{clusterID: clusterID, release: release, ignoreFormatted: true}, stdout)
+}
+
+func formatNode(b *config.Broker, o options, stdout io.Writer) error {
 	if b.ZooKeeper.Connect != "" {
 		return errors.New("with metadata in ZooKeeper there is nothing to format: the cluster id comes from there, and the node id if none is configured")
 	}

@@ -35,6 +35,9 @@ type connection struct {
 	idleSince time.Time // when the connection became idle; valid only while no request is in progress
 }
 
+// LimitConnections returns a listener that keeps few connections open, and closes the oldest of the client that has the most.
+func LimitConnections(l net.Listener) net.Listener { return limitConnections(l) }
+
 func limitConnections(l net.Listener) *evictingListener {
 	return &evictingListener{Listener: l, open: map[*connection]struct{}{}}
 }
