@@ -11,7 +11,7 @@ resources:
 persistence:
   size: 100Gi
 
-# Each Kubernetes node needs the label topology.kubernetes.io/zone. Without it, the pods stay Pending.
+# The Kubernetes nodes need the label topology.kubernetes.io/zone, with three zones. Otherwise pods stay Pending.
 racks:
   enabled: true
 

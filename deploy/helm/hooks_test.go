@@ -48,6 +48,40 @@ func TestRenderingDependsOnlyOnValues(t *testing.T) {
 	}
 }
 
+// The job before a change tells by the hash whether the change restarts the brokers.
+func TestHashChangesWithThePodTemplate(t *testing.T) {
+	render := func(values string) (string, any) {
+		objects := mustRender(t, values)
+		hash := objects["StatefulSet"].(*appsv1.StatefulSet).Annotations["barnabas/pod-template"]
+		if command := objects["Job/barnabas-before"].(*batchv1.Job).Spec.Template.Spec.Containers[0].Command; !slices.Contains(command, "--pod-template="+hash) {
+			t.Errorf("%s: the hash is %q, and the job runs %v", values, hash, command)
+		}
+		return hash, podOf(objects)
+	}
+	hash, pod := render("replicas: 3")
+	for _, values := range []string{"replicas: 5", "{replicas: 3, declared: {topics: [{name: a}]}}", "{replicas: 3, podLabels: {a: b}}"} {
+		otherHash, otherPod := render(values)
+		if isSame := reflect.DeepEqual(pod, otherPod); isSame != (hash == otherHash) {
+			t.Errorf("%s: the hashes are %s and %s; same pod: %v", values, hash, otherHash, isSame)
+		}
+	}
+}
+
+// Kubernetes rejects a change of the claim templates. Helm and Argo CD render with the kinds of the cluster.
+func TestReplicasAreFixedWhereNoHooksRun(t *testing.T) {
+	needHelm(t)
+	for flag, want := range map[string]string{"--no-hooks": "5", "--api-versions=apps/v1/StatefulSet": ""} {
+		manifests, err := helmTemplate("barnabas", "barnabas", "replicas: 5", flag)
+		if err != nil {
+			t.Fatal(err)
+		}
+		claim := decode(t, manifests)["StatefulSet"].(*appsv1.StatefulSet).Spec.VolumeClaimTemplates[0]
+		if got := claim.Annotations["barnabas/fixed-replicas"]; got != want {
+			t.Errorf("%s: fixed at %q, want %q", flag, got, want)
+		}
+	}
+}
+
 // Claims get the label app.kubernetes.io/instance from their StatefulSet, by which Argo CD can take them for its own.
 func TestClaimsAskNotToBePruned(t *testing.T) {
 	claim := mustRender(t, "replicas: 3")["StatefulSet"].(*appsv1.StatefulSet).Spec.VolumeClaimTemplates[0]

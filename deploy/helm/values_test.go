@@ -104,7 +104,7 @@ func TestBrokerHasNeitherTokenNorAuthority(t *testing.T) {
 		}
 	}
 	if *pod.AutomountServiceAccountToken || objects["ClusterRole/barnabas.default"] == nil ||
-		objects["Role/barnabas"] == nil || len(pod.TopologySpreadConstraints) != 1 {
+		objects["Role/barnabas"] == nil || len(pod.TopologySpreadConstraints) != 1 || *pod.TopologySpreadConstraints[0].MinDomains != 3 {
 		t.Errorf("pod %+v, objects %v", pod, slices.Sorted(maps.Keys(objects)))
 	}
 }

@@ -79,6 +79,9 @@ external:
 racks:
   enabled: false
   nodeLabel: topology.kubernetes.io/zone
+  # While the nodes have fewer values of the label, no rack gets a second broker: the pod stays Pending. With fewer than three
+  # racks, the loss of one can stop all writes.
+  minimum: 3
 
 # What a job applies after each installation and upgrade. docs/guides/apply.md describes the entries.
 declared:

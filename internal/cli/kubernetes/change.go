@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
@@ -41,6 +42,9 @@ type Change struct {
 	Variables Variables // of a broker; only those that say how brokers connect to each other
 	Recovers  bool      // recover.node is set
 	Restores  bool      // restore.enabled is set
+
+	PodTemplate string        // a hash
+	Wait        time.Duration // for a broker that is away, before a restart of the others is rejected
 }
 
 // Variables is the environment of a container. A value that comes from a Secret is empty, or has a config provider's ${...}.
@@ -80,8 +84,14 @@ func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer)
 	if c.Brokers == 0 { // the cluster only stops
 		return nil
 	}
-	_, err = c.drain(set.size(), run, out)
-	return err
+	if err := c.checkRestart(ctx, api, &set, out); err != nil {
+		return err
+	}
+	gone, err := c.drain(set.size(), run, out)
+	if err != nil || len(gone) == 0 {
+		return err
+	}
+	return c.checkRestart(ctx, api, &set, out) // the drain may have taken hours
 }
 
 // After has the cluster forget the brokers that are gone. It connects to the cluster only if such a broker has left its volume

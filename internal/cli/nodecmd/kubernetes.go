@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/kubernetes"
@@ -66,6 +67,8 @@ func changeCommand(s cli.Streams, name, summary string,
 	})
 	cmd.Flags().BoolVar(&change.Recovers, "recovers", false, "the pods recover the metadata after the change")
 	cmd.Flags().BoolVar(&change.Restores, "restores", false, "the pods restore the cluster after the change")
+	cmd.Flags().StringVar(&change.PodTemplate, "pod-template", "", "the `HASH` of the pod template after the change")
+	cmd.Flags().DurationVar(&change.Wait, "wait", 30*time.Second, "how long a restart waits for a broker that is away, before it is rejected")
 	_ = cmd.MarkFlagRequired("brokers") // fails only for an unknown flag
 	return cmd
 }

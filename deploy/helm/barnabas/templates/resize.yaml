@@ -16,9 +16,11 @@ the revision to which it goes back. So the jobs have only the target, and find t
 {{- end }}
 {{- if include "barnabas.recoveredNode" . }}{{ $before = append $before "--recovers" }}{{ end }}
 {{- if (.Values.restore).enabled }}{{ $before = append $before "--restores" }}{{ end }}
+{{- $before = append $before (print "--pod-template=" (include "barnabas.podTemplateHash" .)) }}
 {{- $hooks := "pre-install,pre-upgrade,pre-rollback" }}
 {{- $readClaims := dict "apiGroups" (list "") "resources" (list "persistentvolumeclaims") "verbs" (list "get") }}
 {{ include "barnabas.hookAccount" (list . (print $name "-before") $hooks $readClaims
+  (dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "get"))
   (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))) }}
 ---
 {{ include "barnabas.adminJob" (dict "root" . "name" "before" "hook" $hooks "weight" 0 "retries" 20 "steps" (list $before) "account" (print $name "-before") "isEarly" true) }}

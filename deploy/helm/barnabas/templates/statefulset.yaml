@@ -2,15 +2,19 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "barnabas.name" . }}
-  {{- /* The jobs of resize.yaml read the number, which kubectl scale does not change. */}}
-  {{- include "barnabas.metadata" (list . (dict "barnabas/brokers" (toString (int .Values.replicas)))) | nindent 2 }}
+  {{- /* The jobs of resize.yaml read these. kubectl scale does not change the number. */}}
+  {{- $annotations := dict "barnabas/brokers" (toString (int .Values.replicas)) }}
+  {{- if not .Values.standalone }}{{ $_ := set $annotations "barnabas/pod-template" (include "barnabas.podTemplateHash" .) }}{{ end }}
+  {{- include "barnabas.metadata" (list . $annotations) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "barnabas.name" . }}-nodes
   podManagementPolicy: Parallel # a quorum forms when a majority is there
   selector:
     matchLabels: {{- include "barnabas.selector" . | nindent 6 }}
-  template:
+  template: {{- include "barnabas.podTemplate" . }}
+{{- define "barnabas.podTemplateHash" }}{{ include "barnabas.podTemplate" . | fromYaml | toJson | sha256sum | trunc 16 }}{{ end }}
+{{- define "barnabas.podTemplate" }}
     metadata:
       labels: {{- mergeOverwrite (include "barnabas.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations: {{- merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "broker") | toYaml | nindent 8 }}
@@ -79,6 +83,7 @@ spec:
       topologySpreadConstraints:
         - topologyKey: {{ .Values.racks.nodeLabel | default "topology.kubernetes.io/zone" | quote }}
           maxSkew: 1
+          minDomains: {{ .Values.racks.minimum | default 3 | int }} # a zone still counts when its last node is deleted
           whenUnsatisfiable: DoNotSchedule # a volume keeps its pod in the first zone for good
           labelSelector:
             matchLabels: {{- include "barnabas.selector" . | nindent 14 }}
@@ -95,11 +100,19 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "barnabas.selector" . | nindent 20 }}
       {{- end }}
+{{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
         annotations: # a claim has the labels of the selector, so Argo CD can take it for a part of the release that has gone
           argocd.argoproj.io/sync-options: Prune=false,Delete=false
+          {{- /*
+          Helm and Argo CD tell the chart the kinds of the cluster, and run its hooks. A plain helm template does neither, so no job would
+          drain the brokers that go. Kubernetes rejects any change of this section, and so another number of replicas.
+          */}}
+          {{- if not (or .Values.standalone (.Capabilities.APIVersions.Has "apps/v1/StatefulSet")) }}
+          barnabas/fixed-replicas: {{ int .Values.replicas | quote }}
+          {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.persistence.storageClassName }}
