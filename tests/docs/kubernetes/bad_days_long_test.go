@@ -2,14 +2,12 @@
 
 package kubernetes
 
-import (
-	"strings"
-	"testing"
-)
+import "strings"
 
-// functions are those of the scripts in this file. A client outside reaches the node's address, and nothing else.
+// functions are those of all scripts. A client outside reaches the nodes' addresses, and no pod or Service.
 const functions = `outside() { nsenter --net=/run/netns/outside barnabas "$@"; }
-inside() { kubectl exec barnabas-0 -c broker -- barnabas "$@"; }
+inside() { kubectl exec barnabas-${broker:-0} -c broker -- barnabas "$@"; }
+on_nodes() { echo "10.89.0.11:$1,10.89.0.12:$1,10.89.0.13:$1"; }
 upgrade() { helm upgrade barnabas deploy/helm/barnabas --reuse-values "$@"; }
 trap 'jobs -p | xargs -r kill || true' EXIT
 
@@ -22,7 +20,7 @@ fails() {
 
 # has_brokers N: the cluster is healthy, and knows no further broker.
 has_brokers() {
-  inside cluster status --brokers "$1" --wait 2m
+  inside cluster status --brokers "$1" --wait 10m
   test "$(inside cluster brokers | grep -c '^ *[0-9]')" = "$1"
 }
 
@@ -59,33 +57,29 @@ lose_volumes() {
 `
 
 // installPlain is a cluster without security that clients outside reach.
-const installPlain = "helm install barnabas deploy/helm/barnabas --set image.tag=TAG,external.type=NodePort,external.allowInsecure=true --wait"
+const installPlain = "helm install barnabas deploy/helm/barnabas --set image.tag=TAG,external.type=NodePort,external.nodePort=$port,external.allowInsecure=true --wait"
 
 // rollbackSteps run while clients outside go on. documented is the page's rollback.
 func rollbackSteps(documented block) []block {
-	steps := []block{
+	return []block{
 		outsideSteps[1],
 		{"rollback", documented.script + "\nhas_brokers 3"},
 		// The job for the declarations waits for the Secret until the upgrade fails. The new brokers get replicas in that time.
-		{"failed growth", `fails 'has been rolled back' upgrade --set replicas=5 --rollback-on-failure --timeout 1m \
+		{"failed growth", `fails 'has been rolled back' upgrade --set replicas=5 --rollback-on-failure --timeout 2m \
   --set-json 'declared.users=[{"name": "late", "passwordSecretName": "missing"}]' &
 upgrading=$!
-inside cluster status --brokers 5 --wait 1m
-inside cluster balance --drained --execute --wait 1m
+inside cluster status --brokers 5 --wait 3m
+inside cluster balance --drained --execute --wait 3m
 inside cluster status | awk '$1 == 4 && $(NF-1) > 0' | grep .
 wait $upgrading
 has_brokers 3`},
-		{"wrong setting", `fails 'has been rolled back' upgrade --set 'config.log\.retention\.hours=three' --rollback-on-failure --timeout 1m
+		{"wrong setting", `fails 'has been rolled back' upgrade --set 'config.log\.retention\.hours=three' --rollback-on-failure --timeout 2m
 has_brokers 3`},
 		{"rejections", `fails 'keeps three at least' upgrade --set replicas=1
 fails 'security.enabled cannot change' upgrade --set security.enabled=false,external.allowInsecure=true
 fails 'recover.node is set' upgrade --set recover.name=a,recover.node=0
 has_brokers 3`},
 	}
-	for i := range steps {
-		steps[i].script = functions + steps[i].script
-	}
-	return steps
 }
 
 // reinstallation removes the cluster by the page's two blocks. Between them, it installs the chart on the kept volumes.
@@ -94,7 +88,7 @@ func reinstallation(uninstall, deleteData block) string {
 helm get values barnabas -o yaml > kept.yaml
 install() { helm install barnabas deploy/helm/barnabas -f kept.yaml --wait "$@"; }
 ` + uninstall.script + `
-kubectl wait --for=delete pod --all --timeout 2m
+kubectl wait --for=delete pod --all --timeout 5m
 fails 'set replicas=3' install --set replicas=1
 helm uninstall barnabas
 install
@@ -105,9 +99,9 @@ kubectl delete job,secret --all`
 }
 
 // recover grows a single broker to three, which cannot be rolled back. Then two volumes are lost, and no record may be.
-func (n *node) recover(t *testing.T, documented []block) {
-	n.run(t, functions+installPlain+`
-export BARNABAS_BOOTSTRAP=10.89.0.2:30092
+func (s *scenario) recover(documented []block) {
+	s.run(installPlain + `
+export BARNABAS_BOOTSTRAP=$(on_nodes $port)
 upgrade --set replicas=3 --wait
 fails 'keeps three at least' helm rollback barnabas 1
 fails 'another operation' upgrade
@@ -117,31 +111,31 @@ inside topic create kept -p 6
 start_writing
 lose_volumes 0 2
 kill $writer
-`+joined(documented)+`has_brokers 3
+` + joined(documented) + `has_brokers 3
 has_records_before tomorrow
-`+removal, n.now)
+` + removal)
 }
 
-// sites installs two releases of the same name. The second mirrors the first, which is then lost. They share the node, so they differ
+// sites installs two releases of the same name. The second mirrors the first, which is then lost. They share the nodes, so they differ
 // in their namespace and their ports.
-func (n *node) sites(t *testing.T, documented []block) {
-	n.run(t, functions+installPlain+` --set replicas=3,external.nodePort=30192 -n east --create-namespace
-`+installPlain+` --set replicas=3
-export BARNABAS_BOOTSTRAP=10.89.0.2:30192
+func (s *scenario) sites(documented []block) {
+	s.run(installPlain + ` --set replicas=3,external.nodePort=$((port + 50)) -n east-$namespace --create-namespace
+` + installPlain + ` --set replicas=3
+export BARNABAS_BOOTSTRAP=$(on_nodes $((port + 50)))
 outside topic create kept -p 3
 echo security.protocol=PLAINTEXT > east.properties
-`+strings.Replace(documented[0].script, "EAST:PORT", "barnabas.east:9092", 1)+`
+` + strings.Replace(documented[0].script, "EAST:PORT", "barnabas.east-$namespace:9092", 1) + `
 start_writing
-kubectl -n east delete statefulset barnabas --cascade=orphan
-kubectl -n east delete pod --all --force --grace-period=0
+kubectl -n east-$namespace delete statefulset barnabas --cascade=orphan
+kubectl -n east-$namespace delete pod --all --force --grace-period=0
 kill $writer
-kubectl delete namespace east
-`+documented[1].script+` 2>&1 | tee failed-over
+kubectl delete namespace east-$namespace
+` + documented[1].script + ` 2>&1 | tee failed-over
 bound=$(sed -n 's/.*records after \([^ ]*\) may be missing.*/\1/p' failed-over | tail -n 1)
 test -n "$bound"
-export BARNABAS_BOOTSTRAP=10.89.0.2:30092
+export BARNABAS_BOOTSTRAP=$(on_nodes $port)
 echo later | outside produce kept
 has_records_before "$bound"
 grep later found
-`+removal, n.now)
+` + removal)
 }

@@ -3,15 +3,15 @@
 package kubernetes
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
-	"os"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-	"testing"
 )
 
 const (
@@ -23,19 +23,19 @@ const (
 // wayIn is one value of external.type.
 type wayIn struct {
 	values    string // added to those of the page
-	bootstrap string
+	bootstrap string // empty: the node ports
 	prepare   string // script that runs before Traefik
 	provider  string // Traefik's flag; empty: no proxy
 }
 
 var waysIn = map[string]wayIn{
-	"NodePort": {bootstrap: "10.89.0.2:30092"},
+	"NodePort": {values: "external.nodePort=$port"},
 	"TLSRoute": {
 		values:    "external.type=TLSRoute,external.domain=kafka.example.com,external.parentRefs[0].name=kafka",
 		bootstrap: "barnabas.kafka.example.com:443",
 		provider:  "--providers.kubernetesgateway",
 		prepare: `kubectl apply --server-side -f gateway-api/config/crd/standard
-kubectl wait --for=condition=Established crd --all
+kubectl wait --for=condition=Established crd --all --timeout 5m
 kubectl apply -f - <<END
 {apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: traefik}, spec: {controllerName: traefik.io/gateway-controller}}
 END
@@ -47,8 +47,8 @@ spec: {gatewayClassName: traefik, listeners: [{name: kafka, port: 443, protocol:
 END`,
 	},
 	"Ingress": {
-		values:    "external.type=Ingress,external.domain=kafka.example.com,external.ingressClassName=nginx",
-		bootstrap: "barnabas.kafka.example.com:443",
+		values:    "external.type=Ingress,external.domain=kafka.example.com,external.ingressClassName=nginx,external.port=8443",
+		bootstrap: "barnabas.kafka.example.com:8443",
 		provider:  "--providers.kubernetesingressnginx",
 		prepare: `kubectl apply -f - <<END
 {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: nginx}, spec: {controller: k8s.io/ingress-nginx}}
@@ -65,7 +65,7 @@ token=$(browse $console | sed -n 's/.*name="token" value="\([^"]*\)".*/\1/p')
 // webChecks opens the console and the registry through their Services, and looks at the rack.
 const webChecks = openConsole + `browse $console/login -d "token=$token&next=/topics&user=shop" --data-urlencode password@password | grep -c shop.orders
 test "$(curl -sS --cacert ca.crt -o /dev/null -w '%{http_code}' https://barnabas-http.default.svc:8081/subjects)" = 401
-kubectl exec barnabas-0 -- barnabas cluster brokers | grep -c zone-a`
+kubectl exec barnabas-0 -- barnabas cluster brokers | grep -o 'zone-[abc]' | sort -u | wc -l | grep 3`
 
 // outsideSteps run while the clients go on. The second one must not restart the brokers that exist.
 var outsideSteps = []block{
@@ -80,46 +80,45 @@ kubectl exec barnabas-0 -- barnabas cluster elect --execute`},
 
 // outside installs the page's cluster for clients outside, and changes it while a Java and a librdkafka client write and read from
 // another network. The blocks after the installation run under that load, and then the steps.
-func (n *node) outside(t *testing.T, way wayIn, all, steps []block) {
-	jars, jarsErr := n.cache.ClientJars(javaClient)
-	python, pythonErr := n.cache.Librdkafka()
+func (s *scenario) outside(way wayIn, all, steps []block) {
+	jars, jarsErr := s.cache.ClientJars(javaClient)
+	python, pythonErr := s.cache.Librdkafka()
 	if err := errors.Join(jarsErr, pythonErr); err != nil {
-		t.Fatal(err)
+		s.t.Fatal(err)
 	}
-	install := all[0].script
+	install := strings.Replace(all[0].script, "-f cluster.yaml", `-f cluster.yaml --set "`+way.values+`"`, 1)
+	bootstrap := cmp.Or(way.bootstrap, fmt.Sprintf("10.89.0.11:%[1]d,10.89.0.12:%[1]d,10.89.0.13:%[1]d", s.nodePort))
 	if way.provider != "" {
-		n.startTraefik(t, way)
-		install = strings.Replace(install, "-f cluster.yaml", "-f cluster.yaml --set '"+way.values+"'", 1)
+		s.startTraefik(way)
 	}
-	n.run(t, install+"\n"+all[1].script+"\n"+webChecks, n.now)
-	sources := filepath.Join(n.cache.Root, "tests/docs/kubernetes")
+	s.run(install + "\n" + all[1].script + "\n" + webChecks)
+	sources := filepath.Join(s.cache.Root, "tests/docs/kubernetes")
 	client := func(command ...string) []string {
-		return append(append([]string{"nsenter", "--net=/run/netns/outside"}, command...), way.bootstrap)
+		return append(append([]string{"nsenter", "--net=/run/netns/outside"}, command...), bootstrap)
 	}
-	n.underLoad(t, slices.Concat(all[2:], steps),
+	s.underLoad(slices.Concat(all[2:], steps),
 		client("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"), filepath.Join(sources, "Outside.java")),
 		client("env", "PYTHONPATH="+python, "python3", filepath.Join(sources, "outside.py")))
-	n.run(t, removal, "")
+	s.run(removal)
 }
 
-// startTraefik runs the proxy on the node, where it reads the chart's routes from Kubernetes.
-func (n *node) startTraefik(t *testing.T, way wayIn) {
+// startTraefik runs the proxy beside the control plane, where it reads the chart's routes from Kubernetes.
+func (s *scenario) startTraefik(way wayIn) {
 	download := exec.Command("go", "mod", "download", "-json", gatewayAPI)
-	download.Dir = n.dir // outside of our module
+	download.Dir = s.dir // outside of our module
 	out, err := download.Output()
 	var module struct{ Dir string }
 	if err := errors.Join(err, json.Unmarshal(out, &module)); err != nil {
-		t.Fatalf("download %s: %v\n%s", gatewayAPI, err, out)
+		s.t.Fatalf("download %s: %v\n%s", gatewayAPI, err, out)
 	}
-	if err := os.Symlink(module.Dir, filepath.Join(n.dir, "gateway-api")); err != nil && !errors.Is(err, os.ErrExist) {
-		t.Fatal(err)
-	}
-	n.run(t, way.prepare, "")
-	traefik := visible(n.enter, "traefik", "--entrypoints.kafka.address=:443", "--global.checknewversion=false", way.provider)
+	symlink(s.t, module.Dir, filepath.Join(s.dir, "gateway-api"))
+	s.run(way.prepare)
+	_, port, _ := strings.Cut(way.bootstrap, ":")
+	traefik := s.command("traefik", "--entrypoints.kafka.address=:"+port, "--global.checknewversion=false", way.provider)
 	if err := traefik.Start(); err != nil {
-		t.Fatal(err)
+		s.t.Fatal(err)
 	}
-	t.Cleanup(func() {
+	s.t.Cleanup(func() {
 		traefik.Process.Signal(syscall.SIGTERM)
 		traefik.Wait()
 	})

@@ -4,10 +4,10 @@ package kubernetes
 
 import "strings"
 
-// loginFunctions try the password in a file on one listener. They need the function fails.
+// loginFunctions try the password in a file on one listener.
 const loginFunctions = `replication=barnabas-0.barnabas-nodes.default.svc.cluster.local:9091
 clients=barnabas.default.svc.cluster.local:9092
-external=10.89.0.2:30092
+external=$(on_nodes $port)
 
 save_password() { kubectl get secret "$1" -o 'jsonpath={.data.password}' | base64 -d > "$2"; }
 
@@ -59,7 +59,7 @@ func passwordSteps(documented []block) []block {
 		{"try the passwords", finish + "\n" + forJobs(finish) + "\n" + passwordChecks},
 	}
 	for i := range steps {
-		steps[i].script = functions + loginFunctions + steps[i].script
+		steps[i].script = loginFunctions + steps[i].script
 	}
 	return steps
 }

@@ -2,13 +2,10 @@
 
 package kubernetes
 
-import (
-	"strings"
-	"testing"
-)
+import "strings"
 
-// startStore runs MinIO with HTTPS on the node. It writes the values that fit the example to this store and to this node, which is small
-// and has no Prometheus operator.
+// startStore runs MinIO with HTTPS beside the control plane. It writes the values that fit the example to this store and to the nodes,
+// which are small and have no Prometheus operator.
 const startStore = `mkdir -p minio/data/kafka minio/certs
 openssl req -x509 -newkey rsa:2048 -nodes -keyout minio/certs/private.key -out minio/certs/public.crt \
   -subj /CN=store -addext subjectAltName=IP:10.89.0.2 2> /dev/null
@@ -20,7 +17,7 @@ rm -f cluster.key
 cat > node.yaml <<END
 resources: {requests: {cpu: 100m, memory: 128Mi}}
 podMonitor: {enabled: false}
-external: {type: NodePort}
+external: {type: NodePort, nodePort: $port}
 objectStore: {endpoint: "https://10.89.0.2:9000", region: us-east-1, caSecretName: store-ca}
 config:
   barnabas.remote.storage.copy.interval.ms: 2000
@@ -34,7 +31,7 @@ END
 const logInAsAdmin = `kubectl get secret barnabas-ca -o 'jsonpath={.data.ca\.crt}' | base64 -d > ca.crt
 admin_password=$(kubectl get secret barnabas-admin -o jsonpath={.data.password} | base64 -d)
 cat > admin.properties <<END
-bootstrap.servers=10.89.0.2:30092
+bootstrap.servers=$(on_nodes $port)
 security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.location=ca.crt
@@ -68,22 +65,22 @@ until ! has_restorable_topic && grep '^TOPIC' plan; do [ $SECONDS -lt 900 ]; sle
 
 // restore installs the example values, and reads a deleted topic in a drill. Then all volumes and the generated Secrets are lost. The
 // records before the bound in the log must come back. A later loss of the first volume must not restore again.
-func (n *node) restore(t *testing.T, page string) {
+func (s *scenario) restore(page string) {
 	page = strings.NewReplacer("-f production.yaml", "-f production.yaml -f node.yaml",
 		"restore.before=2026-12-28T14:30:00Z", "restore.before=$before").Replace(page)
 	drill, restore := blocks(page, "sh drill"), blocks(page, "sh restore")
-	n.run(t, functions+startStore+joined(blocks(page, "sh production"))+logInAsAdmin+exampleChecks+
-		joined(blocks(page, "sh tiered"))+deleteTopic+drill[0].script+`
+	s.run(startStore + joined(blocks(page, "sh production")) + logInAsAdmin + exampleChecks +
+		joined(blocks(page, "sh tiered")) + deleteTopic + drill[0].script + `
 kubectl exec drill-barnabas-0 -- barnabas consume events --from-beginning --exit | grep precious
 kubectl exec drill-barnabas-0 -- barnabas remote status | grep read-only
 inside remote status | grep owned
-`+drill[1].script+`
+` + drill[1].script + `
 inside topic create kept -p 3 -c remote.storage.enable=true
 start_writing
-`+strings.Replace(restore[0].script, "kubectl delete pvc", "kill $writer\nkubectl delete pvc", 1)+`
+` + strings.Replace(restore[0].script, "kubectl delete pvc", "kill $writer\nkubectl delete pvc", 1) + `
 kubectl delete secret -l barnabas/cluster=barnabas
 kubectl create -f secrets.yaml
-`+restore[1].script+` | tee restored
+` + restore[1].script + ` | tee restored
 bound=$(awk '$1 == "kept" && /complete up to/ { bound = $NF } END { print bound }' restored)
 test -n "$bound"
 has_brokers 3
@@ -91,12 +88,12 @@ has_records_before "$bound"
 echo later | outside produce kept
 lose_volumes 0
 until kubectl logs barnabas-0 -c restore | grep 'this node joins it'; do [ $SECONDS -lt 1800 ]; sleep 2; done
-kubectl wait --for=condition=Ready pod/barnabas-0 --timeout 2m
-`+restore[2].script+`
+kubectl wait --for=condition=Ready pod/barnabas-0 --timeout 5m
+` + restore[2].script + `
 fails 'restore.enabled would stop' upgrade --set restore.enabled=true
 fails 'restore.enabled would stop' helm rollback barnabas 1
 has_brokers 3
 has_records_before "$bound"
 grep later found
-`+removal, n.now)
+` + removal)
 }

@@ -1,11 +1,11 @@
 // Command load shows what the steps of a walk cost a producer. It writes numbered records with acks=all until its
 // standard input is closed, and then reads them back.
 //
-//	load BOOTSTRAP [CLIENT.properties]
+//	load [-interval DURATION] [-max-pause DURATION] BOOTSTRAP [CLIENT.properties]
 //
 // It prints one line as soon as it writes. Each line of its input names the step that begins. At the end it prints a
 // line for each step. It fails if a record was rejected, lost or is there twice, or if a partition took no records for
-// more than two seconds.
+// longer than -max-pause. A step in which something fails has a limit of its own, after a tab in its line.
 package main
 
 import (
@@ -31,9 +31,11 @@ import (
 const (
 	loadTopic      = "load"
 	loadPartitions = 6
-	loadInterval   = 5 * time.Millisecond // between records
-	// maxPause is the longest time for which a planned change may keep a partition from taking records.
-	maxPause = 2 * time.Second
+)
+
+var (
+	interval = flag.Duration("interval", 5*time.Millisecond, "time between two records")
+	maxPause = flag.Duration("max-pause", 2*time.Second, "longest time for which a planned change may keep a partition from taking records")
 )
 
 // step is what the producer saw during one step. A response counts for the step in which it arrives.
@@ -43,6 +45,15 @@ type step struct {
 	rejected     int
 	pause        time.Duration // longest time without an acknowledgement in a partition
 	pauseEnded   time.Time
+	maxPause     time.Duration
+	hasStopped   bool // a pause was above the limits of all steps that it overlaps
+}
+
+// parseStep reads a line of the input.
+func parseStep(line string) *step {
+	name, text, _ := strings.Cut(line, "\t")
+	limit, _ := time.ParseDuration(text) // 0 if there is none
+	return &step{name: name, maxPause: cmp.Or(limit, *maxPause)}
 }
 
 func main() {
@@ -61,7 +72,9 @@ func run(bootstrap, properties string) error {
 	client, err := kgo.NewClient(append(conf.Kgo(), kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.DefaultProduceTopic(loadTopic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(2*time.Minute), kgo.MetadataMinAge(100*time.Millisecond),
 		// The library doubles its own pause with each failure, up to seconds. That would be measured instead of the cluster.
-		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))...)
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		// So would its ten seconds for a connection: the address of a pod that has gone is silent.
+		kgo.DialTimeout(2*time.Second))...)
 	if err != nil {
 		return err
 	}
@@ -93,7 +106,7 @@ func run(bootstrap, properties string) error {
 			}
 		}
 		fmt.Printf("%-28.28s %12d %8d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.rejected, lost, twice, s.pause.Seconds())
-		if s.rejected+lost+twice > 0 || s.pause > maxPause {
+		if s.rejected+lost+twice > 0 || s.hasStopped {
 			seen = append(seen, s.name+", where the longest pause ended at "+s.pauseEnded.Format("15:04:05.000"))
 		}
 	}
@@ -106,22 +119,26 @@ func run(bootstrap, properties string) error {
 // write writes until the standard input ends, and waits for all responses. rejection is the first error of a record.
 func write(client *kgo.Client) (steps []*step, rejection error) {
 	var mu sync.Mutex
-	current := &step{name: "before the first step"}
+	current := parseStep("before the first step")
 	steps = append(steps, current)
+	var last [loadPartitions]time.Time        // of the last acknowledgement
+	var allowed [loadPartitions]time.Duration // highest limit of the steps since then
+	for p := range last {
+		last[p], allowed[p] = time.Now(), current.maxPause
+	}
 	input, ended := context.WithCancel(context.Background())
 	go func() {
 		defer ended()
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 			mu.Lock()
-			current = &step{name: lines.Text()}
+			current = parseStep(lines.Text())
 			steps = append(steps, current)
+			for p := range allowed {
+				allowed[p] = max(allowed[p], current.maxPause)
+			}
 			mu.Unlock()
 		}
 	}()
-	var last [loadPartitions]time.Time
-	for p := range last {
-		last[p] = time.Now()
-	}
 	var responses sync.WaitGroup
 	for n := int(time.Now().UnixNano()); input.Err() == nil; n++ {
 		record := kgo.StringRecord(strconv.Itoa(n))
@@ -137,12 +154,14 @@ func write(client *kgo.Client) (steps []*step, rejection error) {
 				return
 			}
 			current.acknowledged = append(current.acknowledged, n)
-			if pause := time.Since(last[record.Partition]); pause > current.pause {
+			pause := time.Since(last[record.Partition])
+			if pause > current.pause {
 				current.pause, current.pauseEnded = pause, time.Now()
 			}
-			last[record.Partition] = time.Now()
+			current.hasStopped = current.hasStopped || pause > allowed[record.Partition]
+			last[record.Partition], allowed[record.Partition] = time.Now(), current.maxPause
 		})
-		time.Sleep(loadInterval)
+		time.Sleep(*interval)
 	}
 	responses.Wait()
 	return steps, rejection
