@@ -193,3 +193,53 @@ func TestOldPasswordEndsWhenAnotherProgramReplacesThePassword(t *testing.T) {
 		return bytes.Equal(now.StoredKey, third) && now.Old == nil && now.SetTimeMs == 0
 	})
 }
+
+func TestClosedClusterPlacesReplicasOnStoppedBrokers(t *testing.T) {
+	c := newCluster(t, 3)
+	s := c.stores[1]
+	c.createTopic("orders", 1, 2, 3)
+	create := func(name string, replicas int16) error {
+		results, err := s.CreateTopics(c.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 3, ReplicationFactor: replicas}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return results[0].Err
+	}
+	stopThird := func() {
+		c.stores[3].Close()
+		waitForImage(t, s, "the stop of broker 3", func(m *metadata.Image) bool { return m.Broker(3) == nil })
+	}
+
+	stopThird()
+	if err := create("open", 3); !errors.Is(err, protocol.ErrInvalidReplicationFactor) {
+		t.Errorf("three replicas in an open cluster, which Apache Kafka rejects: %v", err)
+	}
+	c.start(3)
+	c.closeToApache()
+	stopThird()
+	if err := errors.Join(create("three", 3), create("two", 2)); err != nil {
+		t.Fatal(err)
+	}
+	if err := create("four", 4); !errors.Is(err, protocol.ErrInvalidReplicationFactor) {
+		t.Errorf("four replicas on three brokers: %v", err)
+	}
+	results, err := s.CreatePartitions(c.Context(), metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "three", Count: 5}}})
+	if err != nil || results[0].Err != nil {
+		t.Fatal(err, results)
+	}
+
+	stored := c.imageOfZnodes()
+	for _, p := range stored.Topic("three").Partitions {
+		if !p.HasReplica(3) || p.InISR(3) || len(p.ISR) != 2 {
+			t.Errorf("a partition with three replicas is %+v", p)
+		}
+	}
+	for _, p := range stored.Topic("two").Partitions {
+		if p.HasReplica(3) {
+			t.Errorf("a partition with two replicas is %+v", p)
+		}
+	}
+	if s.Image().Broker(3) != nil {
+		t.Error("the image has the stopped broker")
+	}
+}

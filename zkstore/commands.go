@@ -63,7 +63,10 @@ func (s *Store) createTopicsAsController(ctx context.Context, in metadata.Create
 				kept.Topics = append(kept.Topics, t)
 			}
 		}
-		records, out := c.CreateTopics(m, kept)
+		records, out := decidePlacement(s, m, func(r metadata.CreateTopicResult) error { return r.Err },
+			func(m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult) {
+				return c.CreateTopics(m, kept)
+			})
 		return records, append(out, rejected...)
 	})
 }
@@ -90,7 +93,8 @@ func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
 	reject := func(r *metadata.TopicResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
 	return runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult) {
-		return c.CreatePartitions(m, in)
+		return decidePlacement(s, m, func(r metadata.TopicResult) error { return r.Err },
+			func(m *metadata.Image) ([]metadata.Record, []metadata.TopicResult) { return c.CreatePartitions(m, in) })
 	})
 }
 
