@@ -3,6 +3,8 @@ package tiering
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -53,13 +55,13 @@ func (f *failedReads) add(ref objectRef, read failedRead) {
 	f.reads[ref] = read
 }
 
-// of returns up to retriesPerCheck reads of a partition, in a random choice.
+// of returns the reads of a partition.
 func (f *failedReads) of(id metadata.PartitionID) map[objectRef]failedRead {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	found := map[objectRef]failedRead{}
 	for ref, read := range f.reads {
-		if ref.partition == id && len(found) < retriesPerCheck {
+		if ref.partition == id {
 			found[ref] = read
 		}
 	}
@@ -145,7 +147,15 @@ func (m *Manager) readSample(ctx context.Context, id metadata.PartitionID) (hasF
 // repeatFailedReads counts a failure against its object only if the store serves the newest metadata snapshot right
 // afterwards. It reports whether an object has failed, but not yet often enough.
 func (m *Manager) repeatFailedReads(ctx context.Context, id metadata.PartitionID) (isUndecided bool, _ error) {
-	for ref, read := range m.failed.of(id) {
+	reads := m.failed.of(id)
+	// The order must not be that of a map, so that a seed of the simulation is one history.
+	refs := slices.SortedFunc(maps.Keys(reads), func(a, b objectRef) int { return compareNames(a.name, b.name) })
+	if len(refs) > retriesPerCheck {
+		shuffle(refs, m.opts.Rand())
+		refs = refs[:retriesPerCheck]
+	}
+	for _, ref := range refs {
+		read := reads[ref]
 		err := m.opts.Store.Read(ctx, read.key, read.place.pos, make([]byte, read.place.size))
 		if err == nil || isLoss(err) {
 			m.failed.update(ref, nil)

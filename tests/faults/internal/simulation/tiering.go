@@ -177,14 +177,13 @@ func (b *broker) deleteRemoteRecords(p *replication.Partition, offset int64) {
 func (c *Cluster) readForClient(l *log.Log, offset int64, upTo log.UpTo) (log.FetchData, error) {
 	for {
 		data, err := l.ReadForClient(offset, 4000, upTo, true, "")
-		_, isPending := errors.AsType[*log.PendingError](err)
-		if isPending || data.IsRemote {
+		if c.tiered != nil { // a read can begin downloads although it fails, or returns no record
 			synctest.Wait()
 		}
 		if data.IsRemote {
 			c.faults.made["read from the store"]++
 		}
-		if !isPending {
+		if _, isPending := errors.AsType[*log.PendingError](err); !isPending {
 			return data, err
 		}
 	}
