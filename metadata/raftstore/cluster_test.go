@@ -117,6 +117,16 @@ func stopNode(s *Store) {
 	s.Close()
 }
 
+// stopLeader stops the leader, and waits until the followers reach the next one. Before that, a command may be written to an idle
+// connection of the old leader, and then times out because its outcome is unknown.
+func stopLeader(t *testing.T, leader *Store, followers ...*Store) {
+	t.Helper()
+	stopNode(leader)
+	for _, s := range followers {
+		testkit.Eventually(t, "the next leader", func() bool { return s.CatchUp(t.Context()) == nil })
+	}
+}
+
 // openAll opens stores at once.
 func openAll(tb testing.TB, network *memoryNetwork, opts []Options) []*Store {
 	tb.Helper()
@@ -186,7 +196,7 @@ func TestCommandsWorkOnEveryNodeAndSurviveTheLeader(t *testing.T) {
 		}
 	}
 	reign := leader.Image().ControllerEpoch()
-	stopNode(leader)
+	stopLeader(t, leader, rest...)
 	for i, s := range rest {
 		create(t, s, fmt.Sprintf("after-%d", i), 1)
 	}
@@ -384,7 +394,7 @@ func TestNodeWithoutInboundConnectionsFollows(t *testing.T) {
 		})
 	})
 	leader, rest := leaderOf(t, stores)
-	stopNode(leader)
+	stopLeader(t, leader, s)
 	create(t, s, "after", 1)
 	if rest[0].Image().Topic("after") == nil {
 		t.Error("the topic is not everywhere")
