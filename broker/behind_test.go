@@ -7,6 +7,19 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+func TestBrokerMustCatchUpAfterItMayHaveLeftItsISRs(t *testing.T) {
+	active := &metadata.Broker{Epoch: 1}
+	for name, now := range map[string]*metadata.Broker{"unregistered": nil, "fenced": {Epoch: 1, Fenced: true}, "registered again": {Epoch: 2},
+		"demoted": {Epoch: 1, Demotion: &metadata.Fault{}}} {
+		if !mustCatchUp(active, now) {
+			t.Errorf("a broker that is %s need not catch up", name)
+		}
+	}
+	if mustCatchUp(active, active) {
+		t.Error("an active broker must catch up")
+	}
+}
+
 func TestReplicasBehind(t *testing.T) {
 	draft := metadata.NewDraft(metadata.EmptyImage())
 	id := protocol.UUID{1}

@@ -109,9 +109,11 @@ type Broker struct {
 
 	monitors sync.WaitGroup // counts the goroutines that run drift, tenants and the log of requests
 
-	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
-	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see ReplicasBehind
-	ready    atomic.Bool
+	live atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
+	// droppedAt is the version of the last image in which the broker was fenced, demoted or newly registered. caughtUpAt is that of an image
+	// in which all its replicas were in sync. See ReplicasBehind.
+	droppedAt, caughtUpAt atomic.Int64
+	ready                 atomic.Bool
 	// mustReconcile is true from EndDirection until the next image is applied.
 	mustReconcile atomic.Bool
 	// highestDurability is the highest log.Durability that a topic has set for itself; see stateTopics.
@@ -189,6 +191,9 @@ func (b *Broker) CheckSecurity(next *config.Config) error { return b.security.Ch
 // applyChange applies a metadata change to the broker's own configuration first, then to the replicas and the coordinators.
 func (b *Broker) applyChange(d *metadata.Delta, image *metadata.Image) {
 	b.noteDeletedTopics(d)
+	if mustCatchUp(d.Before.Broker(b.NodeID), image.Broker(b.NodeID)) {
+		b.droppedAt.Store(image.Version())
+	}
 	b.applyBrokerConfig(d, image)
 	b.drift.Apply(d, image)
 	b.warnOfUnauditedTopics(d)
@@ -332,17 +337,26 @@ func (b *Broker) nodeName() string { return fmt.Sprint(b.NodeID) }
 // Ready reports whether the broker serves clients.
 func (b *Broker) Ready() bool { return b.ready.Load() }
 
-// ReplicasBehind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the
-// next start. Its purpose is to signal to a rolling update when to continue, not to monitor replication.
+// Absence returns why the cluster cannot count on this broker although it serves clients, or "": it is fenced, or probably is.
+func (b *Broker) Absence() string { return b.node.Absence() }
+
+// ReplicasBehind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the broker is
+// fenced, demoted or restarted. Its purpose is to signal to a rolling update when to continue, not to monitor replication.
 func (b *Broker) ReplicasBehind() int {
-	if !b.opts.Clustered || b.caughtUp.Load() {
+	if !b.opts.Clustered || b.caughtUpAt.Load() > b.droppedAt.Load() {
 		return 0
 	}
-	n := countOutOfSyncReplicas(b.Image(), b.NodeID)
+	image := b.Image()
+	n := countOutOfSyncReplicas(image, b.NodeID)
 	if n == 0 && b.ready.Load() {
-		b.caughtUp.Store(true)
+		b.caughtUpAt.Store(image.Version())
 	}
 	return n
+}
+
+// mustCatchUp reports whether a broker with these two successive registrations, which may be nil, can have been dropped from its ISRs.
+func mustCatchUp(before, now *metadata.Broker) bool {
+	return before == nil || now == nil || now.Fenced || now.Demotion != nil || now.Epoch != before.Epoch
 }
 
 // countOutOfSyncReplicas counts replicas of a broker that are not in sync and have a leader to copy from.

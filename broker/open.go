@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -186,6 +187,10 @@ func (b *Broker) buildControlPath() (err error) {
 		Ready:     b.Ready,
 		WaitOver:  b.opts.StopWaitOver,
 		Observer:  b.newObserver(),
+		Connect: func(ctx context.Context, id int32) (lifecycle.PeerConnection, error) {
+			return b.peers.Connect(ctx, id)
+		},
+		LookupHost: net.DefaultResolver.LookupHost,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
 		Clustered:   b.opts.Clustered,
@@ -210,9 +215,6 @@ func (b *Broker) newObserver() *lifecycle.Observer {
 		Machine:    b.opts.Progress,
 		IsApplying: b.updates.isApplying.Load,
 		Appended:   func() int64 { return b.Metrics.BytesIn.Load() + b.Replicas.ReplicationBytesIn.Load() },
-		Connect: func(ctx context.Context, id int32) (lifecycle.PeerConnection, error) {
-			return b.peers.Connect(ctx, id)
-		},
 	}
 }
 

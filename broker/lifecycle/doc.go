@@ -8,6 +8,7 @@
 //  2. [Node.Unfence] sends heartbeats until the controller sees that the broker has the current metadata, and makes it active.
 //  3. [Node.KeepAlive] goes on with heartbeats. The controller fences a broker whose heartbeats stop, and unfences it when
 //     they return. The heartbeats report the broker's progress, and the controller demotes a broker that makes none.
+//     [Node.Absence] says whether the broker is fenced, also while it is cut off from the metadata.
 //  4. [Node.Resign] begins a clean stop. The broker waits for the controller's permission while it serves as usual, because the
 //     wait may be long. Then it rejects records until its followers have copied all, and only then gives up its leaderships.
 //     In the other order the new leaders could lack records that were acknowledged with acks=1.

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,16 +9,14 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-const (
-	// stopRequestInterval is the pause between two requests for the permission to stop.
-	stopRequestInterval = 500 * time.Millisecond
-	// controllerSilenceLimit is how long a stopping broker keeps asking if no controller responds.
-	controllerSilenceLimit = 10 * time.Second
-)
+// stopRequestInterval is the pause between two requests for the permission to stop.
+const stopRequestInterval = 500 * time.Millisecond
 
 // awaitPermissionToStop delays this broker's shutdown until the controller allows it; see [controller.Controller.RequestStop].
 // Tools that replace brokers, such as Kubernetes, therefore never take away two that depend on each other, even if they do
 // not check the cluster. It gives up after barnabas.shutdown.wait.ms, or at Options.WaitOver.
+//
+// A controller that does not respond gives no permission: this broker may have the last copy of the records and of the metadata.
 func (n *Node) awaitPermissionToStop(ctx context.Context) {
 	limit := n.Config().Broker().Network.ShutdownWait
 	if limit <= 0 {
@@ -26,31 +25,27 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	lastReason := ""
-	lastResponse := time.Now()
 	for !n.hasPermissionToStop() {
 		reason, err := n.requestStop(ctx)
 		switch {
 		case err == nil && reason == "":
 			return
-		case err == nil:
-			if lastReason == "" {
-				n.Logger.Warn("delaying the shutdown: the cluster needs this broker", "reason", reason, "atMost", limit.String())
-			}
-			lastReason, lastResponse = reason, time.Now()
-		case n.isLastAlive() || time.Since(lastResponse) > controllerSilenceLimit:
-			// It is normal that no controller is left when a whole cluster is shut down. There is then no way to know whether
-			// the other brokers will return.
+		case err != nil && n.currentStanding().isFenced: // the cluster already does without this broker
 			return
+		case err != nil:
+			reason = cmp.Or(lastReason, "no controller responds")
 		}
+		if lastReason == "" {
+			n.Logger.Warn("delaying the shutdown: the cluster needs this broker", "reason", reason, "atMost", limit.String())
+		}
+		lastReason = reason
 		select {
 		case <-time.After(stopRequestInterval):
 			continue
 		case <-ctx.Done():
 		case <-n.opts.WaitOver:
 		}
-		if lastReason != "" {
-			n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
-		}
+		n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
 		return
 	}
 }

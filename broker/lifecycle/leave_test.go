@@ -80,7 +80,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		{"the active controller has stopped", oneOffline, 3, undecided, time.Minute},
 		{"the controller allows it", oneOffline, 0, metadata.BrokerHeartbeatResult{MayStop: true}, 0},
 		{"the controller rejects the request", inSync, 0, metadata.BrokerHeartbeatResult{WaitReason: "another broker is stopping"}, time.Minute},
-		{"no controller responds", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
+		{"no controller responds", inSync, 1000, undecided, time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1,

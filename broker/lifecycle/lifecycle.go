@@ -248,6 +248,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 // KeepAlive starts the goroutines that observe the broker's progress and send heartbeats to the controller, until the broker stops.
 func (n *Node) KeepAlive() {
 	n.wg.Go(func() { n.heartbeatLoop(n.Ctx) })
+	n.wg.Go(func() { n.watchStanding(n.Ctx) })
 	if n.opts.Observer != nil {
 		n.wg.Go(func() { n.observe(n.Ctx) })
 	}

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"cmp"
+	"context"
 	"sync"
 	"sync/atomic"
 
@@ -20,6 +21,10 @@ type Options struct {
 	Features  []metadata.FeatureRange    // supported by this broker
 	Endpoints func() []metadata.Endpoint // the advertised addresses
 	Ready     func() bool                // whether the broker serves clients
+	// Connect opens a connection to the inter-broker listener of another broker.
+	Connect func(ctx context.Context, broker int32) (PeerConnection, error)
+	// LookupHost returns the addresses of a DNS name.
+	LookupHost func(ctx context.Context, name string) ([]string, error)
 	// WaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	WaitOver <-chan struct{}
 	// Observer is nil if the broker does not observe its progress.
@@ -46,7 +51,9 @@ type Node struct {
 	directionEnded atomic.Bool
 	observed       observations
 	verdict        atomic.Int32 // see noteVerdict
-	wg             sync.WaitGroup
+	// verdictOfSurvey is nil until the broker has been cut off; see watchStanding.
+	verdictOfSurvey atomic.Pointer[standing]
+	wg              sync.WaitGroup
 }
 
 // New returns a node that is not registered yet.

@@ -22,8 +22,6 @@ type Observer struct {
 	// IsApplying and Appended are for the fields IsApplying and WriteRate. Appended counts bytes, and only grows.
 	IsApplying func() bool
 	Appended   func() int64
-	// Connect opens a connection to the inter-broker listener of another broker.
-	Connect func(ctx context.Context, broker int32) (PeerConnection, error)
 }
 
 // PeerConnection is a connection to another broker. After an error of Request it is closed.
@@ -166,7 +164,7 @@ func (n *Node) probe(ctx context.Context, id int32, peer *probedPeer, limits pro
 	}
 	if conn == nil {
 		attempt, cancel := context.WithTimeout(ctx, 2*limits.Overdue)
-		if opened, err := n.opts.Observer.Connect(attempt, id); err == nil { // that sends ApiVersions too
+		if opened, err := n.opts.Connect(attempt, id); err == nil { // that sends ApiVersions too
 			conn = opened
 		}
 		cancel()

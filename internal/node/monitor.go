@@ -22,6 +22,9 @@ type brokerMonitorSource struct{ *Node }
 // Ready implements monitor.Broker.
 func (s brokerMonitorSource) Ready() bool { return s.broker.Ready() }
 
+// Absence implements monitor.Broker.
+func (s brokerMonitorSource) Absence() string { return s.broker.Absence() }
+
 // ReplicasBehind implements monitor.Broker.
 func (s brokerMonitorSource) ReplicasBehind() int { return s.broker.ReplicasBehind() }
 
@@ -37,6 +40,9 @@ type controllerMonitorSource struct {
 
 // Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
+
+// Absence implements monitor.Broker.
+func (c controllerMonitorSource) Absence() string { return "" }
 
 // ReplicasBehind implements monitor.Broker.
 func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
@@ -75,13 +81,6 @@ func (n *Node) openAdminPort(ctx context.Context) error {
 	n.logger.Info("the administration port is open", "url", "http://"+port.Address())
 	n.adminPort = port
 	return nil
-}
-
-// reportWaitingForQuorum is called every ten seconds once this node has been waiting a while for the other controllers of a new cluster.
-func (n *Node) reportWaitingForQuorum() {
-	if n.adminPort != nil {
-		n.adminPort.SetForming()
-	}
 }
 
 // reportOnAdminPort makes the administration port and Options.MetricsPort, if they exist, report on the node, which has started.

@@ -36,7 +36,6 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
 		BrokerListener:    interBrokerListenerName(b),
 		NoSync:            n.opts.NoSync,
-		Forming:           n.reportWaitingForQuorum,
 		Progress:          n.machineProgress,
 		Logger:            logger,
 	}

@@ -88,11 +88,6 @@ type Options struct {
 	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
 	NoSync bool
 
-	// Forming is called every ten seconds once this node has waited longer than FormingAfter (default 30 s) for the other
-	// controllers of a new cluster. It may be nil.
-	Forming      func()
-	FormingAfter time.Duration
-
 	// Progress returns the observations of this node's disks and process. It must not block. If it is nil, the node does not ping
 	// the voters, never steps down, and makes no checkups; see voters.go.
 	Progress func() metadata.Progress
@@ -127,9 +122,6 @@ func (o *Options) setDefaults() {
 	}
 	if o.NoSync {
 		o.FS = unsyncedFS{o.FS}
-	}
-	if o.FormingAfter == 0 {
-		o.FormingAfter = 30 * time.Second
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

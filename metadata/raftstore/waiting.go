@@ -62,9 +62,6 @@ func (s *Store) logWhyNotJoined() {
 		case now.Sub(since) >= timeoutsBeforeWarning*s.opts.HeartbeatTimeout && now.Sub(logged) >= waitingLogInterval:
 			logged = now
 			s.opts.Logger.Warn("waiting for a controller to become active", "controllers", s.describeVoters(), "do", s.waitingAdvice())
-			if s.opts.Forming != nil && now.Sub(since) >= s.opts.FormingAfter && s.isForming() {
-				s.opts.Forming()
-			}
 		}
 	}
 }
@@ -102,26 +99,6 @@ func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 	}
 	asking.Wait()
 	return errors.Join(errs...)
-}
-
-// isForming reports whether a new cluster is still being formed: neither this node nor any reachable configured controller
-// belongs to a cluster. A controller that rejects this node may belong to one, so a rejection gives false.
-func (s *Store) isForming() bool {
-	if s.selfDescription().InCluster {
-		return false
-	}
-	for _, v := range s.opts.Voters {
-		if s.isSelf(v) {
-			continue
-		}
-		w, err := s.sendHello(s.links.ctx, v.Address)
-		var dialed *net.OpError
-		isOffline := (errors.As(err, &dialed) && dialed.Op == "dial") || errors.Is(err, syscall.ECONNREFUSED)
-		if (err != nil && !isOffline) || w.InCluster {
-			return false
-		}
-	}
-	return true
 }
 
 // describeVoters asks every other controller that this node knows for its state, and returns a text with the responses and

@@ -10,10 +10,8 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -50,11 +48,9 @@ func TestEveryNodeLogsWhichControllersItWaitsFor(t *testing.T) {
 	defer opening.Wait()
 	defer cancel()
 	logs := map[int32]*logBuffer{1: {}, 2: {}, 4: {}} // the third controller does not come
-	var forming atomic.Int32
 	for id, log := range logs {
 		o := opts[id-1]
-		o.Logger, o.FormingAfter = slog.New(slog.NewTextHandler(log, nil)), time.Millisecond
-		o.Forming = func() { forming.Or(1 << id) }
+		o.Logger = slog.New(slog.NewTextHandler(log, nil))
 		node := network.node(o.Address)
 		o.Network = node
 		opening.Go(func() {
@@ -70,7 +66,6 @@ func TestEveryNodeLogsWhichControllersItWaitsFor(t *testing.T) {
 			return log.has("node-3:1 (connection refused)") || log.has("node-3:1: connection refused")
 		})
 	}
-	testkit.Eventually(t, "the nodes that the first one does not wait for to learn that there is no cluster", func() bool { return forming.Load() == 1<<2|1<<4 })
 }
 
 // Both nodes would serve clients, which would write to two clusters.

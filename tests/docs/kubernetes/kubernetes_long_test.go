@@ -64,6 +64,7 @@ func TestKubernetesGuide(t *testing.T) {
 	}
 	c.parallel(t, "secure", func(s *scenario) { s.secure(blocks(page, "sh secure")) })
 	c.parallel(t, "recover", func(s *scenario) { s.recover(blocks(page, "sh recover")) })
+	c.parallel(t, "mistake", func(s *scenario) { s.run(joined(blocks(page, "sh mistake")) + "has_brokers 3\n" + removal) })
 	c.parallel(t, "sites", func(s *scenario) { s.sites(blocks(page, "sh sites")) })
 	c.parallel(t, "repair", func(s *scenario) { s.onThreeNodes(repairSteps(blocks(page, "sh repair")[0])) })
 	c.parallel(t, "rendered", func(s *scenario) { s.rendered(blocks(page, "sh rendered")) })

@@ -292,6 +292,7 @@ The further Kafka listeners that config.listeners has, as a map from the name of
 {{- if not .Values.standalone }}
 {{- $settings = set $settings "controller.quorum.voters" (include "barnabas.voters" .) }}
 {{- $settings = set $settings "barnabas.shutdown.wait.ms" 600000 }}
+{{- $settings = set $settings "barnabas.ready.brokers.dns.name" (printf "%s-ready.$(POD_NAMESPACE).svc.%s." (include "barnabas.name" .) .Values.clusterDomain) }}
 {{- end }}
 {{- if gt $factor 1 }}
 {{- $settings = set $settings "min.insync.replicas" (sub $factor 1) }}

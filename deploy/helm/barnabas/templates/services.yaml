@@ -41,6 +41,21 @@ spec:
       port: {{ .Values.listener.port }}
     - name: controller
       port: 9093
+{{- if not .Values.standalone }}
+---
+# Lists the ready brokers. A broker that reaches no others learns from it whether it is isolated, or the last one left.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "barnabas.name" . }}-ready
+  {{- include "barnabas.metadata" (list .) | nindent 2 }}
+spec:
+  clusterIP: None
+  selector: {{- include "barnabas.selector" . | nindent 4 }}
+  ports:
+    - name: clients
+      port: {{ .Values.listener.port }}
+{{- end }}
 {{- /* A Service for each HTTP listener, so that one can be published without the others. */}}
 {{- $ports := include "barnabas.httpPorts" . | fromYaml }}
 {{- if and (.Values.metrics).anonymous (not (hasKey $ports "metrics-login")) }}{{ $ports = set $ports "metrics" 9644 }}{{ end }}

@@ -3,8 +3,8 @@
 //
 // A [Server] only serves GET and HEAD, and changes nothing. It asks for no password, so it belongs on the loopback
 // interface or behind a proxy that authenticates clients. The port opens before the broker starts, so /livez responds even
-// while logs are being recovered. /readyz succeeds only while clients are served. After a start, it also fails until all
-// replicas on this broker have caught up.
+// while logs are being recovered. /readyz succeeds only while clients are served and the broker is not fenced. After a
+// start or a fencing, it also fails until all replicas on this broker have caught up.
 //
 // Requests whose Host header names another server are rejected. Otherwise a web page in a browser on this machine could
 // read the port, through a host name that the page's author has made resolve to this machine.

@@ -19,7 +19,6 @@ import (
 
 const (
 	headerTimeout   = 5 * time.Second
-	formingPeriod   = 30 * time.Second
 	idleTimeout     = time.Minute
 	responseTimeout = 30 * time.Second // for all responses except profiles, whose duration the request chooses
 	maxHeaderBytes  = 16 << 10
@@ -30,7 +29,9 @@ const (
 type Broker interface {
 	// Ready reports whether clients are served.
 	Ready() bool
-	// ReplicasBehind returns how many replicas have not been in sync since the broker was started.
+	// Absence returns why the cluster cannot count on the broker although it runs, or "".
+	Absence() string
+	// ReplicasBehind returns how many replicas have not been in sync since the broker was started, fenced or demoted.
 	ReplicasBehind() int
 	// Problems returns what is wrong although clients are served, one line for each problem.
 	Problems() []string
@@ -60,7 +61,6 @@ type Server struct {
 	noDebug    bool   // see Options.NoDebug
 	probesOnly bool   // see Options.ProbesOnly
 	broker     atomic.Pointer[Broker]
-	forming    atomic.Int64 // Unix time in nanoseconds of the last SetForming
 	slots      chan struct{}
 }
 
@@ -107,11 +107,6 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 
 // SetBroker makes the port report on b from now on.
 func (s *Server) SetBroker(b Broker) { s.broker.Store(&b) }
-
-// SetForming makes /readyz succeed for half a minute, or until SetBroker is called. It is called while this node waits for
-// other nodes in order to form a new cluster. Without it a rollout could deadlock: Kubernetes replaces a misconfigured pod
-// only when the pods it has already replaced are ready, and those are waiting for that very pod.
-func (s *Server) SetForming() { s.forming.Store(time.Now().UnixNano()) }
 
 // Close closes the port. Requests in progress are cut off.
 func (s *Server) Close() error { return s.server.Close() }
@@ -233,19 +228,17 @@ func (s *Server) isKnownHostHeader(r *http.Request) bool {
 
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	b := s.broker.Load()
-	if b == nil && time.Since(time.Unix(0, s.forming.Load())) < formingPeriod {
-		fmt.Fprintln(w, "ok: waiting for the other controllers of a new cluster")
-		return
-	}
 	if b == nil || !(*b).Ready() {
 		http.Error(w, "not serving clients", http.StatusServiceUnavailable)
 		return
 	}
-	if n := (*b).ReplicasBehind(); n > 0 {
+	if absence := (*b).Absence(); absence != "" {
+		http.Error(w, absence, http.StatusServiceUnavailable)
+	} else if n := (*b).ReplicasBehind(); n > 0 {
 		http.Error(w, fmt.Sprintf("serving clients; replicas that are not in sync yet: %d", n), http.StatusServiceUnavailable)
-		return
+	} else {
+		fmt.Fprintln(w, "ok")
 	}
-	fmt.Fprintln(w, "ok")
 	if s.probesOnly && !isLocal(r) {
 		return
 	}

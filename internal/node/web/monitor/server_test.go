@@ -20,6 +20,14 @@ import (
 type fakeBroker struct {
 	ready  atomic.Bool
 	behind atomic.Int32
+	fenced atomic.Bool
+}
+
+func (b *fakeBroker) Absence() string {
+	if b.fenced.Load() {
+		return "fenced"
+	}
+	return ""
 }
 
 func (b *fakeBroker) Ready() bool { return b.ready.Load() }
@@ -79,8 +87,6 @@ func TestReadyFollowsTheBrokerAndLiveDoesNot(t *testing.T) {
 	expect("/livez", 200)
 	expect("/readyz", 503)
 	expect("/metrics", 200)
-	s.SetForming() // there is no cluster yet
-	expect("/readyz", 200)
 	b := &fakeBroker{}
 	s.SetBroker(b)
 	expect("/readyz", 503)
@@ -95,6 +101,11 @@ func TestReadyFollowsTheBrokerAndLiveDoesNot(t *testing.T) {
 	if _, body := ask(t, s, "GET", "/readyz"); body != "ok\ndegraded: the disk is full\n" {
 		t.Errorf("/readyz returned %q", body)
 	}
+	b.fenced.Store(true)
+	if code, body := ask(t, s, "GET", "/readyz"); code != 503 || body != "fenced\ndegraded: the disk is full\n" {
+		t.Errorf("/readyz returned %d %q", code, body)
+	}
+	b.fenced.Store(false)
 	b.ready.Store(false)
 	expect("/livez", 200)
 	expect("/readyz", 503)

@@ -1,0 +1,201 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// This file decides whether a broker that is cut off from the metadata is still ready. Two failures look the same to it:
+//
+//   - It is isolated. The controller has fenced it, so it must not be ready, or a disruption budget lets a good broker go.
+//   - The quorum is lost, or ZooKeeper is down. No broker is fenced, and it must stay ready, or a load balancer has no broker left.
+//
+// So it asks the other brokers whether their metadata still lists it. That is a Metadata request, which works on each store and with
+// Apache Kafka's brokers. A broker that gets no response needs a witness outside the cluster: the orchestrator's list of ready brokers.
+
+const (
+	standingInterval = time.Second
+	// surveyPause is the time between two surveys of a broker that stays cut off, and surveyTimeout limits each of a survey's two steps.
+	surveyPause   = 2 * time.Second
+	surveyTimeout = 4 * time.Second
+	// reconnectPeriod is how long a verdict outlasts the reconnection. The image is still old at first, and does not show the fencing.
+	reconnectPeriod = 3 * time.Second
+)
+
+// standing is a verdict on this broker's place in the cluster. The zero value is that of a broker that may be ready.
+type standing struct {
+	absence  string // why the broker is not ready
+	isFenced bool   // it is known, and not only possible, that the cluster goes on without this broker
+}
+
+// survey is what a broker that is cut off has learned. The first four fields count the other live brokers of its image.
+type survey struct {
+	listing int // their metadata lists this broker as alive
+	fencing int // their metadata does not
+	refused int // their machine refuses the connection
+	silent  int // all others
+	// witness is nil if barnabas.ready.brokers.dns.name is not set, or if all brokers have responded.
+	witness *witness
+}
+
+// witness is what the orchestrator says.
+type witness struct {
+	err       error // of the lookup
+	unreached int   // ready addresses that belong neither to this broker nor to one that has responded
+}
+
+// decide returns the verdict that follows from a survey.
+func (s survey) decide() standing {
+	const cutOff = "this broker is cut off from the metadata"
+	switch {
+	case s.fencing > 0:
+		return standing{absence: cutOff + ", and another broker reports that it is fenced", isFenced: true}
+	case s.witness != nil && s.witness.err != nil:
+		return standing{absence: cutOff + " and from other brokers, and cannot look up which of them are ready"}
+	case s.witness != nil && s.witness.unreached > 0:
+		return standing{absence: cutOff + ", and from other brokers that are ready"}
+	case s.witness == nil && s.silent > s.listing:
+		return standing{absence: fmt.Sprintf("%s, and from %d of %d other brokers", cutOff, s.silent, s.listing+s.refused+s.silent)}
+	}
+	return standing{}
+}
+
+// Absence returns why the cluster cannot count on this broker although it runs, or "".
+func (n *Node) Absence() string { return n.currentStanding().absence }
+
+func (n *Node) currentStanding() standing {
+	if n.opts.Clustered && !n.RoutingImage().IsAlive(n.NodeID) {
+		return standing{absence: "this broker is fenced", isFenced: true}
+	}
+	if verdict := n.verdictOfSurvey.Load(); verdict != nil {
+		return *verdict
+	}
+	return standing{}
+}
+
+// watchStanding makes surveys while the broker is cut off, until ctx ends. The first comes after a session timeout: an election takes less,
+// and the controller fences no broker sooner.
+func (n *Node) watchStanding(ctx context.Context) {
+	var first, last, surveyed time.Time // first and last are when the broker was seen to be cut off; first is zero if it is not
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(standingInterval):
+		}
+		if !metadata.IsCutOff(n.Metadata) {
+			if !first.IsZero() && time.Since(last) >= reconnectPeriod {
+				first = time.Time{}
+				n.setVerdictOfSurvey(standing{})
+			}
+			continue
+		}
+		if first.IsZero() {
+			first = time.Now()
+		}
+		if time.Since(first) >= n.Config().Broker().Metadata.BrokerSessionTimeout && time.Since(surveyed) >= surveyPause {
+			verdict := n.survey(ctx).decide()
+			if ctx.Err() != nil {
+				return
+			}
+			n.setVerdictOfSurvey(verdict)
+			surveyed = time.Now()
+		}
+		last = time.Now()
+	}
+}
+
+func (n *Node) setVerdictOfSurvey(verdict standing) {
+	before := n.verdictOfSurvey.Swap(&verdict)
+	if verdict.absence != "" && (before == nil || *before != verdict) {
+		n.Logger.Warn("this broker is not ready", "reason", verdict.absence)
+	}
+}
+
+// survey asks the other brokers, and then the witness if one of them does not respond.
+func (n *Node) survey(ctx context.Context) (s survey) {
+	brokers := n.Image().Brokers()
+	isListed, errs := make([]bool, len(brokers)), make([]error, len(brokers))
+	var asking sync.WaitGroup
+	for i, b := range brokers {
+		if b.ID != n.NodeID && !b.Fenced {
+			asking.Go(func() { isListed[i], errs[i] = n.isListedBy(ctx, b.ID) })
+		}
+	}
+	asking.Wait()
+	var reached []*metadata.Broker
+	for i, b := range brokers {
+		switch {
+		case b.ID == n.NodeID:
+			reached = append(reached, b)
+		case b.Fenced:
+		case errors.Is(errs[i], syscall.ECONNREFUSED):
+			s.refused++
+		case errs[i] != nil:
+			s.silent++
+		case isListed[i]:
+			s.listing++
+			reached = append(reached, b)
+		default:
+			s.fencing++
+		}
+	}
+	if name := n.Config().Broker().ReadyBrokersName; name != "" && s.fencing == 0 && s.refused+s.silent > 0 {
+		unreached, err := n.countUnreached(ctx, name, reached)
+		s.witness = &witness{unreached: unreached, err: err}
+	}
+	return s
+}
+
+// isListedBy reports whether the metadata of another broker has this one as alive.
+func (n *Node) isListedBy(ctx context.Context, broker int32) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	conn, err := n.opts.Connect(ctx, broker)
+	if err != nil {
+		return false, err
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = 4, []kmsg.MetadataRequestTopic{} // nil would ask for all topics
+	resp, err := req.RequestWith(ctx, conn)
+	if err != nil {
+		return false, err
+	}
+	if len(resp.Brokers) == 0 {
+		return false, errors.New("the broker has no metadata yet")
+	}
+	return slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.NodeID }), nil
+}
+
+// countUnreached returns how many addresses of a DNS name belong to none of the reached brokers. A name that does not exist has no address.
+func (n *Node) countUnreached(ctx context.Context, name string, reached []*metadata.Broker) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	ready, err := n.opts.LookupHost(ctx, name)
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsNotFound {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	for _, b := range reached {
+		endpoint, _ := b.Endpoint(n.Config().Broker().Listeners.InterBroker().Name)
+		addresses, err := n.opts.LookupHost(ctx, endpoint.Host)
+		if err != nil {
+			return 0, err
+		}
+		ready = slices.DeleteFunc(ready, func(address string) bool { return slices.Contains(addresses, address) })
+	}
+	return len(ready), nil
+}
