@@ -180,6 +180,10 @@ func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
 		fmt.Fprintln(w, "!", session.EscapeControls(entry))
 		fmt.Fprintln(w, "    a declared user has this, but the files do not, and this plan does not delete it")
 	}
+	for _, entry := range plan.Leftover {
+		fmt.Fprintln(w, "!", session.EscapeControls(entry))
+		fmt.Fprintln(w, "    the files no longer have this user, but this plan does not delete the ACL; a new user of that name would get it")
+	}
 	if err := writeRetentionLoss(w, plan.RetentionLoss); err != nil {
 		return err
 	}

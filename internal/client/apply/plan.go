@@ -93,6 +93,8 @@ type Plan struct {
 	Notes   []string `json:"notes,omitempty"` // what could not be compared or checked
 	// Undeclared has the permissions and mechanisms of declared users that the files lack, and that the plan may not delete.
 	Undeclared []string `json:"undeclared,omitempty"`
+	// Leftover has the ACLs of pruned users that the plan may not delete. A new user of the same name would get them.
+	Leftover []string `json:"leftover,omitempty"`
 	// HasUnknownPermissions is true if declared users may have further permissions that cannot be listed. Notes has the reasons.
 	HasUnknownPermissions bool `json:"hasUnknownPermissions,omitempty"`
 	// RetentionLoss has the records that the changes drop, also by the deletion of topics; see [Cluster.FindDropped].
@@ -111,11 +113,13 @@ type planner struct {
 	state    *State
 	options  Options
 	problems Problems
+
+	losesPassword map[string]bool // by user; planUsers fills it for planACLs
 }
 
 // NewPlan compares a declaration with the state of a cluster. The error is [Problems] if no changes can make them agree.
 func NewPlan(d *Declaration, s *State, o Options) (*Plan, error) {
-	p := &planner{Plan: Plan{Changes: []Change{}, defaults: map[string]string{}}, declared: d, state: s, options: o}
+	p := &planner{Plan: Plan{Changes: []Change{}, defaults: map[string]string{}}, declared: d, state: s, options: o, losesPassword: map[string]bool{}}
 	p.planSchemas()
 	p.planSettings()
 	p.planTopics()

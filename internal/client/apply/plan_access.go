@@ -60,6 +60,7 @@ func (p *planner) planUsers() {
 		case login.User == p.options.User:
 			p.problems.Add(Position{}, "the plan would delete user %s, which runs it; declare the user, or log in as another", login)
 		default:
+			p.losesPassword[login.User] = true
 			p.add(Change{Action: Delete, Kind: "user", Name: login.String(), step: deleteCredential, credential: Credential{Login: login}})
 		}
 	}
@@ -69,9 +70,9 @@ func (p *planner) planACLs() {
 	if p.state.HasNoAuthorizer && len(p.declared.ACLs) > 0 {
 		p.problems.Add(p.declared.ACLs[0].At, "the cluster has no authorizer, so ACLs would protect nothing; set authorizer.class.name on its brokers")
 	}
-	declared := make(map[acl.Binding]bool, len(p.declared.ACLs))
+	declared, principals := make(map[acl.Binding]bool, len(p.declared.ACLs)), map[string]bool{}
 	for _, a := range p.declared.ACLs {
-		declared[a.Binding] = true
+		declared[a.Binding], principals[a.Principal] = true, true
 		if p.state.ACLs[a.Binding] {
 			continue
 		}
@@ -90,7 +91,7 @@ func (p *planner) planACLs() {
 	slices.SortFunc(surplus, compareACLs)
 	var ofOthers []acl.Binding
 	for i := range surplus {
-		if !p.planSurplusACL(&surplus[i]) {
+		if !p.planSurplusACL(&surplus[i], principals) {
 			ofOthers = append(ofOthers, surplus[i])
 		}
 	}
@@ -98,15 +99,20 @@ func (p *planner) planACLs() {
 }
 
 // planSurplusACL deletes an ACL that the files lack, or reports it. It returns false if neither the resource nor the
-// principal belongs to the files.
-func (p *planner) planSurplusACL(b *acl.Binding) bool {
+// principal belongs to the files. principals has those of the declared ACLs.
+func (p *planner) planSurplusACL(b *acl.Binding, principals map[string]bool) bool {
 	user, isUser := strings.CutPrefix(b.Principal, "User:")
 	_, isDeclared := p.declared.Users[user]
 	isOfDeclaredUser := isUser && isDeclared
 	mayPruneUser := p.options.Prune.hasUser(user) && len(p.options.Confine) == 0 && user != p.options.User
 	isInside := p.options.Prune.hasACL(b)
+	isOfDeletedUser := isUser && !isDeclared && p.losesPassword[user]
+	// A user has no password to delete if it has a certificate, or if an earlier run has deleted the password.
+	isOfAbsentUser := isUser && !isDeclared && p.options.Prune.hasUser(user) && !principals[b.Principal] && user != p.options.User
+	// Other files may own the resource, and a denial must stay for a user that can log in by another mechanism.
+	goesWithUser := isOfDeletedUser && mayPruneUser && b.Permission == acl.Allow && !canBeOwned(b)
 	switch {
-	case isInside || (isOfDeclaredUser && mayPruneUser):
+	case isInside || (isOfDeclaredUser && mayPruneUser) || goesWithUser:
 		c := Change{Action: Delete, Kind: "acl", Name: ops.FormatACL(b), step: deleteAllow, acl: *b}
 		if b.Permission == acl.Deny {
 			c.step = deleteDeny
@@ -117,6 +123,8 @@ func (p *planner) planSurplusACL(b *acl.Binding) bool {
 		p.add(c)
 	case isOfDeclaredUser:
 		p.Undeclared = append(p.Undeclared, "acl "+ops.FormatACL(b))
+	case isOfDeletedUser || isOfAbsentUser:
+		p.Leftover = append(p.Leftover, "acl "+ops.FormatACL(b))
 	default:
 		return false
 	}

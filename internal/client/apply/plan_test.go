@@ -32,7 +32,7 @@ func twoTeams() *State {
 
 func TestPlans(t *testing.T) {
 	pruneA := Options{Prune: Prefixes{"a."}}
-	const restOfA = "delete a.u (SCRAM-SHA-512); delete Allow User:b.u Read on literal topic a.t; " +
+	const restOfA = "delete a.u (SCRAM-SHA-512); delete Allow User:a.u Read on literal topic *; delete Allow User:b.u Read on literal topic a.t; " +
 		"delete Deny User:x Read on literal topic a.t!; delete request_percentage of user a.u"
 	for _, tt := range []struct {
 		name, text string
@@ -139,6 +139,61 @@ func TestOtherWaysToLoseRecordsNeedConfirmation(t *testing.T) {
 		}
 		if p, err := NewPlan(d, s, Options{}); err != nil || strings.Join(p.Unconfirmed(nil), ",") != want {
 			t.Errorf("%s: %+v, %v", text, p, err)
+		}
+	}
+}
+
+func TestPruneDeletesOrNamesEachACLOfItsUsers(t *testing.T) {
+	const (
+		onCluster = "Allow User:a.u Alter on literal cluster"
+		onAll     = "Allow User:a.u Read on literal topic *"
+		ofOthers  = "Allow User:a.u Read on literal topic b.t"
+		denial    = "Deny User:a.u Create on literal cluster"
+	)
+	prefixes := Prefixes{"a."}
+	all := []string{onCluster, onAll, ofOthers, denial}
+	for _, tt := range []struct {
+		name, text     string
+		confine        Prefixes
+		hasNoPassword  bool
+		deleted, named []string
+	}{
+		{name: "a deleted user", deleted: all[:2], named: all[2:]},
+		{name: "confined", confine: prefixes, named: all},
+		{name: "after an interrupted run", hasNoPassword: true, named: all},
+		{name: "a principal that the files still use", text: `acls: [{principal: "User:a.u", operations: [Read], topics: [a.t]}]`, hasNoPassword: true},
+	} {
+		s := twoTeams()
+		for op, permission := range map[acl.Operation]acl.Permission{acl.Alter: acl.Allow, acl.Create: acl.Deny} {
+			for _, principal := range []string{"User:a.u", "User:b.u"} {
+				s.ACLs[acl.Binding{ResourceType: acl.ClusterResource, ResourceName: "kafka-cluster", PatternType: acl.Literal,
+					Principal: principal, Host: "*", Operation: op, Permission: permission}] = true
+			}
+		}
+		if tt.hasNoPassword {
+			delete(s.Credentials, Login{"a.u", kadm.ScramSha512})
+		}
+		d, err := readText(tt.text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := NewPlan(d, s, Options{Prune: prefixes, Confine: tt.confine})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var deleted, named []string
+		for _, c := range p.Changes {
+			if c.Kind == "acl" && c.acl.ResourceName != "a.t" {
+				deleted = append(deleted, c.Name+c.Risk)
+			}
+		}
+		for _, entry := range p.Leftover {
+			named = append(named, strings.TrimPrefix(entry, "acl "))
+		}
+		slices.Sort(deleted)
+		slices.Sort(named)
+		if !slices.Equal(deleted, tt.deleted) || !slices.Equal(named, tt.named) {
+			t.Errorf("%s: the plan deletes %q, and names %q", tt.name, deleted, named)
 		}
 	}
 }
