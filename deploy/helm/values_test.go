@@ -95,6 +95,27 @@ func TestEachBrokerHasAnOutsideAddress(t *testing.T) {
 	}
 }
 
+// With the policy Cluster, the brokers would see a node's address instead of the proxy's.
+func TestExternalListenerReadsProxyHeaders(t *testing.T) {
+	const networks = "proxyProtocolNetworks: [192.0.2.0/24, '2001:db8::1']}"
+	objects := mustRender(t, secure+"external: {type: NodePort, domain: k.example, "+networks)
+	env := environment(t, objects["StatefulSet"].(*appsv1.StatefulSet), generatedSecret(), 0)
+	policy := objects["Service/barnabas-external-0"].(*corev1.Service).Spec.ExternalTrafficPolicy
+	if !slices.Contains(env, "KAFKA_LISTENER_NAME_EXTERNAL_BARNABAS_PROXY_PROTOCOL_NETWORKS=192.0.2.0/24,2001:db8::1") || policy != "Local" {
+		t.Errorf("policy %s, environment %v", policy, env)
+	}
+	for external, name := range map[string]string{
+		networks:                      "external.type",
+		"type: NodePort, " + networks: "external.domain",
+		"type: Ingress, domain: k.example, " + networks:       "networkPolicy.external",
+		"type: LoadBalancer, proxyProtocolNetworks: [proxy]}": "proxyProtocolNetworks",
+	} {
+		if _, err := renderYAML(t, secure+"external: {"+external); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: error %v, want one with %s", external, err, name)
+		}
+	}
+}
+
 func TestBrokerHasNeitherTokenNorAuthority(t *testing.T) {
 	objects := mustRender(t, secure+"racks: {enabled: true}\nexternal: {type: LoadBalancer}")
 	pod := podOf(objects).Spec

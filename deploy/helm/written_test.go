@@ -3,7 +3,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +75,41 @@ func TestAliasesShareNeitherObjectsNorPods(t *testing.T) {
 	const instance = "app.kubernetes.io/instance"
 	if east["Service/barnabas"].(*corev1.Service).Spec.Selector[instance] == podOf(west).Labels[instance] {
 		t.Error("the Service of one cluster selects the pods of the other")
+	}
+}
+
+func TestAliasesGetTheirOwnNames(t *testing.T) {
+	needHelm(t)
+	parent := t.TempDir()
+	const chart = `{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [{name: barnabas, version: "*"},
+  {name: barnabas, version: "*", alias: east}, {name: barnabas, version: "*", alias: west_2}, {name: barnabas, version: "*", alias: West-2}]}`
+	if err := errors.Join(os.CopyFS(filepath.Join(parent, "charts/barnabas"), os.DirFS("barnabas")),
+		os.WriteFile(filepath.Join(parent, "Chart.yaml"), []byte(chart), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	const values = `
+barnabas: &all {replicas: 3, security: {enabled: true}, racks: {enabled: true}, external: {type: LoadBalancer}, declared: {users: [{name: a}]}}
+east: *all
+west_2: *all
+West-2: *all
+`
+	for release, ordinary := range map[string]string{"shop": "shop-barnabas", "barnabas": "barnabas"} {
+		manifests, err := helmTemplate(release, parent, values)
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := map[string]string{}                   // by the label that selects the pods
+		for id, object := range decode(t, manifests) { // it fails for an object that is there twice
+			if set, isSet := object.(*appsv1.StatefulSet); isSet && id != "StatefulSet" {
+				names[set.Spec.Selector.MatchLabels["app.kubernetes.io/instance"]] = set.Name
+				if strings.ContainsAny(set.Name, "W_") {
+					t.Errorf("no Service can have the name %s", set.Name)
+				}
+			}
+		}
+		if len(names) != 4 || names[release] != ordinary || names[release+"-east"] != release+"-east" {
+			t.Errorf("release %s has the StatefulSets %v", release, names)
+		}
 	}
 }
 

@@ -43,6 +43,8 @@ type clusterStatus struct {
 	Brokers         []brokerStatus `json:"brokers"`
 	// Controllers are the voters that are not brokers.
 	Controllers []brokerStatus `json:"controllers,omitempty"`
+	// Drained also has the ids that Brokers lacks: ZooKeeper forgets a broker that has stopped without replicas.
+	Drained []int32 `json:"drained,omitempty"`
 
 	permanentProblems int // number of Problems that waiting will not resolve
 }
@@ -50,7 +52,7 @@ type clusterStatus struct {
 // summarizeCluster summarizes the state of the cluster and lists its problems.
 // internalTopicProblems is the result of admin.underReplicatedInternalTopics.
 func summarizeCluster(s *ops.State, internalTopicProblems ...string) clusterStatus {
-	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
+	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}, Drained: s.Drained}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]

@@ -26,9 +26,11 @@ func (c *Config) implicitControllerListener(bound []endpoint) (name string, port
 }
 
 // isClusteredByQuorumOnly reports whether controller.quorum.voters or controller.quorum.bootstrap.servers is the only setting that
-// makes this node part of a cluster.
+// makes this node part of a quorum. With zookeeper.connect, the node then prepares to leave ZooKeeper. That needs the cluster
+// secret, so that a leftover line in a file of Apache Kafka opens no listener.
 func (c *Config) isClusteredByQuorumOnly() bool {
-	return len(c.list("process.roles")) == 0 && c.text("zookeeper.connect") == "" && c.text("controller.listener.names") == "" &&
+	staysOnZooKeeper := c.text("zookeeper.connect") != "" && c.text("barnabas.cluster.secret") == ""
+	return len(c.list("process.roles")) == 0 && !staysOnZooKeeper && c.text("controller.listener.names") == "" &&
 		len(c.list("controller.quorum.voters"))+len(c.list("controller.quorum.bootstrap.servers")) > 0
 }
 

@@ -28,9 +28,25 @@ func TestControllerListenerFollowsFromTheVoters(t *testing.T) {
 			t.Errorf("%s: %+v", tt.name, list)
 		}
 	}
-	for _, text := range []string{"", "node.id=1\ncontroller.quorum.voters=1@a:9093\n", "zookeeper.connect=z\nbroker.id=2\n" + threeVoters + withSecret} {
+	for _, text := range []string{"", "node.id=1\ncontroller.quorum.voters=1@a:9093\n", "zookeeper.connect=z\nbroker.id=2\n" + threeVoters} {
 		if list := mustLoad(t, text).Broker().Listeners; len(list) != 1 {
 			t.Errorf("%q: %+v", text, list)
+		}
+	}
+}
+
+// The pods of a StatefulSet share their settings, so they cannot have different process.roles.
+func TestVotersAndSecretPrepareToLeaveZooKeeper(t *testing.T) {
+	for _, id := range []string{"2", "4"} {
+		const onZooKeeper = "zookeeper.connect=z\nnode.id="
+		b := mustLoad(t, onZooKeeper+id+"\n"+threeVoters+withSecret).Broker()
+		if !b.PreparesToLeaveZooKeeper() || b.Metadata.NoController != (id == "4") {
+			t.Errorf("node %s: %+v, %+v", id, b.Listeners, b.Metadata)
+		}
+		for _, half := range []string{threeVoters, withSecret} {
+			if mustLoad(t, onZooKeeper+id+"\n"+half).Broker().PreparesToLeaveZooKeeper() {
+				t.Errorf("node %s prepares with only %s", id, half)
+			}
 		}
 	}
 }

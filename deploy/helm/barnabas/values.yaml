@@ -5,8 +5,8 @@ replicas: 1
 # true: a single broker that no other can join, without a secret. For manifests without Helm.
 standalone: false
 
-# The name of all objects, and the label app.kubernetes.io/instance. Each alias of this chart in one release needs its own.
-# Choose it at the installation: another name is another cluster, with other volumes. Empty: from the release's name.
+# The name of all objects, and the label app.kubernetes.io/instance. Choose it at the installation: another name is another
+# cluster, with other volumes. Empty: from the release's name, and RELEASE-ALIAS if this chart is a dependency with an alias.
 fullnameOverride: ""
 
 image:
@@ -25,6 +25,20 @@ clusterId: ""
 # characters or more, and, while it is changed, whose key "previous" holds the old one.
 # Empty: a job generates it once.
 clusterSecretName: ""
+
+# An existing ZooKeeper ensemble keeps the metadata, instead of the first three brokers. Choose it at the installation. It
+# excludes encryption, objectStore, restore and recover.
+zookeeper:
+  # The servers, and a path for this cluster alone, such as zk-1:2181,zk-2:2181,zk-3:2181/kafka. Empty: off.
+  connect: ""
+  # A Secret whose ca.crt has signed the servers' certificates. Empty: no TLS.
+  caSecretName: ""
+  # A Secret whose tls-combined.pem has the private key and the certificate chain that all brokers show to ZooKeeper.
+  certificateSecretName: ""
+  # A Secret whose client.jaas has a section Client, for SASL. With a login or a certificate, the brokers protect their znodes.
+  loginSecretName: ""
+  # true: the brokers are ready for barnabas migrate leave. docs/guides/kubernetes.md has the steps.
+  prepareToLeave: false
 
 # Domain of the Kubernetes cluster.
 clusterDomain: cluster.local
@@ -72,6 +86,9 @@ external:
   tlsRouteVersion: v1
   # Ingress: the class of a controller that passes TLS through.
   ingressClassName: ""
+  # Addresses or networks of the proxies, which must then send a header of the PROXY protocol. Every program at such an address
+  # can claim to be any client. Empty: off.
+  proxyProtocolNetworks: []
   # true: publish this listener, the console or the HTTP APIs although security.profile is not strict.
   allowInsecure: false
 

@@ -39,7 +39,7 @@ type Runner func(out io.Writer, args ...string) error
 type Change struct {
 	Name      string // of the StatefulSet
 	Brokers   int
-	Variables Variables // of a broker; only those that say how brokers connect to each other
+	Variables Variables // of a broker; only those that say how brokers connect to each other and to ZooKeeper
 	Recovers  bool      // recover.node is set
 	Restores  bool      // restore.enabled is set
 
@@ -68,12 +68,17 @@ type statefulSet struct {
 }
 
 // Before rejects a change that would stop the cluster, and empties the brokers that go. It connects to the cluster only if
-// brokers go, so that an upgrade can repair a cluster that does not respond.
+// brokers go or their metadata store changes, so that an upgrade can repair a cluster that does not respond.
 func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer) error {
 	var set statefulSet
 	err := api.get(ctx, "/apis/apps/v1/namespaces/"+api.namespace+"/statefulsets/"+c.Name, &set)
 	if err != nil && !errors.Is(err, errNotFound) {
 		return err
+	}
+	if err == nil {
+		if err := c.checkStore(&set, run); err != nil {
+			return err
+		}
 	}
 	if c.Brokers > 0 && set.size() == 0 {
 		return c.checkKeptClaims(ctx, api)
@@ -136,7 +141,8 @@ func (c Change) sizeWithClaims(ctx context.Context, api *API) (int, error) {
 	return size, nil
 }
 
-// drain empties the brokers from c.Brokers up to size that have joined the cluster, and returns their ids.
+// drain empties the brokers from c.Brokers up to size that have joined the cluster. It returns their ids, and those of which the
+// cluster only remembers that they were drained.
 func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err error) {
 	if size <= c.Brokers {
 		_, err := fmt.Fprintln(out, "no broker goes")
@@ -146,20 +152,27 @@ func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err er
 	if err := run(&resp, "cluster", "status", "-o", "json"); err != nil {
 		return nil, err
 	}
-	var status struct{ Brokers []struct{ ID int } }
+	type broker struct{ ID int }
+	var status struct {
+		Brokers []broker
+		Drained []int
+	}
 	if err := json.Unmarshal(resp.Bytes(), &status); err != nil {
 		return nil, fmt.Errorf("read the status of the cluster: %w", err)
 	}
-	for _, b := range status.Brokers {
-		if b.ID >= c.Brokers && b.ID < size {
-			ids = append(ids, strconv.Itoa(b.ID))
+	var forgotten []string
+	for id := c.Brokers; id < size; id++ {
+		if slices.Contains(status.Brokers, broker{id}) {
+			ids = append(ids, strconv.Itoa(id))
+		} else if slices.Contains(status.Drained, id) {
+			forgotten = append(forgotten, strconv.Itoa(id))
 		}
 	}
 	if len(ids) == 0 {
 		_, err := fmt.Fprintf(out, "the cluster has no broker from %d to %d\n", c.Brokers, size-1)
-		return nil, err
+		return forgotten, err
 	}
-	return ids, run(out, slices.Concat([]string{"cluster", "drain"}, ids, []string{"--execute", "--wait", moveTimeout})...)
+	return slices.Concat(ids, forgotten), run(out, slices.Concat([]string{"cluster", "drain"}, ids, []string{"--execute", "--wait", moveTimeout})...)
 }
 
 // rejection returns why the StatefulSet must not be changed, or "".
@@ -170,7 +183,7 @@ func (c Change) rejection(set *statefulSet) string {
 	isRolling := set.Spec.Replicas > 1 && set.Status.ReadyReplicas > 0 // old and new brokers will run at the same time
 	switch {
 	case size >= voterCount && c.Brokers < voterCount:
-		return fmt.Sprintf("a cluster of %d brokers keeps three at least, which have the metadata: replicas=%d is too few", size, c.Brokers)
+		return fmt.Sprintf("a cluster of %d brokers keeps three at least, for its replicas and its metadata: replicas=%d is too few", size, c.Brokers)
 	case isStopped && c.Brokers > 0 && c.Brokers < size:
 		return fmt.Sprintf("the cluster is stopped, so no broker can be emptied: start it with replicas=%d first", size)
 	case c.Recovers && set.Status.ReadyReplicas > 0:

@@ -52,7 +52,11 @@ func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err err
 	if run == nil {
 		return fmt.Errorf("there is no step %q", step)
 	}
-	if c.config, err = config.Load(config.Options{File: o.ConfigFile, Environ: os.Environ(), SecureListeners: true}); err != nil {
+	load := config.Options{File: o.ConfigFile, Environ: os.Environ(), SecureListeners: true}
+	if o.ConfigFile == fromEnvironment {
+		load.File, load.MapEnvironment = "", true
+	}
+	if c.config, err = config.Load(load); err != nil {
 		return withTieredSteps(err)
 	}
 	if err := c.switchToBrokerUser(step); err != nil {
@@ -61,8 +65,14 @@ func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err err
 	return run(ctx)
 }
 
-// NamesZooKeeper reports whether path is a properties file that sets zookeeper.connect.
+// fromEnvironment stands for the settings in a container's variables, as it does for --as-node.
+const fromEnvironment = "env"
+
+// NamesZooKeeper reports whether path is a properties file that sets zookeeper.connect, or stands for a container's settings.
 func NamesZooKeeper(path string) bool {
+	if path == fromEnvironment {
+		return true // the command rejects settings without zookeeper.connect
+	}
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return false

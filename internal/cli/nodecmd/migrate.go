@@ -26,7 +26,8 @@ func migrateCommand(s cli.Streams) *cobra.Command {
 For a cluster in KRaft mode, use plan and check.
 
 For a cluster on ZooKeeper, each command takes a broker's server.properties, which must set zookeeper.connect. Only
-leave and cancel write to ZooKeeper. The exit code is 0 if the next step can be done, or nothing differs.`,
+leave and cancel write to ZooKeeper. The exit code is 0 if the next step can be done, or nothing differs.
+In a container, give env instead of the file: the command then reads the variables, as 'start --env' does.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	plan, check := cli.MigrateCommands(s, broker.SupportedFeatures())

@@ -1,19 +1,19 @@
 {{/*
 Name of all objects. Services, and the labels of a StatefulSet's pods, take letters, digits and dashes, begin with a letter and have at most 63
 characters, of which the chart and Kubernetes add up to 13. A name that is longer or has other characters is cut and gets a hash,
-so that two releases never share their objects.
+so that two releases never share their objects. Helm gives a dependency its alias as the name of the chart.
 */}}
 {{- define "barnabas.name" -}}
 {{- $name := .Release.Name -}}
-{{- if not (contains "barnabas" $name) }}{{ $name = printf "%s-barnabas" $name }}{{ end -}}
+{{- if or (ne .Chart.Name "barnabas") (not (contains "barnabas" $name)) }}{{ $name = printf "%s-%s" $name .Chart.Name }}{{ end -}}
 {{- if .Values.fullnameOverride }}{{ .Values.fullnameOverride -}}
 {{- else if regexMatch "^[a-z][-a-z0-9]{0,48}[a-z0-9]$" $name }}{{ $name -}}
-{{- else }}{{ printf "%s-%s" (regexReplaceAll "^[^a-z]" $name "b${0}" | replace "." "-" | trunc 41 | trimSuffix "-") ($name | sha256sum | trunc 8) }}{{ end -}}
+{{- else }}{{ printf "%s-%s" (regexReplaceAll "^[^a-z]" $name "b${0}" | lower | replace "." "-" | replace "_" "-" | trunc 41 | trimSuffix "-") ($name | sha256sum | trunc 8) }}{{ end -}}
 {{- end -}}
 
 {{/* Two aliases of the chart in one release must not select each other's pods. */}}
 {{- define "barnabas.instance" -}}
-{{ .Values.fullnameOverride | default .Release.Name }}
+{{ if or .Values.fullnameOverride (ne .Chart.Name "barnabas") }}{{ include "barnabas.name" . }}{{ else }}{{ .Release.Name }}{{ end }}
 {{- end -}}
 
 {{- define "barnabas.selector" -}}
@@ -290,9 +290,11 @@ The further Kafka listeners that config.listeners has, as a map from the name of
   "transaction.state.log.replication.factor" $factor
   "share.coordinator.state.topic.replication.factor" $factor }}
 {{- if not .Values.standalone }}
-{{- $settings = set $settings "controller.quorum.voters" (include "barnabas.voters" .) }}
 {{- $settings = set $settings "barnabas.shutdown.wait.ms" 600000 }}
 {{- $settings = set $settings "barnabas.ready.brokers.dns.name" (printf "%s-ready.$(POD_NAMESPACE).svc.%s." (include "barnabas.name" .) .Values.clusterDomain) }}
+{{- end }}
+{{- if include "barnabas.hasVoters" . }}
+{{- $settings = set $settings "controller.quorum.voters" (include "barnabas.voters" .) }}
 {{- end }}
 {{- if gt $factor 1 }}
 {{- $settings = set $settings "min.insync.replicas" (sub $factor 1) }}
@@ -327,12 +329,15 @@ The further Kafka listeners that config.listeners has, as a map from the name of
   "listener.security.protocol.map" (print "EXTERNAL:" (include "barnabas.protocol" .)) }}
 {{- $settings = set $settings $key (print (get $settings $key) "," $more) }}
 {{- end }}
+{{- with .Values.external.proxyProtocolNetworks }}
+{{- $settings = set $settings "listener.name.external.barnabas.proxy.protocol.networks" . }}
+{{- end }}
 {{- end }}
 {{- if (.Values.security).enabled }}
 {{- $settings = mergeOverwrite $settings (include "barnabas.securitySettings" . | fromYaml) }}
 {{- end }}
 {{- if not .isJob }}
-{{- $settings = mergeOverwrite $settings (include "barnabas.storageSettings" . | fromYaml) }}
+{{- $settings = mergeOverwrite $settings (include "barnabas.storageSettings" . | fromYaml) (include "barnabas.zooKeeperSettings" . | fromYaml) }}
 {{- end }}
 {{- $settings = mergeOverwrite $settings (.Values.config | default dict) }}
 {{- /* config adds to these lists, because the brokers need the chart's entries. */}}
@@ -367,6 +372,10 @@ The further Kafka listeners that config.listeners has, as a map from the name of
 {{- end }}
 - name: {{ include "barnabas.variable" $key }}
   value: {{ $text | replace "$$" "$$$$" | quote }} {{- /* Kubernetes halves them */}}
+{{- end }}
+{{- if and (not .isJob) (.Values.zookeeper).loginSecretName }}
+- name: KAFKA_OPTS
+  value: -Djava.security.auth.login.config=/etc/barnabas/keys/zookeeper.jaas
 {{- end }}
 {{- with .Values.env }}
 {{ toYaml . }}

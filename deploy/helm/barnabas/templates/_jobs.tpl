@@ -76,7 +76,7 @@ With security.enabled it logs in as barnabas-job, on the client listener and at 
 {{- else -}}
 {{- $env = include "barnabas.environment" (dict "isJob" true "Values" .Values "Release" .Release "Chart" .Chart) | fromYamlArray -}}
 {{- $env = prepend $env (dict "name" "KAFKA_NODE_ID" "value" "1000000") -}} {{- /* of no broker */ -}}
-{{- if .Values.standalone }}{{ $env = append $env $bootstrap }}{{ end -}} {{- /* its settings name no other node */ -}}
+{{- if not (include "barnabas.hasVoters" .) }}{{ $env = append $env $bootstrap }}{{ end -}} {{- /* its settings name no other node */ -}}
 {{- $volumes = concat $volumes (include "barnabas.volumes" . | fromYamlArray) -}}
 {{- $mounts = concat $mounts (include "barnabas.volumeMounts" . | fromYamlArray) -}}
 {{- end -}}

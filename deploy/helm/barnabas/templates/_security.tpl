@@ -76,6 +76,7 @@ ssl.client.auth: none
 {{- with (.Values.objectStore).caSecretName }}
 {{ include "barnabas.secretFile" (list . "ca.crt" "store-ca.crt" false) }}
 {{- end }}
+{{- include "barnabas.zooKeeperFiles" . }}
 {{- end -}}
 
 {{/* The settings of the sections encryption and objectStore. */}}

@@ -14,6 +14,7 @@
 {{- end }}
 {{- end }}
 
+{{- include "barnabas.checkZooKeeper" . }}
 {{- if eq (int .Values.replicas) 2 }}{{ fail "replicas=2 would keep the metadata on one volume: use 1, or 3 and more" }}{{ end }}
 {{- if and .Values.standalone (gt (int .Values.replicas) 1) }}{{ fail "standalone needs replicas=1: each pod would be a cluster of its own" }}{{ end }}
 
@@ -84,6 +85,7 @@
   "nodeAddressType" "NodePort"
   "loadBalancerClass" "LoadBalancer"
   "loadBalancerSourceRanges" "LoadBalancer"
+  "proxyProtocolNetworks" "LoadBalancer NodePort TLSRoute Ingress"
   "parentRefs" "TLSRoute"
   "ingressClassName" "Ingress" }}
 {{- if and (index $external $key) (not (has $type (splitList " " $types))) }}{{ fail (printf "external.%s needs one of these in external.type: %s" $key $types) }}{{ end }}
@@ -100,6 +102,13 @@
 {{- fail "external.domain is required for TLSRoute, for Ingress, and for a certificate from tls" }}
 {{- end }}
 {{- if and (eq $type "TLSRoute") (not $external.parentRefs) }}{{ fail "TLSRoute needs external.parentRefs" }}{{ end }}
+{{- if $external.proxyProtocolNetworks }}
+{{- if hasKey $settings "listener.name.external.barnabas.proxy.protocol.networks" }}{{ fail "external.proxyProtocolNetworks sets barnabas.proxy.protocol.networks itself" }}{{ end }}
+{{- if and (eq $type "NodePort") (not $external.domain) }}{{ fail "external.proxyProtocolNetworks with NodePort needs external.domain, which leads to the proxy" }}{{ end }}
+{{- if and $isProxied .Values.networkPolicy.enabled (not .Values.networkPolicy.external) }}
+{{- fail (printf "external.proxyProtocolNetworks with %s needs the proxy in networkPolicy.external: other pods in its network could claim any address" $type) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if and (.Values.racks).enabled (hasKey $settings "broker.rack") }}{{ fail "racks.enabled sets broker.rack itself" }}{{ end }}
 

@@ -29,9 +29,9 @@ spec:
   type: {{ $external.type }}
   {{- /*
   Local keeps the client's address, for ACLs and limits. Without a domain it also makes a node's port lead to a broker whose certificate
-  has that node's address. A name for a node port may lead to any node.
+  has that node's address. A name for a node port may lead to any node, except through a proxy that the brokers know by its address.
   */}}
-  externalTrafficPolicy: {{ if and (eq $external.type "NodePort") $external.domain }}Cluster{{ else }}Local{{ end }}
+  externalTrafficPolicy: {{ if and (eq $external.type "NodePort") $external.domain (not $external.proxyProtocolNetworks) }}Cluster{{ else }}Local{{ end }}
   {{- end }}
   {{- range $key := list "loadBalancerClass" "loadBalancerSourceRanges" }}
   {{- with index $external $key }}

@@ -10,11 +10,12 @@ the revision to which it goes back. So the jobs have only the target, and find t
 {{- $target := list $name (printf "--brokers=%d" (int .Values.replicas)) }}
 {{- $before := concat (list "barnabas" "kubernetes" "before-change") $target }}
 {{- range include "barnabas.environment" . | fromYamlArray }}
-{{- if has .name (list "KAFKA_INTER_BROKER_LISTENER_NAME" "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP" "KAFKA_SUPER_USERS") }}
+{{- if has .name (list "KAFKA_INTER_BROKER_LISTENER_NAME" "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP" "KAFKA_SUPER_USERS" "KAFKA_ZOOKEEPER_CONNECT") }}
 {{- $before = append $before (printf "--variable=%s=%s" .name (.value | default "")) }}
 {{- end }}
 {{- end }}
 {{- if include "barnabas.recoveredNode" . }}{{ $before = append $before "--recovers" }}{{ end }}
+{{- if (.Values.zookeeper).prepareToLeave }}{{ $before = append $before (print "--variable=KAFKA_CONTROLLER_QUORUM_VOTERS=" (include "barnabas.voters" .)) }}{{ end }}
 {{- if (.Values.restore).enabled }}{{ $before = append $before "--restores" }}{{ end }}
 {{- $before = append $before (print "--pod-template=" (include "barnabas.podTemplateHash" .)) }}
 {{- $hooks := "pre-install,pre-upgrade,pre-rollback" }}
