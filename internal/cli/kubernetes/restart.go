@@ -40,7 +40,11 @@ func (c Change) checkRestart(ctx context.Context, api *API, set *statefulSet, ou
 		if err != nil {
 			return err
 		}
-		away, taken, isHarmful := harmOfRestart(pods)
+		voters := voterCount
+		if set.variables().store() == zooKeeperStore { // no pod matters more than another
+			voters = len(pods)
+		}
+		away, taken, isHarmful := harmOfRestart(pods, voters)
 		if !isHarmful {
 			return nil
 		}
@@ -61,19 +65,19 @@ func (c Change) checkRestart(ctx context.Context, api *API, set *statefulSet, ou
 // Kubernetes replaces the pods from the highest number down, and waits for each. With podManagementPolicy Parallel, it looks neither
 // at lower numbers nor at the disruption budget. So a pod that is away does no harm if no ready pod has a higher number: it is
 // replaced first. Without a majority of the voters, the cluster is down already, and any change may be its repair.
-func harmOfRestart(pods []podState) (away, taken int, isHarmful bool) {
+func harmOfRestart(pods []podState, voters int) (away, taken int, isHarmful bool) {
 	readyVoters := 0
 	for id, state := range pods {
 		if state != podReady {
 			continue
 		}
 		taken = id
-		if id < voterCount {
+		if id < voters {
 			readyVoters++
 		}
 	}
 	away = slices.Index(pods, podAway)
-	hasQuorum := readyVoters > voterCount/2
+	hasQuorum := readyVoters > voters/2
 	return away, taken, hasQuorum && away >= 0 && away < taken
 }
 

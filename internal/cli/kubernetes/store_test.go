@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -88,5 +89,21 @@ func TestDrainedBrokerIsRemovedFromZooKeeper(t *testing.T) {
 	}
 	if err := (Change{Name: "kafka", Brokers: 3}).After(t.Context(), api, run, io.Discard); err != nil || calls.String() != "remove 3;" {
 		t.Errorf("calls %q, error %v", calls.String(), err)
+	}
+}
+
+// A cluster on ZooKeeper serves without its first two brokers.
+func TestRestartOnZooKeeperCountsAllBrokers(t *testing.T) {
+	variables := Variables{"KAFKA_ZOOKEEPER_CONNECT": "zk/a"}
+	var set statefulSet
+	err := json.Unmarshal([]byte(`{"spec": {"replicas": 5, "template": {"spec": {"containers": [
+		{"name": "broker", "env": [{"name": "KAFKA_ZOOKEEPER_CONNECT", "value": "zk/a"}]}]}}}}`), &set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := podsAPI(t, 5, func() string { return "nnrrr" })
+	change := Change{Name: "kafka", Brokers: 5, Variables: variables, PodTemplate: "new"}
+	if err := change.checkRestart(t.Context(), api, &set, io.Discard); !errors.Is(err, ErrRejected) {
+		t.Errorf("error %v", err)
 	}
 }
