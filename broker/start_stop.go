@@ -68,7 +68,8 @@ func (b *Broker) register(ctx context.Context) (err error) {
 func (b *Broker) warnOfIgnoredCordon() {
 	image, c := b.Image(), b.Config()
 	if self := image.Broker(b.NodeID); self != nil && !image.IsCordoned(self) && len(c.CordonedDirs()) == len(c.Broker().LogDirs) {
-		b.Logger.Warn("all data directories are cordoned, but only controllers of Barnabas keep new replicas away from such a broker",
+		b.Logger.Warn("all data directories are cordoned, but this broker still gets new replicas: "+
+			"to prevent that, it needs controllers of Barnabas, or metadata.version 4.3-IV0",
 			"key", metadata.CordonedDirsKey)
 	}
 }

@@ -50,7 +50,7 @@ func DirRanges(dirs, cordoned []string) (ranges []FeatureRange) {
 }
 
 // DirPaths returns what the broker has registered with [DirRanges]. It returns nothing if the broker has registered with
-// ZooKeeper or with Apache Kafka's controllers.
+// ZooKeeper, or with Apache Kafka's controllers below metadata.version 4.3-IV0.
 func (b *Broker) DirPaths() (dirs, cordoned []string) {
 	for _, f := range b.Features {
 		if dir, ok := strings.CutPrefix(f.Name, dirFeaturePrefix); ok {

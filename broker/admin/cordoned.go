@@ -43,8 +43,8 @@ func (h *Handlers) checkCordonedDirs(resource metadata.ConfigResource, c metadat
 			c.Name, unknown[0], strings.Join(dirs, ","))
 	}
 	if len(registered) == 0 && len(cordoned) == len(dirs) {
-		return protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d has not registered with controllers of Barnabas, and would still get new replicas. "+
-			"Leave one of its directories out of %s.", id, c.Name)
+		return protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d would still get new replicas. Leave one of its directories out of %s. "+
+			"To cordon all, it must have started under controllers of Barnabas, or with metadata.version 4.3-IV0 or higher.", id, c.Name)
 	}
 	return nil
 }

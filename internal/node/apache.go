@@ -237,6 +237,14 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 		HasDirectory: func(id protocol.UUID) bool {
 			return slices.ContainsFunc(n.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
 		},
+		CordonedDirs: func() (ids []protocol.UUID) {
+			for _, d := range n.logs.Dirs() {
+				if d.IsCordoned && d.Err == nil {
+					ids = append(ids, d.ID)
+				}
+			}
+			return ids
+		},
 		Features: append(broker.SupportedFeatures(), followsMove, metadata.StaticMinISRRange(c.StaticMinInsyncReplicas())),
 		Schema:   schema, Logger: logger,
 	})

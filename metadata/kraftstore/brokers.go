@@ -41,7 +41,12 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 		r.Listeners = append(r.Listeners,
 			kmsg.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: uint16(e.Port), SecurityProtocol: int16(e.SecurityProtocol)})
 	}
-	for _, f := range s.opts.Features { // unlike in.Features, these are limited to what this store supports
+	features := s.opts.Features // unlike in.Features, these are limited to what this store supports
+	if knowsCordonedDirs(image) {
+		// The controllers only store these. They tell all our brokers that this one can be cordoned.
+		features = slices.Concat(features, metadata.DirRanges((&metadata.Broker{Features: in.Features}).DirPaths()))
+	}
+	for _, f := range features {
 		r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	if in.Rack != "" {
@@ -62,6 +67,13 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 	}
 	s.registered.Store(registered.BrokerEpoch)
 	return registered.BrokerEpoch, nil
+}
+
+// knowsCordonedDirs reports whether the controllers keep new replicas away from a broker whose heartbeats say that all its
+// directories are cordoned (KIP-1066).
+func knowsCordonedDirs(image *metadata.Image) bool {
+	const release43 = 30
+	return image.Feature("metadata.version") >= release43
 }
 
 // BrokerEpoch returns the epoch of this broker's registration, -1 if it has none.
@@ -100,6 +112,12 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	r.WantFence, r.WantShutdown = h.WantFence, h.WantShutDown
 	for _, id := range h.OfflineDirs {
 		r.OfflineLogDirs = append(r.OfflineLogDirs, id)
+	}
+	if s.opts.CordonedDirs != nil && knowsCordonedDirs(s.Image()) {
+		r.CordonedLogDirs = [][16]byte{} // nil would mean that nothing has changed
+		for _, id := range s.opts.CordonedDirs() {
+			r.CordonedLogDirs = append(r.CordonedLogDirs, id)
+		}
 	}
 	resp, _, err := s.quorum.askController(ctx, r)
 	if err != nil {

@@ -34,6 +34,8 @@ type Options struct {
 	// HasDirectory reports whether a data directory is in use. Directories that are not in use are left out of the
 	// registration, or the controllers would elect this broker as leader for replicas in them.
 	HasDirectory func(id protocol.UUID) bool
+	// CordonedDirs returns the data directories in use that are to get no new replicas. It may be nil.
+	CordonedDirs func() []protocol.UUID
 	// Features are the feature levels that this program supports. The store fails if the cluster uses any other level.
 	Features []metadata.FeatureRange
 	// Schema validates settings of brokers: Apache Kafka's controllers store those as they are.

@@ -103,6 +103,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.WaitForISR("orders", 2, 1, 2)
 	c.Produce("orders", 2, "at first")
 	c.commitAndTransact("at first")
+	c.checkCordonIsRejected()
 	if peers.Kind(*apache).IsApache4() {
 		c.upgradeFeatures()
 		c.shareStates()
@@ -124,6 +125,9 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 	c.commitAndTransact("together again")
 	c.checkForwarding(logins)
 	c.checkMigrateCommands()
+	if peers.Kind(*apache).IsApache4() {
+		c.checkCordon()
+	}
 
 	c.Brokers[2].Kill()
 	c.WaitForLeader("orders", 0, func(id int32) bool { return id == 1 })
