@@ -102,6 +102,17 @@ func checkImageServes(t *testing.T, image v1.Image) string {
 	return string(read(t, filepath.Join(dir, "first.log")))
 }
 
+// A pod of Strimzi passes its start script to the entry point, and calls its probes by their paths.
+func TestImageHasTheScriptsOfStrimzi(t *testing.T) {
+	root := t.TempDir()
+	unpack(t, imageFrom(t, archiveOfImage(t)), root)
+	for _, script := range []string{"kafka_run.sh", "kafka_liveness.sh", "kafka_readiness.sh"} {
+		if target, err := os.Readlink(filepath.Join(root, "opt/kafka", script)); target != "/usr/bin/barnabas" {
+			t.Errorf("%s leads to %q, %v", script, target, err)
+		}
+	}
+}
+
 // A new volume gets the owner and the mode of the directory of the image that it covers.
 func TestVolumesOfOtherImagesCanBeWritten(t *testing.T) {
 	content := mutate.Extract(imageFrom(t, archiveOfImage(t)))

@@ -180,6 +180,10 @@ func TestOperatorRunsACluster(t *testing.T) {
 	}
 	o.reconfigure(controller, "", "min.insync.replicas")
 	o.reconfigure(broker, "", "log.retention.bytes")
+	// The operator's table has this key of a plugin, whose value no broker shows. So it sets it in each reconciliation, and a
+	// rejection would restart the broker each time.
+	broker.settings["prometheus.metrics.reporter.allowlist"] = "kafka_server_.*,kafka_log_log_size"
+	o.reconfigure(broker, "", "prometheus.metrics.reporter.allowlist")
 	broker.settings["cordoned.log.dirs"] = "*"
 	o.reconfigure(broker, "3", "cordoned.log.dirs")
 	o.awaitDifferences(broker)
