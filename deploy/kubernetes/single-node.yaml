@@ -201,11 +201,13 @@ spec:
             httpGet:
               path: /livez
               port: metrics
+            timeoutSeconds: 10 # a restart does not help a broker on an overloaded node
           readinessProbe:
             httpGet:
               path: /readyz
               port: metrics
             periodSeconds: 2
+            timeoutSeconds: 5
       affinity: # one broker on each machine where that is possible
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

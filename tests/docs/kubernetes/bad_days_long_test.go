@@ -9,6 +9,12 @@ const functions = `outside() { nsenter --net=/run/netns/outside barnabas "$@"; }
 inside() { kubectl exec barnabas-${broker:-0} -c broker -- barnabas "$@"; }
 on_nodes() { echo "10.89.0.11:$1,10.89.0.12:$1,10.89.0.13:$1"; }
 upgrade() { helm upgrade barnabas deploy/helm/barnabas --reuse-values "$@"; }
+
+# Helm's default of five minutes is too short on a busy machine. A --timeout of the caller wins.
+helm() {
+  case $1 in install | upgrade | rollback) command helm "$1" --timeout 20m "${@:2}" ;; *) command helm "$@" ;; esac
+}
+
 trap 'jobs -p | xargs -r kill || true' EXIT
 
 # fails TEXT COMMAND...: the command must fail, and print the text.
@@ -111,6 +117,8 @@ inside topic create kept -p 6
 start_writing
 lose_volumes 0 2
 kill $writer
+sleep 30 # by then the last broker knows that the quorum is lost. The Service must still lead to it.
+kubectl wait --for=condition=Ready pod/barnabas-1 --timeout 5m
 ` + joined(documented) + `has_brokers 3
 has_records_before tomorrow
 ` + removal)

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,10 +30,12 @@ var (
 // cluster is the Kubernetes that all scenarios share.
 type cluster struct {
 	cache     *peers.Cache
-	enter     string // program that runs a command beside the control plane
-	bin       string // directory with the programs barnabas, load and node
-	id        string // of this run; the tag of this tree's image
-	scenarios int    // declared so far
+	enter     string        // program that runs a command beside the control plane
+	bin       string        // directory with the programs barnabas, load and node
+	id        string        // of this run; the tag of this tree's image
+	scenarios int           // that parallel has started
+	slots     chan struct{} // has an element for each of these that runs
+	running   sync.WaitGroup
 }
 
 // startCluster starts Kubernetes, builds the programs, and imports the image of this tree.
@@ -44,6 +47,7 @@ func startCluster(t *testing.T) *cluster {
 		mustRun(t, visible(t, "env", "K8S_DIR="+home, "./up.sh"))
 	}
 	c := &cluster{cache: cache, enter: filepath.Join(home, "enter"), bin: workdir.New(t), id: "t" + strconv.FormatInt(time.Now().Unix(), 36)}
+	c.slots = make(chan struct{}, flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
 	program, err := cache.Barnabas()
 	if err != nil {
 		t.Fatal(err)
@@ -74,18 +78,20 @@ kubectl wait --for=condition=Ready node --all --timeout 10m
 for n in 1 2 3; do node reconnect $n; done
 `
 
-// alone runs a scenario that drains or breaks nodes. Those of parallel start when all these have ended.
+// alone runs a scenario that drains or breaks nodes.
 func (c *cluster) alone(t *testing.T, name string, test func(*scenario)) {
+	c.running.Wait()
 	t.Run(name, func(t *testing.T) { c.runScenario(t, name, 0, resetNodes, test) })
 }
 
-// parallel runs a scenario that stays in its namespace.
+// parallel starts a scenario that stays in its namespace. Unlike t.Parallel, it keeps the order, so that the longest can start first.
 func (c *cluster) parallel(t *testing.T, name string, test func(*scenario)) {
 	c.scenarios++
 	number := c.scenarios
-	t.Run(name, func(t *testing.T) {
-		t.Parallel()
-		c.runScenario(t, name, number, "", test)
+	c.slots <- struct{}{}
+	c.running.Go(func() {
+		defer func() { <-c.slots }()
+		t.Run(name, func(t *testing.T) { c.runScenario(t, name, number, "", test) })
 	})
 }
 

@@ -45,6 +45,7 @@ func TestKubernetesGuide(t *testing.T) {
 	page := string(text)
 	outside := blocks(page, "sh outside")
 	c := startCluster(t)
+	defer c.running.Wait()
 
 	c.alone(t, "drains", func(s *scenario) { s.onThreeNodes(drainSteps(blocks(page, "sh drain"))) })
 	c.alone(t, "silent", func(s *scenario) { s.onThreeNodes(silentNodeSteps) })

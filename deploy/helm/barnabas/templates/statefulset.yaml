@@ -66,11 +66,13 @@ spec:
             httpGet:
               path: /livez
               port: metrics
+            timeoutSeconds: 10 # a restart does not help a broker on an overloaded node
           readinessProbe:
             httpGet:
               path: /readyz
               port: metrics
             periodSeconds: 2
+            timeoutSeconds: 5
       {{- $volumes := print (include "barnabas.volumes" .) (include "barnabas.prepareVolumes" .) | fromYamlArray }}
       {{- /* The mode is 0440: security.profile=strict rejects a key that every user can read. */}}
       {{- with include "barnabas.keyFiles" . | fromYamlArray }}{{ $volumes = append $volumes (dict "name" "keys" "projected" (dict "defaultMode" 288 "sources" .)) }}{{ end }}
