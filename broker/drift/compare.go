@@ -34,7 +34,7 @@ func Compare(brokers map[int32]Settings, replicas func() map[int32]int) (all []D
 			holders[key][v.Text] = append(holders[key][v.Text], id)
 		}
 	}
-	maps.DeleteFunc(holders, func(_ string, values map[string][]int32) bool { return len(values) == 1 })
+	maps.DeleteFunc(holders, func(key string, values map[string][]int32) bool { return len(values) == 1 || key == keyMachine })
 	if len(holders) == 0 {
 		return nil
 	}

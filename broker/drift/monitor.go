@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -42,6 +44,8 @@ type Options struct {
 type Report struct {
 	Floor       Floor
 	Differences []Difference
+	// Machines has the machine of each broker that has reported one. That of a broker that is down is the last known one.
+	Machines map[int32]Machine
 	// Unheard has the brokers whose present settings are not known, with the reason. Brokers that are down are listed only
 	// while Waiting is true.
 	Unheard map[int32]error
@@ -234,7 +238,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	replicas := sync.OnceValue(func() map[int32]int { return countReplicas(image) })
 	maps.DeleteFunc(m.peers, func(id int32, _ peerState) bool { return image.Broker(id) == nil && replicas()[id] == 0 })
 
-	r := &Report{Unheard: map[int32]error{}}
+	r := &Report{Unheard: map[int32]error{}, Machines: map[int32]Machine{}}
 	for _, b := range image.Brokers() {
 		if p := m.peers[b.ID]; b.ID != m.opts.NodeID && !b.Fenced && p.registration != b {
 			r.Unheard[b.ID] = p.err
@@ -252,6 +256,11 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 		}
 	}
 	r.Differences = Compare(brokers, replicas)
+	for id, s := range brokers {
+		if v := s[keyMachine]; v.Text != "" {
+			r.Machines[id] = Machine{Name: v.Text, IsStated: v.Source != kmsg.ConfigSourceDefaultConfig}
+		}
+	}
 	if m.informed {
 		return r
 	}

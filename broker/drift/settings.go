@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +26,9 @@ const (
 	keyCompactionLag = "log.cleaner.min.compaction.lag.ms"
 	keyOffsets       = "offsets.retention.minutes"
 	keyAuthorizer    = "authorizer.class.name"
-	keyRegistry      = "barnabas.http.listeners"
+	// keyMachine is not compared. It travels with the hidden settings, which give its default too.
+	keyMachine  = "barnabas.machine"
+	keyRegistry = "barnabas.http.listeners"
 )
 
 // brokerKeys are compared as they are. So are the keys of hiddenKeys, and those of listenerKeys for each listener.
@@ -68,7 +71,18 @@ func Hidden(c *config.Config) (hidden []adminapi.Setting) {
 		s, _ := c.Setting(key)
 		hidden = append(hidden, adminapi.Setting{Name: key, Value: s.Value, Source: s.Source})
 	}
-	return hidden
+	machine := adminapi.Setting{Name: keyMachine, Value: c.Broker().Machine, Source: kmsg.ConfigSourceStaticBrokerConfig}
+	if machine.Value == "" {
+		machine.Value, _ = os.Hostname() // without one, the machine is not known
+		machine.Source = kmsg.ConfigSourceDefaultConfig
+	}
+	return append(hidden, machine)
+}
+
+// Machine is the machine on which a broker runs.
+type Machine struct {
+	Name     string
+	IsStated bool // barnabas.machine gives the name; otherwise it is the host name
 }
 
 // withHidden appends the hidden settings to the entries of DescribeConfigs.
@@ -141,7 +155,7 @@ func settingsFromEntries(entries []config.Entry) Settings {
 		d[e.Name] = e
 	}
 	s := Settings{}
-	for _, key := range slices.Concat(brokerKeys, hiddenKeys) {
+	for _, key := range slices.Concat(brokerKeys, hiddenKeys, []string{keyMachine}) {
 		if v, ok := d.value(key, key); ok {
 			s[key] = v
 		}

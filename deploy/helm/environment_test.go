@@ -23,7 +23,7 @@ func environment(t *testing.T, set *appsv1.StatefulSet, secret *corev1.Secret, p
 	t.Helper()
 	name := fmt.Sprintf("%s-%d", set.Name, pod)
 	var env []string
-	known := strings.NewReplacer("$(POD_NAME)", name, "$(POD_NAMESPACE)", "default")
+	known := strings.NewReplacer("$(POD_NAME)", name, "$(POD_NAMESPACE)", "default", "$(NODE_NAME)", "node-of-"+name)
 	for _, v := range set.Spec.Template.Spec.Containers[0].Env {
 		value := known.Replace(v.Value)
 		switch from := v.ValueFrom; {
@@ -34,6 +34,8 @@ func environment(t *testing.T, set *appsv1.StatefulSet, secret *corev1.Secret, p
 			value = name
 		case from.FieldRef.FieldPath == "metadata.namespace":
 			value = "default"
+		case from.FieldRef.FieldPath == "spec.nodeName":
+			value = "node-of-" + name
 		case strings.Contains(from.FieldRef.FieldPath, "pod-index"):
 			value = fmt.Sprint(pod)
 		default:

@@ -157,6 +157,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             - name: BARNABAS_AS_NODE # barnabas commands in the pod connect as the broker
               value: env
             - name: KAFKA_ADVERTISED_LISTENERS
@@ -165,6 +169,8 @@ spec:
               value: ":9644"
             - name: KAFKA_BARNABAS_ADMIN_PROBES_ONLY
               value: "true"
+            - name: KAFKA_BARNABAS_MACHINE
+              value: "$(NODE_NAME)"
             - name: KAFKA_DEFAULT_REPLICATION_FACTOR
               value: "1"
             - name: KAFKA_INTER_BROKER_LISTENER_NAME

@@ -71,7 +71,7 @@ var (
 	}, nil)
 
 	HiddenSettings = newMethod[None, []Setting](Info{
-		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides",
+		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides; also the broker's machine",
 		OnCluster: all(acl.DescribeConfigs, acl.ClusterAction),
 	}, nil)
 

@@ -27,6 +27,7 @@ type Broker struct {
 	AdminDebug       bool      `key:"barnabas.admin.debug.enable"`
 	AdminProbesOnly  bool      `key:"barnabas.admin.probes.only"`
 	ReadyBrokersName string    `key:"barnabas.ready.brokers.dns.name"`
+	Machine          string    `key:"barnabas.machine"`    // empty: the host name
 	LogFormat        string    `key:"barnabas.log.format"` // kafka or json
 	LogLevel         string    `key:"barnabas.log.level"`  // FATAL, ERROR, WARN, INFO, DEBUG or TRACE
 	PrincipalMapping string    `key:"ssl.principal.mapping.rules"`

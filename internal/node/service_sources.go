@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // This file has what the watch for incidents and the console's recorder read from the broker.
@@ -24,6 +25,7 @@ func (n *Node) newWatch() *health.Watch {
 		LosesMuchTime:    n.losesMuchTime,
 		Connections:      n.broker.Sockets.Pressure,
 		ClientTroubles:   n.broker.Clients.Troubles,
+		MinISR:           n.minISR,
 		Settings:         parts.Drift.Report,
 		RefreshSettings:  parts.Drift.Refresh,
 		OpenTransactions: parts.OpenTransactions,
@@ -40,6 +42,10 @@ func (n *Node) newWatch() *health.Watch {
 		Lines:            n.opts.Loggers.Lines,
 		Logger:           n.namedLogger("incident"),
 	})
+}
+
+func (n *Node) minISR(topic string) int {
+	return n.broker.Config().TopicMinInsyncReplicas(n.store.Image().Config(metadata.TopicResource, topic))
 }
 
 func (n *Node) countOfflineReplicas() (offline int) {

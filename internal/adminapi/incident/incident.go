@@ -42,6 +42,7 @@ const (
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator; or its producer does not end it
 	KindRemote     = "remote"     // a task of tiered storage keeps failing
 	KindStart      = "start"      // the next start of Incident.Broker would fail
+	KindPlacement  = "placement"  // the loss of one rack or machine would stop writes; see Incident.IsNotice
 )
 
 // The kinds of incidents that an application causes; see [Incident.IsOfApplication].
@@ -100,7 +101,7 @@ func (i Incident) Kind() string {
 // IsNotice reports whether the incident does no harm yet, or no more, or only to one application. Tools show it, but call the
 // cluster healthy.
 func (i Incident) IsNotice() bool {
-	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved, KindOpenZnodes}, i.Kind())
+	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved, KindOpenZnodes, KindPlacement}, i.Kind())
 }
 
 // IsOfApplication reports whether the incident concerns one application or its topic, while the brokers work as they should.

@@ -169,6 +169,7 @@ var testsOfAdvice = map[string]string{
 	"checkQuorum: doctor":                                     "TestAdviceForDifferingSettingsAndALostQuorum",
 	"checkSavedTails: kafka-dump-log.sh":                      "TestAdviceForLostBrokers",
 	"checkSettingsDrift: cluster remove":                      "TestAdviceForUnknownSettings",
+	"describePlacementRisk: cluster balance":                  "TestAdviceForReplicasInOneRack",
 	"describeStuck: consume":                                  "TestLogNamesAStuckConsumer",
 	"describeRisk: config set topic":                          "TestAdviceForUnreadRecordsNearRetention",
 	"describeStuck: group describe":                           "TestLogNamesAStuckConsumer",

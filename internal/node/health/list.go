@@ -65,7 +65,7 @@ func (w *Watch) Open() (open []incident.Incident) {
 // Notices returns the incidents that leave the cluster healthy; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
 // The log and /readyz do not have them, and Since is the time of the call. Any goroutine may call it.
 func (w *Watch) Notices() (notices []incident.Incident) {
-	for _, f := range w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails(), w.checkGivenUp()) {
+	for _, f := range slices.Concat(w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails(), w.checkGivenUp()), w.checkPlacement()) {
 		notices = append(notices, f.incident(time.Now()))
 	}
 	return notices

@@ -58,8 +58,13 @@ func isHidden(i incident.Incident, may adminapi.Filter) bool {
 // Incidents returns nothing, because the watch is what collects the incidents of all services. [Watch.Open] has its list.
 func (w *Watch) Incidents() []incident.Incident { return nil }
 
-// WriteMetrics writes nothing: the parts that an incident concerns have the metrics.
-func (w *Watch) WriteMetrics(*exposition.Writer, bool) {}
+// WriteMetrics writes the risks of the placement. The parts that other incidents concern have their own metrics.
+func (w *Watch) WriteMetrics(out *exposition.Writer, _ bool) {
+	out.Gauge("barnabas_placement_risks", "Racks, or machines, whose loss would stop writes. The status of the cluster names them.")
+	for _, kind := range []string{rackDomain, machineDomain} {
+		out.Int(int64(len(w.placementRisks(kind))), "domain", kind)
+	}
+}
 
 // checkServices returns what the node's services have found themselves.
 func (w *Watch) checkServices() (found []finding) {

@@ -58,6 +58,8 @@ type Sources struct {
 	Services func() []incident.Incident
 	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.
 	Budget func() limit.Usage
+	// MinISR returns min.insync.replicas of a topic. It may be nil, and any goroutine may call it.
+	MinISR func(topic string) int
 	// Settings returns the last comparison of the brokers' settings.
 	Settings func() *drift.Report
 	// RefreshSettings compares them again, and waits for the result until ctx ends.

@@ -257,6 +257,10 @@ The further Kafka listeners that config.listeners has, as a map from the name of
   valueFrom:
     fieldRef:
       fieldPath: metadata.namespace
+- name: NODE_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: spec.nodeName
 {{- with .Values.clusterId }}
 - name: CLUSTER_ID
   value: {{ quote . }}
@@ -283,6 +287,7 @@ The further Kafka listeners that config.listeners has, as a map from the name of
   "listener.security.protocol.map" (printf "CLIENTS:%s" (include "barnabas.protocol" .))
   "inter.broker.listener.name" "CLIENTS"
   "log.dirs" "/var/lib/barnabas/data"
+  "barnabas.machine" "$(NODE_NAME)"
   "barnabas.admin.listener" ":9644"
   "barnabas.admin.probes.only" (not (.Values.metrics).anonymous)
   "default.replication.factor" $factor
