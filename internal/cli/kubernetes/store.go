@@ -68,7 +68,7 @@ func checkMove(to store, size int, run Runner) error {
 	serving := slices.DeleteFunc(status.Brokers, func(b broker) bool { return b.State != "serving" })
 	switch {
 	case to == zooKeeperStore && hasLeft:
-		return fmt.Errorf("%w: the cluster has left ZooKeeper, and cannot return: keep zookeeper.prepareToLeave, or remove the section zookeeper", ErrRejected)
+		return fmt.Errorf("%w: the cluster has left ZooKeeper, and cannot return: keep zookeeper.prepareToLeave, or empty the section zookeeper", ErrRejected)
 	case to == ownStore && !hasLeft:
 		return fmt.Errorf("%w: zookeeper.connect cannot be removed: the cluster has not left ZooKeeper. Run barnabas migrate leave first", ErrRejected)
 	case to == ownStore && len(serving) < size:

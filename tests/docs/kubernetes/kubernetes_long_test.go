@@ -64,6 +64,8 @@ func TestKubernetesGuide(t *testing.T) {
 		c.parallel(t, way, func(s *scenario) { s.outside(waysIn[way], outside, outsideSteps) })
 	}
 	c.parallel(t, "secure", func(s *scenario) { s.secure(blocks(page, "sh secure")) })
+	c.parallel(t, "zookeeper-plain", (*scenario).plainZooKeeper)
+	c.parallel(t, "proxy", func(s *scenario) { s.proxy(blocks(page, "yaml proxy")[0]) })
 	c.parallel(t, "recover", func(s *scenario) { s.recover(blocks(page, "sh recover")) })
 	c.parallel(t, "mistake", func(s *scenario) { s.run(joined(blocks(page, "sh mistake")) + "has_brokers 3\n" + removal) })
 	c.parallel(t, "sites", func(s *scenario) { s.sites(blocks(page, "sh sites")) })
