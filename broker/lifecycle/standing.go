@@ -94,7 +94,7 @@ func (n *Node) watchStanding(ctx context.Context) {
 		case <-time.After(standingInterval):
 		}
 		if !metadata.IsCutOff(n.Metadata) {
-			if !first.IsZero() && time.Since(last) >= reconnectPeriod {
+			if !first.IsZero() && time.Since(last) >= reconnectPeriod && !n.isStillFenced(ctx) {
 				first = time.Time{}
 				n.setVerdictOfSurvey(standing{})
 			}
@@ -113,6 +113,13 @@ func (n *Node) watchStanding(ctx context.Context) {
 		}
 		last = time.Now()
 	}
+}
+
+// isStillFenced reports whether other brokers still do not list this one after its reconnection. With ZooKeeper, its own image stays old
+// until it has registered again.
+func (n *Node) isStillFenced(ctx context.Context) bool {
+	verdict := n.verdictOfSurvey.Load()
+	return verdict != nil && verdict.isFenced && n.survey(ctx).fencing > 0
 }
 
 func (n *Node) setVerdictOfSurvey(verdict standing) {

@@ -160,3 +160,25 @@ func TestElectionDoesNotChangeReadinessAndIsolationDoes(t *testing.T) {
 		stays("fenced", false, time.Second)
 	})
 }
+
+func TestReconnectedBrokerIsNotReadyWhileOthersDoNotListIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, store := nodeAmong(t, []peer{fencing}, nil)
+		var reaction atomic.Int32
+		reaction.Store(int32(fencing))
+		n.opts.Connect = func(context.Context, int32) (PeerConnection, error) { return peer(reaction.Load()), nil }
+		store.isCutOff.Store(true)
+		go n.watchStanding(t.Context())
+		time.Sleep(time.Minute)
+		store.isCutOff.Store(false)
+		time.Sleep(time.Minute)
+		if n.Absence() == "" {
+			t.Error("the broker is ready before it has registered again")
+		}
+		reaction.Store(int32(listing))
+		time.Sleep(time.Minute)
+		if absence := n.Absence(); absence != "" {
+			t.Error(absence)
+		}
+	})
+}
