@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -44,5 +45,19 @@ func TestMixedClusterOnZooKeeperHasNoQuorum(t *testing.T) {
 	}
 	if _, err := NewCluster(mixedCluster{controllerHasAPI: true}, 0, nil).quorum(t.Context()); !errors.Is(err, errRequestNotSent) {
 		t.Errorf("the request fails for another reason: %v", err)
+	}
+}
+
+// startingCluster is a cluster on ZooKeeper whose brokers do not list their controller yet. The client then chooses no broker.
+type startingCluster struct{ mixedCluster }
+
+func (startingCluster) RequestSharded(context.Context, kmsg.Request) []kgo.ResponseShard {
+	return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: -1}, Err: errRequestNotSent}}
+}
+
+func TestUnknownControllerIsRetriable(t *testing.T) {
+	_, err := NewCluster(startingCluster{}, 0, nil).quorum(t.Context())
+	if !errors.Is(err, errRequestNotSent) || !kerr.IsRetriable(err) {
+		t.Errorf("the error is %v, so --wait would end at once", err)
 	}
 }

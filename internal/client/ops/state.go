@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -177,9 +178,12 @@ func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 	}
 	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
 	err := shards[0].Err
-	if err == nil {
+	switch asked := shards[0].Meta.NodeID; {
+	case err == nil:
 		err = kerr.ErrorForCode(resp.ErrorCode)
-	} else if lacksAPI(ctx, c.client, shards[0].Meta.NodeID, req.Key()) {
+	case asked == -1: // the brokers know no controller, as during an election on ZooKeeper; the client's own error has no code
+		err = fmt.Errorf("%w: %w", kerr.BrokerNotAvailable, err)
+	case lacksAPI(ctx, c.client, asked, req.Key()):
 		// On ZooKeeper our brokers list the API and Apache Kafka's do not, and the two requests may reach one of each.
 		err = kerr.UnsupportedVersion
 	}
