@@ -21,6 +21,8 @@ const (
 	// fetchTimeout is how much longer than fetchWait the store waits before it gives up on a controller. It is the default
 	// of controller.quorum.fetch.timeout.ms.
 	fetchTimeout = 2 * time.Second
+	// maxDialTimeout is the longest time for a connection and its login. It is the default of socket.connection.setup.timeout.ms.
+	maxDialTimeout = 10 * time.Second
 	// fetchMaxBytes is the size limit of one fetch. A larger batch is still returned whole.
 	fetchMaxBytes = 1 << 20
 	// maxSearchPause is the longest pause between two attempts to find the active controller.
@@ -45,10 +47,10 @@ func (e fatalError) Unwrap() error { return e.error }
 
 func (f *logFollower) run(ctx context.Context) {
 	f.notePosition()
-	failures, since := 0, time.Now()
+	failures, timeouts, since := 0, 0, time.Now()
 	for ctx.Err() == nil {
 		address := f.quorum.nextAddress()
-		served, err := f.followController(ctx, address)
+		served, err := f.followController(ctx, address, f.dialTimeout(timeouts))
 		f.quorum.markLost(address)
 		var fatal fatalError
 		if errors.As(err, &fatal) {
@@ -57,7 +59,9 @@ func (f *logFollower) run(ctx context.Context) {
 			return
 		}
 		if served {
-			failures, since = 0, time.Now()
+			failures, timeouts, since = 0, 0, time.Now()
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			timeouts++
 		}
 		failures++
 		if err != nil && failures&(failures-1) == 0 && time.Since(since) > time.Second && ctx.Err() == nil {
@@ -68,10 +72,16 @@ func (f *logFollower) run(ctx context.Context) {
 	}
 }
 
+// dialTimeout is short at first, so that a dead controller delays the search little. It doubles after as many timeouts as there are
+// controllers. An overloaded controller still works on each abandoned TLS handshake, so with a fixed limit it might finish none in time.
+func (f *logFollower) dialTimeout(timeouts int) time.Duration {
+	return pace.Backoff{First: fetchTimeout, Max: maxDialTimeout}.After(1 + timeouts/len(f.opts.Controllers))
+}
+
 // followController fetches from one controller until a fetch fails or the controller turns out not to be active. The result served
 // is true if at least one fetch succeeded.
-func (f *logFollower) followController(ctx context.Context, address string) (served bool, err error) {
-	dialing, cancel := context.WithTimeout(ctx, fetchTimeout)
+func (f *logFollower) followController(ctx context.Context, address string, dialTimeout time.Duration) (served bool, err error) {
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := f.quorum.dial(dialing, address)
 	if err != nil {
