@@ -75,7 +75,7 @@ func rollbackSteps(documented block) []block {
   --set-json 'declared.users=[{"name": "late", "passwordSecretName": "missing"}]' &
 upgrading=$!
 inside cluster status --brokers 5 --wait 3m
-inside cluster balance --drained --execute --wait 3m
+inside cluster balance --drained --execute --wait 3m --timeout 1m
 inside cluster status | awk '$1 == 4 && $(NF-1) > 0' | grep .
 wait $upgrading
 has_brokers 3`},

@@ -7,7 +7,7 @@
 //	go test -count=1 -tags peers,long -v -timeout 3h ./tests/docs/kubernetes -run '/(rollback|sites)'
 //
 // Each scenario has a namespace of its own. Those that drain or break nodes run first, one at a time. The others run in parallel, as
-// many as -parallel says.
+// many as -parallel says. They need CPU time: with five at once on one free core, brokers have lost their quorum, and requests have timed out.
 //
 // up.sh starts the control plane and the nodes, and needs root. Their programs come from conda-forge (micromamba) and from Debian or
 // Ubuntu; the first start takes some minutes. Each node has its own kubelet, containerd, kube-proxy, network, mounts, processes and

@@ -73,8 +73,8 @@ var outsideSteps = []block{
 	{"growth to five", `before=$(kubectl get pod barnabas-2 -o jsonpath={.metadata.uid})
 helm upgrade barnabas deploy/helm/barnabas --reuse-values --set replicas=5 --wait
 test "$before" = "$(kubectl get pod barnabas-2 -o jsonpath={.metadata.uid})"
-kubectl exec barnabas-0 -- barnabas cluster balance --execute --wait 5m
-kubectl exec barnabas-0 -- barnabas cluster elect --execute`},
+kubectl exec barnabas-0 -- barnabas cluster balance --execute --wait 10m --timeout 1m
+kubectl exec barnabas-0 -- barnabas cluster elect --execute --timeout 1m`},
 	{"back to three", "helm upgrade barnabas deploy/helm/barnabas --reuse-values --set replicas=3 --wait --timeout 10m"},
 }
 
