@@ -30,3 +30,18 @@ func ParseDrainedBrokers(value string) []int32 {
 	}
 	return ids
 }
+
+// UnregisteredBrokers returns the ids that have a replica and no registration. On ZooKeeper, these are the stopped brokers. It
+// visits each partition.
+func (m *Image) UnregisteredBrokers() (ids []int32) {
+	for t := range m.Topics() {
+		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				if m.Broker(id) == nil && !slices.Contains(ids, id) {
+					ids = append(ids, id)
+				}
+			}
+		}
+	}
+	return ids
+}

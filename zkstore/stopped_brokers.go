@@ -28,23 +28,18 @@ func decidePlacement[R any](s *Store, m *metadata.Image, errOf func(R) error,
 // withStoppedBrokers returns an image with a fenced broker for each id that has a replica and no registration in ZooKeeper. An id
 // that a broker of Apache Kafka has taken is therefore left out.
 func (s *Store) withStoppedBrokers(m *metadata.Image) (*metadata.Image, error) {
-	known, err := s.session.registeredIDs()
+	registered, err := s.session.registeredIDs()
 	if err != nil || len(m.Brokers()) == 0 {
 		return m, err
 	}
 	rack := m.Brokers()[0].Rack // ZooKeeper has lost the real one, and a rack of its own would attract replicas
 	draft := metadata.NewDraft(m)
-	for t := range m.Topics() {
-		for _, p := range t.Partitions {
-			for _, id := range p.Replicas {
-				if m.Broker(id) != nil || slices.Contains(known, id) {
-					continue
-				}
-				known = append(known, id)
-				if err := draft.Apply(&metadata.BrokerRecord{Broker: metadata.Broker{ID: id, Rack: rack, Fenced: true}}); err != nil {
-					return nil, err
-				}
-			}
+	for _, id := range m.UnregisteredBrokers() {
+		if slices.Contains(registered, id) {
+			continue
+		}
+		if err := draft.Apply(&metadata.BrokerRecord{Broker: metadata.Broker{ID: id, Rack: rack, Fenced: true}}); err != nil {
+			return nil, err
 		}
 	}
 	all, _ := draft.Finish(m.Version())

@@ -72,7 +72,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	key, wanted := replicationFactorSetting(h.Config().Broker(), name)
 	lowered := key != "" && wanted > 1 && h.expectsSingleBroker(key)
 	code := protocol.ErrInvalidReplicationFactor
-	if lowered || eligibleBrokerCount(image) >= int(wanted) {
+	if lowered || h.eligibleBrokerCount(image) >= int(wanted) {
 		code = h.autoCreateTopics(ctx, []string{name})[name]
 	}
 	if code != protocol.None {
@@ -89,13 +89,13 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 			}
 			if code == protocol.ErrInvalidReplicationFactor && key != "" {
 				logger.Warn("an internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
-					"topic", name, "brokers", eligibleBrokerCount(image), key, wanted)
+					"topic", name, "brokers", h.eligibleBrokerCount(image), key, wanted)
 			} else {
 				logger.Warn("cannot create an internal topic", "topic", name, "err", code)
 			}
 		}
 		if key != "" {
-			if eligibleBrokerCount(image) < int(wanted) && !h.creations.later[name] {
+			if h.eligibleBrokerCount(image) < int(wanted) && !h.creations.later[name] {
 				h.creations.later[name] = true
 				h.wg.Go(func() { h.createWhenEnoughBrokers(name, int(wanted)) })
 			}
@@ -114,11 +114,20 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	return h.opts.WaitLoaded(ctx, name)
 }
 
-// eligibleBrokerCount returns how many brokers can get replicas of a new topic.
-func eligibleBrokerCount(image *metadata.Image) int {
+// eligibleBrokerCount returns how many brokers can get replicas of a new topic. On ZooKeeper a stopped broker is not registered, and
+// counts only in a closed cluster.
+func (h *Handlers) eligibleBrokerCount(image *metadata.Image) int {
 	drained, count := image.DrainedBrokers(), 0
 	for _, b := range image.Brokers() {
 		if !slices.Contains(drained, b.ID) && !image.IsCordoned(b) {
+			count++
+		}
+	}
+	if _, onZooKeeper := h.servingStore().(metadata.ZooKeeperStore); !onZooKeeper || image.Feature(metadata.LevelFeature) == 0 {
+		return count
+	}
+	for _, id := range image.UnregisteredBrokers() {
+		if !slices.Contains(drained, id) {
 			count++
 		}
 	}
@@ -129,7 +138,7 @@ func eligibleBrokerCount(image *metadata.Image) int {
 func (h *Handlers) createWhenEnoughBrokers(name string, brokers int) {
 	enough := make(chan struct{}, 1)
 	look := func(_ *metadata.Delta, image *metadata.Image) {
-		if eligibleBrokerCount(image) >= brokers {
+		if h.eligibleBrokerCount(image) >= brokers {
 			select {
 			case enough <- struct{}{}:
 			default:

@@ -126,4 +126,13 @@ func TestClosingTurnsOnFeaturesWithoutARestart(t *testing.T) {
 	if len(created) != 1 || created[0].ErrorMessage == nil || !strings.Contains(*created[0].ErrorMessage, "there would be 3 topics") {
 		t.Errorf("the tenant does not have two topics: %+v", created)
 	}
+
+	// An internal topic with two replicas is created although one of the two brokers is stopped.
+	if err := c.Brokers[2].Stop(cluster.WaitTimeout); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a coordinator for the first transaction", func() bool {
+		first := &kmsg.FindCoordinatorRequest{Version: 1, CoordinatorKey: "first", CoordinatorType: 1}
+		return askNode[*kmsg.FindCoordinatorResponse](t, c.Brokers[1], first).ErrorCode == 0
+	}, testkit.Within(cluster.WaitTimeout), testkit.Every(200*time.Millisecond))
 }
