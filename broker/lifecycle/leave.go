@@ -3,6 +3,9 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -32,6 +35,9 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 			return
 		case err != nil && n.currentStanding().isFenced: // the cluster already does without this broker
 			return
+		case err != nil && n.isServiceDeleted(ctx):
+			n.Logger.Info("shutting down without a controller: the Service that names the brokers is deleted")
+			return
 		case err != nil:
 			reason = cmp.Or(lastReason, "no controller responds")
 		}
@@ -48,6 +54,26 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 		n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
 		return
 	}
+}
+
+// isServiceDeleted reports whether Kubernetes has deleted the headless Service of the brokers' names, as it does when the cluster is
+// uninstalled. The brokers then cannot find each other, so no controller will ever respond. The name of that Service is the domain
+// of this broker's name, and resolves for as long as the pod exists. The broker's own name proves nothing: it is in /etc/hosts.
+func (n *Node) isServiceDeleted(ctx context.Context) bool {
+	c, self := n.Config().Broker(), n.Image().Broker(n.NodeID)
+	if c.ReadyBrokersName == "" || self == nil {
+		return false
+	}
+	endpoint, _ := self.Endpoint(c.Listeners.InterBroker().Name)
+	_, service, hasDomain := strings.Cut(endpoint.Host, ".")
+	if !hasDomain || net.ParseIP(endpoint.Host) != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	_, err := n.opts.LookupHost(ctx, service)
+	dnsErr, ok := errors.AsType[*net.DNSError](err)
+	return ok && dnsErr.IsNotFound
 }
 
 // hasPermissionToStop reports whether the metadata allows this broker to stop. When all brokers want to stop, the request of

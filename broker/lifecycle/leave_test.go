@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"log/slog"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,13 +59,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: c.Broker().LogDirs, NodeID: 1, NoBackground: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer logs.Close(context.Background())
-	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
-	defer replicas.Close()
+	logs, replicas := openEmptyReplicas(t)
 	var undecided metadata.BrokerHeartbeatResult
 	all := []int32{1, 2, 3}
 	inSync, oneOffline := imageOfThree(t, all, all, 0), imageOfThree(t, all, []int32{1, 2}, 3)
@@ -95,6 +90,62 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 	}
 }
 
+// helm uninstall deletes the Service of the brokers' names first, so the last brokers cannot elect a controller.
+func TestStopWithoutControllerEndsWhenTheServiceIsDeleted(t *testing.T) {
+	const witness = "barnabas.ready.brokers.dns.name=ready"
+	for _, tt := range []struct {
+		name     string
+		settings []string
+		lookup   error // of the Service
+		want     time.Duration
+	}{
+		{"the Service is deleted", []string{witness}, &net.DNSError{IsNotFound: true}, 0},
+		{"the Service exists", []string{witness}, nil, time.Minute},
+		{"DNS is not reached", []string{witness}, &net.DNSError{IsTimeout: true}, time.Minute},
+		{"outside Kubernetes", nil, &net.DNSError{IsNotFound: true}, time.Minute},
+	} {
+		c, err := config.Load(config.Options{Overrides: append(tt.settings, "listeners=PLAINTEXT://:9092", "barnabas.shutdown.wait.ms=60000")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		draft := metadata.NewDraft(metadata.EmptyImage())
+		self := metadata.Broker{ID: 1, Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "barnabas-1.barnabas-nodes.shop"}}}
+		if err := draft.Apply(&metadata.BrokerRecord{Broker: self}); err != nil {
+			t.Fatal(err)
+		}
+		store := &laggingStore{failures: 1000}
+		store.Served, _ = draft.Finish(1)
+		lookUp := func(_ context.Context, name string) ([]string, error) {
+			if name == "barnabas-nodes.shop" {
+				return nil, tt.lookup
+			}
+			return []string{"192.0.2.1"}, nil // a pod has its own name in /etc/hosts
+		}
+		logs, replicas := openEmptyReplicas(t)
+		synctest.Test(t, func(t *testing.T) {
+			n := &Node{opts: Options{Logs: logs, LookupHost: lookUp}, Context: &request.Context{NodeID: 1, Metadata: store,
+				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
+			start := time.Now()
+			n.awaitPermissionToStop(t.Context())
+			if waited := time.Since(start); waited != tt.want {
+				t.Errorf("%s: the broker waited for %v, want %v", tt.name, waited, tt.want)
+			}
+		})
+	}
+}
+
+// openEmptyReplicas returns the logs and the replicas of broker 1, which has no partition.
+func openEmptyReplicas(t *testing.T) (*log.Manager, *replication.Manager) {
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { logs.Close(context.Background()) })
+	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
+	t.Cleanup(replicas.Close)
+	return logs, replicas
+}
+
 // slowStore delays the first heartbeat until it is released, and notes WantShutDown in the order in which heartbeats arrive.
 type slowStore struct {
 	metadatatest.FixedStore
@@ -117,13 +168,7 @@ func TestNoEarlierHeartbeatFollowsTheRequestToShutDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: c.Broker().LogDirs, NodeID: 1, NoBackground: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer logs.Close(context.Background())
-	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
-	defer replicas.Close()
+	logs, replicas := openEmptyReplicas(t)
 	all := []int32{1, 2, 3}
 	store := &slowStore{FixedStore: metadatatest.FixedStore{Served: imageOfThree(t, all, all, 0)},
 		isUnderWay: make(chan struct{}), release: make(chan struct{}), arrived: make(chan bool, 2)}
