@@ -118,5 +118,6 @@ func checkVolumes(c *config.Config) error {
 		return fmt.Errorf("the metadata of this node is in %s, and Barnabas does not move it to %s: set kraftMetadata: shared on the volume that has it",
 			missing.Dir, c.Broker().MetadataLogDir)
 	}
-	return fmt.Errorf("the metadata of this node was in %s, and is gone: bring that volume back, or replace all volumes of this node", missing.Dir)
+	return fmt.Errorf("the metadata of this node was in %s, and is gone: bring that volume back; "+
+		"replace all volumes of this node only if the other nodes have a quorum and all its records", missing.Dir)
 }
