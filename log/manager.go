@@ -149,6 +149,8 @@ type Manager struct {
 	clusterID string
 	nodeID    int32
 	wasClean  bool
+	// wereAllDirsUsed is false if a data directory was new or offline at the start.
+	wereAllDirsUsed bool
 	// stoppedEpoch is the broker epoch in the markers of the last clean shutdown, -1 if there is none.
 	stoppedEpoch   int64
 	brokerEpoch    atomic.Int64         // see NoteBrokerEpoch
@@ -437,6 +439,15 @@ func (m *Manager) WasClean() bool { return m.wasClean }
 // StoppedEpoch returns the broker epoch recorded at the last clean shutdown. It returns -1 if the shutdown was not clean,
 // or if the data directories record no epoch or disagree. A directory restored from an older copy has an older epoch.
 func (m *Manager) StoppedEpoch() int64 { return m.stoppedEpoch }
+
+// StoppedEpochOfAllDirs is [Manager.StoppedEpoch], but returns -1 if a data directory is new or offline. A new directory may
+// replace one with logs. Apache Kafka's controllers get no list of logs, so only this epoch tells them of the loss (KIP-966).
+func (m *Manager) StoppedEpochOfAllDirs() int64 {
+	if !m.wereAllDirsUsed {
+		return -1
+	}
+	return m.stoppedEpoch
+}
 
 // NoteBrokerEpoch sets the broker epoch to write into the clean shutdown markers. StoppedEpoch returns it after the
 // restart. Apache Kafka reads it from the markers too.

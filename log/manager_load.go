@@ -66,6 +66,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	if len(stopped) > 0 && slices.Min(stopped) == slices.Max(stopped) {
 		m.stoppedEpoch = stopped[0]
 	}
+	m.wereAllDirsUsed = len(stopped) == len(m.dirs)
 	var loading errgroup.Group
 	loading.SetLimit(max(1, m.opts.RecoveryThreads))
 	const batchSize = 16

@@ -33,6 +33,24 @@ func TestCleanStopKeepsTheBrokerEpoch(t *testing.T) {
 	}
 }
 
+// A volume that was replaced during a clean stop has lost its logs.
+func TestNewDirectoryHasNoStoppedEpoch(t *testing.T) {
+	first, second := t.TempDir(), t.TempDir()
+	for i, start := range []struct {
+		second string
+		want   int64
+	}{{second, -1}, {second, 95}, {t.TempDir(), -1}} {
+		m := testManager(t, first, func(o *ManagerOptions) { o.Dirs = append(o.Dirs, start.second) })
+		if epoch := m.StoppedEpochOfAllDirs(); epoch != start.want {
+			t.Errorf("start %d: epoch %d, want %d", i, epoch, start.want)
+		}
+		m.NoteBrokerEpoch(95)
+		if err := m.Close(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // The progress file only shortens a start. A directory in its place holds no notes that the start would have to void.
 func TestDirectoryInPlaceOfProgressFileIsIgnored(t *testing.T) {
 	dir := t.TempDir()

@@ -233,7 +233,7 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 	}
 	opened, err := kraftstore.Open(ctx, kraftstore.Options{
 		Dial: n.apache.dial, Controllers: n.apache.addresses, Listener: m.ControllerListener,
-		NodeID: n.logs.NodeID(), ClusterID: id, DirectoryID: n.directoryID(), StoppedEpoch: n.logs.StoppedEpoch(),
+		NodeID: n.logs.NodeID(), ClusterID: id, DirectoryID: n.directoryID(), StoppedEpoch: n.logs.StoppedEpochOfAllDirs(),
 		HasDirectory: func(id protocol.UUID) bool {
 			return slices.ContainsFunc(n.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
 		},
