@@ -249,7 +249,7 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
 | ` + "`/acls/unused`" + ` | the ACLs that have decided nothing since the broker started, in JSON: what ` + "`barnabas acl lint --admin`" + ` reads |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |
-| ` + "`/readyz`" + ` | 200 while clients are served and the broker is not fenced; after a start, a fencing or a demotion, as soon as all replicas here are in sync; else 503. [A lost quorum](cluster-rules.md#readiness) has its own rules |
+| ` + "`/readyz`" + ` | 200 while the broker serves clients, is not fenced and has caught up; else 503. See [the rules](cluster-rules.md#readiness) |
 | ` + "`/debug/pprof/`" + ` | profiles for ` + "`go tool pprof`" + ` |
 
 It serves GET and HEAD only and changes nothing. It asks for no password: leave it on the loopback interface, or

@@ -172,7 +172,7 @@ func (n *Node) isListedBy(ctx context.Context, broker int32) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // the response has been read
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version, req.Topics = 4, []kmsg.MetadataRequestTopic{} // nil would ask for all topics
 	resp, err := req.RequestWith(ctx, conn)

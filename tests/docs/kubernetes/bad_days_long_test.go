@@ -63,7 +63,8 @@ lose_volumes() {
 `
 
 // installPlain is a cluster without security that clients outside reach.
-const installPlain = "helm install barnabas deploy/helm/barnabas --set image.tag=TAG,external.type=NodePort,external.nodePort=$port,external.allowInsecure=true --wait"
+const installPlain = "helm install barnabas deploy/helm/barnabas " +
+	"--set image.tag=TAG,external.type=NodePort,external.nodePort=$port,external.allowInsecure=true --wait"
 
 // rollbackSteps run while clients outside go on. documented is the page's rollback.
 func rollbackSteps(documented block) []block {

@@ -23,12 +23,13 @@ echo 10.89.0.3 barnabas.kafka.example.com barnabas-0.kafka.example.com > hosts`
 // secureClient writes the settings of a client of security.enabled.
 const secureClient = `kubectl get secret barnabas-ca -o 'jsonpath={.data.ca\.crt}' | base64 -d > ca.crt
 client() {
+  local password; password=$(kubectl get secret $2 -o jsonpath={.data.password} | base64 -d)
   cat <<END
 security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.location=ca.crt
 sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="$1" password="$(kubectl get secret $2 -o jsonpath={.data.password} | base64 -d)";
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="$1" password="$password";
 END
 }
 `
