@@ -504,34 +504,3 @@ func TestControllersMeetAfterAllHaveMoved(t *testing.T) {
 		})
 	}
 }
-
-// The only controller loses its volume, and is formatted with the same cluster id, as under Strimzi. Its brokers have the last copies.
-func TestClusterThatWasFoundedAgainRejectsNodesOfTheFirst(t *testing.T) {
-	network := &memoryNetwork{}
-	opts := clusterOptions(t, network, 2)
-	for i := range opts {
-		opts[i].Voters = opts[i].Voters[:1]
-	}
-	opts[1].Votes = false
-	stores := openAll(t, network, opts)
-	registerAll(t, stores[1:])
-	for i := range 10 {
-		create(t, stores[1], fmt.Sprint("orders-", i), 1)
-	}
-	stopNode(stores[1])
-	stopNode(stores[0])
-
-	opts[0].Dir, opts[0].DirectoryID = t.TempDir(), protocol.NewUUID()
-	openAll(t, network, opts[:1])
-	if _, err := openNode(t, network, opts[1]); !errors.Is(err, protocol.ErrInconsistentClusterID) {
-		t.Fatalf("the broker's start: %v", err)
-	}
-	kept, err := OpenStopped(opts[1].Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer kept.Close()
-	if count := kept.Image.TopicCount(); count != 10 {
-		t.Errorf("the broker's metadata has %d topics", count)
-	}
-}

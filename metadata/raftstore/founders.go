@@ -29,6 +29,10 @@ func (s *Store) foundTogether(snapshots raft.SnapshotStore) (err error) {
 	if s.inherited, err = s.opts.Inherited(); err != nil {
 		return err
 	}
+	// The founders agree on the history id without a message.
+	if err := s.history.adopt(s.opts.Founders[0].DirectoryID.String()); err != nil {
+		return err
+	}
 	if err := s.bootstrapFromInherited(snapshots, raft.Configuration{Servers: voters}); err != nil {
 		return err
 	}

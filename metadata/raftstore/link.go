@@ -57,6 +57,7 @@ type hello struct {
 	ClusterID string // empty if the sender does not know it yet
 	From      string // the sender's name in Raft
 	To        string // the name of the wanted node; empty accepts any node at the address
+	History   string // see history.go; empty if the sender does not know it
 }
 
 // helloResponse is the response to a hello. After an error the connection is closed.
@@ -71,6 +72,7 @@ type helloResponse struct {
 	Origin    *Position // see Store.Origin
 	// NewestLevel is the highest level that the node can read; see level.go.
 	NewestLevel metadata.Level
+	History     string // see history.go
 }
 
 // nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk was
@@ -350,7 +352,7 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 	stop := context.AfterFunc(l.ctx, func() { conn.Close() })
 	defer stop()
 	us := l.greeting()
-	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name}
+	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name, History: us.History}
 	var w helloResponse
 	if err = writeMessage(conn, &h); err == nil {
 		err = readMessage(conn, maxHelloBytes, &w)

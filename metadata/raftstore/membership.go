@@ -139,7 +139,7 @@ func (s *Store) sendHello(ctx context.Context, address string) (helloResponse, e
 func (s *Store) selfDescription() helloResponse {
 	image := s.Image()
 	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited,
-		NewestLevel: s.opts.NewestLevel}
+		NewestLevel: s.opts.NewestLevel, History: s.history.get()}
 	w.InCluster = s.inCluster.Load() || w.ClusterID != ""
 	w.Origin = s.Origin() // read last, because it is set first
 	if w.ClusterID != "" && !image.Recovery().IsZero() {
@@ -184,7 +184,6 @@ type joinRequest struct {
 	// HasMetadata is true if the sender started with Raft state on its disk, so it is or was a member.
 	HasMetadata bool
 	NewestLevel metadata.Level // the highest level that the sender can read
-	LastIndex   uint64         // of the sender's log; 0 from a node of an earlier version
 }
 
 // joinReply is the reply to a joinRequest.
@@ -257,7 +256,7 @@ func (s *Store) isMember() bool {
 
 func (s *Store) askToJoin() error {
 	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes, HasMetadata: s.hadState,
-		NewestLevel: s.opts.NewestLevel, LastIndex: s.raft.LastIndex()}
+		NewestLevel: s.opts.NewestLevel}
 	ctx, cancel := context.WithTimeout(s.links.ctx, joinTimeout)
 	defer cancel()
 	if s.IsLeader() {
@@ -335,9 +334,6 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
 	}
 	if err := s.checkJoiningLevel(r); err != nil {
-		return err
-	}
-	if err := s.checkSameHistory(node, r); err != nil {
 		return err
 	}
 	if err := s.drainIfRemoved(ctx, node, r); err != nil {

@@ -20,20 +20,6 @@ import (
 // errVoteWithheld means that a node is a member of the cluster, but gets no vote while it is drained.
 var errVoteWithheld = errors.New("a drained node gets no vote")
 
-// checkSameHistory rejects a node that is no member and has a longer log than the leader, because Raft would overwrite that log.
-// A removed node has at most the entries before its removal. A longer log comes from an earlier cluster with the same id: all
-// voters have lost their disks, were formatted with that id, and have founded this cluster. The node then has one of the last
-// copies of the metadata.
-func (s *Store) checkSameHistory(node int32, r joinRequest) error {
-	isMember := slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == raft.ServerID(r.Name) })
-	own := s.raft.LastIndex()
-	if isMember || r.LastIndex <= own {
-		return nil
-	}
-	return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %d has %d entries of metadata, and the controllers have only %d and do not know it. "+
-		"They seem to have begun a new cluster on empty disks, with the old cluster id. Stop them, and bring their disks back.", node, r.LastIndex, own)
-}
-
 // drainIfRemoved marks a joining node as drained if it was removed from the cluster. The leader calls it before it adds the
 // node: only a member learns who the leader is, so the node's broker cannot register before the mark is committed.
 func (s *Store) drainIfRemoved(ctx context.Context, node int32, r joinRequest) error {

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/metadata/progress"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Store is metadata.Store on a Raft log.
@@ -51,6 +52,7 @@ type Store struct {
 	suspects  suspects
 	voters    voterTable
 	proof     commitProof
+	history   history
 	metrics   raftMetrics
 	writes    stall.Operations // those to the log and to Raft's state
 	inherited *Inherited       // result of Options.Inherited; set before nodeConnections.start
@@ -197,6 +199,10 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	stable := failureReportingStableStore{StableStore: s.log, failed: s.failWrite, writes: &s.writes}
+	if err := s.history.load(stable, !s.log.IsEmpty()); err != nil {
+		return err
+	}
 	s.hadState = !s.log.IsEmpty() && !s.log.Rejoins()
 	s.inCluster.Store(existing)
 	s.createTransport(logger)
@@ -208,7 +214,6 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	}
 	// The node has Raft state, has just founded a cluster, or waits to be added to one.
 	logs := failureReportingLog{Log: s.log, failWrite: s.failWrite, failRead: s.failRead, writes: &s.writes, count: s.countStored}
-	stable := failureReportingStableStore{StableStore: s.log, failed: s.failWrite, writes: &s.writes}
 	s.raft, err = newRaft(config, s.machine, logs, stable, snapshots, s.transport)
 	if err != nil {
 		return *cmp.Or(s.fatal.Load(), &err) // Raft does not say why it cannot restore a snapshot
@@ -298,6 +303,9 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 	if voters == nil {
 		return false, nil
 	}
+	if err := s.history.adopt(protocol.NewUUID().String()); err != nil {
+		return false, err
+	}
 	if err := s.bootstrap(config, snapshots, raft.Configuration{Servers: voters}); err != nil {
 		return false, err
 	}
@@ -333,7 +341,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 	s.links = newLinks(s.opts.Network)
 	s.links.dialTimeout, s.links.configured = s.opts.RequestTimeout, s.configuredAddress
 	s.links.greeting = s.selfDescription
-	s.links.check = s.checkHello
+	s.links.check = s.acceptHello
 	s.links.learn = s.adoptRecoveryID
 	s.links.serve = s.serveCall
 	s.links.called = s.connectBackWithLogin

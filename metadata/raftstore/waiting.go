@@ -139,7 +139,7 @@ func describeConnectionFailure(address string, err error) string {
 			return system.Error() + " by " + dialed.Addr.String()
 		}
 		return system.Error()
-	case errors.As(err, &rejected) && strings.HasSuffix(rejected.Message, rejoinAdvice):
+	case errors.As(err, &rejected) && (strings.HasSuffix(rejected.Message, rejoinAdvice) || strings.HasSuffix(rejected.Message, otherHistoryAdvice)):
 		return rejected.Message
 	case errors.As(err, &rejected) && rejected.Code == protocol.ErrInconsistentClusterID:
 		return rejected.Message + " To make them one, stop the node whose data is not needed, empty its log.dirs, and start it."

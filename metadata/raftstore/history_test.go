@@ -1,0 +1,95 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// refounded is a cluster of a controller and a broker without a vote, with ten topics. The controller has lost its volume, and was
+// formatted with the same cluster id, as under Strimzi. Its new log is longer than the old one.
+type refounded struct {
+	network       *memoryNetwork
+	oldController Options
+	newController *Store
+	broker        *Store // still runs
+}
+
+func refound(t *testing.T) refounded {
+	t.Helper()
+	network := &memoryNetwork{}
+	opts := clusterOptions(t, network, 2)
+	for i := range opts {
+		opts[i].Voters = opts[i].Voters[:1]
+	}
+	opts[1].Votes = false
+	stores := openAll(t, network, opts)
+	registerAll(t, stores[1:])
+	for i := range 10 {
+		create(t, stores[1], fmt.Sprint("orders-", i), 1)
+	}
+	stopNode(stores[0])
+
+	empty := opts[0]
+	empty.Dir, empty.DirectoryID = t.TempDir(), protocol.NewUUID()
+	second := openAll(t, network, []Options{empty})
+	registerAll(t, second)
+	for i := range 30 {
+		create(t, second[0], fmt.Sprint("other-", i), 1)
+	}
+	return refounded{network: network, oldController: opts[0], newController: second[0], broker: stores[1]}
+}
+
+func TestClusterThatWasFoundedAgainRejectsNodesOfTheFirst(t *testing.T) {
+	r := refound(t)
+	if logged := r.broker.describeVoters(); !strings.HasSuffix(logged, otherHistoryAdvice) {
+		t.Errorf("the running broker logs %q", logged)
+	}
+	stopNode(r.broker)
+	_, err := openNode(t, r.network, r.broker.opts)
+	if !errors.Is(err, protocol.ErrInconsistentClusterID) || !strings.Contains(err.Error(), otherHistoryAdvice) {
+		t.Fatalf("the broker's start: %v", err)
+	}
+
+	// The advice works.
+	stopNode(r.newController)
+	stores := openAll(t, r.network, []Options{r.oldController, r.broker.opts})
+	if count := stores[1].Image().TopicCount(); count != 10 {
+		t.Errorf("the broker's metadata has %d topics", count)
+	}
+}
+
+func TestNodeJoinsAClusterThatWasFoundedAgainAfterItsMetadataIsDiscarded(t *testing.T) {
+	r := refound(t)
+	stopNode(r.broker)
+	if err := Discard(r.broker.opts.Dir); err != nil {
+		t.Fatal(err)
+	}
+	broker := openAll(t, r.network, []Options{r.broker.opts})[0]
+	if err := broker.CatchUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if count := broker.Image().TopicCount(); count != 30 {
+		t.Errorf("the broker's metadata has %d topics", count)
+	}
+	if own, want := broker.history.get(), r.newController.history.get(); own != want || own == "" {
+		t.Errorf("the broker has the history id %q, and its controller %q", own, want)
+	}
+}
+
+// A node that an earlier version has added to the cluster has metadata, but no history id.
+func TestMemberWithoutAHistoryIDTakesThatOfItsLeader(t *testing.T) {
+	network := &memoryNetwork{}
+	leader, rest := leaderOf(t, openAll(t, network, clusterOptions(t, network, 3)))
+	if err := rest[0].log.Set(historyKey, nil); err != nil {
+		t.Fatal(err)
+	}
+	stopNode(rest[0])
+	member := openAll(t, network, []Options{rest[0].opts})[0]
+	if own, want := member.history.get(), leader.history.get(); own != want || own == "" {
+		t.Errorf("the member has the history id %q, and its leader %q", own, want)
+	}
+}
