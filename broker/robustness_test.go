@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -26,7 +27,17 @@ type leaks struct {
 	descriptors []string
 }
 
-func watchLeaks() leaks { return leaks{runtime.NumGoroutine(), openDescriptors()} }
+// watchLeaks counts once all other goroutines are blocked. Before that, the background tasks of a new broker may not have started their own.
+func watchLeaks(t *testing.T) leaks {
+	t.Helper()
+	testkit.Eventually(t, "all other goroutines to block", func() bool { return !bytes.Contains(allStacks(), []byte(" [runnable")) })
+	return leaks{runtime.NumGoroutine(), openDescriptors()}
+}
+
+func allStacks() []byte {
+	stacks := make([]byte, 1<<20)
+	return stacks[:runtime.Stack(stacks, true)]
+}
 
 // openDescriptors returns what the file descriptors of this process refer to, sorted. It leaves out the file that a broker
 // opens once, when it first writes a checkpoint.
@@ -51,9 +62,7 @@ func (l leaks) check(t *testing.T) {
 	if err == nil {
 		return
 	}
-	stacks := make([]byte, 1<<20)
-	t.Fatalf("%d goroutines became %d, descriptors %q %q\n%s", l.goroutines, runtime.NumGoroutine(), l.descriptors, openDescriptors(),
-		stacks[:runtime.Stack(stacks, true)])
+	t.Fatalf("%d goroutines became %d, descriptors %q %q\n%s", l.goroutines, runtime.NumGoroutine(), l.descriptors, openDescriptors(), allStacks())
 }
 
 // A client that requests much data and reads no responses delays only itself. The broker keeps a bounded part of its responses
@@ -66,7 +75,7 @@ func TestASlowReaderHoldsUpItselfAlone(t *testing.T) {
 	for range 20 {
 		bystander.Call(fixture.ProduceOf("slow", 1, batch))
 	}
-	before := watchLeaks()
+	before := watchLeaks(t)
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
@@ -195,7 +204,7 @@ func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 // The memory for a frame grows with the bytes that have arrived, not with its declared size.
 func TestPartOfAFrameTakesNoMoreThanItsBytes(t *testing.T) {
 	b := brokertest.Start(t)
-	before := watchLeaks()
+	before := watchLeaks(t)
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
@@ -340,7 +349,7 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			group := "g-" + tt.name
-			before := watchLeaks()
+			before := watchLeaks(t)
 			for i := range 5 {
 				tt.vanish(group + string(rune('a'+i)))
 			}

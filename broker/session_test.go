@@ -65,7 +65,7 @@ func has(events []auditEvent, want auditEvent) bool {
 
 func TestARejectedLoginWaitsForItsResponseWithoutAGoroutine(t *testing.T) {
 	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT", "connection.failed.authentication.delay.ms=60000")...)
-	before := runtime.NumGoroutine()
+	before := watchLeaks(t).goroutines
 	for range 100 {
 		w := fixture.Dial(t, b)
 		w.Call(fixture.Handshake("PLAIN", 1))
