@@ -161,7 +161,7 @@ func (s *scenario) run(script string) {
 // share the CPUs of one machine, so its limit is not a measure of speed. It is below the nine seconds after which the controller
 // fences a broker that has not handed over its partitions.
 func (s *scenario) load(properties string) []string {
-	return []string{"load", "-interval=40ms", "-max-pause=8s", "barnabas." + s.namespace + ".svc.cluster.local:9092", properties}
+	return []string{"load", "-max-pause=8s", "barnabas." + s.namespace + ".svc.cluster.local:9092", properties}
 }
 
 // underLoad runs steps while clients go on. A client prints a line when it works, gets the name of each step as a line, and ends with
