@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -80,8 +81,26 @@ func (s *Store) acceptHello(h hello) error {
 		}
 	}
 	if s.history.differs(h.History) {
-		return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s and node %s have the metadata of two different clusters. "+
-			otherHistoryAdvice, h.From, s.serverID())
+		return s.otherHistoryError(h.From)
 	}
 	return nil
+}
+
+// checkJoiningHistory rejects a node that has metadata, is no member, and lacks the history id of this cluster. A cluster that an
+// earlier version has founded has no id, so its nodes pass the check of the hello, and would accept this leader's log.
+func (s *Store) checkJoiningHistory(r joinRequest) error {
+	own := s.history.get()
+	isMember := slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == raft.ServerID(r.Name) })
+	if isMember || !r.HasMetadata {
+		return nil
+	}
+	if own != "" && r.History != own {
+		return s.otherHistoryError(r.Name)
+	}
+	return nil
+}
+
+func (s *Store) otherHistoryError(node string) error {
+	return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s and node %s have the metadata of two different clusters. "+
+		otherHistoryAdvice, node, s.serverID())
 }

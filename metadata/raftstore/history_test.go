@@ -3,9 +3,11 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -91,5 +93,58 @@ func TestMemberWithoutAHistoryIDTakesThatOfItsLeader(t *testing.T) {
 	member := openAll(t, network, []Options{rest[0].opts})[0]
 	if own, want := member.history.get(), leader.history.get(); own != want || own == "" {
 		t.Errorf("the member has the history id %q, and its leader %q", own, want)
+	}
+}
+
+// firstCluster returns the options of a stopped cluster with ten topics. Its last node is a broker without a vote.
+func firstCluster(t *testing.T, network *memoryNetwork, voters int32) []Options {
+	t.Helper()
+	opts := clusterOptions(t, network, voters+1)
+	for i := range opts {
+		opts[i].Voters = opts[i].Voters[:voters]
+	}
+	opts[voters].Votes = false
+	stores := openAll(t, network, opts)
+	registerAll(t, stores[voters:])
+	for i := range 10 {
+		create(t, stores[voters], fmt.Sprint("orders-", i), 1)
+	}
+	for _, s := range stores {
+		stopNode(s)
+	}
+	return opts
+}
+
+// onEmptyDisks returns the options of nodes after the loss of their disks.
+func onEmptyDisks(t *testing.T, opts []Options) []Options {
+	opts = slices.Clone(opts)
+	for i := range opts {
+		opts[i].Dir, opts[i].DirectoryID = t.TempDir(), protocol.NewUUID()
+	}
+	return opts
+}
+
+// A cluster that an earlier version has founded never gets a history id.
+func TestClusterThatWasFoundedAgainRejectsNodesWithoutAHistoryID(t *testing.T) {
+	network := &memoryNetwork{}
+	opts := firstCluster(t, network, 1)
+	for _, o := range opts {
+		stopped := openOffline(t, o.Dir)
+		if err := errors.Join(stopped.log.Set(historyKey, nil), stopped.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	second := openAll(t, network, onEmptyDisks(t, opts[:1]))[0]
+	// This store has no schema of settings, so it cannot mark an unknown broker as drained.
+	if _, err := second.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), PreviousEpoch: -1}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openNode(t, network, opts[1]); err == nil || !strings.Contains(err.Error(), otherHistoryAdvice) {
+		t.Fatalf("the broker's start: %v", err)
+	}
+
+	stopNode(second)
+	if count := openAll(t, network, opts)[1].Image().TopicCount(); count != 10 {
+		t.Errorf("the broker's metadata has %d topics", count)
 	}
 }

@@ -184,6 +184,7 @@ type joinRequest struct {
 	// HasMetadata is true if the sender started with Raft state on its disk, so it is or was a member.
 	HasMetadata bool
 	NewestLevel metadata.Level // the highest level that the sender can read
+	History     string         // see history.go
 }
 
 // joinReply is the reply to a joinRequest.
@@ -256,7 +257,7 @@ func (s *Store) isMember() bool {
 
 func (s *Store) askToJoin() error {
 	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes, HasMetadata: s.hadState,
-		NewestLevel: s.opts.NewestLevel}
+		NewestLevel: s.opts.NewestLevel, History: s.history.get()}
 	ctx, cancel := context.WithTimeout(s.links.ctx, joinTimeout)
 	defer cancel()
 	if s.IsLeader() {
@@ -334,6 +335,9 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
 	}
 	if err := s.checkJoiningLevel(r); err != nil {
+		return err
+	}
+	if err := s.checkJoiningHistory(r); err != nil {
 		return err
 	}
 	if err := s.drainIfRemoved(ctx, node, r); err != nil {
