@@ -148,3 +148,20 @@ func TestClusterThatWasFoundedAgainRejectsNodesWithoutAHistoryID(t *testing.T) {
 		t.Errorf("the broker's metadata has %d topics", count)
 	}
 }
+
+// The advice for a recovered cluster is --rejoin, which would discard one of the last copies of the metadata.
+func TestRecoveryOfASecondClusterDoesNotAdviseToRejoin(t *testing.T) {
+	network := &memoryNetwork{}
+	opts := firstCluster(t, network, 1)
+	empty := onEmptyDisks(t, opts[:1])
+	stopNode(openAll(t, network, empty)[0])
+	stopped := openOffline(t, empty[0].Dir)
+	_, err := stopped.Recover()
+	if err := errors.Join(err, stopped.Close()); err != nil {
+		t.Fatal(err)
+	}
+	openAll(t, network, empty)
+	if _, err := openNode(t, network, opts[1]); err == nil || !strings.Contains(err.Error(), otherHistoryAdvice) {
+		t.Errorf("the broker's start: %v", err)
+	}
+}

@@ -575,6 +575,9 @@ func (s *Store) checkHello(h hello) error {
 	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID &&
 		(!s.log.IsEmpty() || stripRecoverySuffix(h.ClusterID) != stripRecoverySuffix(us.ClusterID)):
 		if stripRecoverySuffix(h.ClusterID) == stripRecoverySuffix(us.ClusterID) {
+			if s.history.differs(h.History) { // --rejoin could discard one of the last copies of the metadata
+				return s.otherHistoryError(h.From)
+			}
 			return protocol.Errorf(protocol.ErrInconsistentClusterID, "The metadata was recovered on another node, and node %s or node %s still has its own. "+
 				rejoinAdvice, h.From, us.Name)
 		}
