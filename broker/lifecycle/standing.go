@@ -196,13 +196,17 @@ func (n *Node) countUnreached(ctx context.Context, name string, reached []*metad
 	if err != nil {
 		return 0, err
 	}
-	for _, b := range reached {
+	// The lookups share one timeout, so they run at the same time.
+	addresses, errs := make([][]string, len(reached)), make([]error, len(reached))
+	var lookups sync.WaitGroup
+	for i, b := range reached {
 		endpoint, _ := b.Endpoint(n.Config().Broker().Listeners.InterBroker().Name)
-		addresses, err := n.opts.LookupHost(ctx, endpoint.Host)
-		if err != nil {
-			return 0, err
-		}
-		ready = slices.DeleteFunc(ready, func(address string) bool { return slices.Contains(addresses, address) })
+		lookups.Go(func() { addresses[i], errs[i] = n.opts.LookupHost(ctx, endpoint.Host) })
 	}
-	return len(ready), nil
+	lookups.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return 0, err
+	}
+	known := slices.Concat(addresses...)
+	return len(slices.DeleteFunc(ready, func(address string) bool { return slices.Contains(known, address) })), nil
 }

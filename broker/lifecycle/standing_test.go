@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -179,6 +180,25 @@ func TestReconnectedBrokerIsNotReadyWhileOthersDoNotListIt(t *testing.T) {
 		time.Sleep(time.Minute)
 		if absence := n.Absence(); absence != "" {
 			t.Error(absence)
+		}
+	})
+}
+
+// If the lookups took too long, the loss of the quorum would leave no broker ready.
+func TestLargeClusterWithSlowDNSStaysReadyWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peers := make([]peer, 59)
+		peers[0], peers[1] = silent, silent
+		n, _ := nodeAmong(t, peers, func() ([]string, error) { return []string{"0", "3", "59"}, nil })
+		lookUp := n.opts.LookupHost
+		n.opts.LookupHost = func(ctx context.Context, name string) ([]string, error) {
+			if err := pace.Sleep(ctx, 80*time.Millisecond); err != nil {
+				return nil, err
+			}
+			return lookUp(ctx, name)
+		}
+		if verdict := n.survey(t.Context()).decide(); verdict.absence != "" {
+			t.Error(verdict.absence)
 		}
 	})
 }
