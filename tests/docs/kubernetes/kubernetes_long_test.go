@@ -53,6 +53,7 @@ func TestKubernetesGuide(t *testing.T) {
 	c.alone(t, "lost", func(s *scenario) { s.onThreeNodes(lostNodeSteps(page)) })
 
 	c.parallel(t, "plain", func(s *scenario) { s.plain(blocks(page, "sh")) })
+	c.parallel(t, "zookeeper", func(s *scenario) { s.secureZooKeeper(blocks(page, "sh zookeeper")) })
 	c.parallel(t, "NodePort", func(s *scenario) {
 		s.outside(waysIn["NodePort"], outside, append(passwordSteps(blocks(page, "sh password")), outsideSteps...))
 	})

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -20,6 +21,49 @@ fails "cannot be removed" upgrade --set zookeeper.connect=
 fails "path in zookeeper.connect" upgrade --set zookeeper.connect=10.89.0.2:2181/other
 test "$(kubectl get statefulset barnabas -o jsonpath={.metadata.generation})" = 1
 inside consume orders --from-beginning --exit | grep hello
+` + removal)
+}
+
+// zooKeeperCredentials writes the files that the page expects, and those of the server.
+const zooKeeperCredentials = `barnabas cert ca
+barnabas cert server 10.89.0.2 --name zookeeper
+barnabas cert client barnabas-node
+cp certs/ca.pem zookeeper-ca.pem
+cp certs/barnabas-node.pem broker.pem
+module=org.apache.zookeeper.server.auth.DigestLoginModule
+echo "Client { $module required username=\"kafka\" password=\"secret\"; };" > client.jaas
+echo "Server { $module required user_kafka=\"secret\"; };" > server.jaas`
+
+const secureZooKeeperConfig = `secureClientPort=2182
+serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
+ssl.keyStore.location=certs/zookeeper.pem
+ssl.trustStore.location=certs/ca.pem
+authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider
+`
+
+// generatedAdminProperties writes the settings of a client of a cluster whose Secrets the chart has generated.
+const generatedAdminProperties = `kubectl get secret barnabas-ca -o 'jsonpath={.data.ca\.crt}' | base64 -d > ca.crt
+password=$(kubectl get secret barnabas-admin -o jsonpath={.data.password} | base64 -d)
+cat > admin.properties <<END
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=ca.crt
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="$password";
+END`
+
+// secureZooKeeper installs a secure cluster on ZooKeeper with TLS and a login, and leaves ZooKeeper under load.
+func (s *scenario) secureZooKeeper(all []block) {
+	const installing = 2 // blocks of the installation
+	s.run(zooKeeperCredentials)
+	s.startZooKeeper("2182", secureZooKeeperConfig, "-Djava.security.auth.login.config=server.jaas")
+	s.run(strings.Replace(joined(all[:installing]), "zk-1:2182,zk-2:2182,zk-3:2182", "10.89.0.2:2182", 1))
+	s.run(generatedAdminProperties + "\n" + awaitService)
+	s.underLoad(all[installing:], s.load("admin.properties"))
+	s.run(`test "$(kubectl get statefulset barnabas -o yaml | grep -ci zookeeper[._]connect)" = 0
+kubectl delete secret zookeeper-tls zookeeper-login
+kubectl delete pod barnabas-2
+has_brokers 3
 ` + removal)
 }
 
