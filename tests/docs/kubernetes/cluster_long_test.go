@@ -157,11 +157,9 @@ func (s *scenario) run(script string) {
 	s.t.Log("took", time.Since(began).Round(100*time.Millisecond))
 }
 
-// load returns the command of a checking producer inside Kubernetes, with the given properties file. Three nodes and their brokers
-// share the CPUs of one machine, so its limit is not a measure of speed. It is below the nine seconds after which the controller
-// fences a broker that has not handed over its partitions.
+// load returns the command of a checking producer inside Kubernetes, with the given properties file.
 func (s *scenario) load(properties string) []string {
-	return []string{"load", "-max-pause=8s", "barnabas." + s.namespace + ".svc.cluster.local:9092", properties}
+	return []string{"load", "barnabas." + s.namespace + ".svc.cluster.local:9092", properties}
 }
 
 // underLoad runs steps while clients go on. A client prints a line when it works, gets the name of each step as a line, and ends with
