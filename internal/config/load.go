@@ -28,6 +28,9 @@ type Options struct {
 	// Providers has further config providers, by the names of their Java classes.
 	Providers map[string]Provider
 
+	// ForClient accepts values that a broker cannot honor, such as Java classes. A broker must not start with the result.
+	ForClient bool
+
 	// SecureListeners allows listeners with TLS or SASL. Without it they are rejected: a listener must never be opened
 	// with less protection than configured.
 	SecureListeners bool
@@ -285,7 +288,7 @@ func (l *loader) checkSetting(s Setting) {
 		l.fail(shown, k.Valid.String(), "%s", err)
 		return
 	}
-	if reason := k.unsupportedReason(s.Value); reason != "" {
+	if reason := k.unsupportedReason(s.Value); reason != "" && !l.o.ForClient {
 		l.fail(s, strings.Join(k.Known, ", "), "%s", reason)
 		return
 	}

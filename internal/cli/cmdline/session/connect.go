@@ -73,7 +73,7 @@ func (e *Env) PropertyFlags() (properties []config.Property, err error) {
 
 // interBrokerClientConfig returns the settings that the broker named by --as-node uses to connect to other brokers.
 func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
-	o := config.Options{File: e.AsNode, Environ: os.Environ(), SecureListeners: true, Providers: strimzi.Providers()}
+	o := config.Options{File: e.AsNode, Environ: os.Environ(), ForClient: true, SecureListeners: true, Providers: strimzi.Providers()}
 	if e.AsNode == "env" {
 		o.File, o.MapEnvironment = "", true
 	}
