@@ -14,21 +14,33 @@ import (
 )
 
 // Quorum implements metadata.QuorumStore. It asks the leader, which knows the progress of the other nodes. If the leader
-// does not respond, Quorum returns this node's own view.
+// does not respond, Quorum asks the one that was elected meanwhile, or else returns this node's own view.
 func (s *Store) Quorum() metadata.Quorum {
-	q := s.LocalQuorum()
-	address := s.leaderAddress()
-	if s.links == nil || s.IsLeader() || address == "" {
+	first := s.leaderAddress()
+	if q, ok := s.askForQuorum(first); ok {
 		return q
+	}
+	if next := s.leaderAddress(); next != first {
+		if q, ok := s.askForQuorum(next); ok {
+			return q
+		}
+	}
+	return s.LocalQuorum()
+}
+
+// askForQuorum returns the view of the leader at an address. ok is false if no other node leads, or if it does not respond.
+func (s *Store) askForQuorum(leader raft.ServerAddress) (q metadata.Quorum, ok bool) {
+	if s.links == nil || s.IsLeader() || leader == "" {
+		return q, false
 	}
 	ctx, cancel := context.WithTimeout(s.links.ctx, s.opts.RequestTimeout)
 	defer cancel()
-	var leaders metadata.Quorum
-	reply, err := s.links.call(ctx, address, quorumProcedure, nil)
-	if err != nil || reply.Err != nil || decodeValue(reply.Body, &leaders) != nil {
-		return q
+	reply, err := s.links.call(ctx, leader, quorumProcedure, nil)
+	if err != nil || reply.Err != nil {
+		return q, false
 	}
-	return leaders
+	err = decodeValue(reply.Body, &q)
+	return q, err == nil
 }
 
 // serveQuorum describes the quorum to another node.
