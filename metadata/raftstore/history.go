@@ -28,6 +28,7 @@ type history struct {
 	stable   raft.StableStore
 	adopting sync.Mutex
 	id       atomic.Value // a string, which never changes once it is set
+	conflict sync.Once    // logs the first node with another id
 }
 
 // load reads the id. A node without metadata has nothing to protect, and forgets its id.
@@ -100,7 +101,11 @@ func (s *Store) checkJoiningHistory(r joinRequest) error {
 	return nil
 }
 
+// otherHistoryError returns the rejection of a node with another history id, and logs the first one.
 func (s *Store) otherHistoryError(node string) error {
+	s.history.conflict.Do(func() {
+		s.opts.Logger.Error("a node has the metadata of another cluster with the same id", "node", node, "do", otherHistoryAdvice)
+	})
 	return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s and node %s have the metadata of two different clusters. "+
 		otherHistoryAdvice, node, s.serverID())
 }

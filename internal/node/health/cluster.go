@@ -150,7 +150,7 @@ func (w *Watch) checkQuorum() []finding {
 		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+
 			"A permission that was revoked may still hold there. "+
 			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
-		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. " +
+		do: "start the other controllers; the node's log and `barnabas doctor server.properties` say why they are not reached. " +
 			"If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 
