@@ -98,6 +98,9 @@ func (f *securityFollower) countFailure(failures int, err error) int {
 
 // catchUp returns when the image has the changes of security data that ZooKeeper had announced at the time of the call.
 func (f *securityFollower) catchUp() error {
+	if err := f.session.awaitEarlierWrites(); err != nil {
+		return err
+	}
 	if err := f.session.sync(aclPath); err != nil { // the server sends the events of watches before this response
 		return err
 	}

@@ -403,3 +403,24 @@ func TestOnlyOldNotificationsArePurged(t *testing.T) {
 		t.Error(names, err)
 	}
 }
+
+// A revocation that finds no ACL reports success, so its broker must know each acknowledged grant. On the ensemble's leader, a sync
+// does not prove that; a transaction does.
+func TestRevocationWithoutAMatchIsATransaction(t *testing.T) {
+	c := newCluster(t, 1)
+	c.write("/counter", "")
+	nextZxid := func() int64 {
+		stat, err := c.other.Set(c.path("/counter"), nil, -1)
+		c.must(err)
+		return stat.Mzxid
+	}
+	const revocations = 20
+	before := nextZxid()
+	for range revocations {
+		_, err := c.stores[1].DeleteACLs(t.Context(), []acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}})
+		c.must(err)
+	}
+	if transactions := nextZxid() - before - 1; transactions < revocations {
+		t.Errorf("%d revocations have taken %d transactions", revocations, transactions)
+	}
+}
