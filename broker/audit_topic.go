@@ -165,7 +165,7 @@ func (s *auditTopic) sendToLeader(l auditLine) {
 		for n, p := range topic.Partitions {
 			if p.Leader >= 0 && p.Leader != s.NodeID {
 				l.partition = int32(n)
-				s.sender.Add(p.Leader, l)
+				s.sender.AddForLeader(p.Leader, protocol.TopicPartition{Topic: s.topic, Partition: l.partition}, l)
 				return
 			}
 		}

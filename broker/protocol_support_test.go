@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -125,7 +126,9 @@ Apache Kafka skips them.
 | %d | the partitions of ListOffsets | the state of producers, for a follower that begins after the remote segments |
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
-`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics)
+| %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
+`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics,
+		txn.TagLeaderEpoch)
 }
 
 func versionRange(low, high int16) string {

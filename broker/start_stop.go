@@ -77,6 +77,7 @@ func (b *Broker) warnOfIgnoredCordon() {
 // applyAndSubscribeMetadata applies the present metadata and subscribes to its changes.
 func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 	b.unsubscribe = []func(){
+		b.Metadata.Subscribe(b.peers.Apply),
 		b.Metadata.Subscribe(b.applyChange),
 		b.Metadata.Subscribe(b.applySecurityChanges),
 	}

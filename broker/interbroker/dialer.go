@@ -122,7 +122,18 @@ func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
 	return secured, nil
 }
 
-// watchedConn is an outgoing connection whose socket is closed when the certificate of the other node is no longer valid.
+// Bind closes the connection when ctx ends, and calls cancel when the connection is closed. It must be called before other
+// goroutines use the connection.
+func (c *Conn) Bind(ctx context.Context, cancel context.CancelFunc) {
+	conn := c.conn
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	c.conn = &watchedConn{Conn: conn, stopWatch: func() {
+		stop()
+		cancel()
+	}}
+}
+
+// watchedConn is an outgoing connection whose socket a watch may close, as when the certificate of the other node is no longer valid.
 type watchedConn struct {
 	net.Conn
 	stopWatch context.CancelFunc

@@ -113,16 +113,16 @@ func ReadEnvelope(e *kmsg.EnvelopeRequest) (Represented, error) {
 
 // ConnectFor connects to another broker in order to send requests on behalf of a client.
 func (d *Dialer) ConnectFor(ctx context.Context, address string, who Represented) (*Conn, error) {
-	c, err := d.dialWithEnvelope(ctx, address, who)
+	c, err := d.DialFor(ctx, address, who)
 	if err != nil {
 		return nil, err
 	}
 	return c.initForRepresentedClient(ctx, who)
 }
 
-// dialWithEnvelope connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
+// DialFor connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
 // the represented client.
-func (d *Dialer) dialWithEnvelope(ctx context.Context, address string, who Represented) (*Conn, error) {
+func (d *Dialer) DialFor(ctx context.Context, address string, who Represented) (*Conn, error) {
 	c, err := d.dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -139,13 +139,10 @@ func (d *Dialer) dialWithEnvelope(ctx context.Context, address string, who Repre
 	return c, nil
 }
 
-// DialFor is like ConnectFor, but returns the raw connection, for use by a Kafka client.
-func (d *Dialer) DialFor(ctx context.Context, address string, who Represented) (net.Conn, error) {
-	c, err := d.dialWithEnvelope(ctx, address, who)
-	if err != nil {
-		return nil, err
-	}
-	return c.conn, c.conn.SetDeadline(time.Time{})
+// Raw ends the use of c for requests, and returns the connection for use by a Kafka client.
+func (c *Conn) Raw() net.Conn {
+	c.conn.SetDeadline(time.Time{})
+	return c.conn
 }
 
 // Attach returns a Conn for requests of a client to this broker itself. nc is a connection inside the process.

@@ -40,18 +40,27 @@ type cluster struct {
 	listeners [4]net.Listener
 	names     int
 
-	rejections atomic.Int64 // see watchVerifications
+	rejections atomic.Int64                           // see watchVerifications
+	onRequest  atomic.Pointer[func(*network.Request)] // if set, it is called before a request is handled
 }
 
-// atEachDistance starts a cluster, and runs a test with each round-trip time.
-func atEachDistance(t *testing.T, test func(*cluster)) {
+// inCluster starts a cluster whose links have no delay, and runs a test.
+func inCluster(t *testing.T, test func(*cluster)) {
 	// Two collections empty each sync.Pool, whose objects may have channels of the bubble before.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
+		c.roundTrip = time.Millisecond // for settle
+		test(c)
+	})
+}
+
+// atEachDistance starts a cluster, and runs a test with each round-trip time.
+func atEachDistance(t *testing.T, test func(*cluster)) {
+	inCluster(t, func(c *cluster) {
 		for _, roundTrip := range []time.Duration{time.Millisecond, 20 * time.Millisecond} {
-			t.Log("round trip:", roundTrip)
+			c.t.Log("round trip:", roundTrip)
 			c.roundTrip = roundTrip
 			c.links.roundTrip.Store(int64(roundTrip))
 			test(c)
@@ -127,6 +136,9 @@ func (c *cluster) watchVerifications(r *network.Request, handle func(*network.Re
 			}
 			r.SendResponse()
 		})
+	}
+	if onRequest := c.onRequest.Load(); onRequest != nil {
+		(*onRequest)(r)
 	}
 	handle(r)
 }

@@ -50,7 +50,8 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 		done(result, err)
 	}
 	partition, ok := h.states.PartitionFor(call.key)
-	p := h.Image().Partition(protocol.TopicPartition{Topic: sharestate.Topic, Partition: partition})
+	tp := protocol.TopicPartition{Topic: sharestate.Topic, Partition: partition}
+	p := h.Image().Partition(tp)
 	switch {
 	case !ok || p == nil:
 		outcome.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
@@ -59,9 +60,9 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	case p.Leader < 0 || !h.opts.Peers.IsClustered():
 		outcome.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
 	case call.isForLag:
-		h.summaries.Add(p.Leader, outcome)
+		h.summaries.AddForLeader(p.Leader, tp, outcome)
 	default:
-		h.calls.Add(p.Leader, outcome)
+		h.calls.AddForLeader(p.Leader, tp, outcome)
 	}
 }
 

@@ -29,16 +29,16 @@ func (h *Handlers) WriteMarker(p protocol.TopicPartition, m Marker, done func(er
 	}
 	switch now.Leader {
 	case h.NodeID:
-		h.writeMarker(p, m, written)
+		h.writeMarker(p, -1, m, written)
 	case metadata.NoLeader:
 		done(protocol.ErrLeaderNotAvailable)
 	default:
-		h.markers.Add(now.Leader, remoteMarker{partition: p, marker: m, done: written})
+		h.markers.AddForLeader(now.Leader, p, remoteMarker{partition: p, leaderEpoch: now.LeaderEpoch, marker: m, done: written})
 	}
 }
 
-// writeMarker ends a producer's transaction in a partition that this broker leads.
-func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(error)) {
+// writeMarker ends a producer's transaction in a partition that this broker leads in leaderEpoch, or with -1 in any epoch.
+func (h *Handlers) writeMarker(tp protocol.TopicPartition, leaderEpoch int32, m Marker, done func(error)) {
 	p := h.Replicas.Get(tp.Topic, tp.Partition)
 	if p == nil {
 		done(protocol.ErrNotLeaderOrFollower)
@@ -46,7 +46,7 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	}
 	batch := protocol.AppendEndTxnBatch(nil, m.ProducerID, m.ProducerEpoch, h.Clock.Now().UnixMilli(),
 		protocol.EndTxnMarker{Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch})
-	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce,
+	opts := log.AppendOptions{LeaderEpoch: leaderEpoch, RequestVersion: internaltopic.NewestProduce,
 		Origin: log.OriginCoordinator, TransactionVersion: m.TransactionVersion}
 	// The coordinator never writes a marker again once it has recorded the transaction as complete. So the marker has to be
 	// as durable as that record, also in a topic that is not durable itself.

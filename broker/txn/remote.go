@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"encoding/binary"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -9,9 +10,26 @@ import (
 
 // remoteMarker is a transaction marker for a partition that another broker leads.
 type remoteMarker struct {
-	partition protocol.TopicPartition
-	marker    Marker
-	done      func(error)
+	partition   protocol.TopicPartition
+	leaderEpoch int32
+	marker      Marker
+	done        func(error)
+}
+
+// TagLeaderEpoch is a tagged field in the topics of WriteTxnMarkers: the only leader epoch in which the marker may be written, as an
+// int32. The coordinator does not wait for a replaced leader. If that broker leads again when it gets to the marker, a marker of
+// the old transaction protocol would end the producer's next transaction.
+const TagLeaderEpoch = 10_000
+
+// leaderEpochOf returns the value of TagLeaderEpoch, or -1.
+func leaderEpochOf(topic *kmsg.WriteTxnMarkersRequestMarkerTopic) int32 {
+	epoch := int32(-1)
+	topic.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == TagLeaderEpoch && len(value) == 4 {
+			epoch = int32(binary.BigEndian.Uint32(value))
+		}
+	})
+	return epoch
 }
 
 // producerPartition is a partition and the producer whose transaction ends there.
@@ -36,6 +54,7 @@ func markersRequest(items []remoteMarker) kmsg.Request {
 		}
 		topic := kmsg.NewWriteTxnMarkersRequestMarkerTopic()
 		topic.Topic, topic.Partitions = item.partition.Topic, []int32{item.partition.Partition}
+		topic.UnknownTags.Set(TagLeaderEpoch, binary.BigEndian.AppendUint32(nil, uint32(item.leaderEpoch)))
 		req.Markers[i].Topics = append(req.Markers[i].Topics, topic)
 	}
 	return req
@@ -182,13 +201,14 @@ func verificationOutcome(response *kmsg.AddPartitionsToTxnResponseTransaction,
 // verifyRemotely sends the verification to the broker that currently coordinates the transaction.
 func (h *Handlers) verifyRemotely(v remoteVerification) {
 	partition, ok := h.coordinator.PartitionFor(v.ID)
-	p := h.Image().Partition(protocol.TopicPartition{Topic: StateTopic, Partition: partition})
+	tp := protocol.TopicPartition{Topic: StateTopic, Partition: partition}
+	p := h.Image().Partition(tp)
 	switch {
 	case !ok || p == nil || p.Leader < 0:
 		v.done(protocol.ErrCoordinatorNotAvailable, nil)
 	case p.Leader == h.NodeID: // this broker has only just become the coordinator
 		v.done(protocol.ErrNotCoordinator, nil)
 	default:
-		h.verifications.Add(p.Leader, v)
+		h.verifications.AddForLeader(p.Leader, tp, v)
 	}
 }

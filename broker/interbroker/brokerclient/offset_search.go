@@ -36,7 +36,7 @@ func (o *OffsetSearcher) Close() { o.remote.Close() }
 // Search runs a search on this broker if it leads the partition, otherwise at the leader.
 func (o *OffsetSearcher) Search(s OffsetSearch) {
 	if p := o.p.Image().Partition(s.Partition); p != nil && p.Leader >= 0 && p.Leader != o.p.NodeID && o.p.IsClustered() {
-		o.remote.Add(p.Leader, s)
+		o.remote.AddForLeader(p.Leader, s.Partition, s)
 		return
 	}
 	p := o.p.Replicas.Get(s.Partition.Topic, s.Partition.Partition)

@@ -1,6 +1,7 @@
 package brokerclient
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -20,15 +21,16 @@ type Pool struct {
 	// Transport is for tests. It is set before Configure is called.
 	Transport interbroker.Transport
 
-	secret *interbroker.Secret
-	dialer atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
-	wg     sync.WaitGroup                     // counts the goroutines of all Senders
+	secret  *interbroker.Secret
+	watches watches
+	dialer  atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
+	wg      sync.WaitGroup                     // counts the goroutines of all Senders
 }
 
 // New returns a Pool that cannot connect to other brokers until Configure is called. The argument secret is the cluster
 // secret, or nil.
 func New(c *request.Context, secret *interbroker.Secret) *Pool {
-	return &Pool{Context: c, secret: secret}
+	return &Pool{Context: c, secret: secret, watches: watches{open: map[*watch]struct{}{}}}
 }
 
 // Configure changes how this broker logs in to others from now on. If it returns an error, the old settings stay in force.
@@ -53,7 +55,7 @@ func (p *Pool) Dialer() *interbroker.Dialer { return p.dialer.Load() }
 // IsClustered reports whether there can be other brokers.
 func (p *Pool) IsClustered() bool { return p.dialer.Load() != nil }
 
-// Connect connects to the inter-broker listener of another broker.
+// Connect connects to the inter-broker listener of another broker. The connection is closed soon after that broker becomes fenced.
 func (p *Pool) Connect(ctx context.Context, id int32) (Connection, error) {
 	return p.connect(ctx, id, (*interbroker.Dialer).Connect)
 }
@@ -67,12 +69,14 @@ func (p *Pool) ConnectFor(ctx context.Context, id int32, who interbroker.Represe
 }
 
 // DialFor is like ConnectFor, but returns the raw connection for use by a Kafka client library.
-func (p *Pool) DialFor(ctx context.Context, id int32, who interbroker.Represented) (conn net.Conn, err error) {
-	_, err = p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
-		conn, err = d.DialFor(ctx, address, who)
-		return nil, err
+func (p *Pool) DialFor(ctx context.Context, id int32, who interbroker.Represented) (net.Conn, error) {
+	conn, err := p.connect(ctx, id, func(d *interbroker.Dialer, ctx context.Context, address string) (*interbroker.Conn, error) {
+		return d.DialFor(ctx, address, who)
 	})
-	return conn, err
+	if err != nil {
+		return nil, err
+	}
+	return conn.Raw(), nil
 }
 
 func (p *Pool) connect(ctx context.Context, id int32, dial func(*interbroker.Dialer, context.Context, string) (*interbroker.Conn, error)) (Connection, error) {
@@ -89,10 +93,16 @@ func (p *Pool) connect(ctx context.Context, id int32, dial func(*interbroker.Dia
 	timeout := c.Replication.SocketTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	session, endSession := p.while(context.Background(), keepsSession(peer))
+	stop := context.AfterFunc(session, cancel)
+	defer stop()
 	conn, err := dial(dialer, ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
 	if err != nil {
+		err = cmp.Or(context.Cause(session), err)
+		endSession()
 		return Connection{}, err
 	}
+	conn.Bind(session, endSession)
 	return Connection{conn, timeout}, nil
 }
 

@@ -17,7 +17,8 @@ import (
 type SenderOptions[T any] struct {
 	// Request builds one request from several items.
 	Request func([]T) kmsg.Request
-	// OnResponse handles the response, or the error if the request failed. It must deliver a result for every item.
+	// OnResponse handles the response, or the error if the request failed. It must deliver a result for every item. It does not
+	// get the items of the request that have failed before, because their broker was fenced or replaced.
 	OnResponse func([]T, kmsg.Response, error)
 	// Together reports whether the next item may share a request with the items already taken, of which there is at least
 	// one. If Together is nil, any items may share a request.
@@ -44,11 +45,19 @@ type Sender[T any] struct {
 // Invariant: sending is true exactly while one goroutine sends from the queue. During that time only that goroutine uses
 // the connection. At most one of conn and multiplexed is set.
 type sendQueue[T any] struct {
-	waiting     []T
+	waiting     []queued[T]
 	sending     bool
 	conn        *Connection
 	multiplexed *interbroker.MultiplexedConn
 }
+
+// queued is an item that was added. Either its watch or [Sender.complete] delivers its result.
+type queued[T any] struct {
+	item  T
+	watch *watch
+}
+
+func (q queued[T]) isOver() bool { return q.watch.isOver.Load() }
 
 // disconnect drops the connection. Requests that are under way on a multiplexed one go on.
 func (q *sendQueue[T]) disconnect() {
@@ -72,8 +81,16 @@ func NewSender[T any](p *Pool, opts SenderOptions[T]) *Sender[T] {
 	return &Sender[T]{opts: opts, p: p}
 }
 
-// Add queues an item for a broker. SenderOptions.OnResponse is later called with the item, from another goroutine.
-func (s *Sender[T]) Add(broker int32, item T) {
+// Add queues an item for a broker. SenderOptions.OnResponse is later called with the item, from another goroutine. The item
+// fails soon after the broker is fenced.
+func (s *Sender[T]) Add(broker int32, item T) { s.add(broker, isAlive(broker), item) }
+
+// AddForLeader is Add for the leader of a partition. The item also fails soon after that leader is replaced.
+func (s *Sender[T]) AddForLeader(leader int32, tp protocol.TopicPartition, item T) {
+	s.add(leader, leads(leader, tp), item)
+}
+
+func (s *Sender[T]) add(broker int32, check condition, item T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -88,7 +105,8 @@ func (s *Sender[T]) Add(broker int32, item T) {
 		q = new(sendQueue[T])
 		s.peers[broker] = q
 	}
-	q.waiting = append(q.waiting, item)
+	w := s.p.watch(check, func(err error) { s.opts.OnResponse([]T{item}, nil, err) })
+	q.waiting = append(q.waiting, queued[T]{item: item, watch: w})
 	if !q.sending {
 		q.sending = true
 		s.p.wg.Go(func() { s.drainQueue(broker, q) })
@@ -108,8 +126,10 @@ func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 			s.mu.Unlock()
 			return
 		}
+		var taken []T
 		for i := 1; i < n && s.opts.Together != nil; i++ {
-			if !s.opts.Together(q.waiting[:i], &q.waiting[i]) {
+			taken = append(taken, q.waiting[i-1].item)
+			if !s.opts.Together(taken, &q.waiting[i].item) {
 				n = i
 			}
 		}
@@ -117,14 +137,14 @@ func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 		q.waiting = slices.Delete(q.waiting, 0, n)
 		s.mu.Unlock()
 		if unsent, err := s.send(broker, q, items); err != nil {
-			s.opts.OnResponse(unsent, nil, err)
+			s.complete(unsent, nil, err)
 		}
 	}
 }
 
 // send sends the items, and has their responses delivered. With an error it returns the items that have no result. The other
 // broker may have closed a connection that was idle, so a failure on an existing connection is followed by a new one.
-func (s *Sender[T]) send(broker int32, q *sendQueue[T], items []T) (unsent []T, err error) {
+func (s *Sender[T]) send(broker int32, q *sendQueue[T], items []queued[T]) (unsent []queued[T], err error) {
 	ctx, cancel := context.WithTimeout(s.p.Ctx, requestTimeout)
 	defer cancel()
 	if q.conn != nil || q.multiplexed != nil {
@@ -132,6 +152,9 @@ func (s *Sender[T]) send(broker int32, q *sendQueue[T], items []T) (unsent []T, 
 		if err == nil {
 			return nil, nil
 		}
+	}
+	if err := isAlive(broker)(s.p.Image()); err != nil {
+		return items, err
 	}
 	if err := s.connect(ctx, broker, q); err != nil {
 		return items, err
@@ -166,36 +189,61 @@ func (s *Sender[T]) connect(ctx context.Context, broker int32, q *sendQueue[T]) 
 }
 
 // sendConnected is one attempt of send. After an error the queue has no connection.
-func (s *Sender[T]) sendConnected(ctx context.Context, q *sendQueue[T], items []T) (unsent []T, _ error) {
+func (s *Sender[T]) sendConnected(ctx context.Context, q *sendQueue[T], items []queued[T]) (unsent []queued[T], _ error) {
+	items = slices.DeleteFunc(items, queued[T].isOver)
+	if len(items) == 0 {
+		return nil, nil
+	}
 	if q.multiplexed == nil {
-		response, err := q.conn.Request(ctx, s.opts.Request(items))
+		response, err := q.conn.Request(ctx, s.request(items))
 		if err != nil {
 			q.disconnect() // if the other broker does not support the request, the connection is still open
 			return items, err
 		}
-		s.opts.OnResponse(items, response, nil)
+		s.complete(items, response, nil)
 		return nil, nil
 	}
 	conversations := s.byConversation(items)
 	for i, together := range conversations {
-		call, err := q.multiplexed.Send(s.opts.Request(together))
+		call, err := q.multiplexed.Send(s.request(together))
 		if err != nil {
 			q.disconnect()
 			return slices.Concat(conversations[i:]...), err
 		}
 		s.p.wg.Go(func() {
 			response, err := call.Wait()
-			s.opts.OnResponse(together, response, err)
+			s.complete(together, response, err)
 		})
 	}
 	return nil, nil
 }
 
+func (s *Sender[T]) request(all []queued[T]) kmsg.Request {
+	items := make([]T, len(all))
+	for i := range all {
+		items[i] = all[i].item
+	}
+	return s.opts.Request(items)
+}
+
+// complete delivers the result of a request to those of its items that have none yet.
+func (s *Sender[T]) complete(all []queued[T], response kmsg.Response, err error) {
+	items := make([]T, 0, len(all))
+	for i := range all {
+		if all[i].watch.stop() {
+			items = append(items, all[i].item)
+		}
+	}
+	if len(items) > 0 {
+		s.opts.OnResponse(items, response, err)
+	}
+}
+
 // byConversation groups the items, and keeps the order within each group.
-func (s *Sender[T]) byConversation(items []T) (groups [][]T) {
+func (s *Sender[T]) byConversation(items []queued[T]) (groups [][]queued[T]) {
 	indexes := map[any]int{}
 	for i := range items {
-		key := s.opts.Conversation(&items[i])
+		key := s.opts.Conversation(&items[i].item)
 		index, ok := indexes[key]
 		if !ok {
 			index = len(groups)

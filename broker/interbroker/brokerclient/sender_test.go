@@ -49,7 +49,7 @@ func TestConnectionOfNoUseIsClosed(t *testing.T) {
 	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: metadatatest.FixedStore{Served: new(metadata.Image)}}, nil),
 		SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
 	q := &sendQueue[int]{conn: &Connection{Conn: conn}}
-	if _, err := s.send(2, q, []int{1}); err == nil {
+	if _, err := s.send(2, q, []queued[int]{{item: 1, watch: new(watch)}}); err == nil {
 		t.Fatal("the request got a response")
 	}
 	if err := <-ended; err != io.EOF {

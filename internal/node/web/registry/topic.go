@@ -148,6 +148,8 @@ func (t *Topic) askLeader(ctx context.Context, c *leaderConn, r kmsg.Request) (k
 	if p == nil || p.Leader < 0 {
 		return nil, protocol.ErrLeaderNotAvailable
 	}
+	ctx, cancel := t.Peers.WhileLeader(ctx, p.Leader, protocol.TopicPartition{Topic: TopicName})
+	defer cancel()
 	if c.conn != nil && c.leader != p.Leader {
 		c.close()
 	}
