@@ -21,9 +21,8 @@ type controllerDirectedStore interface {
 	// Direct registers the function f, which executes the controller's commands. f is called with the commands that are
 	// currently in force, and then with all later ones. It returns an error for each command, or nil if all succeeded.
 	Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error)
-	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
-	// knowing.
-	MayBeReplaced() bool
+	// HasSession reports whether the session in which this broker has got its roles is certainly alive.
+	HasSession() bool
 	// HandleRequest serves one of the requests that brokers of such a cluster send each other.
 	HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 }

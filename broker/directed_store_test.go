@@ -77,7 +77,7 @@ type commandedStore struct{ metadata.Store }
 
 func (commandedStore) Direct(func(*metadata.Image, []metadata.ReplicaCommand) []error) {}
 
-func (commandedStore) MayBeReplaced() bool { return false }
+func (commandedStore) HasSession() bool { return true }
 
 func (commandedStore) HandleRequest(_ context.Context, r kmsg.Request) kmsg.Response {
 	return r.ResponseKind()

@@ -140,9 +140,7 @@ func (b *Broker) buildDataPath() {
 	})
 	b.requestLog = requestlog.New(b.namedLogger(requestlog.AllName), b.namedLogger(requestlog.SlowName))
 	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
-	mayBeReplaced := func() bool { return b.node.IsDirected() && b.directed.MayBeReplaced() }
 	b.fetches = fetch.New(b.Context, fetch.Options{
-		MayBeReplaced: func() bool { return mayBeReplaced() || metadata.IsCutOff(b.opts.Store) },
 		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
 		SessionMemory: b.Sockets.Memory.Limit(),
 		Sending:       lifecycle.SendingThrottle(b.Context),
@@ -152,7 +150,6 @@ func (b *Broker) buildDataPath() {
 		Verify: func(w txn.Write, partitions []protocol.TopicPartition, done func(protocol.ErrorCode, []protocol.TopicPartition)) {
 			b.transactions.Verify(w, partitions, done) // b.transactions is built later
 		},
-		MayBeReplaced:      mayBeReplaced,
 		RemoveKnownSchemas: b.opts.RemoveKnownSchemas,
 	})
 }
@@ -190,6 +187,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Connect: func(ctx context.Context, id int32) (lifecycle.PeerConnection, error) {
 			return b.peers.Connect(ctx, id)
 		},
+		HasSession: func() bool { return b.directed.HasSession() },
 		LookupHost: net.DefaultResolver.LookupHost,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
@@ -300,6 +298,16 @@ func (b *Broker) replicationOptions() replication.Options {
 		Connect: func(ctx context.Context, id int32) (replication.LeaderConnection, error) {
 			return b.peers.Connect(ctx, id)
 		},
+		ConnectWitness: func(ctx context.Context, id int32) (replication.WitnessConnection, error) {
+			return b.peers.Connect(ctx, id)
+		},
+		ReadLeaderEpochs: func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error) {
+			return metadata.ReadLeaderEpochs(ctx, b.Metadata, partitions)
+		},
+		HasEligibleReplicas: func() bool { return b.Image().Feature(metadata.EligibleReplicasFeature) > 0 },
+		HasLease:            b.node.HasLease,
+		LeaseDuration:       lifecycle.LeaseDuration(b.opts.Config),
+
 		Fetchers:    func() int { return max(1, b.Config().Broker().Replication.NumFetchers) },
 		UsesStreams: func() bool { return c.UsesStreams && b.Image().HasReplicaStreams() },
 		OpenStream: func(ctx context.Context, source replication.Source, brokerEpoch int64) (replication.StreamConnection, error) {

@@ -123,6 +123,7 @@ Apache Kafka skips them.
 | %d | the response to DescribeUserScramCredentials | the minimum length of passwords, if a tool asks for it |
 | %d | the principal of an Envelope | the listener at which a user of the console or the REST API has logged in |
 | %d | the principal of an Envelope | the issuer and the serial number of that user's certificate, for the audit log |
+| %d | the topics of OffsetForLeaderEpoch | the topic id, when a leader asks another replica to confirm its leader epoch |
 | %d | the partitions of ListOffsets | the state of producers, for a follower that begins after the remote segments |
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |

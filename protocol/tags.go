@@ -15,6 +15,9 @@ const (
 	// TagProducers is in the partitions of ListOffsets. It is empty in a request, and has a producer snapshot in the response.
 	// Only our brokers host tiered partitions.
 	TagProducers = 10_000
+	// TagWitness is in the topics of OffsetForLeaderEpoch, and has the topic id. With it, a leader asks for the leader epochs of
+	// another broker's replicas. The response has it too if its field LeaderEpoch has these.
+	TagWitness = 10_000
 	// TagStopRequest marks an AlterPartition request without partitions as the question whether its broker may stop. In the
 	// response it holds the reason to wait, and is empty if the broker may stop.
 	//

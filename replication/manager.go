@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/syncmap"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -42,6 +43,17 @@ type Options struct {
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
 	ReplicaLagMax time.Duration
+
+	// ConnectWitness and ReadLeaderEpochs reach those who confirm leaderships: another broker, and the metadata store (see
+	// [metadata.LeaderEpochReader]). Without them, only a partition without witnesses is confirmed.
+	ConnectWitness   func(ctx context.Context, broker int32) (WitnessConnection, error)
+	ReadLeaderEpochs func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error)
+	// HasEligibleReplicas reports whether the controller elects eligible leader replicas (KIP-966). By default it does.
+	HasEligibleReplicas func() bool
+	// HasLease reports whether the cluster has recently counted this broker as alive. It is called for each request. By default it has.
+	HasLease func() bool
+	// LeaseDuration is how long a confirmation counts as recent.
+	LeaseDuration time.Duration
 
 	// Connect opens a connection to another broker. If it is nil, this broker does not fetch from any leader.
 	Connect func(ctx context.Context, broker int32) (LeaderConnection, error)
@@ -93,6 +105,12 @@ func (o *Options) setDefaults() {
 	if o.IsAlive == nil {
 		o.IsAlive = func(int32) bool { return true }
 	}
+	if o.HasEligibleReplicas == nil {
+		o.HasEligibleReplicas = func() bool { return true }
+	}
+	if o.HasLease == nil {
+		o.HasLease = func() bool { return true }
+	}
 	if o.Fetchers == nil {
 		o.Fetchers = func() int { return 1 }
 	}
@@ -122,6 +140,7 @@ type Manager struct {
 	fetchers *fetcherSet
 	senders  streamSenders
 	delays   followerDelays
+	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
@@ -130,7 +149,8 @@ type Manager struct {
 	settingsOf      func(topic string) TopicSettings
 	unready         map[*Partition]bool // partitions for retryUnreadyPartitions to retry; true if the replica was in sync before
 
-	unreachable unreachableBrokers
+	unreachable   unreachableBrokers
+	confirmations confirmations
 
 	started atomic.Int64 // number of partitions that retryUnreadyPartitions has started
 
@@ -160,14 +180,15 @@ func NewManager(opts Options) *Manager {
 		}
 	})
 	opts.Logs.LimitRemovals(m.removalLimits)
-	var ctx context.Context
-	ctx, m.cancel = context.WithCancel(context.Background())
-	m.fetchers = newFetchers(ctx, m)
+	m.confirmations.pending = map[int32][]*claim{}
+	m.confirmations.wake = map[int32]chan struct{}{}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.fetchers = newFetchers(m.ctx, m)
 	if opts.NoBackground {
 		return m
 	}
-	m.wg.Go(func() { m.isrs.run(ctx) })
-	m.wg.Go(func() { m.tickLoop(ctx) })
+	m.wg.Go(func() { m.isrs.run(m.ctx) })
+	m.wg.Go(func() { m.tickLoop(m.ctx) })
 	return m
 }
 
@@ -317,7 +338,9 @@ func (m *Manager) configureLocked(names []string) {
 
 // Close closes every partition and waits for the manager's goroutines. It does not close the logs.
 func (m *Manager) Close() {
+	m.confirmations.mu.Lock() // no confirmation starts a goroutine afterwards
 	m.cancel()
+	m.confirmations.mu.Unlock()
 	m.wg.Wait()
 	m.fetchers.wg.Wait()
 	for p := range m.All() {

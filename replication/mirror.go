@@ -96,6 +96,7 @@ func (p *Partition) TruncateMirror(leaderEpoch int32, offset int64, empty bool) 
 		defer p.leaderMu.Unlock()
 		if p.leader != nil && p.Role().LeaderEpoch == leaderEpoch {
 			p.leader.restartAt(l.LogEndOffset(), l.HighWatermark(), p.manager.opts.Now())
+			p.epochStart.Store(p.leader.epochStart)
 			p.isSettled.Store(false)
 		}
 		return err

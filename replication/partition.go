@@ -59,6 +59,10 @@ type Partition struct {
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
 	isSettled atomic.Bool // ticks may be skipped, see leader.isSettled; set with leaderMu held
+	// epochStart is leader.epochStart, for requests that must not wait for leaderMu. It is set before the role that it belongs to.
+	epochStart atomic.Int64
+
+	lastOutcome atomic.Pointer[claimOutcome] // of the newest confirmation that was decided; may be nil
 }
 
 // Traffic counts what clients and replicas wrote to a partition here and read from it. The counters only grow.
@@ -194,11 +198,10 @@ func (r *Role) checkEpoch(currentLeaderEpoch int32) error {
 }
 
 // IsCaughtUp reports whether the high watermark has reached the start of the leader epoch. Until then a new leader does
-// not know how much is committed, so it cannot give consumers the partition's end offset.
+// not know how much is committed, so it cannot give consumers the partition's end offset. The caller reads that offset afterwards.
 func (p *Partition) IsCaughtUp() bool {
-	p.leaderMu.Lock()
-	defer p.leaderMu.Unlock()
-	return p.leader == nil || p.leader.highWatermark >= p.leader.epochStart
+	l := p.log.Load()
+	return l == nil || l.HighWatermark() >= p.epochStart.Load()
 }
 
 // NearestReplica returns the follower from which a consumer should read offset. Among the in-sync followers that have the

@@ -64,6 +64,9 @@ func (p *Partition) beginEpoch(role *Role) error {
 		p.gate.Lock()
 	}
 	p.leaderMu.Lock()
+	if l := p.log.Load(); l != nil && leads {
+		p.epochStart.Store(l.LogEndOffset())
+	}
 	p.role.Store(role)
 	p.leader = nil
 	p.isSettled.Store(false)
@@ -82,6 +85,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 			}
 		}
 		if err == nil {
+			p.epochStart.Store(start)
 			p.leader = newLeader(p.brokerID, role.event(p.manager.opts.Now()), start, l.HighWatermark(), p.manager.opts.ReplicaLagMax, p.isEligible)
 		}
 	default:

@@ -160,7 +160,7 @@ func TestFrozenClusterWritesNothing(t *testing.T) {
 }
 
 // A session with ZooKeeper no longer proves that a broker leads its partitions.
-func TestBrokerMayBeReplacedAfterCommit(t *testing.T) {
+func TestSessionProvesNothingAfterCommit(t *testing.T) {
 	c := newMovingCluster(t)
 	result := c.leave(time.Hour)
 	c.lastVote <- nil
@@ -169,7 +169,10 @@ func TestBrokerMayBeReplacedAfterCommit(t *testing.T) {
 	}
 	<-c.committed
 	<-c.committed
-	if !c.stores[1].MayBeReplaced() {
+	if _, err := c.stores[1].ReadLeaderEpochs(t.Context(), nil); err == nil {
+		t.Error("the znodes still confirm leaderships")
+	}
+	if c.stores[1].HasSession() {
 		t.Error("the broker still acknowledges records alone")
 	}
 	if !metadata.IsCutOff(c.stores[1]) {

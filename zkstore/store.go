@@ -560,10 +560,10 @@ func (s *Store) ownedByPreviousSession(stat *zk.Stat) bool {
 	return stat != nil && stat.EphemeralOwner != 0 && stat.EphemeralOwner == s.lastSession
 }
 
-// MayBeReplaced reports whether other brokers may have taken over partitions that this broker believes it leads. That is
-// possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
-func (s *Store) MayBeReplaced() bool {
-	return s.mayBeReplaced.Load() || s.move.isCommitted.Load() || !s.currentSession.Load().lease.isCertainlyAlive()
+// HasSession reports whether the session in which this broker has got its roles is certainly alive. It is false from the moment the
+// session may have expired until the controller has sent the current roles. It takes no lock.
+func (s *Store) HasSession() bool {
+	return !s.mayBeReplaced.Load() && !s.move.isCommitted.Load() && s.currentSession.Load().lease.isCertainlyAlive()
 }
 
 // commandLocalReplicas executes commands for this broker's own replicas.

@@ -201,6 +201,14 @@ func (r *Runtime[M, W]) Partition(key string) (*Partition[M, W], protocol.ErrorC
 	return nil, protocol.ErrNotCoordinator
 }
 
+// LeaderEpochOf returns the leader epoch in which this broker coordinates a partition, or -1.
+func (r *Runtime[M, W]) LeaderEpochOf(partition int32) int32 {
+	if p := r.ledPartition(partition); p != nil {
+		return p.LeaderEpoch()
+	}
+	return -1
+}
+
 func (r *Runtime[M, W]) ledPartition(partition int32) *Partition[M, W] {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -55,6 +55,8 @@ type fetch struct {
 	ended   bool
 
 	lentBytes int64 // memory that the regions of the last read hold; see lendBlock
+
+	confirmation *replication.Confirmation // nil unless an offset is beyond the end; see mayRejectOffset
 }
 
 // fetchBuffers is the memory of a fetch that grows with its partitions.

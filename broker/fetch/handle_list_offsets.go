@@ -41,6 +41,7 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	r.ByFollower = req.ReplicaID >= 0 && h.IsBetweenNodes(r.Session, r.Key)
+	confirmation := h.confirmForListOffsets(r, req)
 	seen := map[protocol.TopicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -74,14 +75,14 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 				}
 				seen[id] = 0
 			}
-			if err := h.listOffset(r, t.Topic, &asked, req, duplicate, &out); setSearchError(&out, err) {
+			if err := h.listOffset(r, t.Topic, &asked, req, confirmation, duplicate, &out); setSearchError(&out, err) {
 				pending = append(pending, pendingSearch{asked: asked, topic: i, partition: len(topic.Partitions), err: err})
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}
 	}
 	if len(pending) > 0 {
-		h.finishSearches(r, req, resp, pending)
+		h.finishSearches(r, req, confirmation, resp, pending)
 	}
 	r.Reply(resp)
 }
@@ -105,7 +106,8 @@ func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isP
 }
 
 // finishSearches repeats searches until the object store has responded, or the request's time is over (KIP-1075).
-func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
+func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, confirmation *replication.Confirmation,
+	resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
 	timeout := h.Config().Broker().RemoteListOffsetsTimeout
 	if r.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = min(timeout, time.Duration(req.TimeoutMillis)*time.Millisecond)
@@ -116,7 +118,7 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 		s := pending[0]
 		topic := &resp.Topics[s.topic]
 		out := &topic.Partitions[s.partition]
-		if s.err = h.listOffset(r, topic.Topic, &s.asked, req, false, out); setSearchError(out, s.err) {
+		if s.err = h.listOffset(r, topic.Topic, &s.asked, req, confirmation, false, out); setSearchError(out, s.err) {
 			pending = append(pending, s)
 		}
 	}
@@ -127,7 +129,7 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 const segmentLookBytes = 256
 
 func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
-	duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
+	confirmation *replication.Confirmation, duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
 	// also enough to list the offsets.
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
@@ -154,6 +156,13 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if err != nil {
 		return err
 	}
+	var endErr error // why the client cannot get a result that depends on the end of the partition
+	if !r.ByFollower && mayDependOnEnd(asked.Timestamp) {
+		endErr = confirmation.CheckEnd(partition)
+	}
+	if r.Version < 5 && errors.Is(endErr, protocol.ErrOffsetNotAvailable) {
+		endErr = protocol.ErrLeaderNotAvailable
+	}
 	upTo := log.UpToHighWatermark
 	switch {
 	case req.ReplicaID >= 0:
@@ -165,6 +174,9 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		if r.Rejects(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
 			return network.ErrRepeated
 		}
+		if endErr != nil {
+			return errUnconfirmed // the oldest clients retry no other error
+		}
 		r.Spend(l.SegmentCount() * segmentLookBytes)
 		out.OldStyleOffsets, err = l.SegmentOffsetsBefore(asked.Timestamp, int(asked.MaxNumOffsets), upTo)
 		return err
@@ -173,12 +185,9 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if err != nil {
 		return err
 	}
-	atEnd := asked.Timestamp == log.TimestampLatest || found.Offset < 0
-	if atEnd && req.ReplicaID < 0 && !partition.IsCaughtUp() {
-		if r.Version < 5 {
-			return protocol.ErrLeaderNotAvailable
-		}
-		return protocol.ErrOffsetNotAvailable
+	isFoundByTime := asked.Timestamp >= 0 && found.Offset >= 0
+	if endErr != nil && !isFoundByTime {
+		return endErr
 	}
 	out.Offset, out.Timestamp, out.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
 	if asked.Timestamp == log.TimestampLatest {
@@ -192,18 +201,26 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 
 // HandleOffsetForLeaderEpoch serves API key 23, v0-v4 (KIP-101, KIP-320). It returns the end offset of a leader epoch.
 // Followers and consumers compare it with their own position to find where their log differs from the leader's. Needs
-// ClusterAction, or Describe on the topic.
+// ClusterAction, or Describe on the topic. Leaders also send it to the witnesses of their leadership.
 func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	r.ByFollower = req.ReplicaID >= 0 && h.IsBetweenNodes(r.Session, r.Key)
+	confirmation := h.confirmForEpochEnds(r, req)
 	for _, t := range req.Topics {
+		if r.ByFollower {
+			if topic, ok := h.Replicas.RespondAsWitness(&t); ok {
+				request.ExemptFromQuota(r)
+				resp.Topics = append(resp.Topics, topic)
+				continue
+			}
+		}
 		topic := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		topic.Topic = t.Topic
 		for _, asked := range t.Partitions {
 			out := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			out.Partition, out.LeaderEpoch, out.EndOffset = asked.Partition, -1, -1
-			epoch, end, err := h.leaderEpochEndOffset(r, t.Topic, &asked)
+			epoch, end, err := h.leaderEpochEndOffset(r, t.Topic, &asked, confirmation)
 			if err != nil {
 				out.ErrorCode = request.ErrorCode(err)
 			} else {
@@ -216,7 +233,8 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
+func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition,
+	confirmation *replication.Confirmation) (int32, int64, error) {
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}
@@ -231,6 +249,10 @@ func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked 
 	l, role, err := partition.Leader(current)
 	if err != nil {
 		return -1, -1, err
+	}
+	needsProof := asked.LeaderEpoch >= role.LeaderEpoch && !r.ByFollower
+	if needsProof && !confirmation.Proves(partition, role.LeaderEpoch) {
+		return -1, -1, errUnconfirmed
 	}
 	if asked.LeaderEpoch == role.LeaderEpoch {
 		return role.LeaderEpoch, l.LogEndOffset(), nil

@@ -15,8 +15,6 @@ type Options struct {
 	SessionMemory int64 // bytes that all sessions may hold together
 	// Sending limits the traffic to followers for replicas that an operator throttles (KIP-73).
 	Sending replication.Throttle
-	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker knowing.
-	MayBeReplaced func() bool
 }
 
 // Handlers serves the APIs of this package.
@@ -31,12 +29,11 @@ type Handlers struct {
 	sessions   *sessionCache
 	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 
-	mayBeReplaced func() bool
 }
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory), mayBeReplaced: opts.MayBeReplaced}
+	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory)}
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted

@@ -46,6 +46,9 @@ func (f *fetch) readAllPartitions() bool {
 			// The error waits like an empty response. Consumers ask again at once, and the store needs time to come back.
 			f.failPartition(&f.partitions[i], res, err)
 			isPending = true
+		case errors.Is(err, errUnconfirmed):
+			// This error waits too. The confirmation may arrive before the last read.
+			f.failPartition(&f.partitions[i], res, err)
 		case err != nil:
 			f.failPartition(&f.partitions[i], res, err)
 			enough = enough || !f.shouldDelayFollowerError(err)
@@ -140,6 +143,9 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	res.region = data.Region
 	res.out.RecordsSize = int(res.region.Size())
 	res.isAtEnd = res.out.RecordsSize == 0 && p.fetchOffset >= f.readLimit(l, &data)
+	if res.isAtEnd && !f.replica && !partition.MaySignalEnd(role, data.HighWatermark) {
+		return errUnconfirmed
+	}
 	if f.r.Version <= 3 && res.region.Size() > 0 {
 		return f.readDownConverted(l, p, res, data.NextOffset, most, minOneBatch)
 	}
@@ -452,7 +458,8 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 		res.out.RecordsSize, res.out.AbortedTransactions = -1, []protocol.AbortedTransaction{}
 	}
 	res.from, res.to = 0, 0
-	if f.r.Version >= 16 && (code == protocol.ErrNotLeaderOrFollower || code == protocol.ErrFencedLeaderEpoch) {
+	isMisdirected := code == protocol.ErrNotLeaderOrFollower || code == protocol.ErrFencedLeaderEpoch
+	if f.r.Version >= 16 && isMisdirected && !errors.Is(err, errUnconfirmed) {
 		f.h.NameLeader(f.r, p.name, p.key.partition, &res.out.CurrentLeader, &f.resp.NodeEndpoints)
 	}
 }

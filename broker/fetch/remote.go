@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/barnabas-broker/barnabas/log"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // readLog reads from the fetch offset. A follower gets only the local part of a tiered partition. If a consumer's records are on
@@ -18,9 +17,8 @@ func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most in
 	if pending, ok := errors.AsType[*log.PendingError](err); ok {
 		res.pending, err = pending.Ready, nil
 	}
-	// The consumer may have its offset from the next leader. After OFFSET_OUT_OF_RANGE it would repeat or skip records.
-	if outside, ok := errors.AsType[*log.OffsetOutOfRangeError](err); ok && outside.Asked > outside.End && f.h.mayBeReplaced() {
-		return data, protocol.ErrNotLeaderOrFollower
+	if outside, ok := errors.AsType[*log.OffsetOutOfRangeError](err); ok && outside.Asked > outside.End && !f.mayRejectOffset(res.source) {
+		return data, errUnconfirmed
 	}
 	return data, err
 }

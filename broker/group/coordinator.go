@@ -40,7 +40,7 @@ type Topic struct {
 type TopicLookup func(name string, id protocol.UUID) Topic
 
 // GroupFilter returns None if the principal may perform the request's operation on the group, and otherwise
-// GROUP_AUTHORIZATION_FAILED. A nil filter allows all groups.
+// the error, such as GROUP_AUTHORIZATION_FAILED. A nil filter allows all groups.
 type GroupFilter func(groupID string) protocol.ErrorCode
 
 // ledPartitions loads the partitions that this broker leads, and writes their records.

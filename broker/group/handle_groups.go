@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -204,13 +205,41 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 			})
 		}
 	}
-	h.groups.OffsetFetch(ContextOf(r), req, h.Filter(r, acl.Describe), h.Lookup(r, acl.Describe),
+	h.groups.OffsetFetch(ContextOf(r), req, h.confirmCoordinator(r, req), h.Lookup(r, acl.Describe),
 		func(resp *kmsg.OffsetFetchResponse) {
 			if r.Version == 0 && h.opts.FormerOffsets != nil {
 				h.addFormerOffsets(req.Group, resp)
 			}
 			r.Reply(resp)
 		})
+}
+
+// confirmCoordinator waits for the proof that no other broker coordinates the groups of a request. It returns a filter that authorizes
+// Describe, and rejects a group without that proof.
+func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchRequest) GroupFilter {
+	groups := req.Groups
+	if r.Version < 8 {
+		groups = []kmsg.OffsetFetchRequestGroup{{Group: req.Group}}
+	}
+	var partitions []*replication.Partition
+	for i := range groups {
+		id := groups[i].Group
+		if n, ok := h.groups.PartitionFor(id); ok && h.Decide(r, acl.Describe, acl.Group(id)).Allowed {
+			partitions = append(partitions, h.Replicas.Get(OffsetsTopic, n))
+		}
+	}
+	confirmation, authorize := h.ConfirmLeaderships(r, partitions), h.Filter(r, acl.Describe)
+	return func(id string) protocol.ErrorCode {
+		if code := authorize(id); code != protocol.None {
+			return code
+		}
+		// The coordinator's own epoch counts: it learns of an election after the replica.
+		p, code := h.groups.Partition(id)
+		if code == protocol.None && !confirmation.Proves(h.Replicas.Get(OffsetsTopic, p.ID()), p.LeaderEpoch()) {
+			return protocol.ErrNotCoordinator
+		}
+		return code
+	}
 }
 
 func unknownTopicError(image *metadata.Image, id protocol.UUID) int {

@@ -208,7 +208,11 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	h.RecoveredReplicas = n.Replicas.Recoveries()
 	h.Progress, h.Logs = n.progress(), n.unlistedLogs()
 	change(&h)
+	sent, isDirected := time.Now(), n.IsDirected()
 	result, err := n.Metadata.Heartbeat(ctx, h)
+	if err == nil && !isDirected {
+		n.lease.noteHeartbeat(sent, time.Now(), result.IsFenced, LeaseDuration(n.Config()))
+	}
 	if err == nil {
 		n.noteVerdict(h.Progress, result)
 	}
@@ -249,6 +253,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 func (n *Node) KeepAlive() {
 	n.wg.Go(func() { n.heartbeatLoop(n.Ctx) })
 	n.wg.Go(func() { n.watchStanding(n.Ctx) })
+	n.wg.Go(func() { n.renewConfirmations(n.Ctx) })
 	if n.opts.Observer != nil {
 		n.wg.Go(func() { n.observe(n.Ctx) })
 	}
@@ -270,6 +275,7 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		switch {
 		case err == nil && !result.IsStale:
+			n.restartLease(attempt)
 			n.AssignDirs(attempt)
 		case errors.Is(err, protocol.ErrStaleBrokerEpoch):
 			n.repairRegistration(attempt)

@@ -23,6 +23,8 @@ type Options struct {
 	Ready     func() bool                // whether the broker serves clients
 	// Connect opens a connection to the inter-broker listener of another broker.
 	Connect func(ctx context.Context, broker int32) (PeerConnection, error)
+	// HasSession is the lease of a broker that is directed: it reports whether its session with ZooKeeper is certainly alive.
+	HasSession func() bool
 	// LookupHost returns the addresses of a DNS name.
 	LookupHost func(ctx context.Context, name string) ([]string, error)
 	// WaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
@@ -49,6 +51,7 @@ type Node struct {
 	logsListed atomic.Pointer[metadata.Image]
 	// directionEnded is true once the cluster has left ZooKeeper.
 	directionEnded atomic.Bool
+	lease          lease
 	observed       observations
 	verdict        atomic.Int32 // see noteVerdict
 	// verdictOfSurvey is nil until the broker has been cut off; see watchStanding.

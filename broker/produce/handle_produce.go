@@ -345,7 +345,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 		LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1,
 		// If another broker may have taken over as leader without this broker knowing, acks=1 also waits for replication.
 		// Records that are on all in-sync replicas survive such a leader change.
-		Replicated: p.req.Acks == -1 || p.h.mayBeReplaced(),
+		Replicated: p.req.Acks == -1 || !partition.MayAcknowledgeAlone(info.LeaderEpoch),
 		Synced:     info.MustSync,
 	}
 	if !partition.CanAcknowledge(ack) {

@@ -19,9 +19,6 @@ type Options struct {
 	// Verify checks whether partitions are part of a producer's transaction. It calls done once, possibly asynchronously,
 	// with the partitions that are not.
 	Verify func(w txn.Write, partitions []protocol.TopicPartition, done func(code protocol.ErrorCode, missing []protocol.TopicPartition))
-	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
-	// knowing, which can happen in ZooKeeper clusters. In that case acks=1 also waits for the in-sync replicas.
-	MayBeReplaced func() bool
 	// RemoveKnownSchemas deletes from the map ids every schema id that is registered under the subject in the schema
 	// registry. It may block until ctx ends.
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
@@ -32,7 +29,6 @@ type Handlers struct {
 	*request.Context
 	logs          *log.Manager
 	verify        func(txn.Write, []protocol.TopicPartition, func(protocol.ErrorCode, []protocol.TopicPartition))
-	mayBeReplaced func() bool
 	detachedBytes *semaphore.Weighted // see maxDetachedBytes
 
 	removeKnownSchemas func(context.Context, string, map[schemaid.Name]bool) error
@@ -40,7 +36,7 @@ type Handlers struct {
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, logs: opts.Logs, verify: opts.Verify, mayBeReplaced: opts.MayBeReplaced, removeKnownSchemas: opts.RemoveKnownSchemas,
+	return &Handlers{Context: c, logs: opts.Logs, verify: opts.Verify, removeKnownSchemas: opts.RemoveKnownSchemas,
 		detachedBytes: semaphore.NewWeighted(maxDetachedBytes)}
 }
 

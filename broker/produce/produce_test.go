@@ -68,7 +68,6 @@ func TestBatchThatWaitsForSchemasIsRetriable(t *testing.T) {
 	}
 	var registryErr error
 	h := New(&request.Context{Replicas: replicas}, Options{
-		MayBeReplaced:      func() bool { return false },
 		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[schemaid.Name]bool) error { clear(ids); return registryErr },
 	})
 	image, topic, conn := metadata.EmptyImage(), &metadata.Topic{Name: "t"}, idleConn(t)

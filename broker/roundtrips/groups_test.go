@@ -32,12 +32,31 @@ func TestOffsetCommit(t *testing.T) {
 func TestFirstJoin(t *testing.T) {
 	atEachDistance(t, func(c *cluster) {
 		topic, broker := c.createTopic("twelve", spread(12)), c.dial(1)
-		c.expect("classic", c.count(func() { broker.joinClassicGroup(c.nameAt(1), topic) }), 1)
-		c.expect("consumer", c.count(func() { broker.joinConsumerGroup(c.nameAt(1), topic) }), 1)
+		c.askEndOffsets(topic) // opens the connections to the witnesses
+		c.expect("end offsets", c.count(func() { c.askEndOffsets(topic) }), 1)
+		c.expect("classic", c.count(func() { broker.joinClassicGroup(c.nameAt(1), topic) }), 2)
+		c.expect("consumer", c.count(func() { broker.joinConsumerGroup(c.nameAt(1), topic) }), 2)
 		c.expect("share", c.least(func() float64 {
 			return c.count(func() { broker.joinShareGroup(c.nameAt(1), topic) })
-		}), 5) // 4 if the searches for the start offsets at a leader share one request
+		}), 7) // 5 if the searches for the start offsets at a leader share one request
 	})
+}
+
+// askEndOffsets asks all leaders of a topic at the same time.
+func (c *cluster) askEndOffsets(topic *metadata.Topic) {
+	clients := c.dialAll()
+	for id, client := range clients {
+		asked := kmsg.ListOffsetsRequestTopic{Topic: topic.Name}
+		for i, p := range topic.Partitions {
+			if p.Leader == id {
+				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), Timestamp: -1})
+			}
+		}
+		client.send(&kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}})
+	}
+	for _, client := range clients {
+		client.await()
+	}
 }
 
 func (c *client) joinClassicGroup(group string, topic *metadata.Topic) {

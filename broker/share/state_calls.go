@@ -105,10 +105,24 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 	case protocol.KeyDeleteShareGroupState:
 		h.states.Delete(call.key, done)
 	case protocol.KeyReadShareGroupStateSummary:
-		h.states.Summarize(call.key, func(s sharestate.Summary, ok bool, err error) {
-			call.done(shareStateResult{summary: s, found: ok}, err)
-		})
+		h.summarize(call.key, call.done)
 	}
+}
+
+// summarize reads the summary of a share state, once it is proven that no other broker coordinates it.
+func (h *Handlers) summarize(key sharestate.Key, done func(shareStateResult, error)) {
+	n, _ := h.states.PartitionFor(key)
+	replica := h.Replicas.Get(sharestate.Topic, n)
+	confirmation := h.Replicas.BeginConfirmation(replica)
+	confirmation.Then(h.Ctx, func() {
+		isProven := confirmation.Proves(replica, h.states.LeaderEpochOf(n))
+		h.states.Summarize(key, func(s sharestate.Summary, ok bool, err error) {
+			if err == nil && !isProven {
+				err = protocol.ErrNotCoordinator
+			}
+			done(shareStateResult{summary: s, found: ok}, err)
+		})
+	})
 }
 
 // readShareState reads a group's stored state for a partition that this broker leads.

@@ -351,3 +351,12 @@ func (s *Store) UnregisterController(ctx context.Context, id int32) error {
 	removed := resp.(*kmsg.UnregisterControllerResponse)
 	return errorOf(removed.ErrorCode, removed.ErrorMessage)
 }
+
+// ReadLeaderEpochs implements metadata.LeaderEpochReader, as far as the protocol allows: a controller that has lost its quorum still
+// responds until it resigns.
+func (s *Store) ReadLeaderEpochs(ctx context.Context, partitions []metadata.Leadership) ([]int32, error) {
+	if err := s.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	return s.Image().LeaderEpochs(partitions), nil
+}

@@ -15,10 +15,11 @@ import (
 // recentCommit is how long a commit proves that the controller makes progress. So checkups cause at most one write in that time.
 const recentCommit = time.Second
 
-// commitProof commits entries for checkups.
+// commitProof commits entries for checkups and linearizable reads.
 type commitProof struct {
-	last    atomic.Pointer[time.Time] // when this node last committed an entry as the leader
-	barrier singleflight.Group        // a barrier on a hanging disk blocks one goroutine, and not one for each checkup
+	last     atomic.Pointer[time.Time] // when this node last committed an entry as the leader
+	barrier  singleflight.Group        // a barrier on a hanging disk blocks one goroutine, and not one for each checkup
+	barriers atomic.Int64              // how many have begun
 }
 
 func (p *commitProof) note() { p.last.Store(new(time.Now())) }
@@ -51,17 +52,29 @@ func (s *Store) proveCommit(ctx context.Context) bool {
 	if last := s.proof.last.Load(); last != nil && time.Since(*last) < recentCommit {
 		return true
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case result := <-s.proof.barrier.DoChan("", func() (any, error) {
+	return s.commitBarrier(ctx)
+}
+
+// commitBarrier reports whether this node has committed an entry that it has proposed after the call began.
+func (s *Store) commitBarrier(ctx context.Context) bool {
+	earlier := s.proof.barriers.Load()
+	commit := func() (any, error) {
+		number := s.proof.barriers.Add(1)
 		err := s.await(s.raft.Barrier(0))
 		if err == nil {
 			s.proof.note()
 		}
-		return nil, err
-	}):
-		return result.Err == nil
+		return number, err
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case result := <-s.proof.barrier.DoChan("", commit):
+			if result.Val.(int64) > earlier {
+				return result.Err == nil
+			}
+		}
 	}
 }
 

@@ -177,7 +177,7 @@ var allCommands = []interface {
 	unregisterBrokerCommand, allocateProducerIDsCommand, updateFeaturesCommand, alterQuotasCommand, alterScramCommand,
 	createACLsCommand, deleteACLsCommand, createTokenCommand, setTokenExpiryCommand, removeTokenCommand, rotateKeyCommand,
 	changeRemoteLogsCommand, createObjectKeyCommand, changeBucketCommand, changePasswordCommand, checkupCommand,
-	undeleteTopicCommand, undeleteRecordsCommand, purgeTopicsCommand,
+	undeleteTopicCommand, undeleteRecordsCommand, purgeTopicsCommand, readBarrierCommand,
 }
 
 // procedures has all calls between nodes. testdata/calls.txt pins their bytes.

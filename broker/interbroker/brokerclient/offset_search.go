@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -44,6 +45,21 @@ func (o *OffsetSearcher) Search(s OffsetSearch) {
 		s.Done(0, protocol.ErrNotLeaderOrFollower)
 		return
 	}
+	if s.Timestamp == log.TimestampEarliest {
+		o.searchLog(p, s)
+		return
+	}
+	confirmation := o.p.Replicas.BeginConfirmation(p)
+	confirmation.Then(o.p.Ctx, func() {
+		if err := confirmation.CheckEnd(p); err != nil {
+			s.Done(0, err)
+			return
+		}
+		o.searchLog(p, s)
+	})
+}
+
+func (o *OffsetSearcher) searchLog(p *replication.Partition, s OffsetSearch) {
 	l, _, err := p.Leader(-1)
 	if err != nil {
 		s.Done(0, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // peers sends requests to the other brokers of this cluster. Its connections stay open, because each login costs time
@@ -100,13 +101,18 @@ func (l *link) localOffsets(ctx context.Context, image *metadata.Image, partitio
 func (s *Service) listLocalOffsets(ctx context.Context, brokers *peers, image *metadata.Image,
 	partitions map[protocol.TopicPartition]bool, timestamp int64, isolation int8) map[protocol.TopicPartition]int64 {
 	found, remote := map[protocol.TopicPartition]int64{}, map[int32]map[protocol.TopicPartition]int32{}
+	var hosted []*replication.Partition
+	for tp := range partitions {
+		hosted = append(hosted, s.Replicas.Get(tp.Topic, tp.Partition))
+	}
+	confirmation := s.Replicas.Confirm(ctx, hosted...)
 	for tp := range partitions {
 		if p := image.Partition(tp); p.Leader != s.NodeID {
 			putNested(remote, p.Leader, tp, p.LeaderEpoch)
 			continue
 		}
 		l, err := s.leaderLogOf(image.Topic(tp.Topic), tp.Partition)
-		if err != nil || !l.partition.IsCaughtUp() {
+		if err != nil || confirmation.CheckEnd(l.partition) != nil {
 			continue
 		}
 		switch {

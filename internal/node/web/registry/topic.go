@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -41,6 +42,8 @@ type Topic struct {
 	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates the topic if it does not exist
 
+	storeRead time.Time // the last one of confirmAbsence
+
 	reads, appends leaderConn
 }
 
@@ -66,15 +69,16 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 		return id, 0, protocol.ErrLeaderNotAvailable // an empty registry would deny schemas that are about to come back
 	}
 	if topic == nil {
-		return id, 0, nil
+		return id, 0, t.confirmAbsence(ctx)
 	}
 	if len(topic.Partitions) != 1 {
 		return id, 0, errorf(codeStoreFailed, "The topic %s has %d partitions; the registry needs exactly one", TopicName, len(topic.Partitions))
 	}
 	local, err := t.localLog()
 	if local != nil {
-		if !t.Replicas.Get(TopicName, 0).IsCaughtUp() {
-			return id, 0, protocol.ErrOffsetNotAvailable // this broker has just become leader; its high watermark may be stale
+		replica := t.Replicas.Get(TopicName, 0)
+		if err := t.Replicas.Confirm(ctx, replica).CheckEnd(replica); err != nil {
+			return id, 0, err
 		}
 		return incarnationOf(topic), local.HighWatermark(), nil
 	}
@@ -96,6 +100,22 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	}
 	result := topics[0].Partitions[0]
 	return incarnationOf(topic), result.Offset, errorForCode(result.ErrorCode)
+}
+
+// confirmAbsence returns nil if no other broker has created the topic either.
+func (t *Topic) confirmAbsence(ctx context.Context) error {
+	if !t.Peers.IsClustered() {
+		return nil
+	}
+	if err := pace.Sleep(ctx, replication.StoreReadPause-time.Since(t.storeRead)); err != nil {
+		return err
+	}
+	t.storeRead = time.Now()
+	epochs, err := metadata.ReadLeaderEpochs(ctx, t.Peers.Metadata, []metadata.Leadership{{TopicPartition: protocol.TopicPartition{Topic: TopicName}}})
+	if err == nil && epochs[0] != metadata.NoLeaderEpoch {
+		return protocol.ErrLeaderNotAvailable
+	}
+	return err
 }
 
 // incarnationOf returns an id that changes whenever the topic may have got other records at the same offsets. The topic's

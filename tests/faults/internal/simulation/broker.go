@@ -56,6 +56,9 @@ type broker struct {
 	askingISR     bool
 	stopping      bool // a clean stop has begun
 	wantsShutdown bool // the clean stop has reached the controlled shutdown
+
+	endOffsets     []endOffsetRequest
+	askedWitnesses map[int32]bool // a request is under way
 }
 
 type versionWaiter struct {
@@ -87,6 +90,7 @@ func (b *broker) start() {
 	b.stopping, b.wantsShutdown = false, false
 	b.sources, b.connected, b.fetches = map[replication.Source]*source{}, nil, nil
 	b.streams, b.served = nil, nil
+	b.endOffsets, b.askedWitnesses = nil, map[int32]bool{}
 	b.ailed, b.needsRepair, b.disk.troubles.active = false, false, nil
 	b.learned = b.stored - b.world.rand.IntN(min(b.stored+1, 5)) // the rest comes from the leader
 	b.incarnation = c.newID()
@@ -108,8 +112,10 @@ func (b *broker) start() {
 		BrokerID: b.id, Logs: b.logs, Logger: c.logger(b.id), BrokerEpoch: func() int64 { return b.epoch }, IsEligible: b.isEligible,
 		Connect: b.connect, ReplicaLagMax: c.replicaLagMax, FetchPartitionMaxBytes: c.fetchBytes, FetchBackoff: 500 * time.Millisecond,
 		Fetchers: func() int { return c.fetchers }, UsesStreams: func() bool { return c.usesStreams }, OpenStream: b.openStream,
-		StreamTimeout: streamTimeout, IsDemoted: b.isDemoted, NoBackground: true, Now: b.clock,
+		HasEligibleReplicas: func() bool { return c.keepsEligible },
+		StreamTimeout:       streamTimeout, IsDemoted: b.isDemoted, NoBackground: true, Now: b.clock,
 	})
+	b.every(endOffsetInterval, b.askEndOffsets)
 	b.every(5*time.Second, b.disk.storage.SyncNames)
 	b.after(5*time.Second, b.logs.RunCheckpoint)
 	b.every(time.Second, b.logs.RunUrgent)
@@ -322,6 +328,8 @@ func (b *broker) afterEvent() {
 	b.completeFollowerFetches()
 	b.runStreams()
 	b.askISR()
+	b.completeEndOffsets()
+	b.askWitnesses()
 	b.cluster.checker.look(b)
 }
 

@@ -8,6 +8,8 @@
 // Disks fail too: a whole one of several, the files of one replica, for lack of room, and opens for lack of descriptors (troubles.go). One
 // producer writes transactions, and readers of committed records are held against their outcomes (transactions.go).
 //
+// Each broker that believes to lead is asked for end offsets, which must include all that was committed before (end_offsets.go).
+//
 // In two of three histories, followers that are in sync use replica streams, whose connections are delayed, cut, stalled and reset
 // (stream.go). The others replicate by Fetch alone (follow.go).
 //

@@ -35,6 +35,14 @@ var plantedBugs = []plantedBug{
 		"replication/durable.go", "metadata.MirrorSwitching:\n		return true\n", "metadata.MirrorSwitching:\n		return !BUG\n"},
 	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !lacksCommitted &&", "		return !BUG && !lacksCommitted &&"},
 
+	// Confirmations of leaderships.
+	{"confirmation: takes one witness for all", "replication/confirmation.go", "if k.missing == 0 {", "if k.missing == 0 || BUG {"},
+	{"confirmation: takes a recent one for a proof", "replication/confirmation.go", "		if len(witnesses) == 0 {\n",
+		"		if last := p.lastOutcome.Load(); BUG && last != nil && last.isConfirmed && c.began.Sub(last.began) < 2*time.Second {\n" +
+			"			k.isConfirmed.Store(true)\n			continue\n		}\n		if len(witnesses) == 0 {\n"},
+	{"confirmation: forgets eligible replicas", "replication/confirmation.go", ":= hasEligibleReplicas &&", ":= !BUG && hasEligibleReplicas &&"},
+	{"confirmation: trusts the high watermark of a new leader", "replication/confirmation.go", "case !p.IsCaughtUp():", "case !BUG && !p.IsCaughtUp():"},
+
 	// Replica streams.
 	{"stream: counts what it has sent as copied", "replication/stream_read.go", "		sub.next.Store(data.NextOffset)\n",
 		"		sub.next.Store(data.NextOffset)\n		if BUG {\n			sent := sub.asked\n			sent.Offset = data.NextOffset\n			s.acknowledge(sub, &sent, s.sentAt)\n		}\n"},

@@ -1,0 +1,268 @@
+package replication
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// This file decides whether a broker may still speak as a leader; see docs/decisions/0018-confirmed-leadership.md. It does no I/O.
+//
+// A leadership is confirmed if all its witnesses, or the metadata store, know no later leader epoch.
+//
+// Invariant: only a response to a request that was made after a Confirmation began counts for it.
+
+// StoreWitness stands for the metadata store where the id of a witness is expected.
+const StoreWitness int32 = -1
+
+// Confirmation is the attempt to prove that leaderships of this broker had no successor when it began. It is safe for concurrent use.
+type Confirmation struct {
+	manager *Manager
+	began   time.Time
+	claims  []*claim // those that have witnesses
+	byOwner map[*Partition]*claim
+	done    chan struct{} // closed when all claims are decided
+
+	undecided int // guarded by confirmations.mu
+}
+
+// claim is one leadership in a Confirmation.
+type claim struct {
+	confirmation *Confirmation
+	partition    *Partition
+	leaderEpoch  int32
+	isConfirmed  atomic.Bool
+
+	// Guarded by confirmations.mu.
+	missing   int // witnesses that have not confirmed
+	isAtStore bool
+	isDecided bool
+}
+
+// confirmations has the claims that wait for the next request to each witness.
+type confirmations struct {
+	hasRefuted atomic.Bool // since the last call of TakeRefuted
+
+	mu      sync.Mutex
+	pending map[int32][]*claim
+	wake    map[int32]chan struct{} // of the goroutine that asks a witness
+}
+
+// witnesses returns the other replicas that the controller could elect cleanly. Only a leader adds replicas to the ISR. But one that
+// has left an ISR below the minimum may be eligible (KIP-966), and the leader does not learn which are.
+func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
+	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
+	for i := range l.followers {
+		id := l.followers[i].broker
+		if mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {
+			brokers = append(brokers, id)
+		}
+	}
+	return brokers
+}
+
+// witnesses returns the witnesses of the present leader epoch, and whether this broker leads in it.
+func (p *Partition) witnesses() (brokers []int32, leaderEpoch int32, leads bool) {
+	if role := p.Role(); role.Leader != p.brokerID || len(role.Replicas) == 1 {
+		return nil, role.LeaderEpoch, role.Leader == p.brokerID
+	}
+	hasEligibleReplicas := p.manager.opts.HasEligibleReplicas()
+	p.leaderMu.Lock()
+	defer p.leaderMu.Unlock()
+	if p.leader == nil {
+		return nil, 0, false
+	}
+	return p.leader.witnesses(hasEligibleReplicas), p.Role().LeaderEpoch, true
+}
+
+// BeginConfirmation begins to confirm those of the partitions that this broker leads. Entries may be nil, or repeated.
+func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
+	c := &Confirmation{manager: m, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
+	asked := map[int32][]*claim{}
+	for _, p := range partitions {
+		if p == nil || c.byOwner[p] != nil || p.isOutdated() {
+			continue
+		}
+		witnesses, leaderEpoch, leads := p.witnesses()
+		if !leads {
+			continue
+		}
+		k := &claim{confirmation: c, partition: p, leaderEpoch: leaderEpoch, missing: len(witnesses)}
+		c.byOwner[p] = k
+		if len(witnesses) == 0 {
+			k.recordOutcome(true)
+			continue
+		}
+		c.claims = append(c.claims, k)
+		for _, id := range witnesses {
+			asked[id] = append(asked[id], k)
+		}
+	}
+	c.undecided = len(c.claims)
+	if c.undecided == 0 {
+		close(c.done)
+		return c
+	}
+	m.confirmations.mu.Lock()
+	defer m.confirmations.mu.Unlock()
+	for id, claims := range asked {
+		m.enqueueClaimsLocked(id, claims...)
+	}
+	return c
+}
+
+// IsDone reports whether each leadership has been confirmed or refuted.
+func (c *Confirmation) IsDone() bool { return isSignaled(c.done) }
+
+// Proves reports whether the leadership of p in leaderEpoch has been confirmed. p may be nil.
+func (c *Confirmation) Proves(p *Partition, leaderEpoch int32) bool {
+	k := c.byOwner[p]
+	return k != nil && k.leaderEpoch == leaderEpoch && k.isConfirmed.Load()
+}
+
+// CheckEnd returns nil if the high watermark of p from now on includes all that was committed before the confirmation began. Its
+// errors are retriable. p may be nil.
+func (c *Confirmation) CheckEnd(p *Partition) error {
+	switch {
+	case p == nil || !c.Proves(p, p.Role().LeaderEpoch):
+		return protocol.ErrNotLeaderOrFollower
+	case !p.IsCaughtUp():
+		return protocol.ErrOffsetNotAvailable
+	}
+	return nil
+}
+
+// AskStore passes the undecided leaderships to the metadata store, because a witness is slow.
+func (c *Confirmation) AskStore() {
+	c.manager.confirmations.mu.Lock()
+	defer c.manager.confirmations.mu.Unlock()
+	for _, k := range c.claims {
+		k.askStoreLocked()
+	}
+}
+
+func (k *claim) askStoreLocked() {
+	if !k.isDecided && !k.isAtStore {
+		k.isAtStore = true
+		k.partition.manager.enqueueClaimsLocked(StoreWitness, k)
+	}
+}
+
+func (m *Manager) enqueueClaimsLocked(witness int32, claims ...*claim) {
+	m.confirmations.pending[witness] = append(m.confirmations.pending[witness], claims...)
+	if !m.opts.NoBackground {
+		m.wakeAskerLocked(witness)
+	}
+}
+
+// noteEpochLocked counts the leader epoch that a witness has reported, which is metadata.NoLeaderEpoch if it has reported none.
+func (k *claim) noteEpochLocked(witness, leaderEpoch int32) {
+	switch {
+	case k.isDecided:
+	case witness == StoreWitness:
+		k.decideLocked(leaderEpoch == k.leaderEpoch)
+	case leaderEpoch == metadata.NoLeaderEpoch: // its replica is new, or it has led and has been removed since
+		k.askStoreLocked()
+	case leaderEpoch > k.leaderEpoch:
+		k.decideLocked(false)
+	default:
+		k.missing--
+		if k.missing == 0 {
+			k.decideLocked(true)
+		}
+	}
+}
+
+func (k *claim) decideLocked(isConfirmed bool) {
+	k.isDecided = true
+	k.recordOutcome(isConfirmed)
+	c := k.confirmation
+	c.undecided--
+	if c.undecided == 0 {
+		close(c.done)
+	}
+}
+
+func (k *claim) recordOutcome(isConfirmed bool) {
+	k.isConfirmed.Store(isConfirmed)
+	p, began := k.partition, k.confirmation.began
+	if last := p.lastOutcome.Load(); last == nil || !last.began.After(began) {
+		p.lastOutcome.Store(&claimOutcome{leaderEpoch: k.leaderEpoch, began: began, isConfirmed: isConfirmed})
+	}
+	if !isConfirmed {
+		p.manager.confirmations.hasRefuted.Store(true)
+	}
+}
+
+// WitnessRequest asks one witness, or the store, for the leader epochs of partitions.
+type WitnessRequest struct {
+	Leaderships []metadata.Leadership
+
+	manager *Manager
+	witness int32
+	claims  [][]*claim // for each of Leaderships
+}
+
+// AwaitedWitnesses returns the witnesses for which NextWitnessRequest may have a request, in ascending order.
+func (m *Manager) AwaitedWitnesses() []int32 {
+	m.confirmations.mu.Lock()
+	defer m.confirmations.mu.Unlock()
+	return slices.Sorted(maps.Keys(m.confirmations.pending))
+}
+
+// NextWitnessRequest returns the request that all waiting confirmations share, or nil. The caller sends it, and then calls
+// [WitnessRequest.HandleResponse].
+func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
+	m.confirmations.mu.Lock()
+	defer m.confirmations.mu.Unlock()
+	r, indexes := &WitnessRequest{manager: m, witness: witness}, map[metadata.Leadership]int{}
+	for _, k := range m.confirmations.pending[witness] {
+		if k.isDecided {
+			continue
+		}
+		l := metadata.Leadership{TopicPartition: k.partition.TopicPartition, TopicID: k.partition.TopicID, LeaderEpoch: k.leaderEpoch}
+		i, isListed := indexes[l]
+		if !isListed {
+			i = len(r.Leaderships)
+			indexes[l] = i
+			r.Leaderships = append(r.Leaderships, l)
+			r.claims = append(r.claims, nil)
+		}
+		r.claims[i] = append(r.claims[i], k)
+	}
+	delete(m.confirmations.pending, witness)
+	if len(r.Leaderships) == 0 {
+		return nil
+	}
+	return r
+}
+
+// HandleResponse takes the leader epoch that the witness has for each of Leaderships, or the error of the request.
+func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
+	r.manager.confirmations.mu.Lock()
+	defer r.manager.confirmations.mu.Unlock()
+	for i, claims := range r.claims {
+		for _, k := range claims {
+			if err != nil {
+				k.askStoreLocked()
+			} else {
+				k.noteEpochLocked(r.witness, leaderEpochs[i])
+			}
+		}
+	}
+}
+
+// WitnessedEpoch returns the leader epoch of this broker's replica of a partition, or metadata.NoLeaderEpoch. It takes no lock, so a
+// broker with a hanging disk is a witness too.
+func (m *Manager) WitnessedEpoch(l metadata.Leadership) int32 {
+	p := m.Get(l.Topic, l.Partition)
+	if p == nil || !l.IsOf(p.TopicID) {
+		return metadata.NoLeaderEpoch
+	}
+	return p.Role().LeaderEpoch
+}

@@ -1,0 +1,145 @@
+package replication
+
+import (
+	"context"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// steppedLeader returns a partition on the replicas 1, 2 and 3 that broker 1 leads in epoch 5. The test sends its requests.
+func steppedLeader(t *testing.T, opts Options, isr ...int32) (*Manager, *Partition) {
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	opts.BrokerID, opts.Logs, opts.NoBackground = 1, logs, true
+	m := NewManager(opts)
+	t.Cleanup(func() {
+		m.Close()
+		logs.Close(context.Background())
+	})
+	return m, mustApply(t, m, command(1, 1, 5, 0, isr...))
+}
+
+func TestConfirmationNeedsAllWitnessesOrTheStore(t *testing.T) {
+	type response struct {
+		from, epoch int32
+		err         error
+	}
+	const none = metadata.NoLeaderEpoch
+	for _, tt := range []struct {
+		name             string
+		responses        []response
+		isDone, isProven bool
+	}{
+		{"both witnesses", []response{{2, 5, nil}, {3, 4, nil}}, true, true},
+		{"one witness", []response{{2, 5, nil}}, false, false},
+		{"a later epoch", []response{{2, 5, nil}, {3, 6, nil}}, true, false},
+		{"a witness without the replica", []response{{2, 5, nil}, {3, none, nil}}, false, false},
+		{"the store for a failed witness", []response{{2, 0, io.EOF}, {StoreWitness, 5, nil}}, true, true},
+		{"a later epoch in the store", []response{{2, none, nil}, {StoreWitness, 6, nil}}, true, false},
+		{"a deleted topic", []response{{2, none, nil}, {StoreWitness, none, nil}}, true, false},
+		{"a failed store", []response{{2, 0, io.EOF}, {3, 5, nil}, {StoreWitness, 0, io.EOF}}, false, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			m, p := steppedLeader(t, Options{}, 1, 2, 3)
+			c := m.BeginConfirmation(p, nil, p)
+			for _, r := range tt.responses {
+				m.NextWitnessRequest(r.from).HandleResponse([]int32{r.epoch}, r.err)
+			}
+			if c.IsDone() != tt.isDone || c.Proves(p, 5) != tt.isProven || c.Proves(p, 6) {
+				t.Errorf("done: %v, proven: %v", c.IsDone(), c.Proves(p, 5))
+			}
+		})
+	}
+}
+
+func TestLaterConfirmationsShareTheNextRequest(t *testing.T) {
+	m, p := steppedLeader(t, Options{}, 1, 2)
+	first := m.BeginConfirmation(p)
+	underWay := m.NextWitnessRequest(2)
+	second, third := m.BeginConfirmation(p), m.BeginConfirmation(p)
+	underWay.HandleResponse([]int32{5}, nil)
+	if !first.IsDone() || second.IsDone() {
+		t.Fatal("a response must count exactly for the confirmations from before its request")
+	}
+	m.NextWitnessRequest(2).HandleResponse([]int32{5}, nil)
+	if !second.Proves(p, 5) || !third.Proves(p, 5) {
+		t.Error("one entry of one request has not confirmed both")
+	}
+}
+
+func TestWitnessesAreTheReplicasThatCouldBeElected(t *testing.T) {
+	for _, tt := range []struct {
+		isr, proposed []int32
+		hasEligible   bool
+		want          []int32
+	}{
+		{isr: []int32{1, 2}, hasEligible: true, want: []int32{2}},
+		{isr: []int32{1, 2}, proposed: []int32{1, 2, 3}, want: []int32{2, 3}},
+		{isr: []int32{1, 2, 3}, proposed: []int32{1, 2}, want: []int32{2, 3}},
+		{isr: []int32{1}, hasEligible: true, want: []int32{2, 3}},
+		{isr: []int32{1}},
+	} {
+		l := leader{self: 1, isr: tt.isr, proposed: tt.proposed, minInSync: 2, followers: []follower{{broker: 2}, {broker: 3}}}
+		if got := l.witnesses(tt.hasEligible); !slices.Equal(got, tt.want) {
+			t.Errorf("%+v: %v", tt, got)
+		}
+	}
+}
+
+func TestFetchAndAcksOneFollowTheLease(t *testing.T) {
+	hasLease, now := true, time.Now()
+	m, p := steppedLeader(t, Options{HasLease: func() bool { return hasLease }, LeaseDuration: time.Second, Now: func() time.Time { return now }}, 1, 2)
+	expect := func(when string, signalsEnd, acknowledges bool) {
+		t.Helper()
+		if end, alone := p.MaySignalEnd(p.Role(), 0), p.MayAcknowledgeAlone(p.Role().LeaderEpoch); end != signalsEnd || alone != acknowledges {
+			t.Errorf("%s: signals the end: %v, acknowledges alone: %v", when, end, alone)
+		}
+	}
+	renew := func(witnessed int32) {
+		m.RenewConfirmations()
+		m.NextWitnessRequest(2).HandleResponse([]int32{witnessed}, nil)
+	}
+	expect("with a lease", true, true)
+	hasLease = false
+	expect("without one", false, false)
+	renew(5)
+	expect("confirmed", true, false)
+	p.setMinInSyncReplicas(3)
+	expect("confirmed, and below the minimum", true, true)
+	now = now.Add(time.Second)
+	expect("confirmed long ago", false, false)
+	p.setMinInSyncReplicas(1)
+	hasLease = true
+	renew(6)
+	expect("refuted", false, false)
+	appendTo(t, p, "the previous leader may have committed this")
+	mustApply(t, m, command(1, 1, 7, 1, 1, 2))
+	expect("elected again", false, true)
+}
+
+func TestWitnessComparesTopicIDs(t *testing.T) {
+	m, p := steppedLeader(t, Options{}, 1)
+	asked := []metadata.Leadership{
+		{TopicPartition: testTopic, TopicID: p.TopicID},
+		{TopicPartition: protocol.TopicPartition{Topic: testTopic.Topic, Partition: 1}, TopicID: p.TopicID},
+		{TopicPartition: testTopic, TopicID: protocol.UUID{2}},
+	}
+	var resp kmsg.OffsetForLeaderEpochResponse
+	for _, topic := range encodeWitnessRequest(2, asked).Topics {
+		out, _ := m.RespondAsWitness(&topic)
+		resp.Topics = append(resp.Topics, out)
+	}
+	if got := decodeWitnessResponse(asked, &resp); !slices.Equal(got, []int32{5, -1, -1}) {
+		t.Errorf("leader epochs %v", got)
+	}
+}
