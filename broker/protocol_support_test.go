@@ -128,7 +128,7 @@ Apache Kafka skips them.
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
 | %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
-`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics,
+`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics,
 		txn.TagLeaderEpoch)
 }
 
