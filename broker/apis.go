@@ -94,8 +94,8 @@ var (
 // supports, unless its row says otherwise.
 //
 // Requests of one connection do not overlap, unless their row says Pipelined. That is safe for Produce: a request has been
-// appended before the next one is, and then waits only for its acknowledgement. Multiplexed has an effect only on connections
-// of other brokers.
+// appended before the next one is, and then waits only for its acknowledgement. ListOffsets has read its offsets before it waits
+// for a confirmation. Multiplexed has an effect only on connections of other brokers.
 //
 //nolint:funlen // a table with one row for each API
 func apiTable() []api {
@@ -104,7 +104,7 @@ func apiTable() []api {
 			handle: func(_ *handlers, r *network.Request) { clientOf(r).produces.HandleProduce(r) }, needs: needs(mayWriteTopic, mayWriteTxn)},
 		{API: network.API{Key: protocol.KeyFetch, OwnDecoder: true},
 			handle: func(h *handlers, r *network.Request) { h.fetches.HandleFetch(r) }, needs: needs(mayReadTopic, mayActAsBroker)},
-		{API: network.API{Key: protocol.KeyListOffsets}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleListOffsets(r) },
+		{API: network.API{Key: protocol.KeyListOffsets, Pipelined: true}, handle: func(h *handlers, r *network.Request) { h.fetches.HandleListOffsets(r) },
 			needs: needs(mayActAsBroker, mayDescribeTopic)},
 		{API: network.API{Key: protocol.KeyMetadata, Repeatable: true}, handle: func(h *handlers, r *network.Request) { h.admin.HandleMetadata(r) },
 			needs: needs(mayDescribeTopic, mayCreateTopic, mayCreateCluster, mayDescribeCluster)},

@@ -48,12 +48,12 @@ func (c *client) Handle(r *network.Request) {
 	if r.Key != protocol.KeyProduce {
 		c.produces.Flush()
 	}
-	c.Exempt = false
+	c.Exempt, c.Waited = false, 0
 	c.h.requestLog.Begin(r)
 	c.beginActivity(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
-		c.UseTime(c.conn.Session(), c.conn.ClientID(), began)
+		c.UseTime(c.conn.Session(), c.conn.ClientID(), began.Add(c.Waited))
 	}
 }
 

@@ -51,6 +51,8 @@ type confirmations struct {
 	mu      sync.Mutex
 	pending map[int32][]*claim
 	wake    map[int32]chan struct{} // of the goroutine that asks a witness
+	// awaitedSince has the time of the first request to a witness since its last response.
+	awaitedSince map[int32]time.Time
 }
 
 // witnesses returns the other replicas that the controller could elect cleanly. Only a leader adds replicas to the ISR. But one that
@@ -110,8 +112,14 @@ func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 	}
 	m.confirmations.mu.Lock()
 	defer m.confirmations.mu.Unlock()
-	for id, claims := range asked {
-		m.enqueueClaimsLocked(id, claims...)
+	for _, id := range slices.Sorted(maps.Keys(asked)) {
+		m.enqueueClaimsLocked(id, asked[id]...)
+		if since, ok := m.confirmations.awaitedSince[id]; !ok || c.began.Sub(since) < slowWitness {
+			continue
+		}
+		for _, k := range asked[id] {
+			k.askStoreLocked()
+		}
 	}
 	return c
 }
@@ -239,6 +247,9 @@ func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 	if len(r.Leaderships) == 0 {
 		return nil
 	}
+	if _, ok := m.confirmations.awaitedSince[witness]; !ok {
+		m.confirmations.awaitedSince[witness] = m.opts.Now()
+	}
 	return r
 }
 
@@ -246,12 +257,19 @@ func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 	r.manager.confirmations.mu.Lock()
 	defer r.manager.confirmations.mu.Unlock()
+	if err == nil {
+		delete(r.manager.confirmations.awaitedSince, r.witness)
+	}
+	now := r.manager.opts.Now()
 	for i, claims := range r.claims {
 		for _, k := range claims {
-			if err != nil {
-				k.askStoreLocked()
-			} else {
+			switch {
+			case err == nil:
 				k.noteEpochLocked(r.witness, leaderEpochs[i])
+			case r.witness != StoreWitness:
+				k.askStoreLocked()
+			case now.Sub(k.confirmation.began) < confirmationTimeout: // the next controller may respond
+				r.manager.enqueueClaimsLocked(StoreWitness, k)
 			}
 		}
 	}

@@ -21,8 +21,10 @@ const (
 	witnessTimeout = 4 * time.Second
 	// slowWitness is the wait after which the store is asked too.
 	slowWitness = 250 * time.Millisecond
-	// StoreReadPause is the pause between two linearizable reads of the store. It bounds the writes that clients can cause there.
-	StoreReadPause = 20 * time.Millisecond
+	// storeReadPause is the pause between two linearizable reads of the store. It bounds the writes that clients can cause there.
+	storeReadPause = 20 * time.Millisecond
+	// witnessRetryPause follows a request that has failed.
+	witnessRetryPause = 100 * time.Millisecond
 )
 
 // WitnessConnection is a connection to another broker, for one request at a time.
@@ -102,8 +104,10 @@ func (a *asker) run(ctx context.Context, wake <-chan struct{}) {
 		}
 		epochs, err := a.ask(ctx, r.Leaderships)
 		r.HandleResponse(epochs, err)
-		if err != nil || a.witness == StoreWitness {
-			_ = pace.Sleep(ctx, StoreReadPause)
+		if err != nil {
+			_ = pace.Sleep(ctx, witnessRetryPause)
+		} else if a.witness == StoreWitness {
+			_ = pace.Sleep(ctx, storeReadPause)
 		}
 	}
 }

@@ -47,10 +47,11 @@ func TestConfirmationNeedsAllWitnessesOrTheStore(t *testing.T) {
 		{"the store for a failed witness", []response{{2, 0, io.EOF}, {StoreWitness, 5, nil}}, true, true},
 		{"a later epoch in the store", []response{{2, none, nil}, {StoreWitness, 6, nil}}, true, false},
 		{"a deleted topic", []response{{2, none, nil}, {StoreWitness, none, nil}}, true, false},
+		{"the next controller", []response{{2, 0, io.EOF}, {StoreWitness, 0, io.EOF}, {StoreWitness, 5, nil}}, true, true},
 		{"a failed store", []response{{2, 0, io.EOF}, {3, 5, nil}, {StoreWitness, 0, io.EOF}}, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			m, p := steppedLeader(t, Options{}, 1, 2, 3)
+			m, p := steppedLeader(t, Options{Now: func() time.Time { return time.Unix(1, 0) }}, 1, 2, 3)
 			c := m.BeginConfirmation(p, nil, p)
 			for _, r := range tt.responses {
 				m.NextWitnessRequest(r.from).HandleResponse([]int32{r.epoch}, r.err)
@@ -74,6 +75,23 @@ func TestLaterConfirmationsShareTheNextRequest(t *testing.T) {
 	m.NextWitnessRequest(2).HandleResponse([]int32{5}, nil)
 	if !second.Proves(p, 5) || !third.Proves(p, 5) {
 		t.Error("one entry of one request has not confirmed both")
+	}
+}
+
+func TestStoreIsAskedAtOnceWhileAWitnessIsSilent(t *testing.T) {
+	now := time.Now()
+	m, p := steppedLeader(t, Options{Now: func() time.Time { return now }}, 1, 2)
+	m.BeginConfirmation(p)
+	silent := m.NextWitnessRequest(2)
+	now = now.Add(slowWitness)
+	m.BeginConfirmation(p)
+	if m.NextWitnessRequest(StoreWitness) == nil {
+		t.Error("the store is not asked")
+	}
+	silent.HandleResponse([]int32{5}, nil)
+	m.BeginConfirmation(p)
+	if m.NextWitnessRequest(StoreWitness) != nil {
+		t.Error("the store is still asked after the response")
 	}
 }
 

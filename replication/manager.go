@@ -181,6 +181,7 @@ func NewManager(opts Options) *Manager {
 	})
 	opts.Logs.LimitRemovals(m.removalLimits)
 	m.confirmations.pending = map[int32][]*claim{}
+	m.confirmations.awaitedSince = map[int32]time.Time{}
 	m.confirmations.wake = map[int32]chan struct{}{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.fetchers = newFetchers(m.ctx, m)

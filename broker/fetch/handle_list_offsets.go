@@ -41,13 +41,13 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	r.ByFollower = req.ReplicaID >= 0 && h.IsBetweenNodes(r.Session, r.Key)
-	confirmation := h.confirmForListOffsets(r, req)
 	seen := map[protocol.TopicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			seen[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}]++
 		}
 	}
+	ends := new(reportedEnds)
 	var pending []pendingSearch
 	at := map[string]int{} // index in resp, by topic
 	for _, t := range req.Topics {
@@ -75,16 +75,16 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 				}
 				seen[id] = 0
 			}
-			if err := h.listOffset(r, t.Topic, &asked, req, confirmation, duplicate, &out); setSearchError(&out, err) {
+			if err := h.listOffset(r, t.Topic, &asked, req, ends, duplicate, &out); setSearchError(&out, err) {
 				pending = append(pending, pendingSearch{asked: asked, topic: i, partition: len(topic.Partitions), err: err})
 			}
 			topic.Partitions = append(topic.Partitions, out)
 		}
 	}
 	if len(pending) > 0 {
-		h.finishSearches(r, req, confirmation, resp, pending)
+		h.finishSearches(r, req, ends, resp, pending)
 	}
-	r.Reply(resp)
+	h.replyWhenConfirmed(r, resp, ends)
 }
 
 // pendingSearch is a search by time that waits for the object store.
@@ -106,7 +106,7 @@ func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isP
 }
 
 // finishSearches repeats searches until the object store has responded, or the request's time is over (KIP-1075).
-func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, confirmation *replication.Confirmation,
+func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, ends *reportedEnds,
 	resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
 	timeout := h.Config().Broker().RemoteListOffsetsTimeout
 	if r.Version >= 10 && req.TimeoutMillis > 0 {
@@ -118,7 +118,7 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 		s := pending[0]
 		topic := &resp.Topics[s.topic]
 		out := &topic.Partitions[s.partition]
-		if s.err = h.listOffset(r, topic.Topic, &s.asked, req, confirmation, false, out); setSearchError(out, s.err) {
+		if s.err = h.listOffset(r, topic.Topic, &s.asked, req, ends, false, out); setSearchError(out, s.err) {
 			pending = append(pending, s)
 		}
 	}
@@ -129,7 +129,7 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 const segmentLookBytes = 256
 
 func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
-	confirmation *replication.Confirmation, duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
+	ends *reportedEnds, duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
 	// also enough to list the offsets.
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
@@ -156,13 +156,6 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if err != nil {
 		return err
 	}
-	var endErr error // why the client cannot get a result that depends on the end of the partition
-	if !r.ByFollower && mayDependOnEnd(asked.Timestamp) {
-		endErr = confirmation.CheckEnd(partition)
-	}
-	if r.Version < 5 && errors.Is(endErr, protocol.ErrOffsetNotAvailable) {
-		endErr = protocol.ErrLeaderNotAvailable
-	}
 	upTo := log.UpToHighWatermark
 	switch {
 	case req.ReplicaID >= 0:
@@ -170,12 +163,17 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	case req.IsolationLevel == 1:
 		upTo = log.UpToLastStable
 	}
+	isCaughtUp := upTo == log.UpToLogEnd || partition.IsCaughtUp() // before the high watermark is read
+	mayReportEnd := !r.ByFollower && (asked.Timestamp >= log.TimestampLatest || asked.Timestamp == log.TimestampMax)
 	if r.Version == 0 {
 		if r.Rejects(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
 			return network.ErrRepeated
 		}
-		if endErr != nil {
-			return errUnconfirmed // the oldest clients retry no other error
+		if mayReportEnd {
+			if !isCaughtUp {
+				return errUnconfirmed // the oldest clients retry no other error
+			}
+			ends.add(partition, role.LeaderEpoch)
 		}
 		r.Spend(l.SegmentCount() * segmentLookBytes)
 		out.OldStyleOffsets, err = l.SegmentOffsetsBefore(asked.Timestamp, int(asked.MaxNumOffsets), upTo)
@@ -185,9 +183,15 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if err != nil {
 		return err
 	}
-	isFoundByTime := asked.Timestamp >= 0 && found.Offset >= 0
-	if endErr != nil && !isFoundByTime {
-		return endErr
+	atEnd := asked.Timestamp == log.TimestampLatest || asked.Timestamp == log.TimestampMax || found.Offset < 0
+	if atEnd && !isCaughtUp {
+		if r.Version < 5 {
+			return protocol.ErrLeaderNotAvailable
+		}
+		return protocol.ErrOffsetNotAvailable
+	}
+	if atEnd && mayReportEnd {
+		ends.add(partition, role.LeaderEpoch)
 	}
 	out.Offset, out.Timestamp, out.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
 	if asked.Timestamp == log.TimestampLatest {
@@ -206,7 +210,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	r.ByFollower = req.ReplicaID >= 0 && h.IsBetweenNodes(r.Session, r.Key)
-	confirmation := h.confirmForEpochEnds(r, req)
+	ends := new(reportedEnds)
 	for _, t := range req.Topics {
 		if r.ByFollower {
 			if topic, ok := h.Replicas.RespondAsWitness(&t); ok {
@@ -220,7 +224,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 		for _, asked := range t.Partitions {
 			out := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			out.Partition, out.LeaderEpoch, out.EndOffset = asked.Partition, -1, -1
-			epoch, end, err := h.leaderEpochEndOffset(r, t.Topic, &asked, confirmation)
+			epoch, end, err := h.leaderEpochEndOffset(r, t.Topic, &asked, ends)
 			if err != nil {
 				out.ErrorCode = request.ErrorCode(err)
 			} else {
@@ -230,11 +234,12 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
+	h.confirmEpochEnds(r, resp, ends)
 	r.Reply(resp)
 }
 
 func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition,
-	confirmation *replication.Confirmation) (int32, int64, error) {
+	ends *reportedEnds) (int32, int64, error) {
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}
@@ -250,9 +255,8 @@ func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked 
 	if err != nil {
 		return -1, -1, err
 	}
-	needsProof := asked.LeaderEpoch >= role.LeaderEpoch && !r.ByFollower
-	if needsProof && !confirmation.Proves(partition, role.LeaderEpoch) {
-		return -1, -1, errUnconfirmed
+	if asked.LeaderEpoch >= role.LeaderEpoch && !r.ByFollower {
+		ends.add(partition, role.LeaderEpoch)
 	}
 	if asked.LeaderEpoch == role.LeaderEpoch {
 		return role.LeaderEpoch, l.LogEndOffset(), nil

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -29,11 +31,14 @@ type Handlers struct {
 	sessions   *sessionCache
 	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 
+	detachedReplies *semaphore.Weighted // see maxDetachedReplies
+
 }
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory)}
+	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory),
+		detachedReplies: semaphore.NewWeighted(maxDetachedReplies)}
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted

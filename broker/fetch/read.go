@@ -112,6 +112,9 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.rack != "" && f.redirectToRackReplica(image, partition, l, p, res) {
 		return nil
 	}
+	if !f.replica && p.isBeyond(l) && !f.mayRejectOffset(partition) {
+		return errUnconfirmed
+	}
 	if res.out.DivergingEpoch, err = replication.DivergingEpoch(l, p.lastFetchedEpoch, p.fetchOffset); err != nil {
 		return err
 	}

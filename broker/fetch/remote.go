@@ -17,9 +17,6 @@ func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most in
 	if pending, ok := errors.AsType[*log.PendingError](err); ok {
 		res.pending, err = pending.Ready, nil
 	}
-	if outside, ok := errors.AsType[*log.OffsetOutOfRangeError](err); ok && outside.Asked > outside.End && !f.mayRejectOffset(res.source) {
-		return data, errUnconfirmed
-	}
 	return data, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -228,7 +229,9 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 			partitions = append(partitions, h.Replicas.Get(OffsetsTopic, n))
 		}
 	}
-	confirmation, authorize := h.ConfirmLeaderships(r, partitions), h.Filter(r, acl.Describe)
+	confirmation := h.Replicas.BeginConfirmation(partitions...)
+	request.AwaitConfirmation(r, confirmation)
+	authorize := h.Filter(r, acl.Describe)
 	return func(id string) protocol.ErrorCode {
 		if code := authorize(id); code != protocol.None {
 			return code

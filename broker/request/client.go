@@ -2,6 +2,7 @@ package request
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
@@ -33,6 +34,8 @@ type Client struct {
 	// Exempt means that the request-time quota does not count the current request; see the function ExemptFromQuota. Only the
 	// reading goroutine uses it.
 	Exempt bool
+	// Waited is the part of the current request that this quota does not count; see AwaitConfirmation.
+	Waited time.Duration
 }
 
 // Shared returns c. Through this method, ClientOf finds the Client that is embedded in a connection's handler.

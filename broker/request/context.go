@@ -68,12 +68,3 @@ func (c *Context) RoutingImage() *metadata.Image {
 func (c *Context) GroupSettings(id string) config.GroupSettings {
 	return c.Config().GroupSettings(c.Image().Config(metadata.GroupResource, id))
 }
-
-// ConfirmLeaderships waits until the leaderships of partitions are confirmed or refuted, or for a timeout. Only the handler of r may call it.
-func (c *Context) ConfirmLeaderships(r *network.Request, partitions []*replication.Partition) *replication.Confirmation {
-	confirmation := c.Replicas.BeginConfirmation(partitions...)
-	if !confirmation.IsDone() {
-		r.Await(func() { confirmation.Wait(r.Context()) })
-	}
-	return confirmation
-}

@@ -34,6 +34,12 @@ func TestFirstJoin(t *testing.T) {
 		topic, broker := c.createTopic("twelve", spread(12)), c.dial(1)
 		c.askEndOffsets(topic) // opens the connections to the witnesses
 		c.expect("end offsets", c.count(func() { c.askEndOffsets(topic) }), 1)
+		c.expect("end offsets in 20 requests", c.count(func() {
+			for range 20 {
+				broker.send(endOffsetsRequest(topic, 1))
+			}
+			broker.await()
+		}), 2)
 		c.expect("classic", c.count(func() { broker.joinClassicGroup(c.nameAt(1), topic) }), 2)
 		c.expect("consumer", c.count(func() { broker.joinConsumerGroup(c.nameAt(1), topic) }), 2)
 		c.expect("share", c.least(func() float64 {
@@ -42,17 +48,21 @@ func TestFirstJoin(t *testing.T) {
 	})
 }
 
+func endOffsetsRequest(topic *metadata.Topic, leader int32) kmsg.Request {
+	asked := kmsg.ListOffsetsRequestTopic{Topic: topic.Name}
+	for i, p := range topic.Partitions {
+		if p.Leader == leader {
+			asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), Timestamp: -1})
+		}
+	}
+	return &kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}}
+}
+
 // askEndOffsets asks all leaders of a topic at the same time.
 func (c *cluster) askEndOffsets(topic *metadata.Topic) {
 	clients := c.dialAll()
 	for id, client := range clients {
-		asked := kmsg.ListOffsetsRequestTopic{Topic: topic.Name}
-		for i, p := range topic.Partitions {
-			if p.Leader == id {
-				asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i), Timestamp: -1})
-			}
-		}
-		client.send(&kmsg.ListOffsetsRequest{Version: 2, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}})
+		client.send(endOffsetsRequest(topic, id))
 	}
 	for _, client := range clients {
 		client.await()

@@ -151,7 +151,7 @@ func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
 	if len(names) == 0 {
 		return nil
 	}
-	offsets := ListOffsets(ctx, c.client, names, LatestOffset)
+	offsets := ListOffsets(ctx, c.client, names, EarliestOffset) // an isolated leader gives no end offset
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		p.Offline = errors.Is(offsets[p.Name()].Err, kerr.KafkaStorageError)

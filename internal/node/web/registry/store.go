@@ -22,7 +22,8 @@ type Log interface {
 	// ID returns an id that changes whenever the topic is replaced, or zero if it does not exist. It asks no other
 	// broker, and may be called at any time.
 	ID() protocol.UUID
-	// End returns that id, and the offset up to which the topic's records are replicated.
+	// End returns that id, and the offset up to which the topic's records are replicated. With an error, an offset above 0 is
+	// a lower bound.
 	End(ctx context.Context) (topic protocol.UUID, end int64, err error)
 	// Read returns replicated batches, starting with the one that contains the given offset, and the leader's high
 	// watermark. The last batch may be incomplete. Read returns no batches if compaction has removed all remaining records,
@@ -184,9 +185,9 @@ func (s *Store) readNewRecords(ctx context.Context) error {
 		return errDamaged
 	}
 	began := time.Now()
-	topic, end, err := s.log.End(ctx)
-	if err != nil {
-		return err
+	topic, end, unproven := s.log.End(ctx)
+	if unproven != nil && end <= s.next { // an isolated leader still loads the schemas that it has
+		return unproven
 	}
 	switch {
 	case topic != s.topic:
@@ -232,7 +233,7 @@ func (s *Store) readNewRecords(ctx context.Context) error {
 		s.state, s.loading = s.loading, nil
 	}
 	s.loaded, s.loadedFrom = true, s.topic
-	return nil
+	return unproven
 }
 
 func (s *Store) noteDamage(err error) error {

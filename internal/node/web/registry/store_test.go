@@ -510,3 +510,26 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 		t.Errorf("%v, %s", err, records)
 	}
 }
+
+// unprovenTopic is a leader that cannot confirm its leadership.
+type unprovenTopic struct{ *fakeTopic }
+
+func (t unprovenTopic) End(ctx context.Context) (protocol.UUID, int64, error) {
+	id, end, _ := t.fakeTopic.End(ctx)
+	return id, end, protocol.ErrNotLeaderOrFollower
+}
+
+func TestIsolatedLeaderLoadsItsSchemasAndStaysOutdated(t *testing.T) {
+	topic := &fakeTopic{id: protocol.UUID{1}}
+	s := NewStore(unprovenTopic{topic}, slog.New(slog.DiscardHandler))
+	w, err := s.fencingBatch(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := topic.Append(t.Context(), w.batch); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.readToEnd(t.Context()); err == nil || !s.IsLoaded() {
+		t.Errorf("error %v, loaded: %v", err, s.IsLoaded())
+	}
+}

@@ -24,6 +24,8 @@ const TopicName = metadata.SchemasTopic
 const (
 	readBytes       = 4 << 20
 	appendTimeoutMs = 5000
+	// storeReadPause bounds the writes in the metadata store that requests to an empty registry cause.
+	storeReadPause = 100 * time.Millisecond
 )
 
 // MetadataSource is the part of [metadata.Store] that a Topic uses.
@@ -77,10 +79,8 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	local, err := t.localLog()
 	if local != nil {
 		replica := t.Replicas.Get(TopicName, 0)
-		if err := t.Replicas.Confirm(ctx, replica).CheckEnd(replica); err != nil {
-			return id, 0, err
-		}
-		return incarnationOf(topic), local.HighWatermark(), nil
+		unproven := t.Replicas.Confirm(ctx, replica).CheckEnd(replica)
+		return incarnationOf(topic), local.HighWatermark(), unproven
 	}
 	if err != nil {
 		return id, 0, err
@@ -107,7 +107,7 @@ func (t *Topic) confirmAbsence(ctx context.Context) error {
 	if !t.Peers.IsClustered() {
 		return nil
 	}
-	if err := pace.Sleep(ctx, replication.StoreReadPause-time.Since(t.storeRead)); err != nil {
+	if err := pace.Sleep(ctx, storeReadPause-time.Since(t.storeRead)); err != nil {
 		return err
 	}
 	t.storeRead = time.Now()
