@@ -166,3 +166,27 @@ func TestReplicasAreReconciledWhenDirectionEnds(t *testing.T) {
 		t.Errorf("the replica is not stopped, or its log is not kept: %s", kept)
 	}
 }
+
+// On ZooKeeper, roles and topics come in separate requests.
+func TestReplicaWithoutItsTopicDeletesNothing(t *testing.T) {
+	t.Parallel()
+	b, logs, stop := startWithStore(t, []string{t.TempDir(), t.TempDir()}, func(s metadata.Store) metadata.Store { return commandedStore{s} })
+	defer stop()
+	tp := protocol.TopicPartition{Topic: "orders"}
+	expectRetention := func(when string, want bool, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if age := logs.Get(tp).Config().RetentionAge; (age >= 0) != want {
+			t.Errorf("the retention %s is %v", when, age)
+		}
+	}
+	errs := b.FollowController(b.Image(), []metadata.ReplicaCommand{{TopicPartition: tp, IsNew: true, ControllerEpoch: b.Image().ControllerEpoch(),
+		State: &metadata.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}}})
+	expectRetention("before the topic", false, errs[0])
+	_, err := b.Metadata.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: tp.Topic, Partitions: 1, ReplicationFactor: 1}}})
+	expectRetention("with the topic", true, err)
+	_, err = b.Metadata.DeleteTopics(t.Context(), []metadata.TopicRef{{Name: tp.Topic}})
+	expectRetention("after the topic", false, err)
+}

@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -24,6 +25,11 @@ func (b *Broker) applyDeltaToLocalReplicas(d *metadata.Delta, image *metadata.Im
 			b.fetches.HurryFollowers()
 		}
 	}
+	if b.directed != nil {
+		for _, t := range slices.Concat(d.TopicsCreated, d.TopicsDeleted) {
+			b.Replicas.Configure(settingsOf, t.Name)
+		}
+	}
 	for _, r := range d.Configs {
 		switch {
 		case r.Type == metadata.TopicResource:
@@ -38,6 +44,9 @@ func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replica
 	return func(topic string) replication.TopicSettings {
 		values := image.Config(metadata.TopicResource, topic)
 		logConfig := b.drift.Report().Floor.Apply(b.Config().Topic(values), values)
+		if image.Topic(topic) == nil { // on ZooKeeper, a replica can come before its topic, and outlast the topic and its settings
+			logConfig = drift.KeepAll().Apply(logConfig, nil)
+		}
 		if durable := b.durabilityOf(image, topic); durable != logConfig.Durable {
 			raised := *logConfig // topics without overrides share one configuration
 			raised.Durable = durable

@@ -173,6 +173,9 @@ func (s *Store) electPreferredLeaders() error {
 
 // electUnclean elects leaders for leaderless partitions in topics that allow unclean elections.
 func (s *Store) electUnclean() error {
+	if err := s.catchUp(); err != nil {
+		return err
+	}
 	for more := true; more; {
 		err := s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) (records []metadata.Record, _ error) {
 			records, more = c.ElectUnclean(m)

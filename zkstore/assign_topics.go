@@ -35,6 +35,9 @@ func (s *Store) createTopicsWithoutController(ctx context.Context, in metadata.C
 // writeAssignments writes the znodes of new topics, and returns the topics that the controller will bring online. The caller
 // must hold mu.
 func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.CreateTopicResult, assigned []*metadata.Topic, err error) {
+	if err := s.catchUp(); err != nil {
+		return nil, nil, err
+	}
 	image := s.Image()
 	records, results := s.controller.CreateTopics(image, in)
 	draft := metadata.NewDraft(image)

@@ -312,6 +312,9 @@ func (s *Store) noteFailedReplicas(broker *metadata.Broker, resp *kmsg.LeaderAnd
 	s.logger.Warn("a broker cannot open logs", "broker", broker.ID, "partitions", len(failed), "first", failed[0].String())
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.catchUp(); err != nil {
+		return err
+	}
 	return s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.LeaveISRs(m, broker.ID, failed), nil
 	})

@@ -256,7 +256,14 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 		}
 		return metadata.BrokerHeartbeatResult{IsCaughtUp: true}, nil
 	}
-	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+	run := s.runAsController
+	if isRoutine := !h.WantShutDown && len(h.OfflineDirs)+len(h.FailedReplicas) == 0; isRoutine {
+		// It moves no leadership. With the barrier, an idle cluster would keep writing to ZooKeeper's log.
+		run = func(ctx context.Context, decide decision) error {
+			return s.withLock(ctx, func() error { return s.changeAsController(decide) })
+		}
+	}
+	return runDecision(ctx, run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 		return c.Heartbeat(m, h)
 	})
 }

@@ -24,6 +24,9 @@ func groupOffsetsPath(group string) string { return consumersPath + "/" + group 
 // ConsumerOffsets returns the offsets that a group has in /consumers. Offsets and errors are in the order of the partitions.
 // A partition without an offset gets UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Store) ConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition) ([]int64, []error) {
+	if err := s.requestOffset(ctx, (*session).barrierOnce); err != nil { // the last commit may have gone to another server
+		return slices.Repeat([]int64{-1}, len(partitions)), slices.Repeat([]error{err}, len(partitions))
+	}
 	offsets, errs := make([]int64, len(partitions)), make([]error, len(partitions))
 	_ = parallel(len(partitions), func(i int) error { // the errors are in errs
 		offsets[i], errs[i] = s.consumerOffset(ctx, consumerOffsetPath(group, partitions[i]))

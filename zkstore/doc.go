@@ -12,6 +12,8 @@
 //
 // A cluster of only Barnabas brokers can be closed to Apache Kafka, and then has more capabilities; see isClosedCluster.
 //
+// Decisions read behind a barrier, so that they see each write that any server has acknowledged; see session.barrier.
+//
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //
 // All methods may be called from any goroutine.

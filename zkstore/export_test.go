@@ -32,7 +32,7 @@ func (s *Store) MissChanges(f func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
-	err := s.session.sync(configPath)
+	err := s.session.barrier()
 	s.session.watches.cluster.take()
 	s.session.watches.noteEverything()
 	return err

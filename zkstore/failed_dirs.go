@@ -76,6 +76,9 @@ func (s *Store) leaveISRsOfFailedLogs() error {
 	if s.applyReplicaCommands == nil {
 		return nil
 	}
+	if err := s.catchUp(); err != nil {
+		return err
+	}
 	image := s.Image()
 	commands := metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID)
 	var failed []protocol.TopicPartition

@@ -34,6 +34,9 @@ func (s *Store) watchLoop() {
 			s.mu.Lock()
 			changed := session.watches.cluster.take()
 			err := s.rereadChanged(ctx, changed)
+			if err != nil { // with mu held, so that Store.catchUp misses no path
+				session.watches.cluster.requeue(changed, retryPause(failures+1))
+			}
 			s.mu.Unlock()
 			if err == nil || errors.Is(err, errSessionEnded) {
 				failures = 0
@@ -43,7 +46,6 @@ func (s *Store) watchLoop() {
 			if failures&(failures-1) == 0 {
 				s.logger.Error("cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
-			session.watches.cluster.requeue(changed, retryPause(failures))
 		case <-s.balanceTimer.C:
 			s.mu.Lock()
 			if err := s.electPreferredLeaders(); err != nil {
@@ -103,13 +105,10 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		}
 	}
 	leads := s.isController.Load()
-	var failed error
+	failed := s.rereadSettings(changed)
 	// Apply each result before reading the next znode, because that read may depend on it. Collect errors and continue: a
 	// malformed znode must not keep the controller from noticing broker changes.
 	take := func(records []metadata.Record, err error) { failed = errors.Join(failed, err, s.apply(records)) }
-	settings, err := s.reader().readChangedConfigs(changed)
-	take(settings, err)
-	take(s.reader().readNewGroupConfigs(changed))
 	brokersChanged := false
 	var topics []string
 	for path := range changed {
@@ -117,10 +116,6 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		topic, isTopic := strings.CutPrefix(path, topicsPath+"/")
 		r := s.reader()
 		switch {
-		case path == ownFeaturesPath:
-			take(r.readFeatures())
-		case path == configPath: // a watch may have been lost
-			take(readSequentially(r.readFeatures, r.readAllGroupConfigs))
 		case path == topicsPath && leads:
 			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
@@ -173,6 +168,9 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 	}
 	all, err := s.readMembers()
 	if err != nil {
+		return err
+	}
+	if err := s.catchUp(); err != nil { // the elections need the settings that were written before a broker came or went
 		return err
 	}
 	if foreign := s.nonBarnabasBrokerID(all); foreign >= 0 {

@@ -107,7 +107,7 @@ func (e *MovedError) Error() string {
 	return "the cluster has left ZooKeeper: give this broker the settings of the controller quorum, as the other brokers have them"
 }
 
-// readMove needs no sync. The reads of a session never go back, and a new session has all earlier transactions.
+// readMove needs no barrier. The reads of a session never go back, and a new session has all earlier transactions.
 func (s *session) readMove() (*Move, error) {
 	data, stat, err := s.peek(movePath)
 	m := &Move{stat: stat}
@@ -122,7 +122,7 @@ func (s *session) readMove() (*Move, error) {
 func (s *session) changeMove(read *Move, next Move, more ...any) error {
 	_, err := s.multiUnfenced(s.chroot, append(more, &zk.SetDataRequest{Path: movePath, Data: encode(&next), Version: read.stat.Version}))
 	if isConflict(err) || errors.Is(err, errUnknown) {
-		return s.sync(movePath)
+		return s.barrier()
 	}
 	return err
 }

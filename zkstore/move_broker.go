@@ -261,7 +261,7 @@ func commitWhenAgreed(ctx context.Context, s *session, frozen *Move, digest stri
 			}
 			checks = append(checks, &zk.CheckVersionRequest{Path: brokersPath + "/" + strconv.Itoa(int(v.Broker.ID)), Version: -1})
 		}
-		if s.mayHaveChanged() {
+		if s.barrier() != nil || s.mayHaveChanged() {
 			return errors.New("a program has written to the znodes during the freeze, or the connection to ZooKeeper was lost")
 		}
 		committed := *frozen

@@ -39,7 +39,7 @@ func readAndWatch(s *session, opts Options) (*Metadata, error) {
 
 // mayHaveChanged reports whether a watch on the metadata has fired since the last call, or may have been lost.
 func (s *session) mayHaveChanged() bool {
-	if s.sync(movePath) != nil { // the server sends the events of watches before this response
+	if s.dead.Load() {
 		return true
 	}
 	for _, queue := range []*changeQueue{s.watches.cluster, s.watches.security, s.watches.securityDirs} {

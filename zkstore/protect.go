@@ -84,7 +84,7 @@ func walkCluster(ctx context.Context, opts Options, prepare func(*znodeWalk) err
 	defer session.close()
 	stop := context.AfterFunc(ctx, session.close) // the library's requests take no context
 	defer stop()
-	if err := session.sync(clusterIDPath); err != nil {
+	if err := session.barrier(); err != nil {
 		return nil, err
 	}
 	if _, stat, err := session.peek(clusterIDPath); err != nil {

@@ -136,7 +136,7 @@ func (r *reader) readNewTopics() ([]metadata.Record, error) {
 
 // goneTopicRemovals returns the records that remove the topics that are in the image but no longer in ZooKeeper.
 func (r *reader) goneTopicRemovals() ([]metadata.Record, error) {
-	if err := r.session.sync(topicsPath); err != nil {
+	if err := r.session.barrier(); err != nil {
 		return nil, err
 	}
 	names, err := r.session.children(topicsPath)
@@ -235,10 +235,14 @@ func (r *reader) readTopicStrict(name string) ([]metadata.Record, error) {
 		records = append(records, &metadata.RemoveTopicRecord{ID: known.ID})
 	}
 	records = append(records, &metadata.TopicRecord{Name: name, ID: id}, &metadata.PartitionsRecord{TopicID: id, Partitions: partitions})
+	ifMissing := keepEverything()
+	if known != nil && known.ID == id {
+		ifMissing = r.image.Config(metadata.TopicResource, name)
+	}
 	// Removing the topic also removes its settings, so read the settings against an empty image, which yields a record for
 	// every one of them.
 	r = &reader{session: r.session, image: metadata.EmptyImage(), isDeleted: r.isDeleted, readable: r.readable}
-	config, err := r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+	config, err := r.readTopicConfig(name, ifMissing)
 	return append(records, config...), err
 }
 
@@ -317,38 +321,66 @@ func (r *reader) rereadConfig(resource metadata.ConfigResource) ([]metadata.Reco
 		return nil, nil
 	}
 	path, _ := configPathOf(resource)
-	now, stat, err := r.configMap(path)
+	records, err := r.readConfigChanges(resource)
 	appliesHere := isTopic || resource.Name == "" || path == r.ownConfig
 	switch {
 	case err != nil && appliesHere:
 		return nil, tolerate(err, r.unclear)
 	case err != nil:
 		return nil, tolerate(err, r.skip)
-	case isTopic && stat == nil:
-		return nil, nil // the znode goes only with its topic; until then the default retention must not apply
 	}
-	return r.configChanges(resource, now), nil
+	return records, nil
 }
 
-// configMap reads the znode with the given path below /config.
-func (r *reader) configMap(path string) (map[string]string, *zk.Stat, error) {
-	path = configPath + "/" + path
+// keepEverything returns the settings of a topic whose own are not known. The defaults could delete records that are to be kept.
+func keepEverything() map[string]string {
+	return map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+}
+
+// readTopicConfig reads the settings of a topic. Their znode comes and goes with the topic, so a missing one does not mean that
+// the topic has no settings. The topic then gets ifMissing, until the znode is created.
+func (r *reader) readTopicConfig(name string, ifMissing map[string]string) ([]metadata.Record, error) {
+	resource, path := metadata.ConfigResource{Type: metadata.TopicResource, Name: name}, configPath+"/topics/"+name
 	data, stat, err := r.session.get(path)
-	if err != nil || len(data) == 0 {
-		return nil, stat, wrapAuthorizationError(path, err)
+	if err == nil && stat == nil {
+		data, stat, err = r.session.getOrWatch(path)
 	}
-	var node configNode
-	err = decode(path, data, &node)
-	return node.Config, stat, err
+	if err != nil {
+		return nil, wrapAuthorizationError(path, err)
+	}
+	if stat != nil {
+		return r.decodeConfigChanges(resource, path, data)
+	}
+	records := r.configChanges(resource, ifMissing)
+	if len(records) > 0 {
+		r.session.logger.Warn("a topic has no znode with settings, so the default retention does not apply to it", "znode", path)
+	}
+	return records, nil
 }
 
+// readConfigChanges reads the settings of a resource. A topic must be in the image.
 func (r *reader) readConfigChanges(resource metadata.ConfigResource) ([]metadata.Record, error) {
-	path, _ := configPathOf(resource)
-	now, _, err := r.configMap(path)
-	if err != nil {
-		return nil, err
+	if resource.Type == metadata.TopicResource {
+		return r.readTopicConfig(resource.Name, r.image.Config(resource.Type, resource.Name))
 	}
-	return r.configChanges(resource, now), nil
+	below, _ := configPathOf(resource)
+	path := configPath + "/" + below
+	data, _, err := r.session.get(path)
+	if err != nil {
+		return nil, wrapAuthorizationError(path, err)
+	}
+	return r.decodeConfigChanges(resource, path, data)
+}
+
+// decodeConfigChanges is configChanges for the data of a znode, which may be empty.
+func (r *reader) decodeConfigChanges(resource metadata.ConfigResource, path string, data []byte) ([]metadata.Record, error) {
+	var node configNode
+	if len(data) > 0 {
+		if err := decode(path, data, &node); err != nil {
+			return nil, err
+		}
+	}
+	return r.configChanges(resource, node.Config), nil
 }
 
 // configChanges returns the records that give a resource the settings that its znode has now.

@@ -297,12 +297,12 @@ func (s *Store) readTopicConfigs(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if err := s.session.sync(configPath + "/topics"); err != nil {
+	if err := s.session.barrier(); err != nil {
 		return err
 	}
 	r := s.reader()
 	records, err := readEach(names, func(name string) ([]metadata.Record, error) {
-		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+		return r.readTopicConfig(name, keepEverything())
 	})
 	if err != nil {
 		return err
@@ -387,7 +387,9 @@ func (s *Store) applyBrokersAndTopics(brokers []kmsg.UpdateMetadataRequestLiveBr
 	topics = slices.DeleteFunc(topics, func(t kmsg.UpdateMetadataRequestTopicState) bool { return isDeletion(&t) && there[t.Topic] })
 	var names []string
 	for _, t := range topics {
-		names = s.appendTopicIfUnknown(names, t.Topic, t.TopicID)
+		if !isDeletion(&t) {
+			names = s.appendTopicIfUnknown(names, t.Topic, t.TopicID)
+		}
 	}
 	if err := s.readTopicConfigs(names); err != nil {
 		return err

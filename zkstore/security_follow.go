@@ -30,7 +30,7 @@ type securityFollower struct {
 // beginFollowingSecurity reads all security data, and starts the goroutines that follow it until the session ends.
 func (s *Store) beginFollowingSecurity(session *session) error {
 	// This server may be behind the one of the last session, and still have a permission that was revoked.
-	if err := session.sync(aclPath); err != nil {
+	if err := session.barrier(); err != nil {
 		return err
 	}
 	f := &securityFollower{store: s, session: session, cursors: map[string]notificationCursor{}}
@@ -98,10 +98,7 @@ func (f *securityFollower) countFailure(failures int, err error) int {
 
 // catchUp returns when the image has the changes of security data that ZooKeeper had announced at the time of the call.
 func (f *securityFollower) catchUp() error {
-	if err := f.session.awaitEarlierWrites(); err != nil {
-		return err
-	}
-	if err := f.session.sync(aclPath); err != nil { // the server sends the events of watches before this response
+	if err := f.session.barrier(); err != nil {
 		return err
 	}
 	if err := f.applyChanges(retryPause(1)); err != nil {

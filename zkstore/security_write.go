@@ -198,7 +198,7 @@ func (s *Store) writeSecurity(session *session, batch []*securityChange) (err er
 		case errors.Is(err, zk.ErrNoNode):
 			err = errors.Join(err, s.createParents(session, batch))
 		case errors.Is(err, errUnknown): // the next read must see the write if it was executed
-			err = errors.Join(err, session.sync(aclPath))
+			err = errors.Join(err, session.barrier())
 		case !isConflict(err):
 			return err
 		}

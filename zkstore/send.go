@@ -49,9 +49,14 @@ const maxLostConnections = 20
 // fails, read ends the session. Each new connection renews the session, so the broker would otherwise stay registered and
 // never read a revocation.
 func (s *session) read(rooted string, request readRequest) error {
+	return s.retry(rooted, func() error { return s.readOnce(rooted, request) })
+}
+
+// retry repeats a request that changes nothing, as session.read describes.
+func (s *session) retry(rooted string, attempt func() error) error {
 	for first := s.connects.Load(); s.connects.Load()-first <= maxLostConnections; {
-		err := s.readOnce(rooted, request)
-		if !isConnectionLoss(err) {
+		err := attempt()
+		if !isConnectionLoss(err) && !errors.Is(err, errUnknown) {
 			return err
 		}
 		select {

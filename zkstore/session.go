@@ -268,26 +268,6 @@ func (s *session) peekOnce(path string) (data []byte, err error) {
 	return data, err
 }
 
-// sync makes the server catch up with the ensemble. Otherwise it may not yet have a change that the controller has
-// announced.
-func (s *session) sync(path string) error {
-	return s.read(s.chroot+path, func(conn *zk.Conn, rooted string) error {
-		_, err := conn.Sync(rooted)
-		return err
-	})
-}
-
-// awaitEarlierWrites returns when the session's server has applied all writes that any server has acknowledged. A sync does not
-// prove that: the ensemble's leader treats it as a read, although a follower may apply a write first. A transaction waits for those
-// before it, also one that changes nothing or fails.
-func (s *session) awaitEarlierWrites() error {
-	_, err := s.multiUnfenced(s.chroot, []any{&zk.CheckVersionRequest{Path: aclPath, Version: -1}})
-	if errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrNoAuth) {
-		return nil
-	}
-	return err
-}
-
 // getOrWatch is like get, but if the znode does not exist, it watches for its creation.
 func (s *session) getOrWatch(path string) (data []byte, stat *zk.Stat, err error) {
 	for range maxAttempts {

@@ -535,6 +535,9 @@ func (s *Store) decideAndWrite(decide decision) error {
 
 // reload updates topics and settings from ZooKeeper. The caller must hold mu.
 func (s *Store) reload() error {
+	if err := s.session.barrier(); err != nil { // a write whose response was lost may still be under way
+		return err
+	}
 	r := s.reader()
 	if !s.isController.Load() {
 		records, err := readSequentially(r.readBrokerConfigs, r.readAllGroupConfigs)
@@ -590,7 +593,12 @@ type decision func(c *controller.Controller, m *metadata.Image, version int64) (
 
 // runAsController executes a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
 func (s *Store) runAsController(ctx context.Context, decide decision) error {
-	return s.runOnAnyBroker(ctx, s.requireController(decide))
+	return s.withLock(ctx, func() error {
+		if !s.isController.Load() {
+			return protocol.ErrNotController
+		}
+		return s.decideBehindBarrier(ctx, s.requireController(decide))
+	})
 }
 
 // runAndAwaitDelivery is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
@@ -620,7 +628,19 @@ func (s *Store) changeAsController(decide decision) error {
 
 // runOnAnyBroker is like Store.runAsController, but for changes that any broker may write to ZooKeeper itself.
 func (s *Store) runOnAnyBroker(ctx context.Context, decide decision) error {
-	return s.withLock(ctx, func() error { return s.decideAndWrite(decide) })
+	return s.withLock(ctx, func() error { return s.decideBehindBarrier(ctx, decide) })
+}
+
+// decideBehindBarrier is Store.decideAndWrite for a command, which must see all that was acknowledged before it. The caller must
+// hold mu.
+func (s *Store) decideBehindBarrier(ctx context.Context, decide decision) error {
+	if err := s.catchUp(); err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return protocol.ErrRequestTimedOut
+	}
+	return s.decideAndWrite(decide)
 }
 
 // withLock calls f with mu held. It returns as soon as ctx ends, because the goroutine that holds mu may be blocked on

@@ -123,6 +123,13 @@ func (q *changeQueue) take() map[string]struct{} {
 	return paths
 }
 
+// peek is like take, but leaves the paths in the queue.
+func (q *changeQueue) peek() map[string]struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return maps.Clone(q.paths)
+}
+
 // requeue puts back paths that could not be handled, and triggers a retry after the given pause.
 func (q *changeQueue) requeue(paths map[string]struct{}, pause time.Duration) {
 	q.mu.Lock()
