@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -215,7 +217,7 @@ func (l *leavingStore) start() {
 	l.DiscardCopy() // the start has found no move, or has aborted it
 	var ctx context.Context
 	ctx, l.cancel = context.WithCancel(context.Background())
-	go l.closeProbes()
+	go l.serveProbes()
 	l.wg.Go(func() {
 		embedded, err := l.switchWhenCommitted(ctx)
 		if err == nil {
@@ -230,21 +232,67 @@ func (l *leavingStore) start() {
 	})
 }
 
-// closeProbes closes the connections of CheckReady, until the network is closed or the move is committed. The last one that it
-// closes is for the embedded store, whose nodes connect again.
-func (l *leavingStore) closeProbes() {
+// A probe asks a controller listener for its node. The response is the text of leavingStore.identityOf, and ends with the connection.
+const (
+	probeRequest  = "identify"
+	probeMaxBytes = 1024
+	probeTimeout  = 10 * time.Second
+)
+
+func (l *leavingStore) identityOf(node int32) string {
+	return fmt.Sprintf("node %d of cluster %s", node, l.Image().ClusterID())
+}
+
+// serveProbes responds to the probes of CheckReady, until the network is closed or the move is committed. The last connection that
+// it takes is for the embedded store, whose nodes connect again.
+func (l *leavingStore) serveProbes() {
 	for {
 		conn, err := l.node.cluster.network.Accept()
 		if err != nil {
 			return
 		}
-		conn.Close()
+		go l.serveProbe(conn)
 		select {
 		case <-l.committed:
 			return
 		default:
 		}
 	}
+}
+
+// serveProbe closes the connection. It sends nothing to the embedded store of a node that has switched earlier.
+func (l *leavingStore) serveProbe(conn net.Conn) {
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(probeTimeout))
+	var got [1]byte
+	for _, want := range []byte(probeRequest) { // so a shorter greeting does not wait for the timeout
+		if _, err := io.ReadFull(conn, got[:]); err != nil || got[0] != want {
+			return
+		}
+	}
+	_, _ = io.WriteString(conn, l.identityOf(l.node.logs.NodeID())) // the other node reports a failure
+}
+
+// probeVoter returns an error unless the voter itself responds at its address.
+func (l *leavingStore) probeVoter(ctx context.Context, v raftstore.Voter) error {
+	conn, err := l.node.cluster.network.Dial(ctx, v.Address)
+	if err != nil {
+		return fmt.Errorf("it cannot connect to the controller listener of node %d: %w", v.NodeID, err)
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(probeTimeout))
+	var identity []byte
+	if _, err = io.WriteString(conn, probeRequest); err == nil {
+		identity, err = io.ReadAll(io.LimitReader(conn, probeMaxBytes))
+	}
+	entry := fmt.Sprintf("its controller.quorum.voters has %d@%s", v.NodeID, v.Address)
+	if err != nil || len(identity) == 0 {
+		return errors.Join(fmt.Errorf("%s, but no prepared broker responds there", entry), err)
+	}
+	if string(identity) != l.identityOf(v.NodeID) {
+		return fmt.Errorf("%s, but %q responds there", entry, identity)
+	}
+	return nil
 }
 
 // switchWhenCommitted waits for the commit, and changes to the embedded store. After an error, the next start resumes the move.
@@ -296,11 +344,9 @@ func (l *leavingStore) CheckReady(ctx context.Context) error {
 		return fmt.Errorf("it has not got its role for %s from the controller; restart it if this repeats", tp)
 	}
 	for _, v := range l.node.cluster.voters {
-		conn, err := l.node.cluster.network.Dial(ctx, v.Address)
-		if err != nil {
-			return fmt.Errorf("it cannot connect to the controller listener of node %d: %w", v.NodeID, err)
+		if err := l.probeVoter(ctx, v); err != nil {
+			return err
 		}
-		conn.Close()
 	}
 	return os.MkdirAll(l.dir, 0o755)
 }

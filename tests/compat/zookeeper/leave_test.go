@@ -80,6 +80,29 @@ func TestRunningClusterLeavesZooKeeper(t *testing.T) {
 	m.awaitOldOffset(offsets)
 }
 
+// Broker 3 has the right ids and addresses of the voters, but in wrong pairs.
+func TestMoveWithWronglyPairedVotersIsAborted(t *testing.T) {
+	tools.Need(t, "java", "mvn")
+	t.Parallel()
+	nodes := cluster.NewForTest(t, cluster.Options{Brokers: 3, Voters: 2, ZooKeeper: true, Configure: func(n *cluster.Node, o *peers.BrokerOptions) error {
+		if n.ID == 3 {
+			o.Config["controller.quorum.voters"] = strings.NewReplacer("1@", "2@", "2@", "1@").Replace(o.Config["controller.quorum.voters"])
+		}
+		return nil
+	}})
+	nodes.LeaveZooKeeper()
+	nodes.Config = map[string]string{"zookeeper.connect": nodes.ZooKeeperAddress(), "zookeeper.connection.timeout.ms": "60000"}
+	if err := errors.Join(nodes.StartInOrder(), nodes.Connect()); err != nil {
+		t.Fatal(err)
+	}
+	m := &migration{t: t, c: mixed.NewChecker(t, nodes)}
+	out, err := m.migrate("leave", m.properties(1))
+	if err == nil || !strings.Contains(out, "broker 3: its controller.quorum.voters has") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	m.c.CreateTopic("later", []int32{3, 2, 1})
+}
+
 func TestVerifyComparesSettingsOfClosedCluster(t *testing.T) {
 	tools.Need(t, "java", "mvn")
 	t.Parallel()
