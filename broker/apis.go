@@ -39,6 +39,7 @@ type handlers struct {
 	apis         *apiIndex // the rows of the field table, indexed by API key
 	mayGainAPIs  bool      // the store may get [metadata.NewGroups] while the broker runs
 
+	updates     replicaUpdates
 	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
 }
 

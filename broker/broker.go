@@ -102,7 +102,6 @@ type Broker struct {
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	cpu        cpuMeter
-	updates    replicaUpdates
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
 	budget     *limit.Budget // for the state of all coordinators

@@ -54,12 +54,34 @@ func (h *handlers) handleInterBrokerRequest(r *network.Request) {
 		// kmsg decodes the two fields after the controller id in the wrong order.
 		stop.IsKRaftController, stop.ControllerEpoch = r.Body[4] != 0, int32(binary.BigEndian.Uint32(r.Body[5:]))
 	}
-	r.Reply(h.directed.HandleRequest(r.Context(), r.Msg))
+	resp := h.directed.HandleRequest(r.Context(), r.Msg)
+	// The controller frees the name of a deleted topic after this response, so the logs must be gone.
+	if r.Msg.Key() == protocol.KeyStopReplica {
+		if err := h.updates.wait(r.Context()); err != nil {
+			r.HangUp(err)
+			return
+		}
+	}
+	r.Reply(resp)
 }
 
 // setErrorCode sets the top-level error code of a response. The response must have a field ErrorCode.
 func setErrorCode(resp kmsg.Response, code protocol.ErrorCode) {
 	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(code))
+}
+
+// submitControllerCommands is applyControllerCommands, but does not wait for a disk that stalls. Commands that are held up count as
+// successful. If one of them fails later, a heartbeat reports its replica.
+func (b *Broker) submitControllerCommands(image *metadata.Image, asked []metadata.ReplicaCommand) []error {
+	topics := map[string]bool{}
+	for i := range asked {
+		topics[asked[i].Topic] = true
+	}
+	var errs []error
+	if b.updates.run(topics, func() { errs = b.applyControllerCommands(image, asked) }) {
+		return errs
+	}
+	return make([]error, len(asked))
 }
 
 // applyControllerCommands executes commands of the controller and returns an error for each, in the same order.

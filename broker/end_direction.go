@@ -9,6 +9,7 @@ import (
 // It must be called after the last command and the last image of the old store, and before the first image of the new one. The
 // broker keeps its registration, which has this epoch.
 func (b *Broker) EndDirection(brokerEpoch int64) {
+	_ = b.updates.wait(b.Ctx) // it fails only if the broker stops
 	b.node.EndDirection(brokerEpoch)
 	b.mustReconcile.Store(true)
 }

@@ -69,8 +69,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.registerMethods()
 	b.Replicas = replication.NewManager(b.replicationOptions())
 	b.updates.apply = b.applyToReplicas
-	// A controller that directs the replicas does not repeat the state that an outdated replica has ignored.
-	if opts.Progress != nil && b.directed == nil {
+	if opts.Progress != nil {
 		patience := progress.LimitsOf(opts.Config.Broker().Metadata.BrokerSessionTimeout).Suspect()
 		b.updates.isStalled = func() bool { return opts.Progress().Stall >= patience }
 	}
@@ -187,8 +186,9 @@ func (b *Broker) buildControlPath() (err error) {
 		Connect: func(ctx context.Context, id int32) (lifecycle.PeerConnection, error) {
 			return b.peers.Connect(ctx, id)
 		},
-		HasSession: func() bool { return b.directed.HasSession() },
-		LookupHost: net.DefaultResolver.LookupHost,
+		HasSession:      func() bool { return b.directed.HasSession() },
+		LookupHost:      net.DefaultResolver.LookupHost,
+		MayElectUnclean: b.mayElectUnclean,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
 		Clustered:   b.opts.Clustered,
@@ -313,6 +313,8 @@ func (b *Broker) replicationOptions() replication.Options {
 		OpenStream: func(ctx context.Context, source replication.Source, brokerEpoch int64) (replication.StreamConnection, error) {
 			return b.peers.OpenStream(ctx, source.Broker, brokerEpoch)
 		},
+		IsDirected:             b.node.IsDirected,
+		NeedsSuccessors:        b.node.MayWithdraw,
 		StreamTimeout:          c.SocketTimeout,
 		ReplicaLagMax:          c.LagTimeMax,
 		FetchMaxBytes:          c.FetchResponseMaxBytes,

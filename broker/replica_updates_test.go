@@ -70,3 +70,31 @@ func TestChangesOfReplicasAreHeldUpOnlyByAStalledDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestHeldUpCommandsKeepTheirOrderAmongImages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var steps []string
+		disk := make(chan struct{})
+		step := func(name string) {
+			<-disk
+			steps = append(steps, name)
+		}
+		u := replicaUpdates{isStalled: func() bool { return true }, apply: func(*metadata.Delta, *metadata.Image) { step("image") }}
+		image := metadata.EmptyImage()
+		for _, topic := range []string{"a", "b"} {
+			if u.run(map[string]bool{topic: true}, func() { step(topic) }) {
+				t.Error("a command has ended on a hanging disk")
+			}
+			if !u.isOutdated("a", "1") || !u.isOutdated(topic, "1") || u.isOutdated("c", "1") {
+				t.Error("exactly the topics of the commands must be outdated")
+			}
+			u.update(metadata.Diff(image, image), image)
+			u.update(metadata.Diff(image, image), image)
+		}
+		close(disk)
+		synctest.Wait()
+		if !slices.Equal(steps, []string{"a", "image", "b", "image"}) || u.isOutdated("a", "1") {
+			t.Errorf("the steps were %v", steps)
+		}
+	})
+}

@@ -2,14 +2,16 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // newDriftMonitor returns the monitor that compares this broker's settings with those of the others.
 func (b *Broker) newDriftMonitor() *drift.Monitor {
 	return drift.New(drift.Options{NodeID: b.NodeID, Clustered: b.opts.Clustered, Config: b.Config,
-		OnFloor: func() { b.Replicas.Reconfigure() },
+		OnFloor: func() { b.updates.run(nil, b.Replicas.Reconfigure) },
 		Ask: func(ctx context.Context, id int32) (drift.Settings, error) {
 			conn, err := b.peers.Connect(ctx, id)
 			if err != nil {
@@ -18,4 +20,22 @@ func (b *Broker) newDriftMonitor() *drift.Monitor {
 			defer conn.Close()
 			return drift.Ask(ctx, conn, id)
 		}})
+}
+
+// mayElectUnclean reports whether any controller may make an unclean election for a topic. A default that is not known counts as true.
+func (b *Broker) mayElectUnclean(image *metadata.Image, topic string) bool {
+	const key = "unclean.leader.election.enable"
+	if value, ok := image.Config(metadata.TopicResource, topic)[key]; ok {
+		return metadata.IsTrue(value)
+	}
+	for _, node := range image.ConfigNames(metadata.BrokerResource) {
+		if metadata.IsTrue(image.Config(metadata.BrokerResource, node)[key]) {
+			return true
+		}
+	}
+	// No broker sees the files of Apache Kafka's KRaft controllers. On ZooKeeper, the controller is one of the brokers.
+	report := b.drift.Report()
+	isKnown := b.node.IsDirected() && !report.Waiting && len(report.Unheard) == 0
+	differs := slices.ContainsFunc(report.Differences, func(d drift.Difference) bool { return d.Key == key })
+	return !isKnown || differs || b.Config().Broker().Replication.UncleanLeaderElectionEnable
 }

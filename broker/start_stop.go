@@ -86,7 +86,7 @@ func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 	}
 	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
 	if b.directed != nil {
-		b.directed.Direct(b.applyControllerCommands)
+		b.directed.Direct(b.submitControllerCommands)
 	}
 	if err := b.Config().CheckProfile(); err != nil {
 		return fmt.Errorf("a dynamic setting violates security.profile: %w; start a broker with security.profile=default and delete the setting", err)

@@ -41,6 +41,13 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 	return nil
 }
 
+// CancelHandOver lets the partitions accept records again that are still in the leader epoch of [Manager.PrepareHandOver].
+func (m *Manager) CancelHandOver() {
+	for p := range m.All() {
+		p.handsOver.Store(false)
+	}
+}
+
 // stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole
 // log. It does not block: an append that is under way may wait for a hanging disk.
 func (p *Partition) stopAppends(done func(error)) {

@@ -108,17 +108,19 @@ type ISRRequest struct {
 // The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
 // because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
 // there is a new leader, and the leader makes no other proposal until this one has a response. Also, the controller may already
-// have accepted it even though no response arrived. The proposal for an outdated replica is postponed too.
+// have accepted it even though no response arrived. The proposal for an outdated replica is postponed too, and so is
+// a smaller ISR while a disk stalls.
 func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
 	u.pending = map[*Partition]isrUpdate{}
 	u.mu.Unlock()
 	r = &ISRRequest{updates: u, pending: pending}
+	needsSuccessors := u.manager.opts.NeedsSuccessors != nil && u.manager.opts.NeedsSuccessors()
 	for p, update := range pending {
 		switch {
 		case !p.isOutdated() && !p.awaitsResponseTo(update):
-		case p.isOutdated(), p.Err() != nil:
+		case p.isOutdated(), p.Err() != nil, needsSuccessors && !update.proposal.isExpansion:
 			u.requeue(pending, p)
 			waits = true
 		default:
@@ -242,7 +244,8 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 
 // adoptISR applies the partition state from the controller's response.
 func (p *Partition) adoptISR(state *metadata.Partition) {
-	if p.isOutdated() {
+	isDirected := p.manager.opts.IsDirected != nil && p.manager.opts.IsDirected()
+	if p.isOutdated() && !isDirected {
 		return // a leader must not see a state that is newer than its settings; a command will bring both
 	}
 	p.mu.Lock()

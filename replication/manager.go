@@ -40,6 +40,10 @@ type Options struct {
 	// IsOutdated reports whether the metadata may have changed a topic in a way that its replicas here do not know yet, because
 	// the change is held up. They then serve no request and change no ISR. It is called for each request, and may be nil.
 	IsOutdated func(topic string) bool
+	// IsDirected reports whether the controller may send no command after it has accepted an ISR, as on ZooKeeper. It may be nil.
+	IsDirected func() bool
+	// NeedsSuccessors reports whether a disk stalls, so that followers may soon have to take over. No ISR shrinks then. It may be nil.
+	NeedsSuccessors func() bool
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
 	ReplicaLagMax time.Duration

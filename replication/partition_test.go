@@ -364,6 +364,41 @@ func TestOutdatedReplicaServesNothing(t *testing.T) {
 	if isr := p.Role().ISR; len(isr) != 2 {
 		t.Errorf("it has taken the ISR %v, which may be newer than its settings", isr)
 	}
+	m.opts.IsDirected = func() bool { return true }
+	p.adoptISR(&metadata.Partition{Leader: 1, PartitionEpoch: 1, Replicas: []int32{1, 2}, ISR: []int32{1}})
+	if isr := p.Role().ISR; len(isr) != 1 {
+		t.Errorf("it has the ISR %v, and no command will bring the new one", isr)
+	}
+}
+
+func TestLeaderWithStalledDiskKeepsItsSuccessors(t *testing.T) {
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close(context.Background())
+	now, isStalled := start, true
+	m := NewManager(Options{BrokerID: 1, Logs: logs, NoBackground: true, Now: func() time.Time { return now },
+		BrokerEpoch: func() int64 { return 1 }, NeedsSuccessors: func() bool { return isStalled }})
+	defer m.Close()
+	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2, 3))
+	appendTo(t, p, "a")
+	now = now.Add(time.Minute)
+	m.RunTick()
+	if r := m.NextISRRequest(); r != nil {
+		t.Errorf("the leader asks for %+v", r.Partitions)
+	}
+
+	// The broker begins to withdraw, but stays.
+	over, cancel := context.WithCancel(context.Background())
+	cancel()
+	m.PrepareHandOver(over)
+	m.CancelHandOver()
+	isStalled = false
+	appendTo(t, p, "b")
+	if m.NextISRRequest() == nil {
+		t.Error("the proposal is lost")
+	}
 }
 
 // Another log takes the place of the one that a writer has written to, and the followers have its record before it waits for them.

@@ -14,8 +14,8 @@ import (
 )
 
 // findOrBecomeController finds out which broker is the controller. If there is none, this broker becomes the controller, except
-// in two cases: an Apache Kafka broker is a member, or other brokers are registered while this one is not yet. In a new
-// session it also reads all metadata. The caller must hold mu.
+// in three cases: an Apache Kafka broker is a member, other brokers are registered while this one is not yet, or it is withdrawn.
+// In a new session it also reads all metadata. The caller must hold mu.
 func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) error {
 	isFrozen, err := s.checkMove(isNewSession)
 	if err != nil {
@@ -63,7 +63,8 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 				return err
 			}
 			delete(all, s.opts.NodeID)
-			if s.nonBarnabasBrokerID(all) >= 0 || (len(all) > 0 && s.registration == nil) {
+			isOutsider := s.isWithdrawn.Load() || (len(all) > 0 && s.registration == nil)
+			if isOutsider || s.nonBarnabasBrokerID(all) >= 0 {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
 			epoch, err := s.tryBecomeController(stat)

@@ -72,8 +72,10 @@ func (s *Store) renewSession(ctx context.Context) {
 		return // Close ended the session
 	default:
 	}
-	s.logger.Warn("the ZooKeeper session has expired")
-	s.opts.events.expirations.Add(1)
+	if !s.currentSession.Load().isGivenUp.Load() {
+		s.logger.Warn("the ZooKeeper session has expired")
+		s.opts.events.expirations.Add(1)
+	}
 	s.mayBeReplaced.Store(true)
 	for ctx.Err() == nil {
 		s.mu.Lock()

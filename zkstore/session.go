@@ -49,7 +49,8 @@ type session struct {
 	// prepared for that.
 	moveFence atomic.Pointer[zk.CheckVersionRequest]
 
-	endOnce sync.Once
+	endOnce   sync.Once
+	isGivenUp atomic.Bool // Store.SetWithdrawn has ended the session
 
 	connected       atomic.Bool // a server serves the session
 	wasDisconnected atomic.Bool // the session has lost a connection

@@ -20,9 +20,15 @@ func readSessionFile(path string) int64 {
 	return id
 }
 
-func writeSessionFile(path string, id int64) error {
-	if path == "" {
-		return nil
+// saveSession writes the id of the current session.
+func (s *Store) saveSession() {
+	if s.opts.SessionFile == "" {
+		return
 	}
-	return os.WriteFile(path, []byte(strconv.FormatInt(id, 16)+"\n"), 0o600)
+	s.savingSession.Lock()
+	defer s.savingSession.Unlock()
+	id := s.currentSession.Load().conn.SessionID()
+	if err := os.WriteFile(s.opts.SessionFile, []byte(strconv.FormatInt(id, 16)+"\n"), 0o600); err != nil {
+		s.logger.Warn("cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
+	}
 }

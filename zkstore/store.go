@@ -108,6 +108,10 @@ type Store struct {
 	reportedFailedDirs     atomic.Int32
 	reportedFailedReplicas atomic.Pointer[[]protocol.TopicPartition]
 	reportedRecoveries     atomic.Int64
+	// isWithdrawn is true while the broker stays unregistered; see SetWithdrawn.
+	isWithdrawn atomic.Bool
+	// savingSession is held while Options.SessionFile is written.
+	savingSession sync.Mutex
 	// balanceTimer fires when leaders are to be balanced.
 	balanceTimer *time.Timer
 
@@ -269,8 +273,10 @@ func (s *Store) beginSession(ctx context.Context) error {
 	s.session = session
 	s.currentSession.Store(session)
 	s.wg.Go(session.endWhenAbandoned)
-	if err := writeSessionFile(s.opts.SessionFile, session.conn.SessionID()); err != nil {
-		s.logger.Warn("cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
+	if s.registration == nil {
+		s.saveSession()
+	} else {
+		s.wg.Go(s.saveSession) // the file is on a data disk, which may hang
 	}
 	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
@@ -307,7 +313,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.findOrBecomeController(ctx, true); err != nil {
 		return err
 	}
-	if s.registration != nil {
+	if s.registration != nil && !s.isWithdrawn.Load() {
 		if _, err := s.register(ctx, s.registration); err != nil {
 			return err
 		}

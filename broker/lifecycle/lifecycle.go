@@ -193,6 +193,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	n.heartbeats.RLock()
 	defer n.heartbeats.RUnlock()
 	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.wantsShutdown}
+	h.WantFence = n.IsWithdrawn.Load() && !n.IsDirected()
 	offline := map[string]protocol.UUID{}
 	for _, d := range n.opts.Logs.Dirs() {
 		if d.Err != nil {
@@ -256,6 +257,7 @@ func (n *Node) KeepAlive() {
 	n.wg.Go(func() { n.renewConfirmations(n.Ctx) })
 	if n.opts.Observer != nil {
 		n.wg.Go(func() { n.observe(n.Ctx) })
+		n.wg.Go(func() { n.withdrawWhileDiskHangs(n.Ctx) })
 	}
 }
 

@@ -29,6 +29,8 @@ type Options struct {
 	LookupHost func(ctx context.Context, name string) ([]string, error)
 	// WaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	WaitOver <-chan struct{}
+	// MayElectUnclean reports whether a controller may make an unclean election for a topic. It is required with Observer.
+	MayElectUnclean func(image *metadata.Image, topic string) bool
 	// Observer is nil if the broker does not observe its progress.
 	Observer *Observer
 }
@@ -49,6 +51,8 @@ type Node struct {
 	dirsAssigned atomic.Pointer[metadata.Image]
 	// logsListed is the last image in which unlistedLogs found nothing.
 	logsListed atomic.Pointer[metadata.Image]
+	// isWithdrawing is true from the first check of a withdrawal until the disks work again.
+	isWithdrawing atomic.Bool
 	// directionEnded is true once the cluster has left ZooKeeper.
 	directionEnded atomic.Bool
 	lease          lease

@@ -32,6 +32,8 @@ type Context struct {
 	Clients  *activity.Table
 	Metrics  Metrics
 	Deleted  DeletedNames
+	// IsWithdrawn is true while the broker stays out of the cluster because its disk hangs. Package lifecycle sets it.
+	IsWithdrawn atomic.Bool
 	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.
 	FullTenants atomic.Pointer[tenant.Full]
 	// TenantGrowth counts what is written between two measurements of package tenants. It is nil without max.stored.bytes.
@@ -52,8 +54,9 @@ type Context struct {
 // Image returns the newest metadata.
 func (c *Context) Image() *metadata.Image { return c.Metadata.Image() }
 
-// IsStale reports whether the controller has fenced this broker because its metadata stays behind.
-func (c *Context) IsStale() bool { return metadata.IsStale(c.Metadata) }
+// IsStale reports whether the controller has fenced this broker because its metadata stays behind, or the broker is
+// withdrawn. In both cases its image may show leaderships that it has lost.
+func (c *Context) IsStale() bool { return c.IsWithdrawn.Load() || metadata.IsStale(c.Metadata) }
 
 // RoutingImage is Image for responses that send clients to brokers. A stale broker does not name itself in them, although its own
 // metadata has not arrived at its fencing.

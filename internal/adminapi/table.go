@@ -19,7 +19,7 @@ func Methods() []*Info {
 		DeletedTopics.Info(), KeptLogs.Info, UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
 		Clients.Info(), TopicTraffic.Info,
 		LagSeconds.Info, Backlogs.Info,
-		GroupChanges.Info,
+		GroupChanges.Info, CanTakeOver.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
@@ -53,6 +53,11 @@ var (
 	CheckNextStart = newMethod[None, None](Info{
 		Name: "incidents.check-start", Doc: "checks now whether the node could start again, which runs its key command",
 		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	CanTakeOver = newMethod[None, bool](Info{
+		Name: "broker.can-take-over", Doc: "whether the broker can take the roles of one whose disk hangs",
+		OnCluster: all(acl.ClusterAction),
 	}, nil)
 
 	UnappliedBrokers = newMethod[None, []int32](Info{

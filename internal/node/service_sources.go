@@ -22,6 +22,7 @@ func (n *Node) newWatch() *health.Watch {
 		Dirs:             n.logs.Dirs,
 		SavedTails:       n.logs.SavedTails,
 		Stall:            n.overdueWrite,
+		IsWithdrawn:      n.broker.IsWithdrawn.Load,
 		LosesMuchTime:    n.losesMuchTime,
 		Connections:      n.broker.Sockets.Pressure,
 		ClientTroubles:   n.broker.Clients.Troubles,

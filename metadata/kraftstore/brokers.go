@@ -133,6 +133,14 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	return metadata.BrokerHeartbeatResult{IsCaughtUp: beat.IsCaughtUp, IsFenced: beat.IsFenced, ShouldShutDown: beat.ShouldShutdown}, err
 }
 
+// ReadTopics returns an image that has all changes that were committed before the call.
+func (s *Store) ReadTopics(ctx context.Context) (*metadata.Image, error) {
+	if err := s.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	return s.Image(), nil
+}
+
 // heartbeatWarnings is how long reportFailedReplicas must have been free of errors before its next error is logged.
 const heartbeatWarnings = 10 * time.Second
 

@@ -89,6 +89,7 @@ func (c *fixture) calls() []call {
 	return []call{
 		paged(adminapi.Incidents, none, all(c.failed)),
 		single(adminapi.CheckNextStart, none),
+		single(adminapi.CanTakeOver, none),
 		single(adminapi.UnappliedBrokers, none),
 		single(adminapi.Latency, none, times(`"windowMs"`, brokerCount)),
 		single(adminapi.HiddenSettings, none),

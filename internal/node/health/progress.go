@@ -30,7 +30,11 @@ func (w *Watch) checkDemotions(now time.Time) (found []finding) {
 		found = append(found, brokerFinding(image, b.ID, b.Demotion, now, effect))
 	}
 	if ownStall != nil && !image.IsDemoted(w.NodeID) {
-		found = append(found, faultFinding("Broker", w.NodeID, ownStall, now, ""))
+		effect := ""
+		if w.IsWithdrawn != nil && w.IsWithdrawn() {
+			effect = ". It has withdrawn from the cluster, and its partitions without another in-sync replica are offline"
+		}
+		found = append(found, faultFinding("Broker", w.NodeID, ownStall, now, effect))
 	}
 	return found
 }

@@ -48,6 +48,8 @@ type Sources struct {
 	LosesMuchTime func() bool
 	// Stall returns the overdue write to a data directory, or nil. It may be nil, and any goroutine may call it.
 	Stall func() *metadata.Fault
+	// IsWithdrawn reports whether this broker stays out of the cluster because of such a write. It may be nil.
+	IsWithdrawn func() bool
 	// Positions returns the positions of the groups that this broker coordinates. It may wait for other brokers, and any goroutine may call it.
 	Positions func() []Position
 	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.

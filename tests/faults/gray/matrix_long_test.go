@@ -73,7 +73,7 @@ func TestMatrix(t *testing.T) {
 			cells = append(cells, testCase{name: r.name + "_" + f.name, options: options, run: func(s *scene) { s.runCell(r, f) }})
 		}
 	}
-	runCases(t, *cellsFlag, cells)
+	runCases(t, *cellsFlag, append(cells, withdrawalCells()...))
 }
 
 func (s *scene) runCell(r role, f fault) {
