@@ -83,11 +83,7 @@ func (s *Store) Checkup(ctx context.Context) (metadata.Checkup, error) {
 	if s.opts.Progress == nil {
 		return metadata.Checkup{}, errors.ErrUnsupported
 	}
-	result, err := checkupCommand.run(ctx, s, checkup{Version: s.Image().Version()})
-	if errors.Is(err, protocol.ErrUnsupportedVersion) { // the leader has an earlier version
-		err = errors.ErrUnsupported
-	}
-	return result, err
+	return checkupCommand.run(ctx, s, checkup{Version: s.Image().Version()})
 }
 
 // IsStale implements metadata.CheckedStore.

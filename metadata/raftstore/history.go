@@ -1,7 +1,7 @@
 package raftstore
 
 import (
-	"slices"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -22,8 +22,12 @@ var historyKey = []byte("History")
 // otherHistoryAdvice ends the error for two nodes with the same cluster id and different history ids.
 const otherHistoryAdvice = "The controllers have begun a new cluster on empty disks, with the old cluster id. Stop them, and bring their disks back."
 
+var errNoHistory = errors.New("it has metadata but no history id, so no release of this program has written it")
+
 // history keeps the history id of this node. The founder chooses it, and every other node takes it from the first Raft
 // connection that it accepts, so it is stored before the first entry is. It is safe for concurrent use.
+//
+// Invariant: a store with metadata has a history id.
 type history struct {
 	stable   raft.StableStore
 	adopting sync.Mutex
@@ -35,17 +39,20 @@ type history struct {
 func (h *history) load(stable raft.StableStore, hasMetadata bool) error {
 	h.stable = stable
 	id, err := stable.Get(historyKey)
-	if err != nil || len(id) == 0 {
+	switch {
+	case err != nil:
 		return err
-	}
-	if !hasMetadata {
+	case hasMetadata && len(id) == 0:
+		return errNoHistory
+	case hasMetadata:
+		h.id.Store(string(id))
+	case len(id) > 0:
 		return stable.Set(historyKey, nil)
 	}
-	h.id.Store(string(id))
 	return nil
 }
 
-// get returns the id. It is empty before the node has met its cluster, and in a cluster that an earlier version has founded.
+// get returns the id. It is empty before the node has met its cluster.
 func (h *history) get() string {
 	id, _ := h.id.Load().(string)
 	return id
@@ -83,20 +90,6 @@ func (s *Store) acceptHello(h hello) error {
 	}
 	if s.history.differs(h.History) {
 		return s.otherHistoryError(h.From)
-	}
-	return nil
-}
-
-// checkJoiningHistory rejects a node that has metadata, is no member, and lacks the history id of this cluster. A cluster that an
-// earlier version has founded has no id, so its nodes pass the check of the hello, and would accept this leader's log.
-func (s *Store) checkJoiningHistory(r joinRequest) error {
-	own := s.history.get()
-	isMember := slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == raft.ServerID(r.Name) })
-	if isMember || !r.HasMetadata {
-		return nil
-	}
-	if own != "" && r.History != own {
-		return s.otherHistoryError(r.Name)
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -82,17 +81,16 @@ func TestNodeJoinsAClusterThatWasFoundedAgainAfterItsMetadataIsDiscarded(t *test
 	}
 }
 
-// A node that an earlier version has added to the cluster has metadata, but no history id.
-func TestMemberWithoutAHistoryIDTakesThatOfItsLeader(t *testing.T) {
+// Such a node would accept the log of any leader.
+func TestMetadataWithoutAHistoryIDIsRejected(t *testing.T) {
 	network := &memoryNetwork{}
-	leader, rest := leaderOf(t, openAll(t, network, clusterOptions(t, network, 3)))
-	if err := rest[0].log.Set(historyKey, nil); err != nil {
+	opts := firstCluster(t, network, 1)[0]
+	stopped := openOffline(t, opts.Dir)
+	if err := errors.Join(stopped.log.Set(historyKey, nil), stopped.Close()); err != nil {
 		t.Fatal(err)
 	}
-	stopNode(rest[0])
-	member := openAll(t, network, []Options{rest[0].opts})[0]
-	if own, want := member.history.get(), leader.history.get(); own != want || own == "" {
-		t.Errorf("the member has the history id %q, and its leader %q", own, want)
+	if _, err := openNode(t, network, opts); !errors.Is(err, errNoHistory) {
+		t.Errorf("the start: %v", err)
 	}
 }
 
@@ -122,31 +120,6 @@ func onEmptyDisks(t *testing.T, opts []Options) []Options {
 		opts[i].Dir, opts[i].DirectoryID = t.TempDir(), protocol.NewUUID()
 	}
 	return opts
-}
-
-// A cluster that an earlier version has founded never gets a history id.
-func TestClusterThatWasFoundedAgainRejectsNodesWithoutAHistoryID(t *testing.T) {
-	network := &memoryNetwork{}
-	opts := firstCluster(t, network, 1)
-	for _, o := range opts {
-		stopped := openOffline(t, o.Dir)
-		if err := errors.Join(stopped.log.Set(historyKey, nil), stopped.Close()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	second := openAll(t, network, onEmptyDisks(t, opts[:1]))[0]
-	// This store has no schema of settings, so it cannot mark an unknown broker as drained.
-	if _, err := second.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), PreviousEpoch: -1}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := openNode(t, network, opts[1]); err == nil || !strings.Contains(err.Error(), otherHistoryAdvice) {
-		t.Fatalf("the broker's start: %v", err)
-	}
-
-	stopNode(second)
-	if count := openAll(t, network, opts)[1].Image().TopicCount(); count != 10 {
-		t.Errorf("the broker's metadata has %d topics", count)
-	}
 }
 
 // The advice for a recovered cluster is --rejoin, which would discard one of the last copies of the metadata.

@@ -337,8 +337,8 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	if err := s.checkJoiningLevel(r); err != nil {
 		return err
 	}
-	if err := s.checkJoiningHistory(r); err != nil {
-		return err
+	if s.history.differs(r.History) { // the connection may be older than this node's history id
+		return s.otherHistoryError(r.Name)
 	}
 	if err := s.drainIfRemoved(ctx, node, r); err != nil {
 		return err

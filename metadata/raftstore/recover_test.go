@@ -120,11 +120,14 @@ func TestInterruptedRejoinContinues(t *testing.T) {
 			recovered := openOffline(t, opts[0].Dir)
 			_, err := recovered.Recover()
 			check(t, err)
+			history, err := recovered.log.Get(historyKey)
+			check(t, err)
 			check(t, recovered.Close())
 
 			check(t, Discard(opts[1].Dir))
 			files, err := storage.Open(log.OS{}, opts[1].Dir, defaultSegmentBytes)
 			check(t, err)
+			check(t, files.Set(historyKey, history)) // it comes with the connection
 			check(t, files.SetUint64(currentTermKey, recovered.Term))
 			if received == "snapshot" {
 				snapshots, err := storage.OpenSnapshots(files, hclog.NewNullLogger())

@@ -313,7 +313,7 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 	return true, nil
 }
 
-// makeDir creates the directory and denies access to other users, even if an earlier version created it. Its files contain
+// makeDir creates the directory and denies access to other users, even if it exists, as after a copy. Its files contain
 // passwords from the configuration and the credentials of SCRAM users.
 func (s *Store) makeDir() error {
 	if err := os.MkdirAll(filepath.Dir(s.opts.Dir), 0o755); err != nil {

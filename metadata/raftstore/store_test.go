@@ -463,7 +463,7 @@ func TestStoredDirectoriesKeepTheirMeaning(t *testing.T) {
 
 // Passwords are in the files.
 func TestOnlyTheOwnerReadsTheStore(t *testing.T) {
-	for name, mode := range map[string]os.FileMode{"new": 0, "of an earlier version": 0o755} {
+	for name, mode := range map[string]os.FileMode{"new": 0, "copied": 0o755} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "log", DirName)
 			if mode != 0 {
