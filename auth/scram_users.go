@@ -52,7 +52,7 @@ func ParseScramUsers(text string) ([]ScramUser, error) {
 			if entry = strings.TrimSpace(entry); entry == "" {
 				continue
 			}
-			u, err := parseScramUser(entry)
+			u, err := ParseScramUser(entry)
 			if err != nil {
 				return nil, fmt.Errorf("line %d: %w", n+1, err)
 			}
@@ -67,7 +67,8 @@ func ParseScramUsers(text string) ([]ScramUser, error) {
 	return users, nil
 }
 
-func parseScramUser(entry string) (ScramUser, error) {
+// ParseScramUser reads one user; see [ParseScramUsers].
+func ParseScramUser(entry string) (ScramUser, error) {
 	mechanism, body, ok := strings.Cut(entry, "=")
 	if !ok {
 		return ScramUser{}, errors.New("the entry does not begin with MECHANISM=")

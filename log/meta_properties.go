@@ -30,12 +30,15 @@ type MetaProperties struct {
 	MetadataDir string        // where the metadata store was on the last run; "" if missing. Apache Kafka ignores it
 	// InitialFeatures has the feature levels of a cluster that this node founds, as NAME=LEVEL with spaces between them.
 	InitialFeatures string
+	// InitialControllers says which nodes may found a cluster; "" if the configuration decides.
+	InitialControllers string
 }
 
 // The properties that this program adds to Apache Kafka's.
 const (
-	metadataDirProperty     = "barnabas.metadata.dir"
-	initialFeaturesProperty = "barnabas.initial.features"
+	metadataDirProperty        = "barnabas.metadata.dir"
+	initialFeaturesProperty    = "barnabas.initial.features"
+	initialControllersProperty = "barnabas.initial.controllers"
 )
 
 // ErrMetaProperties says that meta.properties cannot be understood.
@@ -69,7 +72,8 @@ func ParseMetaProperties(b []byte) (MetaProperties, error) {
 	if err != nil {
 		return MetaProperties{}, fmt.Errorf("%w: %w", ErrMetaProperties, err)
 	}
-	p := MetaProperties{NodeID: -1, ClusterID: props["cluster.id"], MetadataDir: props[metadataDirProperty], InitialFeatures: props[initialFeaturesProperty]}
+	p := MetaProperties{NodeID: -1, ClusterID: props["cluster.id"], MetadataDir: props[metadataDirProperty], InitialFeatures: props[initialFeaturesProperty],
+		InitialControllers: props[initialControllersProperty]}
 	idKey := "broker.id"
 	switch v := props["version"]; v {
 	case "", "0":
@@ -174,6 +178,9 @@ func AppendMetaProperties(dst []byte, p MetaProperties, now time.Time) []byte {
 	}
 	if p.InitialFeatures != "" {
 		dst = appendProperty(dst, initialFeaturesProperty, p.InitialFeatures)
+	}
+	if p.InitialControllers != "" {
+		dst = appendProperty(dst, initialControllersProperty, p.InitialControllers)
 	}
 	if p.MetadataDir != "" {
 		dst = appendProperty(dst, metadataDirProperty, p.MetadataDir)

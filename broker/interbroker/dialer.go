@@ -99,7 +99,8 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
-	conn, err := d.openSocket(ctx, address)
+	address, socket := splitPinned(address)
+	conn, err := d.openSocket(ctx, socket)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,12 @@ func UsedSeeds(image *metadata.Image, key string) []string {
 	return config.SplitCSV(image.Config(metadata.BrokerResource, "")[key])
 }
 
+// NoSeedUsedRecord returns the record that begins the list in a cluster that is founded with users. Without it, those users would
+// make all seeds count as used.
+func NoSeedUsedRecord() metadata.Record {
+	return &metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Name: metadata.UsedScramSeedsKey, Value: new(seedNoteFormat)}
+}
+
 // initialUsedSeeds returns the items with which the list begins, or nil if the cluster has a list. If the cluster has users
 // that are not seeds, an administrator has worked on it before the list existed and may have deleted a seed's user. All
 // seeds then count as used.

@@ -263,7 +263,7 @@ func ownAddress(l config.Listener) string {
 	host, port := l.AdvertisedHost, l.AdvertisedPort
 	port = cmp.Or(port, l.Port)
 	host = cmp.Or(host, l.Host)
-	if host == "" {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host, _ = os.Hostname()
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port))
@@ -275,5 +275,6 @@ func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Address = c.address
 	o.Voters = c.voters
 	o.Votes = c.votes
+	o.Resolve = interbroker.Resolve
 	o.IsRefused = interbroker.IsRefused
 }

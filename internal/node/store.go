@@ -87,7 +87,14 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	if n.cluster, err = n.openControllerListener(ctx, c, authorizer); err != nil {
 		return err
 	}
-	isAlone := n.cluster == nil || n.cluster.onlyVoter
+	if n.cluster != nil {
+		n.cluster.configure(&options)
+	}
+	if err := setInitialVoters(&options, b, filepath.Dir(dir)); err != nil {
+		return err
+	}
+	needsOthers := options.NeverFounds || len(options.InitialVoters) > 1
+	isAlone := !needsOthers && (n.cluster == nil || n.cluster.onlyVoter)
 	if isAlone && !raftstore.Exists(dir) && !hasLeftZooKeeper(c) {
 		if _, err := initial(); err != nil {
 			return err // fail before a new store is created
@@ -95,20 +102,18 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	}
 	options.ClusterID, options.Initial, options.ContinuesLog = clusterID, initial, copied == nil
 	options.InitialFeatures = func() ([]metadata.Record, error) { return initialFeatures(filepath.Dir(dir)) }
+	options.InitialSecrets = func() ([]metadata.Record, error) { return initialUsers(filepath.Dir(dir)) }
 	options.NewClusterID = c.InitialClusterID()
-	if n.cluster != nil {
-		n.cluster.configure(&options)
-		if n.cluster.votes {
-			options.Inherited = func() (*raftstore.Inherited, error) {
-				if copied != nil {
-					return &raftstore.Inherited{Epoch: copied.ControllerEpoch, End: copied.TimeMs}, nil
-				}
-				m, err := apache()
-				if m == nil || err != nil {
-					return nil, err
-				}
-				return &raftstore.Inherited{Epoch: m.Epoch, End: m.NextOffset, Voters: m.Voters}, nil
+	if options.Votes {
+		options.Inherited = func() (*raftstore.Inherited, error) {
+			if copied != nil {
+				return &raftstore.Inherited{Epoch: copied.ControllerEpoch, End: copied.TimeMs}, nil
 			}
+			m, err := apache()
+			if m == nil || err != nil {
+				return nil, err
+			}
+			return &raftstore.Inherited{Epoch: m.Epoch, End: m.NextOffset, Voters: m.Voters}, nil
 		}
 	}
 	opened, err := openRaftStore(ctx, options)
@@ -116,6 +121,9 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		return fmt.Errorf("open the metadata store: %w", err)
 	}
 	n.store = opened
+	if err := removeInitialUsers(filepath.Dir(dir)); err != nil {
+		logger.Warn("cannot remove the credentials of --add-scram", "err", err)
+	}
 	if n.cluster != nil {
 		n.cluster.onStoreOpened(opened)
 		if err := finishMove(filepath.Dir(dir), opened); err != nil {

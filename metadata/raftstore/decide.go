@@ -234,10 +234,17 @@ func (s *Store) initialRecords() ([]metadata.Record, error) {
 		}
 		records = append(records, features...)
 	}
-	if ring := s.opts.Controller.OperatorKeys.Known(); len(ring) > 0 {
-		records = append(records, metadata.EmptyImage().RotationRecords(ring[0], keys.New())...)
+	var secrets []metadata.Record
+	if s.opts.InitialSecrets != nil {
+		var err error
+		if secrets, err = s.opts.InitialSecrets(); err != nil {
+			return nil, err
+		}
 	}
-	return records, nil
+	if ring := s.opts.Controller.OperatorKeys.Known(); len(ring) > 0 {
+		secrets = metadata.EmptyImage().RotationRecords(ring[0], keys.New(), secrets...)
+	}
+	return append(records, secrets...), nil
 }
 
 func (s *Store) newUUID() protocol.UUID {

@@ -11,7 +11,7 @@
 // one delta. Replay at startup uses the same code, and so does every node of a cluster.
 //
 // With a [Network] there can be other nodes. The log defines which nodes belong to the cluster; the configuration only
-// lists the addresses to contact (membership.go). A node that is not the leader forwards commands to the leader
+// lists the addresses to contact (founding.go, membership.go). A node that is not the leader forwards commands to the leader
 // (forward.go), and returns once its own image contains the result. A change that clients rely on is acknowledged when every
 // live broker has applied it, within a time limit (apply_tracker.go). link.go has the connections, wire.go the encoding.
 // A node that has crashed is replaced without waiting for a timeout (crash.go), and a leader that makes no progress steps down

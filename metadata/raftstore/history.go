@@ -20,7 +20,8 @@ import (
 var historyKey = []byte("History")
 
 // otherHistoryAdvice ends the error for two nodes with the same cluster id and different history ids.
-const otherHistoryAdvice = "The controllers have begun a new cluster on empty disks, with the old cluster id. Stop them, and bring their disks back."
+const otherHistoryAdvice = "The controllers have begun a new cluster on empty disks, with the old cluster id. " +
+	"Stop them, and see 'Two clusters' in docs/guides/troubleshooting.md."
 
 var errNoHistory = errors.New("it has metadata but no history id, so no release of this program has written it")
 
@@ -32,7 +33,6 @@ type history struct {
 	stable   raft.StableStore
 	adopting sync.Mutex
 	id       atomic.Value // a string, which never changes once it is set
-	conflict sync.Once    // logs the first node with another id
 }
 
 // load reads the id. A node without metadata has nothing to protect, and forgets its id.
@@ -80,6 +80,8 @@ func (h *history) adopt(id string) error {
 
 // acceptHello returns an error if this node rejects a hello. Otherwise a node without a history id takes that of a Raft connection.
 func (s *Store) acceptHello(h hello) error {
+	s.notePeer(h.From, h.History)
+	s.noteCallForOldDisk(h)
 	if err := s.checkHello(h); err != nil {
 		return err
 	}
@@ -94,11 +96,8 @@ func (s *Store) acceptHello(h hello) error {
 	return nil
 }
 
-// otherHistoryError returns the rejection of a node with another history id, and logs the first one.
+// otherHistoryError returns the rejection of a node with another history id.
 func (s *Store) otherHistoryError(node string) error {
-	s.history.conflict.Do(func() {
-		s.opts.Logger.Error("a node has the metadata of another cluster with the same id", "node", node, "do", otherHistoryAdvice)
-	})
 	return protocol.Errorf(protocol.ErrInconsistentClusterID, "Node %s and node %s have the metadata of two different clusters. "+
 		otherHistoryAdvice, node, s.serverID())
 }

@@ -58,6 +58,7 @@ type hello struct {
 	From      string // the sender's name in Raft
 	To        string // the name of the wanted node; empty accepts any node at the address
 	History   string // see history.go; empty if the sender does not know it
+	Address   string // the sender's host and port if it wants to vote; see Store.noteCallForOldDisk
 }
 
 // helloResponse is the response to a hello. After an error the connection is closed.
@@ -73,6 +74,8 @@ type helloResponse struct {
 	// NewestLevel is the highest level that the node can read; see level.go.
 	NewestLevel metadata.Level
 	History     string // see history.go
+	// IsStandalone is true while the node may found a cluster without waiting for another node.
+	IsStandalone bool
 }
 
 // nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk was
@@ -96,10 +99,12 @@ type nodeConnections struct {
 	// rejects a hello.
 	greeting    func() helloResponse
 	check       func(hello) error
-	learn       func(helloResponse) bool // reports whether a rejected hello is worth another try
-	called      func(from string)        // called for each Raft connection that another node opens
-	lost        func(from string)        // called when a connection ends that another node has opened and used; must not block
-	isFailing   func(name string) bool   // reports whether a voter does not respond at its own address
+	learn       func(helloResponse) bool   // reports whether a rejected hello is worth another try
+	met         func(name, history string) // called for each response to a hello
+	address     string                     // for hello.Address
+	called      func(from string)          // called for each Raft connection that another node opens
+	lost        func(from string)          // called when a connection ends that another node has opened and used; must not block
+	isFailing   func(name string) bool     // reports whether a voter does not respond at its own address
 	serve       func(ctx context.Context, from string, c callFrame) replyFrame
 	raftIn      chan net.Conn // passes accepted Raft connections to Raft's transport
 	dialTimeout time.Duration // how long to wait for a node that does not accept a connection
@@ -129,6 +134,7 @@ func newLinks(network Network) *nodeConnections {
 	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn),
 		open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{},
 		isFailing: func(string) bool { return false }, slowHandshakes: map[raft.ServerAddress]int{}, abandoned: map[raft.ServerAddress]chan struct{}{}}
+	l.met = func(string, string) {}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -309,7 +315,7 @@ func (l *nodeConnections) addresses(name, hostPort string) []string {
 // any node was acceptable. Such an address may be shared by several nodes, so it never replaces an address that is already
 // recorded.
 func (l *nodeConnections) noteAddress(asked, name, address string) {
-	if address == "" {
+	if address == "" || strings.Contains(address, "/") { // a result of Options.Resolve is valid only for a moment
 		return
 	}
 	l.mu.Lock()
@@ -352,12 +358,13 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 	stop := context.AfterFunc(l.ctx, func() { conn.Close() })
 	defer stop()
 	us := l.greeting()
-	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name, History: us.History}
+	h := hello{Version: linkVersion, Kind: kind, ClusterID: us.ClusterID, From: us.Name, To: name, History: us.History, Address: l.address}
 	var w helloResponse
 	if err = writeMessage(conn, &h); err == nil {
 		err = readMessage(conn, maxHelloBytes, &w)
 	}
 	if err == nil {
+		l.met(w.Name, w.History)
 		err = w.Err
 	}
 	if err != nil {

@@ -19,7 +19,6 @@ const (
 	// maxVoters is the largest number of voters. Further nodes that want to vote join as non-voters.
 	maxVoters = 5
 
-	formationInterval   = 100 * time.Millisecond
 	joinInterval        = 250 * time.Millisecond
 	configChangeTimeout = 10 * time.Second
 	joinTimeout         = time.Minute
@@ -29,79 +28,6 @@ const (
 type Voter struct {
 	NodeID  int32 // -1 if only the address is known
 	Address string
-}
-
-// findCluster decides how an empty store starts. It returns the voters of the new cluster if this node has to create one. It
-// returns nil if another node will create the cluster, or if one already exists.
-//
-// The node with the lowest id creates the cluster, once every voter has reported that it knows of no existing cluster. A
-// majority is not enough: the missing voter may be the one that has the data. If voters have inherited metadata (see
-// Inherited), the voter with the newest copy creates the cluster.
-func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
-	for _, v := range s.opts.Voters {
-		if s.inherited == nil && v.NodeID >= 0 && v.NodeID < s.opts.NodeID {
-			return nil, nil
-		}
-	}
-	var logged time.Time
-	for {
-		voters, missing, err := s.probeVotersForCluster(ctx)
-		if err != nil || missing == nil {
-			return voters, err
-		}
-		if time.Since(logged) > waitingLogInterval {
-			logged = time.Now()
-			s.opts.Logger.Info("waiting for all controllers: a new cluster starts only when all of them are reachable",
-				"missing", strings.Join(missing, ","), "do", askDoctor)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: a new cluster starts only when all controllers are reachable; missing: %s", ctx.Err(), strings.Join(missing, ", "))
-		case <-time.After(formationInterval):
-		}
-	}
-}
-
-// probeVotersForCluster asks every configured voter once whether it already belongs to a cluster. It returns the voters if this node has
-// to create the cluster. missing describes the voters that did not respond.
-func (s *Store) probeVotersForCluster(ctx context.Context) (voters []raft.Server, missing []string, err error) {
-	self := raft.Server{Suffrage: raft.Voter, ID: s.serverID(), Address: s.transport.LocalAddr()}
-	voters = []raft.Server{self}
-	named := false // this node is one of the voters
-	known := []bootstrapCandidate{{s.opts.NodeID, s.inherited}}
-	for _, v := range s.opts.Voters {
-		if s.isSelf(v) {
-			named = true
-			continue
-		}
-		w, err := s.sendHello(ctx, v.Address)
-		var rejected *protocol.Error
-		switch {
-		case errors.As(err, &rejected):
-			return nil, nil, rejected
-		case err != nil:
-			missing = append(missing, describeMissingVoter(v, err))
-			continue
-		case w.InCluster:
-			return nil, nil, nil
-		case w.Name == string(s.serverID()):
-			named = true // this node is listed under another address
-			continue
-		}
-		node, _ := parseServerID(raft.ServerID(w.Name))
-		if (v.NodeID >= 0 && node != v.NodeID) || node == s.opts.NodeID {
-			return nil, nil, fmt.Errorf("the node at %s has id %d, which is not what the configuration says", v.Address, node)
-		}
-		known = append(known, bootstrapCandidate{node, w.Inherited})
-		voters = append(voters, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(w.Name), Address: nodeAddress(raft.ServerID(w.Name), v.Address)})
-	}
-	if missing != nil || !named {
-		return nil, missing, nil
-	}
-	if founder, err := chooseFounder(known); err != nil || founder != s.opts.NodeID {
-		return nil, nil, err
-	}
-	return voters[:min(len(voters), maxVoters)], nil, nil
 }
 
 // configuredAddress returns the address that the configuration has for the node with this name in Raft, empty if none.
@@ -140,6 +66,7 @@ func (s *Store) selfDescription() helloResponse {
 	image := s.Image()
 	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited,
 		NewestLevel: s.opts.NewestLevel, History: s.history.get()}
+	w.IsStandalone = s.isStandalone.Load() // read before InCluster, because it is cleared after that is set
 	w.InCluster = s.inCluster.Load() || w.ClusterID != ""
 	w.Origin = s.Origin() // read last, because it is set first
 	if w.ClusterID != "" && !image.Recovery().IsZero() {
@@ -263,41 +190,56 @@ func (s *Store) askToJoin() error {
 	if s.IsLeader() {
 		return s.addNode(ctx, request)
 	}
-	addresses := []raft.ServerAddress{s.leaderAddress()}
-	for _, v := range s.opts.Voters {
-		if !s.isSelf(v) {
-			addresses = append(addresses, raft.ServerAddress(v.Address))
-		}
-	}
 	body := appendValue(nil, reflect.ValueOf(&request).Elem())
-	var last error
-	for i := 0; i < len(addresses) && i < 2*len(s.opts.Voters)+2; i++ {
-		if addresses[i] == "" {
-			continue
-		}
+	var failures joinFailures
+	addresses := s.joinAddresses(ctx)
+	for i, limit := 0, 2*len(addresses)+2; i < min(len(addresses), limit); i++ {
 		reply, err := s.links.call(ctx, addresses[i], joinProcedure, body)
 		if err != nil {
-			last = err
+			failures.add(err, false)
 			continue
 		}
+		if rejected, ok := errors.AsType[*protocol.Error](reply.Err); ok && rejected.Code != protocol.ErrInconsistentClusterID {
+			return rejected
+		}
 		var out joinReply
-		if reply.Err != nil {
-			last = reply.Err
-			var rejected *protocol.Error
-			if errors.As(reply.Err, &rejected) {
-				return rejected
-			}
-		} else if err := decodeValue(reply.Body, &out); err != nil {
-			last = err
-		} else if out.VoteWithheld {
+		err = reply.Err
+		if err == nil {
+			err = decodeValue(reply.Body, &out)
+		}
+		switch {
+		case err != nil:
+			failures.add(err, true)
+		case out.VoteWithheld:
 			return errVoteWithheld
-		} else if out.Leader == "" {
+		case out.Leader == "":
+			_, hostPort := splitAddress(addresses[i])
+			s.learned.Store(&hostPort) // a node without an address has to park connections at the leader
 			return nil
-		} else {
+		default:
+			failures.add(protocol.ErrNotController, true)
 			addresses = append(addresses, raft.ServerAddress(out.Leader))
 		}
 	}
-	return last
+	_, votes := s.otherVoters()
+	return failures.result(joiner{hasMetadata: !s.log.IsEmpty(), votes: votes, isRecovered: !s.Image().Recovery().IsZero()})
+}
+
+// joinAddresses returns where this node asks to join: at the leader, and then at each other controller that it knows.
+func (s *Store) joinAddresses(ctx context.Context) (addresses []raft.ServerAddress) {
+	if leader := s.leaderAddress(); leader != "" {
+		addresses = append(addresses, leader)
+	}
+	known := s.voterAddresses()
+	for _, v := range s.opts.Voters {
+		known = append(known, s.resolve(ctx, v)...)
+	}
+	for _, address := range known {
+		if address != s.opts.Address && !slices.Contains(addresses, raft.ServerAddress(address)) {
+			addresses = append(addresses, raft.ServerAddress(address))
+		}
+	}
+	return addresses
 }
 
 // serveJoin handles a joinRequest.

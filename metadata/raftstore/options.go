@@ -37,6 +37,8 @@ type Options struct {
 	Initial func() ([]metadata.Record, error)
 	// InitialFeatures returns the feature levels of a new cluster for which Initial has no records. It may be nil.
 	InitialFeatures func() ([]metadata.Record, error)
+	// InitialSecrets is like InitialFeatures, for records that a cluster with a key seals.
+	InitialSecrets func() ([]metadata.Record, error)
 	// Inherited returns a description of the metadata that Initial imports from Apache Kafka. If there is no such metadata,
 	// the function is nil or returns nil. It is called when a node with a Network has no cluster yet. If several voters have
 	// such metadata, the one with the newest creates the new cluster.
@@ -67,6 +69,14 @@ type Options struct {
 	// Voters are the nodes that keep the metadata, including this node if it is one of them. The list applies only until
 	// this node has joined a cluster; after that, the log defines the voters.
 	Voters []Voter
+	// InitialVoters are the voters of a new cluster; Voters. If they are set, an empty node asks Voters for an existing cluster
+	// too, but does not wait for them.
+	InitialVoters []Voter
+	// NeverFounds makes an empty node wait until it can join a cluster.
+	NeverFounds bool
+	// Resolve returns at least one address for Network.Dial: the given one, or name/IP:port for each of several machines that
+	// share its host name. It may be nil.
+	Resolve func(ctx context.Context, address string) []string
 	// Votes is true if this node wants to vote.
 	Votes bool
 	// IsRefused reports whether the machine at an address, a host and a port, refuses a connection. If it is nil, a node that has

@@ -157,7 +157,8 @@ func (s *Store) fillParkingPlace(address string, place *parkingPlace, taken chan
 	}
 }
 
-// voterAddresses returns the hosts and ports of the controllers that the configuration or the log names.
+// voterAddresses returns the hosts and ports of the controllers that the configuration or the log names. An empty node adds
+// the initial voters, and the address that it has learned.
 func (s *Store) voterAddresses() []string {
 	known := map[string]bool{}
 	var addresses []string
@@ -170,6 +171,12 @@ func (s *Store) voterAddresses() []string {
 	for _, v := range s.opts.Voters {
 		add(v.Address)
 	}
+	if s.log.IsEmpty() {
+		for _, v := range s.opts.InitialVoters {
+			add(v.Address)
+		}
+	}
+	add(s.learnedAddress())
 	if node := s.running.Load(); node != nil {
 		for _, server := range node.GetConfiguration().Configuration().Servers {
 			if server.Suffrage == raft.Voter {

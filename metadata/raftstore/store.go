@@ -53,6 +53,7 @@ type Store struct {
 	voters    voterTable
 	proof     commitProof
 	history   history
+	foreign   foreignNodes
 	metrics   raftMetrics
 	writes    stall.Operations // those to the log and to Raft's state
 	inherited *Inherited       // result of Options.Inherited; set before nodeConnections.start
@@ -83,6 +84,10 @@ type Store struct {
 	// while this node has no metadata.
 	peerClusterID atomic.Pointer[string]
 
+	isStandalone atomic.Bool            // see helloResponse.IsStandalone
+	hasFounded   atomic.Bool            // this run has founded the cluster, or an earlier one has stored callerKey
+	learned      atomic.Pointer[string] // see learnedAddress
+
 	abstainUntil atomic.Pointer[time.Time] // see step_down.go; nil if this node has never stepped down
 	isStale      atomic.Bool               // from the last heartbeat of this node's broker
 
@@ -110,6 +115,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	s := &Store{
 		opts:      opts,
+		foreign:   foreignNodes{seen: map[int32]time.Time{}},
 		opened:    make(chan struct{}),
 		ready:     make(chan struct{}),
 		closing:   make(chan struct{}),
@@ -289,7 +295,13 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 	if len(s.opts.Founders) > 0 {
 		return true, s.foundTogether(snapshots)
 	}
+	needsOthers := s.opts.NeverFounds || len(s.opts.InitialVoters) > 1
+	if s.links == nil && needsOthers {
+		return false, errors.New("the directory was formatted for a cluster with other controllers, but the configuration names none. " + foundingAdvice)
+	}
 	if s.links != nil {
+		s.isStandalone.Store(!needsOthers && len(s.opts.InitialVoters) == 1)
+		defer s.isStandalone.Store(false)
 		if s.opts.Inherited != nil {
 			if s.inherited, err = s.opts.Inherited(); err != nil {
 				return false, err
@@ -310,6 +322,7 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 		return false, err
 	}
 	s.inCluster.Store(true)
+	s.hasFounded.Store(true)
 	return true, nil
 }
 
@@ -343,6 +356,10 @@ func (s *Store) createTransport(logger *raftLogger) {
 	s.links.greeting = s.selfDescription
 	s.links.check = s.acceptHello
 	s.links.learn = s.adoptRecoveryID
+	s.links.met = s.notePeer
+	if s.opts.Votes {
+		s.links.address = s.opts.Address
+	}
 	s.links.serve = s.serveCall
 	s.links.called = s.connectBackWithLogin
 	s.links.lost = s.noteLostConnection

@@ -30,10 +30,10 @@ const (
 
 // logWhyNotJoined runs until the store closes, and logs why this node is not part of the configured cluster. It warns
 // repeatedly while there is no leader, and once if this node is a single-node cluster although the configuration lists other
-// controllers.
+// controllers, or the reverse.
 func (s *Store) logWhyNotJoined() {
 	var since, logged time.Time // when the leader was lost, and when that was last logged
-	saidAlone := ""
+	saidAlone, saidSoleVoter := "", false
 	ticker := time.NewTicker(s.opts.HeartbeatTimeout)
 	defer ticker.Stop()
 	for {
@@ -41,6 +41,11 @@ func (s *Store) logWhyNotJoined() {
 		case <-s.closing:
 			return
 		case <-ticker.C:
+		}
+		if !saidSoleVoter && s.WouldFoundAgain() {
+			saidSoleVoter = true
+			s.opts.Logger.Warn("the configuration names none of the other voters, so this node could begin a second cluster after the loss of its disk",
+				"do", "name all controllers in controller.quorum.voters or controller.quorum.bootstrap.servers")
 		}
 		switch now := time.Now(); {
 		case s.leaderAddress() != "":
@@ -68,6 +73,10 @@ func (s *Store) logWhyNotJoined() {
 
 // waitingAdvice says what the operator can do while this node knows no leader.
 func (s *Store) waitingAdvice() string {
+	isNew := s.log.IsEmpty() && !s.log.Rejoins()
+	if s.opts.NeverFounds && isNew {
+		return "this node was formatted to join a cluster: name the other controllers in its configuration, and start them. " + foundingAdvice
+	}
 	if !s.log.Rejoins() || !s.log.IsEmpty() {
 		return askDoctor
 	}
@@ -81,6 +90,9 @@ func (s *Store) waitingAdvice() string {
 func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 	if s.links == nil {
 		return nil
+	}
+	if err := s.checkNoCaller(); err != nil {
+		return err
 	}
 	errs := make([]error, len(s.opts.Voters))
 	var asking sync.WaitGroup

@@ -42,6 +42,8 @@ const (
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator; or its producer does not end it
 	KindRemote     = "remote"     // a task of tiered storage keeps failing
 	KindStart      = "start"      // the next start of Incident.Broker would fail
+	KindForeign    = "foreign"    // a peer has the metadata of another cluster
+	KindFounder    = "founder"    // the configuration of a voter names no other voter; see Incident.IsNotice
 	KindPlacement  = "placement"  // the loss of one rack or machine would stop writes; see Incident.IsNotice
 )
 
@@ -101,7 +103,7 @@ func (i Incident) Kind() string {
 // IsNotice reports whether the incident does no harm yet, or no more, or only to one application. Tools show it, but call the
 // cluster healthy.
 func (i Incident) IsNotice() bool {
-	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved, KindOpenZnodes, KindPlacement}, i.Kind())
+	return i.IsOfApplication() || slices.Contains([]string{KindSpace, KindSaved, KindOpenZnodes, KindPlacement, KindFounder}, i.Kind())
 }
 
 // IsOfApplication reports whether the incident concerns one application or its topic, while the brokers work as they should.
@@ -124,7 +126,7 @@ func Compare(a, b Incident) int {
 		switch i.Kind() {
 		case KindQuorum:
 			return 0
-		case KindFault:
+		case KindFault, KindForeign:
 			return 1
 		}
 		return 2

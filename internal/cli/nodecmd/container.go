@@ -96,6 +96,6 @@ func formatForContainer(c *config.Config) error {
 	if b.RemoteStorageURL != "" {
 		return storage.CheckClusterID(c.InitialClusterID())
 	}
-	_, _, err := storage.Format(b.LogDirs, c.InitialClusterID(), b.NodeID, "", true)
+	_, _, err := storage.Format(b.LogDirs, c.InitialClusterID(), b.NodeID, storage.Initial{}, true)
 	return err
 }

@@ -21,7 +21,7 @@ func (f *finding) incident(since time.Time) incident.Incident {
 func (w *Watch) checkLocalState(now time.Time) []finding {
 	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkOpenZnodes(), w.checkDemotions(now), w.checkMetadataImage(), w.checkMetadataBudget(),
 		w.checkSettingsDrift(), w.checkServices(), w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now), w.checkBudget(),
-			w.checkNextStart()))
+			w.checkNextStart()), w.checkForeignNodes())
 }
 
 // markAsThisBroker marks findings as concerning this broker, and not the whole cluster.
@@ -65,7 +65,7 @@ func (w *Watch) Open() (open []incident.Incident) {
 // Notices returns the incidents that leave the cluster healthy; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
 // The log and /readyz do not have them, and Since is the time of the call. Any goroutine may call it.
 func (w *Watch) Notices() (notices []incident.Incident) {
-	for _, f := range slices.Concat(w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails(), w.checkGivenUp()), w.checkPlacement()) {
+	for _, f := range slices.Concat(w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails(), w.checkGivenUp(), w.checkSoleVoterInFile()), w.checkPlacement()) {
 		notices = append(notices, f.incident(time.Now()))
 	}
 	return notices

@@ -18,7 +18,7 @@ var foreign = strings.Fields(`
 	MemoryMax LoadCredential producer.properties kafka.truststore.pem
 	java.security jdk.certpath.* jdk.disabled.* kerberos.removeHostFromPrincipal kerberos.removeRealmFromPrincipal
 	org.apache.kafka.common.DirectoryId RecordNameStrategy service.VerifyAPREQ NewMessageHasherSHA256 onMessageDelivered
-	barnabas.incidents barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
+	barnabas.incidents barnabas.initial.controllers barnabas.initial.features barnabas.metadata.dir barnabas.metadata.version barnabas_test_broker.Broker
 	normalize.schemas hostPath subPath podSecurityContext.runAsUser
 	schema.history.internal.kafka.bootstrap.servers snapshot.mode
 `)

@@ -1,5 +1,5 @@
-// Package storage implements kafka-storage.sh, which writes a cluster id and feature levels into the data directories before
-// the first start. Barnabas does not need this step, but existing scripts and container images call the tool.
+// Package storage implements kafka-storage.sh, which writes a cluster id, feature levels, the initial controllers and the first
+// users into the data directories before the first start. The step is optional; see docs/decisions/0019-founding.md.
 package storage
 
 import (
@@ -16,12 +16,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
-)
-
-const (
-	votersAdvice = "list the controllers in controller.quorum.voters"
-	scramAdvice  = "put the same text into the setting barnabas.scram.users"
 )
 
 const usage = `Usage: kafka-storage.sh random-uuid
@@ -34,10 +31,10 @@ Options of format:
   --ignore-formatted | -g        skip directories that are formatted
   --release-version RELEASE | -r a new cluster gets the feature levels of this release of Apache Kafka
   --feature NAME=LEVEL | -f      the level of one feature in a new cluster; may be repeated
-  --standalone | -s              check that the configuration names no second controller
-  --no-initial-controllers | -N  no effect: the voters come from the configuration
-  --initial-controllers | -I     not supported: ` + votersAdvice + `
-  --add-scram | -S               not supported: ` + scramAdvice + `
+  --standalone | -s              this controller founds the cluster alone, unless a controller that it knows has one
+  --no-initial-controllers | -N  this node joins a cluster; only several controller.quorum.voters still found one together
+  --initial-controllers LIST | -I  the controllers that found the cluster together, as ID@HOST:PORT:DIRECTORY-ID,...
+  --add-scram USER | -S          a user of a new cluster, as SCRAM-SHA-512=[name=NAME,password=PASSWORD]; may be repeated
 `
 
 // Run runs the tool with its arguments and returns its exit code.
@@ -76,7 +73,9 @@ type options struct {
 	clusterID       string
 	release         string
 	features        []string
-	isStandalone    bool
+	controllers     string            // the InitialControllers of log.MetaProperties
+	voters          []raftstore.Voter // of --initial-controllers
+	scramUsers      []string
 	ignoreFormatted bool
 }
 
@@ -99,7 +98,7 @@ func parse(command string, args []string) (o options, err error) {
 			return o, fmt.Errorf("%s is not an option of %s", name, command)
 		case isJoined && strings.Contains("gsN", letter):
 			return o, fmt.Errorf("%s takes no value", name)
-		case !isJoined && strings.Contains("ctrf", letter):
+		case !isJoined && strings.Contains("ctrfIS", letter):
 			i++
 			if i == len(args) {
 				return o, fmt.Errorf("%s needs a value", name)
@@ -118,33 +117,36 @@ func parse(command string, args []string) (o options, err error) {
 		case "g":
 			o.ignoreFormatted = true
 		case "s":
-			o.isStandalone = true
+			err = o.setControllers(node.Standalone)
+		case "N":
+			err = o.setControllers(node.NoInitialControllers)
 		case "I":
-			return o, fmt.Errorf("%s: not supported here: %s", name, votersAdvice)
+			if o.voters, err = node.ParseInitialControllers(value); err == nil {
+				err = o.setControllers(value)
+			}
 		case "S":
-			return o, fmt.Errorf("%s: not supported here: %s", name, scramAdvice)
+			o.scramUsers = append(o.scramUsers, value)
+		}
+		if err != nil {
+			return o, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return o, nil
 }
 
-func (o options) load() (*config.Broker, error) {
+func (o options) load() (*config.Config, error) {
 	if o.configFile == "" {
 		return nil, errors.New("--config is required")
 	}
-	c, err := config.Load(config.Options{File: o.configFile, Environ: os.Environ(), SecureListeners: true})
-	if err != nil {
-		return nil, err
-	}
-	return c.Broker(), nil
+	return config.Load(config.Options{File: o.configFile, Environ: os.Environ(), SecureListeners: true})
 }
 
 func info(o options, stdout io.Writer) error {
-	b, err := o.load()
+	c, err := o.load()
 	if err != nil {
 		return err
 	}
-	dirs := logAndMetadataDirs(b)
+	dirs := logAndMetadataDirs(c.Broker())
 	noun := "directories"
 	if len(dirs) == 1 {
 		noun = "directory"
@@ -175,29 +177,35 @@ func format(o options, stdout io.Writer) error {
 	if o.clusterID == "" {
 		return errors.New("--cluster-id is required; kafka-storage.sh random-uuid makes one")
 	}
-	b, err := o.load()
+	c, err := o.load()
 	if err != nil {
 		return err
 	}
-	return formatNode(b, o, stdout)
+	if err := o.checkControllers(c.Broker()); err != nil {
+		return err
+	}
+	users, err := scramRecords(o.scramUsers, c.PasswordMinLength())
+	if err != nil {
+		return err
+	}
+	return formatNode(c.Broker(), o, users, stdout)
 }
 
 // FormatNew does what `format --ignore-formatted --release-version` does, for a configuration that is loaded already.
 func FormatNew(b *config.Broker, clusterID, release string, stdout io.Writer) error {
-	return formatNode(b, options{clusterID: clusterID, release: release, ignoreFormatted: true}, stdout)
+	return formatNode(b, options{clusterID: clusterID, release: release, ignoreFormatted: true}, nil, stdout)
 }
 
-func formatNode(b *config.Broker, o options, stdout io.Writer) error {
+func formatNode(b *config.Broker, o options, users []metadata.Record, stdout io.Writer) error {
 	if b.ZooKeeper.Connect != "" {
 		return errors.New("with metadata in ZooKeeper there is nothing to format: the cluster id comes from there, and the node id if none is configured")
-	}
-	if o.isStandalone && len(b.Metadata.Controllers) > 1 {
-		return errors.New("--standalone is not supported with several controllers in the configuration: " +
-			"a new cluster forms from all of them, without the option")
 	}
 	levels, err := initialLevels(o.release, o.features)
 	if err != nil {
 		return err
+	}
+	if len(users) > 0 && levels[metadataVersion] < firstScramLevel {
+		return fmt.Errorf("--add-scram needs %s %d or higher", metadataVersion, firstScramLevel)
 	}
 	dirs := logAndMetadataDirs(b)
 	for _, dir := range dirs {
@@ -205,7 +213,8 @@ func formatNode(b *config.Broker, o options, stdout io.Writer) error {
 			return fmt.Errorf("log directory %s is already formatted for the cluster id %s, not %s", dir, p.ClusterID, o.clusterID)
 		}
 	}
-	formatted, unusable, err := Format(dirs, o.clusterID, b.NodeID, levels.String(), o.ignoreFormatted)
+	initial := Initial{Features: levels.String(), Controllers: o.controllers, MetadataDir: b.MetadataLogDir, Users: users}
+	formatted, unusable, err := Format(dirs, o.clusterID, b.NodeID, initial, o.ignoreFormatted)
 	if err != nil {
 		return err
 	}
@@ -215,7 +224,7 @@ func formatNode(b *config.Broker, o options, stdout io.Writer) error {
 	for _, dir := range formatted {
 		kind := "data"
 		if dir == b.MetadataLogDir {
-			kind = "metadata"
+			kind = o.metadataKind(b.NodeID)
 		}
 		fmt.Fprintf(stdout, "Formatting %s directory %s with metadata.version %s.\n", kind, dir, levels.release())
 	}
@@ -236,12 +245,18 @@ func logAndMetadataDirs(b *config.Broker) []string {
 
 const maxClusterIDLength = 255
 
+// Initial is what a node needs to found a cluster. The zero value leaves everything to the configuration.
+type Initial struct {
+	Features, Controllers string // see [log.MetaProperties]
+	MetadataDir           string // the directory that gets Users
+	Users                 []metadata.Record
+}
+
 // Format writes meta.properties into the directories that have none, and returns those directories. A directory that is
 // already formatted is an error, unless ignoreFormatted is set; in that case it is left unchanged, and the new directories
 // get its cluster id and node id. nodeID is negative if the configuration has none. Like the broker, Format skips a
-// directory whose disk has failed; it returns an error if all have failed. features is the InitialFeatures of
-// [log.MetaProperties].
-func Format(dirs []string, clusterID string, nodeID int32, features string, ignoreFormatted bool) (formatted []string, unusable []error, err error) {
+// directory whose disk has failed; it returns an error if all have failed.
+func Format(dirs []string, clusterID string, nodeID int32, initial Initial, ignoreFormatted bool) (formatted []string, unusable []error, err error) {
 	if err := CheckClusterID(clusterID); err != nil {
 		return nil, nil, err
 	}
@@ -268,10 +283,17 @@ func Format(dirs []string, clusterID string, nodeID int32, features string, igno
 			}
 		}
 	}
+	// The users come first, so that an interrupted call leaves no formatted directory without them.
+	if slices.Contains(missing, initial.MetadataDir) {
+		if err := node.WriteInitialUsers(initial.MetadataDir, initial.Users); err != nil {
+			return nil, nil, err
+		}
+	}
 	for _, dir := range missing {
 		err := os.MkdirAll(dir, 0o755)
 		if err == nil {
-			p := log.MetaProperties{Version: 1, ClusterID: clusterID, NodeID: nodeID, DirectoryID: protocol.NewUUID(), InitialFeatures: features}
+			p := log.MetaProperties{Version: 1, ClusterID: clusterID, NodeID: nodeID, DirectoryID: protocol.NewUUID(),
+				InitialFeatures: initial.Features, InitialControllers: initial.Controllers}
 			err = log.WriteMetaProperties(log.OS{}, dir, p, time.Now())
 		}
 		if err != nil {

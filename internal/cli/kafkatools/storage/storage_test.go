@@ -64,14 +64,14 @@ func TestFormatLeavesOutWhatCannotBeUsed(t *testing.T) {
 	}
 	const id = "5L6g3nShT-eMCtK--X86sw"
 	for range 2 {
-		if _, unusable, err := Format([]string{file, good}, id, 7, "", true); err != nil || len(unusable) != 1 {
+		if _, unusable, err := Format([]string{file, good}, id, 7, Initial{}, true); err != nil || len(unusable) != 1 {
 			t.Errorf("%v, %v", unusable, err)
 		}
 	}
 	if p, err := log.ReadMetaProperties(log.OS{}, good); err != nil || p.ClusterID != id {
 		t.Errorf("%+v, %v", p, err)
 	}
-	if _, _, err := Format([]string{file}, id, 7, "", true); err == nil {
+	if _, _, err := Format([]string{file}, id, 7, Initial{}, true); err == nil {
 		t.Error("no directory could be formatted, but there is no error")
 	}
 }
