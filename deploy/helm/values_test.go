@@ -182,9 +182,10 @@ extraVolumeMounts: [{name: scratch, mountPath: /scratch}]
 
 func TestWrongValuesAreRejectedByName(t *testing.T) {
 	for values, name := range map[string]string{
-		"replica: 3":                                                                    "replica",
-		"replicas: 2":                                                                   "replicas=2",
-		"{standalone: true, replicas: 3}":                                               "standalone",
+		"replica: 3":                      "replica",
+		"replicas: 2":                     "replicas=2",
+		"{standalone: true, replicas: 3}": "standalone",
+		"{replicas: 3, config: {controller.quorum.voters: '0@a:9093'}}":                 "second cluster",
 		"security: {enable: true}":                                                      "enable",
 		"external: {type: Nodeport}":                                                    "external/type",
 		"declared: {topics: [{name: a, partitons: 3}]}":                                 "partitons",

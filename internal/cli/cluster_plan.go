@@ -256,7 +256,8 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	if len(before) < 3 {
 		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " +
 			ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
-			Advice: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/guides/cluster.md has the steps."}
+			Advice: "Rename that directory, make a new plan for all nodes, and list the existing hosts first. " +
+				"Each node needs its new file; docs/guides/cluster.md has the steps."}
 	}
 	if w.secure {
 		if w.ca, err = (&certDir{dir: filepath.Join(w.dir, defaultCADir)}).load(); err != nil {
@@ -436,6 +437,10 @@ func (w *planWriter) printSummary(e *env) error {
 	if w.size == 2 && w.ensemble.connect == "" {
 		fmt.Fprintln(e.Stderr,
 			"barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+	}
+	if len(w.voters) == 1 {
+		fmt.Fprintln(e.Stderr, "barnabas: warning: this plan has one controller, which begins a new cluster on an empty disk; "+
+			"never install its files on a member of a cluster with further controllers")
 	}
 	hasRack := func(n plannedNode) bool { return n.Rack != "" }
 	if rackless := slices.DeleteFunc(slices.Clone(w.nodes), hasRack); len(rackless) > 0 && len(rackless) < len(w.nodes) {

@@ -76,6 +76,9 @@ func TestPlanWritesValidConfigurations(t *testing.T) {
 			if warned := strings.Contains(out, "while one of two nodes is down"); warned != (hosts == "a,b") {
 				t.Errorf("%s: warning of two nodes: %v", hosts, warned)
 			}
+			if warned := strings.Contains(out, "begins a new cluster on an empty disk"); warned != (hosts == "a") {
+				t.Errorf("%s: warning of one controller: %v", hosts, warned)
+			}
 			files, err := filepath.Glob(dir + "/*/server.properties")
 			if n := strings.Count(hosts, ",") + 1; err != nil || len(files) != n {
 				t.Fatalf("%s: %d files (%v)", hosts, len(files), err)
@@ -85,6 +88,9 @@ func TestPlanWritesValidConfigurations(t *testing.T) {
 				if err != nil {
 					t.Errorf("%s: %v", file, err)
 					continue
+				}
+				if named := len(c.Broker().Metadata.Controllers); named != min(len(files), 5) {
+					t.Errorf("%s names %d controllers", file, named)
 				}
 				for _, n := range notes {
 					if n.Warn() {

@@ -17,6 +17,10 @@
 {{- include "barnabas.checkZooKeeper" . }}
 {{- if eq (int .Values.replicas) 2 }}{{ fail "replicas=2 would keep the metadata on one volume: use 1, or 3 and more" }}{{ end }}
 {{- if and .Values.standalone (gt (int .Values.replicas) 1) }}{{ fail "standalone needs replicas=1: each pod would be a cluster of its own" }}{{ end }}
+{{- $voters := get (.Values.config | default dict) "controller.quorum.voters" | toString }}
+{{- if and (gt (int .Values.replicas) 1) (regexMatch "^0@[^,]*$" $voters) }}
+{{- fail "config: with only the first pod in controller.quorum.voters, that pod would begin a second cluster on an empty volume" }}
+{{- end }}
 
 {{- if and (.Values.tls).secretName (.Values.tls).issuerRef }}{{ fail "tls.secretName and tls.issuerRef exclude each other" }}{{ end }}
 {{- if and (.Values.tls).issuerRef (not .Values.tls.issuerRef.name) }}{{ fail "tls.issuerRef needs a name" }}{{ end }}
