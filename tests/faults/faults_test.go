@@ -26,6 +26,7 @@ type fault struct {
 	served       bool
 	onlyByName   bool // it does not happen unless the scenario or -only names it
 	sparesBroker bool // the broker that start is given stays healthy, unless its process exits
+	looksDead    bool // the broker may be fenced at once, although its process runs
 }
 
 // needs is what a fault needs of a cluster.
@@ -95,6 +96,11 @@ func failOver(start func(*run, *cluster.Node) (func() error, error)) func(*run, 
 // isolate takes the machine off the network until heal.
 func isolate(_ *run, n *cluster.Node) (func() error, error) {
 	return func() error { return n.Isolate(false) }, n.Isolate(true)
+}
+
+// firewall returns the start of a fault that adds rules to the broker's firewall until heal.
+func firewall(addRules func(*cluster.Node) error) func(*run, *cluster.Node) (func() error, error) {
+	return func(_ *run, n *cluster.Node) (func() error, error) { return n.ClearFirewall, addRules(n) }
 }
 
 // dropPort drops a random direction of a random listener until heal.
@@ -257,6 +263,14 @@ var faults = []fault{
 			}
 			return func() error { return n.CutFromControllers(false) }, r.c.WaitUntilFenced(n)
 		}},
+	{name: "partNodes", what: "no connection between a broker and the other nodes or ZooKeeper; clients still reach it",
+		needs: machines | others, least: time.Second, most: 20 * time.Second, start: withoutZooKeeper(firewall((*cluster.Node).DropNodes))},
+	{name: "partQuorum", what: "a firewall drops both directions of the controller's port; clients and brokers still reach the broker",
+		needs: machines | others | ourControllers, least: time.Second, most: 20 * time.Second, start: firewall((*cluster.Node).DropControllers)},
+	{name: "reject", what: "a firewall rejects what other nodes send to a running broker, which also loses ZooKeeper", looksDead: true,
+		needs: machines | others, least: time.Second, most: 15 * time.Second, start: withoutZooKeeper(firewall((*cluster.Node).RejectNodes))},
+	{name: "rejectBothWays", what: "the other brokers also reject what that broker sends", looksDead: true,
+		needs: machines | others, least: time.Second, most: 15 * time.Second, start: withoutZooKeeper(rejectBothWays)},
 	{name: "partPair", what: "no connection between two brokers, which others still reach", needs: machines | others,
 		least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			other := r.c.Other(n)
@@ -277,7 +291,7 @@ var faults = []fault{
 		needs: machines | others | ourControllers, served: true, least: time.Second, most: 25 * time.Second, start: dropPort},
 	{name: "forgetConnections", what: "the open connections between a broker and the other nodes go silent, and new ones work",
 		needs: machines | others | ourControllers, served: true, least: time.Second, most: 20 * time.Second,
-		start: func(_ *run, n *cluster.Node) (func() error, error) { return n.ClearFirewall, n.ForgetConnections() }},
+		start: firewall((*cluster.Node).ForgetConnections)},
 	{name: "slowLink", what: "1 Mbit/s to a broker", needs: machines, least: 5 * time.Second,
 		most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			if err := r.harmAllIfController(n); err != nil {

@@ -45,8 +45,8 @@ func (w fencingWatch) restarted() (ids []int32) {
 }
 
 // check fails if no process has ended during a fault, and a broker has been fenced although its session had not.
-func (w fencingWatch) check(lasted time.Duration) error {
-	if len(w.restarted()) > 0 {
+func (w fencingWatch) check(f fault, lasted time.Duration) error {
+	if f.looksDead || len(w.restarted()) > 0 {
 		return nil
 	}
 	for n, before := range w {

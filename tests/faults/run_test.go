@@ -22,9 +22,12 @@ type run struct {
 	ledgers      []ledger.Ledger
 	probes       *ledger.Probes       // one of them, or nil
 	transactions *ledger.Transactions // the same
+	reads        *ledger.Reads        // the same
 	counts       map[string]int       // of faults, by name
 	waits        []stepWait
 	health       healthWatch
+
+	replacedLeaders int // see outlastLeader
 }
 
 // all starts the load, has the faults happen, and checks what is left.
@@ -47,6 +50,9 @@ func (r *run) all() error {
 	}
 	if err := r.finish(); err != nil {
 		return err
+	}
+	if r.victim == "leader" && r.replacedLeaders == 0 {
+		return errors.New("no fault has replaced a leader")
 	}
 	return r.checkWaits()
 }
@@ -96,7 +102,7 @@ func (r *run) cycle(n int) error {
 	began := time.Now()
 	heal, err := f.start(r, node)
 	if err == nil && heal != nil {
-		err = errors.Join(r.last(f), heal())
+		err = errors.Join(r.last(f, node), heal())
 	}
 	if err != nil {
 		return fmt.Errorf("%s of broker %d: %w", f.name, node.ID, err)
@@ -113,7 +119,7 @@ func (r *run) cycle(n int) error {
 			return fmt.Errorf("after %s: broker %d has ended by itself: %v; see %s", f.name, n.ID, n.Err(), n.LogPath)
 		}
 	}
-	if err := errors.Join(fencing.check(over.Sub(began)), r.checkHealthy()); err != nil {
+	if err := errors.Join(fencing.check(f, over.Sub(began)), r.checkHealthy()); err != nil {
 		return fmt.Errorf("after %s of broker %d: %w", f.name, node.ID, err)
 	}
 	for _, l := range r.ledgers {
@@ -133,6 +139,8 @@ func (r *run) choose(n int) (f fault, node *cluster.Node, err error) {
 	switch r.victim {
 	case "turn":
 		node = r.c.Nodes()[n%r.Brokers]
+	case "leader":
+		node = r.busiestLeader()
 	case "controller":
 		node, err = r.c.Controller()
 	}
@@ -140,8 +148,11 @@ func (r *run) choose(n int) (f fault, node *cluster.Node, err error) {
 }
 
 // last lets a fault last: for a random time, or until the other brokers serve everything.
-func (r *run) last(f fault) error {
+func (r *run) last(f fault, n *cluster.Node) error {
 	switch {
+	case r.victim == "leader":
+		r.outlastLeader(n)
+		return nil
 	case f.served && r.Brokers < 3: // there are no others
 		r.pause(f.least, f.least)
 		return nil

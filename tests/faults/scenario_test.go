@@ -27,7 +27,7 @@ type scenario struct {
 	length
 
 	only        []string      // kinds of faults; by default all that the cluster can have
-	victim      string        // "turn" for one broker after the other, or "controller"; a random one by default
+	victim      string        // "turn" for one broker after the other, "controller", or "leader" (see busiestLeader); a random one by default
 	calm        time.Duration // the longest time between two faults, or the exact time between planned steps; 2 s by default
 	waitTimeout time.Duration // instead of cluster.WaitTimeout
 
@@ -62,7 +62,7 @@ var (
 	transactionsFlag = flag.Int("transactions", 0, "there are faults until so many transactions have ended")
 	eachFlag         = flag.Bool("each", false, "each kind of fault happens once")
 	onlyFlag         = flag.String("only", "", "kinds of faults, with commas between; faults_test.go has them")
-	victimFlag       = flag.String("victim", "", "the broker that faults happen to: random, turn or controller")
+	victimFlag       = flag.String("victim", "", "the broker that faults happen to: random, turn, controller or leader")
 	ledgersFlag      = flag.String("ledgers", "", "the loads, with commas between")
 	protocolFlag     = flag.String("protocol", "", "group protocol of Kafka Streams: classic or streams")
 	brokerFlag       = flag.String("broker", "", "barnabas, apache-4.4.0 or others; or one for each broker, with commas between")
@@ -271,6 +271,9 @@ func (r *run) addLedgers(random *rand.Rand) error {
 		case "transactions":
 			r.transactions = ledger.NewTransactions(r.c, r.producers, own)
 			r.ledgers = append(r.ledgers, r.transactions)
+		case "reads":
+			r.reads = ledger.NewReads(r.c, own)
+			r.ledgers = append(r.ledgers, r.reads)
 		case "input":
 			r.ledgers = append(r.ledgers, input)
 		case "copies":
@@ -292,6 +295,9 @@ func (r *run) addLedgers(random *rand.Rand) error {
 	}
 	if r.Tiering > 0 {
 		r.ledgers = append(r.ledgers, ledger.NewHistory(r.c, rand.New(rand.NewSource(random.Int63()))))
+	}
+	if r.victim == "leader" && r.reads == nil {
+		return errors.New("-victim leader needs the ledger reads")
 	}
 	if r.scenario.transactions > 0 && r.transactions == nil {
 		return errors.New("-transactions needs the ledger transactions")

@@ -61,6 +61,16 @@ var clusterScenarios = []scenario{
 var soakScenario = scenario{name: "soak", Options: cluster.Options{Machines: true, Disks: 2},
 	waitTimeout: 6 * time.Minute, length: length{duration: 2 * time.Hour}}
 
+// linearizableScenarios give each fault to a leader until it is replaced. On our store, the last three end in a demotion.
+var linearizableScenarios = []scenario{
+	{name: "own-store", Options: cluster.Options{Machines: true},
+		victim: "leader", ledgers: []string{"reads"}, waitTimeout: soakScenario.waitTimeout, length: length{each: true},
+		only: []string{"kill", "stop", "reject", "rejectBothWays", "freeze", "partQuorum", "partNodes", "mute", "oneWay", "pauses", "hangDisk"}},
+	{name: "zookeeper", Options: cluster.Options{Machines: true, ZooKeeper: true},
+		victim: "leader", ledgers: []string{"reads"}, length: length{each: true},
+		only: []string{"kill", "stop", "reject", "rejectBothWays", "freeze", "elect", "cutOff", "partNodes", "deposeController", "mute", "oneWay"}},
+}
+
 // storageScenarios have the same faults with encrypted topics: no record may be in clear on any disk.
 var storageScenarios = []scenario{
 	{name: "encryption", Options: cluster.Options{Machines: true, Disks: 2, Encrypted: true}, length: length{each: true}},
@@ -105,7 +115,7 @@ var kraftScenarios = []scenario{
 func TestFaultsSample(t *testing.T) { runScenarios(t, sampleScenarios) }
 
 func TestScenariosNameFaultsThatExist(t *testing.T) {
-	all := slices.Concat(sampleScenarios, clusterScenarios, storageScenarios, zooKeeperScenarios, kraftScenarios)
+	all := slices.Concat(sampleScenarios, clusterScenarios, linearizableScenarios, storageScenarios, zooKeeperScenarios, kraftScenarios)
 	for _, s := range append(all, soakScenario) {
 		s.complete()
 		if _, err := s.chooseFaults(); err != nil {

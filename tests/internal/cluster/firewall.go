@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os/exec"
@@ -48,6 +49,27 @@ func (n *Node) DropOutgoing(l Listener) error {
 	return n.drop(matches...)
 }
 
+// DropNodes drops all packets between this node and the others.
+func (n *Node) DropNodes() error {
+	return n.drop("input iifname eth0 ip saddr "+nodeAddresses, "output oifname eth0 ip daddr "+nodeAddresses)
+}
+
+// DropControllers drops all packets of controller listeners between this node and the others.
+func (n *Node) DropControllers() error {
+	return errors.Join(n.DropIncoming(ControllerListener), n.DropOutgoing(ControllerListener))
+}
+
+// RejectNodes responds with a reset to all that other nodes send. They see the same as if this node's process had died.
+func (n *Node) RejectNodes() error { return n.reject(nodeAddresses) }
+
+// RejectNode is RejectNodes for the packets of one other node.
+func (n *Node) RejectNode(other *Node) error { return n.reject(other.host) }
+
+// reject lets resets pass, so that two nodes can reject each other.
+func (n *Node) reject(source string) error {
+	return n.addRules("reject with tcp reset", "input iifname eth0 ip saddr "+source+" tcp flags & rst == 0")
+}
+
 // ForgetConnections acts as a firewall that has lost its table: the open connections with other nodes go silent, and new ones work.
 func (n *Node) ForgetConnections() error {
 	open, err := n.runInside("", "ss", "--no-header", "--tcp", "--numeric", "state", "established", "dst", nodeAddresses)
@@ -83,14 +105,16 @@ func (n *Node) ClearFirewall() error {
 	return err
 }
 
-// drop adds a rule for each match, all at once. A match begins with its chain, which is "input" or "output".
-func (n *Node) drop(matches ...string) error {
+func (n *Node) drop(matches ...string) error { return n.addRules("drop", matches...) }
+
+// addRules adds a rule for each match, all at once. A match begins with its chain, which is "input" or "output".
+func (n *Node) addRules(verdict string, matches ...string) error {
 	rules := `add table ip faults
 		add chain ip faults input { type filter hook input priority 0; }
 		add chain ip faults output { type filter hook output priority 0; }
 	`
 	for _, match := range matches {
-		rules += "add rule ip faults " + match + " drop\n"
+		rules += "add rule ip faults " + match + " " + verdict + "\n"
 	}
 	_, err := n.runInside(rules, "nft", "--file", "-")
 	return err

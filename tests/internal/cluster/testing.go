@@ -81,6 +81,9 @@ func install(t testing.TB, options Options) string {
 	for _, kind := range append([]peers.Kind{options.ControllerKind}, options.Kinds...) {
 		check(t, cache.ForLongRun(kind, new(peers.BrokerOptions)))
 	}
+	if options.ZooKeeper { // its jars come with that broker
+		check(t, cache.ForLongRun(peers.Apache39OverZK, new(peers.BrokerOptions)))
+	}
 	if options.Tiering > 0 {
 		check(t, installStore(cache))
 	}
