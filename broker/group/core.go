@@ -37,6 +37,9 @@ type core struct {
 	replicated int64                                         // all writes up to this position are replicated or have failed
 	writeMs    int64                                         // how long the most recent write took
 
+	// beforeLate has, by group, the replicated offset of each partition with a late commit, or nil; see late_commits.go.
+	beforeLate map[string]map[partitionKey]*offsetAndMetadata
+
 	// deletedShares lists deleted share groups, oldest first. A load restores those whose records compaction has not yet
 	// removed.
 	deletedShares []deletedShareGroup
@@ -189,6 +192,7 @@ func (c *core) step(now eventTime, event any) actions {
 		}
 		if e.code == protocol.None {
 			c.replicated = max(c.replicated, e.write.position)
+			c.beforeLate = nil
 		}
 		c.noteWritten(e.write)
 		e.write.finish(c, e.code)

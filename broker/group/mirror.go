@@ -104,6 +104,15 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 	c.rejectOversizedMetadata(commit.offsets)
 	more := c.admitCommit(g, &commit) // mirrored offsets have no owner until a client uses the group
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, commit.offsets)
+	if len(w.records) == 0 && len(c.beforeLate[g.id]) > 0 {
+		// The offsets may be unchanged only because an earlier attempt was late. This write waits for its replication.
+		w.finish = func(c *core, code protocol.ErrorCode) {
+			commit.offsets = append(commit.offsets, partitionOffset{code: commitWriteCode(code)})
+			c.reply(commit.done)
+		}
+		c.write(w)
+		return
+	}
 	if len(w.records) == 0 {
 		c.reply(commit.done)
 		return

@@ -219,6 +219,10 @@ func (c *core) commitNonTransactional(g *group, w *write, e *commitEvent) {
 	offsets, done := e.offsets, e.done
 	w.finish = func(c *core, code protocol.ErrorCode) {
 		g.writes--
+		set := c.setOffset
+		if code != protocol.None {
+			set = c.setLateOffset
+		}
 		for i := range offsets {
 			o := &offsets[i]
 			if o.code != protocol.None {
@@ -229,7 +233,7 @@ func (c *core) commitNonTransactional(g *group, w *write, e *commitEvent) {
 				delete(g.pendingCommits, o.partition)
 			}
 			if wasAppendedToLog(code) {
-				c.setOffset(g, o.partition, committedOffset{offsetAndMetadata: o.offset, position: w.position})
+				set(g, o.partition, committedOffset{offsetAndMetadata: o.offset, position: w.position})
 				c.stats.OffsetCommits++
 			}
 			o.code = commitWriteCode(code)
@@ -308,6 +312,7 @@ func (c *core) setOffset(g *group, p partitionKey, o committedOffset) {
 	if g.offsets == nil {
 		g.offsets = make(map[partitionKey]committedOffset)
 	}
+	delete(c.beforeLate[g.id], p)
 	old, exists := g.offsets[p]
 	if exists && old.position > o.position {
 		return

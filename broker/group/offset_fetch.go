@@ -15,14 +15,14 @@ var notCommitted = fetchedOffset{offset: -1, leaderEpoch: -1}
 // fetchCommittedOffset returns the committed offset of a partition, or -1 if there is none. It also returns -1 if the group does not
 // exist, or if the offset belongs to an earlier topic with the same name. topicID is the id of the current topic,
 // zero if it is not known.
-func (g *group) fetchCommittedOffset(p partitionKey, topicID protocol.UUID, requireStable bool) fetchedOffset {
+func (c *core) fetchCommittedOffset(g *group, p partitionKey, topicID protocol.UUID, requireStable bool) fetchedOffset {
 	if g == nil {
 		return notCommitted
 	}
 	if requireStable && g.hasPendingOffset(p) {
 		return fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrUnstableOffsetCommit}
 	}
-	o, ok := g.offsets[p]
+	o, ok := c.replicatedOffset(g, p)
 	if !ok || !o.belongsToTopicID(topicID) {
 		return notCommitted
 	}

@@ -118,7 +118,7 @@ func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked 
 				case req.Version == 0:
 					f = core.fetchZooKeeperOffset(asked.Group, p, t.ID)
 				default:
-					f = g.fetchCommittedOffset(p, t.ID, req.RequireStable)
+					f = core.fetchCommittedOffset(g, p, t.ID, req.RequireStable)
 				}
 				if f.metadata != "" {
 					if again.rejectsPartition(asked.Group, p) {
@@ -143,9 +143,11 @@ func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID stri
 	var ids []protocol.UUID // the topic id stored with each offset
 	code := c.withLockedCore(groupID, func(core *core) {
 		g := core.groups[groupID]
-		partitions = g.committedPartitions()
-		for _, p := range partitions {
-			offsets, ids = append(offsets, g.fetchCommittedOffset(p, protocol.UUID{}, req.RequireStable)), append(ids, g.offsets[p].topicID)
+		for _, p := range g.committedPartitions() {
+			if o, ok := core.replicatedOffset(g, p); ok {
+				partitions, ids = append(partitions, p), append(ids, o.topicID)
+				offsets = append(offsets, core.fetchCommittedOffset(g, p, protocol.UUID{}, req.RequireStable))
+			}
 		}
 	})
 	out.Topics = []kmsg.OffsetFetchResponseGroupTopic{}
