@@ -277,7 +277,7 @@ func TestOldClientKeepsItsEpoch(t *testing.T) {
 	w.holdMarkers = true
 	w.expect("commit", w.end("tx", 1, 0, true, 0), "0 pid 1 e0")
 	w.expect("commit again, while it is pending", w.end("tx", 1, 0, true, 0), "51 pid -1 e-1")
-	w.expect("abort while it is pending", w.end("tx", 1, 0, false, 0), "48 pid -1 e-1")
+	w.expect("abort while it is pending", w.end("tx", 1, 0, false, 0), "51 pid -1 e-1")
 	w.release()
 	w.expect("commit again", w.end("tx", 1, 0, true, 0), "0 pid 1 e0")
 	w.expect("abort", w.end("tx", 1, 0, false, 0), "48 pid -1 e-1")

@@ -49,7 +49,8 @@ func (c *core) endWithoutEpochBump(t *transaction, e *endTxnEvent, respond func(
 		respond(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
 		c.prepareEnd(t, e, respond)
-	case t.state == prepareStateFor(e.commit):
+	case t.state.isPrepared():
+		// That includes an abort after a commit. It is for the next transaction, whose AddPartitionsToTxn waits for the markers.
 		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case t.state == prepareStateFor(e.commit).completeState():
 		respond(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
