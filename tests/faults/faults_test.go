@@ -68,6 +68,16 @@ func startIfEnded(n *cluster.Node) error {
 	return n.Start()
 }
 
+func kill(r *run, n *cluster.Node) (func() error, error) {
+	n.Kill()
+	return startAgain(r, n), nil
+}
+
+func hangDisk(r *run, n *cluster.Node) (func() error, error) {
+	d := r.disk(n)
+	return d.Thaw, d.Freeze()
+}
+
 // freeze stops the process until heal. A leader that wakes up still believes that it leads.
 func freeze(_ *run, n *cluster.Node) (func() error, error) {
 	return func() error { return n.Signal(syscall.SIGCONT) }, n.Signal(syscall.SIGSTOP)
@@ -141,10 +151,7 @@ func fillDisk(r *run, n *cluster.Node) (func() error, error) {
 
 var faults = []fault{
 	// Processes.
-	{name: "kill", what: "kill -9", served: true, most: 12 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
-		n.Kill()
-		return startAgain(r, n), nil
-	}},
+	{name: "kill", what: "kill -9", served: true, most: 12 * time.Second, start: kill},
 	{name: "killTwo", what: "kill -9 of two brokers at once; nothing can be decided until they are back",
 		needs: others, most: 2 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			other := r.c.Other(n)
@@ -172,6 +179,9 @@ var faults = []fault{
 			return startAgain(r, n), nil
 		}},
 	{name: "freeze", what: "SIGSTOP for up to 15 s", served: true, least: time.Second, most: 15 * time.Second, start: freeze},
+	{name: "freezeAll", what: "SIGSTOP of all brokers at once", needs: others | ourControllers, least: 5 * time.Second, most: 35 * time.Second, start: freezeAll},
+	{name: "overlap", what: "two brokers have faults that overlap", needs: machines | others | ourControllers,
+		least: time.Second, most: 12 * time.Second, start: overlapFaults},
 	{name: "freezeController", what: "SIGSTOP of the active controller until another leads; it wakes up as the old leader",
 		needs: controllers, served: true, most: 10 * time.Second, start: failOver(freeze)},
 	{name: "pauses", what: "SIGSTOP for 1 s in every 1.25 s", needs: machines | others | ourControllers,
@@ -232,6 +242,8 @@ var faults = []fault{
 			}
 			return nil, r.reassign(3)
 		}},
+	{name: "reassignAndKill", what: "the same, with kill -9 while the third replicas are filled",
+		needs: others | ourControllers, most: 5 * time.Second, start: killDuringReassignment},
 	{name: "elect", what: "preferred leaders are elected", sparesBroker: true, needs: others, start: func(r *run, _ *cluster.Node) (func() error, error) {
 		return nil, r.c.WaitFor("an election", func(ctx context.Context) error {
 			_, err := r.c.Admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, nil)
@@ -287,6 +299,10 @@ var faults = []fault{
 		needs: machines | others, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			return func() error { return n.Block(false, r.c.Nodes()...) }, n.Block(true, r.c.Nodes()...)
 		}},
+	{name: "loseClientResponses", what: "a broker gets the requests of clients, and its responses are lost", sparesBroker: true,
+		needs: machines, least: time.Second, most: 15 * time.Second, start: firewall((*cluster.Node).DropResponsesToClients)},
+	{name: "loseBrokerResponses", what: "the same for the requests of other brokers",
+		needs: machines | others, least: time.Second, most: 20 * time.Second, start: firewall((*cluster.Node).DropResponsesToBrokers)},
 	{name: "dropPort", what: "a firewall drops one direction of the broker's or the controller's port, between a node and the others",
 		needs: machines | others | ourControllers, served: true, least: time.Second, most: 25 * time.Second, start: dropPort},
 	{name: "forgetConnections", what: "the open connections between a broker and the other nodes go silent, and new ones work",
@@ -304,10 +320,7 @@ var faults = []fault{
 	{name: "fullDisk", what: "no byte is left on a disk for some seconds; Apache Kafka is restarted after",
 		needs: machines, least: time.Second, most: 10 * time.Second, start: fillDisk},
 	{name: "hangDisk", what: "all writes to a disk hang, and then go on", needs: machines | others | ourControllers,
-		served: true, least: time.Second, most: 25 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
-			d := r.disk(n)
-			return d.Thaw, d.Freeze()
-		}},
+		served: true, least: time.Second, most: 25 * time.Second, start: hangDisk},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after",
 		needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 			repair, err := n.FailLog(replicas, r.c.Random)

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"syscall"
 	"time"
 
@@ -18,28 +20,51 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
-// reassign gives each partition so many replicas on other brokers.
+// reassign gives each partition of the ledgers and of the coordinators so many replicas on other brokers.
 func (r *run) reassign(size int) error {
-	var request kadm.AlterPartitionAssignmentsReq
-	for _, l := range r.ledgers {
-		for topic, partitions := range l.Topics() {
-			for partition := range int32(partitions) {
-				var replicas []int32
-				for _, i := range r.c.Random.Perm(r.Brokers)[:size] {
-					replicas = append(replicas, int32(i+1))
-				}
-				request.Assign(topic, partition, replicas)
-			}
-		}
-	}
-	if err := r.c.WaitFor("the request for a reassignment", func(ctx context.Context) error {
-		results, err := r.c.Admin.AlterPartitionAssignments(ctx, request)
-		return errors.Join(err, results.Error())
-	}); err != nil {
+	moving, err := r.startReassignment(size)
+	if err != nil {
 		return err
 	}
+	return r.waitForReassignment(moving)
+}
+
+func (r *run) startReassignment(size int) (moving kadm.TopicsSet, err error) {
+	topics := map[string]int{}
+	for _, l := range r.ledgers {
+		maps.Copy(topics, l.Topics())
+	}
+	if err := r.c.WaitFor("the internal topics", func(ctx context.Context) error {
+		listed, err := r.c.Admin.ListTopicsWithInternal(ctx)
+		for name, topic := range listed {
+			if topic.IsInternal {
+				topics[name] = len(topic.Partitions)
+			}
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	var request kadm.AlterPartitionAssignmentsReq
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		for partition := range int32(topics[topic]) {
+			var replicas []int32
+			for _, i := range r.c.Random.Perm(r.Brokers)[:size] {
+				replicas = append(replicas, int32(i+1))
+			}
+			request.Assign(topic, partition, replicas)
+			moving.Add(topic, partition)
+		}
+	}
+	return moving, r.c.WaitFor("the request for a reassignment", func(ctx context.Context) error {
+		results, err := r.c.Admin.AlterPartitionAssignments(ctx, request)
+		return errors.Join(err, results.Error())
+	})
+}
+
+func (r *run) waitForReassignment(moving kadm.TopicsSet) error {
 	return r.c.WaitFor("the reassignment", func(ctx context.Context) error {
-		left, err := r.c.Admin.ListPartitionReassignments(ctx, kadm.TopicsSet{})
+		left, err := r.c.Admin.ListPartitionReassignments(ctx, moving) // for an empty set, it would ask no broker
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("%v", left)
 		}

@@ -143,6 +143,7 @@ func (s *scenario) test(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.installClients(t)
 	if cluster.RanInNamespaces(t, s.Options) {
 		return
 	}
@@ -170,6 +171,18 @@ func (s *scenario) test(t *testing.T) {
 	if t.Failed() && *holdFlag > 0 {
 		t.Logf("process %d, whose network has the brokers, goes on for %v", os.Getpid(), *holdFlag)
 		time.Sleep(*holdFlag)
+	}
+}
+
+// installClients installs what the ledgers run, because the network of machines reaches no registry.
+func (s *scenario) installClients(t *testing.T) {
+	for name, install := range map[string]func(*peers.Cache) (string, error){"librdkafka": (*peers.Cache).Librdkafka, "counts": ledger.InstallCounts} {
+		if !slices.Contains(s.ledgers, name) {
+			continue
+		}
+		if _, err := install(peers.CacheFor(t)); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -251,7 +264,8 @@ func (s *scenario) offers() (has needs) {
 }
 
 // addLedgers makes those that are wanted. These read the ledger input: copy (a classic group copies it in transactions), copies
-// (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848) and shares (a share group).
+// (a group of each protocol does), librdkafka (the same with that client), counts (Kafka Streams), members (a group of KIP-848)
+// and shares (a share group).
 func (r *run) addLedgers(random *rand.Rand) error {
 	input := ledger.NewInput(r.c, 2*r.rate, rand.New(rand.NewSource(random.Int63())))
 	for _, name := range r.scenario.ledgers {
@@ -278,6 +292,8 @@ func (r *run) addLedgers(random *rand.Rand) error {
 			r.ledgers = append(r.ledgers, input)
 		case "copies":
 			r.ledgers = append(r.ledgers, ledger.NewCopies(input, "classic", own), ledger.NewCopies(input, "consumer", own))
+		case "librdkafka":
+			r.ledgers = append(r.ledgers, ledger.NewLibrdkafka(input, "classic", own), ledger.NewLibrdkafka(input, "consumer", own))
 		case "copy":
 			r.ledgers = append(r.ledgers, ledger.NewCopies(input, "classic", own))
 		case "members":
@@ -289,7 +305,7 @@ func (r *run) addLedgers(random *rand.Rand) error {
 		default:
 			return fmt.Errorf("there is no ledger %q", name)
 		}
-		if slices.Contains([]string{"copy", "copies", "counts", "members", "shares"}, name) && r.ledgers[0] != ledger.Ledger(input) {
+		if slices.Contains([]string{"copy", "copies", "librdkafka", "counts", "members", "shares"}, name) && r.ledgers[0] != ledger.Ledger(input) {
 			return fmt.Errorf("the ledger %s needs the ledger input as the first one", name)
 		}
 	}

@@ -59,9 +59,10 @@ var clusterScenarios = []scenario{
 // soakScenario has faults of all kinds, also of networks and disks.
 // A broker that is demoted again and again gets its leaderships back only after almost five minutes.
 var soakScenario = scenario{name: "soak", Options: cluster.Options{Machines: true, Disks: 2},
+	ledgers:     []string{"input", "records", "compacted", "offsets", "created", "probes", "transactions", "reads", "librdkafka", "counts"},
 	waitTimeout: 6 * time.Minute, length: length{duration: 2 * time.Hour}}
 
-// linearizableScenarios give each fault to a leader until it is replaced. On our store, the last three end in a demotion.
+// linearizableScenarios give each fault to a leader until it is replaced. On our store, the last three can end in a demotion.
 var linearizableScenarios = []scenario{
 	{name: "own-store", Options: cluster.Options{Machines: true},
 		victim: "leader", ledgers: []string{"reads"}, waitTimeout: soakScenario.waitTimeout, length: length{each: true},

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The rules of this file need Options.Machines and the program nft. Except for DropClients, they drop only packets between
+// The rules of this file need Options.Machines and the program nft. Unless they name clients, they drop only packets between
 // nodes, so clients still reach each broker. They last until [Node.ClearFirewall].
 
 // Listener names one of the two ports on which nodes call each other.
@@ -47,6 +47,16 @@ func (n *Node) DropOutgoing(l Listener) error {
 		}
 	}
 	return n.drop(matches...)
+}
+
+// DropResponsesToClients drops what the node's broker sends to this program and its children. Their requests still arrive.
+func (n *Node) DropResponsesToClients() error { return n.dropResponses(gateway) }
+
+// DropResponsesToBrokers does the same for the other brokers.
+func (n *Node) DropResponsesToBrokers() error { return n.dropResponses(nodeAddresses) }
+
+func (n *Node) dropResponses(destination string) error {
+	return n.drop(fmt.Sprintf("output oifname eth0 ip daddr %s tcp sport %d", destination, n.Port))
 }
 
 // DropNodes drops all packets between this node and the others.

@@ -74,29 +74,11 @@ func (l *Copies) Finish() error {
 	l.endCrashes()
 	defer l.members.Wait()
 	defer l.stopCopying()
-	return l.compare()
+	return l.input.compareCopy(l.topic())
 }
 
 // ReadAgain implements [Ledger].
-func (l *Copies) ReadAgain() error { return l.compare() }
-
-func (l *Copies) compare() error {
-	left := 0
-	for _, list := range l.input.records {
-		left += len(list)
-	}
-	var read [partitionCount]int
-	return readTopics(l.input.c, []string{l.topic()}, func(r *kgo.Record) error {
-		list, i := l.input.records[r.Partition], read[r.Partition]
-		read[r.Partition]++
-		left--
-		if i >= len(list) || list[i] != string(r.Value) {
-			return fmt.Errorf("%s: record %d of partition %d, at offset %d, is %q, and the input has %q",
-				l.topic(), i, r.Partition, r.Offset, r.Value, list[min(i, len(list)):min(i+1, len(list))])
-		}
-		return nil
-	}, missing(&left), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-}
+func (l *Copies) ReadAgain() error { return l.input.compareCopy(l.topic()) }
 
 // member copies until it crashes or gets an error.
 func (l *Copies) member(number int, random *rand.Rand) {

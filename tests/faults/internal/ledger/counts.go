@@ -47,13 +47,18 @@ func NewCounts(input *Input, protocol string, random *rand.Rand) *Counts {
 	return &Counts{input: input, protocol: protocol, random: random}
 }
 
+// InstallCounts compiles the application, and returns its class path.
+func InstallCounts(cache *peers.Cache) (string, error) {
+	return cache.JavaStreams(streamsVersion, "tests/faults/internal/ledger/java/WordCount.java")
+}
+
 // Start implements [Ledger].
 func (l *Counts) Start() error {
 	cache, err := peers.OpenCache(nil)
 	if err != nil {
 		return err
 	}
-	if l.classPath, err = cache.JavaStreams(streamsVersion, "tests/faults/internal/ledger/java/WordCount.java"); err != nil {
+	if l.classPath, err = InstallCounts(cache); err != nil {
 		return err
 	}
 	if err := l.input.c.CreateTopic(counts, partitionCount, nil); err != nil {

@@ -19,7 +19,7 @@ const (
 	wordCount = 50 // different ones
 )
 
-// Input is a topic of words that applications read: [Copies], [Counts], [Members] and [Shares]. Each record is "WORD NUMBER".
+// Input is a topic of words that applications read: [Copies], [Counts], [Librdkafka], [Members] and [Shares]. Each record is "WORD NUMBER".
 type Input struct {
 	base
 	c      *cluster.Cluster
@@ -100,6 +100,25 @@ func (in *Input) Finish() error {
 		left--
 		return nil
 	}, missing(&left))
+}
+
+// compareCopy compares the committed records of a topic with the input, after Finish.
+func (in *Input) compareCopy(topic string) error {
+	left := 0
+	for _, list := range in.records {
+		left += len(list)
+	}
+	var read [partitionCount]int
+	return readTopics(in.c, []string{topic}, func(r *kgo.Record) error {
+		list, i := in.records[r.Partition], read[r.Partition]
+		read[r.Partition]++
+		left--
+		if i >= len(list) || list[i] != string(r.Value) {
+			return fmt.Errorf("%s: record %d of partition %d, at offset %d, is %q, and the input has %q",
+				topic, i, r.Partition, r.Offset, r.Value, list[min(i, len(list)):min(i+1, len(list))])
+		}
+		return nil
+	}, missing(&left), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }
 
 // Topics implements [Ledger].
