@@ -133,6 +133,17 @@ func (c *Confirmation) Proves(p *Partition, leaderEpoch int32) bool {
 	return k != nil && k.leaderEpoch == leaderEpoch && k.isConfirmed.Load()
 }
 
+// Refutes reports whether a witness or the store has contradicted the present leader epoch of p. p may be nil.
+func (c *Confirmation) Refutes(p *Partition) bool {
+	k := c.byOwner[p]
+	if k == nil || k.leaderEpoch != p.Role().LeaderEpoch {
+		return false
+	}
+	c.manager.confirmations.mu.Lock()
+	defer c.manager.confirmations.mu.Unlock()
+	return k.isDecided && !k.isConfirmed.Load()
+}
+
 // CheckEnd returns nil if the high watermark of p from now on includes all that was committed before the confirmation began. Its
 // errors are retriable. p may be nil.
 func (c *Confirmation) CheckEnd(p *Partition) error {

@@ -238,10 +238,18 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 		}
 		// The coordinator's own epoch counts: it learns of an election after the replica.
 		p, code := h.groups.Partition(id)
-		if code == protocol.None && !confirmation.Proves(h.Replicas.Get(OffsetsTopic, p.ID()), p.LeaderEpoch()) {
+		if code != protocol.None {
+			return code
+		}
+		replica := h.Replicas.Get(OffsetsTopic, p.ID())
+		switch {
+		case confirmation.Proves(replica, p.LeaderEpoch()):
+			return protocol.None
+		case confirmation.Refutes(replica):
 			return protocol.ErrNotCoordinator
 		}
-		return code
+		// This broker may still be the coordinator. librdkafka does not repeat an OffsetFetch after NOT_COORDINATOR.
+		return protocol.ErrCoordinatorLoadInProgress
 	}
 }
 

@@ -62,6 +62,7 @@ func TestReplacedLeader(t *testing.T) {
 		{name: "isolated", options: combined, run: behind((*cluster.Node).DropNodes)},
 		{name: "rejecting-firewall", options: combined, run: behind((*cluster.Node).RejectNodes)},
 		{name: "lost-quorum", options: dedicated, run: func(s *scene) { s.startLeader().checkServiceAfter(s.c.ControllerNodes()[0].Kill) }},
+		{name: "delayed-proof", options: dedicated, run: consumerWaitsForProof},
 		{name: "zookeeper-paused", options: zooKeeper, run: pausedLeaderResumes},
 		{name: "zookeeper-cut", options: zooKeeper, run: func(s *scene) {
 			l := s.startLeader()
@@ -289,6 +290,27 @@ func pausedLeaderResumes(s *scene) {
 	time.AfterFunc(time.Second, func() { l.node.Signal(syscall.SIGCONT) })
 	l.allQuestions().ask(s.Logf)
 	l.checkReturn()
+}
+
+// The coordinator has no proof for a while, and no successor. librdkafka must get errors that it retries.
+func consumerWaitsForProof(s *scene) {
+	l := s.startLeader()
+	s.c.ControllerNodes()[0].Kill()
+	s.must(l.node.DropNodes())
+	time.AfterFunc(session, func() { l.node.ClearFirewall() })
+	all := questions{}
+	for _, start := range []string{"stored", "end"} {
+		all["a consumer with the offset "+start] = func() error {
+			ctx, cancel := context.WithTimeout(s.Context(), cluster.WaitTimeout)
+			defer cancel()
+			cmd := exec.CommandContext(ctx, "kcat", "-C", "-b", l.node.Addr, "-X", "group.id="+l.group, "-t", payments.Topic, "-p", "0", "-o", start, "-e")
+			if out, err := cmd.CombinedOutput(); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		}
+	}
+	all.ask(s.Errorf)
 }
 
 // checkCutOff checks a leader that has just been cut off: as soon as it has successors, and again after its session.
