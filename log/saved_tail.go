@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 )
 
-// A follower that must give up committed records first copies them into a directory beside its log, named
+// A follower that must give up committed or acknowledged records first copies them into a directory beside its log, named
 //
 //	<topic>-<partition>.saved<first offset>x<hash>-stray
 //

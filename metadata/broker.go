@@ -139,6 +139,28 @@ type BrokerHeartbeat struct {
 	Progress *Progress
 	// Logs are those of partitions without a leader, for which the broker is neither in sync nor among the [EligibleReplicas].
 	Logs []ReplicaLog
+	// CanHandOver is true if the broker obeys [BrokerHeartbeatResult.HandOvers]. HandOvers are those that it has begun.
+	CanHandOver bool
+	HandOvers   []HandOver
+}
+
+// HandOverID names the leadership that a hand-over ends: one leader epoch of a partition.
+type HandOverID struct {
+	PartitionID
+	LeaderEpoch int32
+}
+
+// HandOver is a leader's promise to acknowledge only replicated records for the rest of a leadership.
+type HandOver struct {
+	HandOverID
+	// Behind are the followers that lack records which may have been acknowledged. Any other in-sync replica has them all.
+	Behind []FollowerLag
+}
+
+// FollowerLag is the number of offsets that a follower lacks.
+type FollowerLag struct {
+	Broker  int32
+	Offsets int64
 }
 
 // BrokerHeartbeatResult is the controller's view of the broker that sent a heartbeat.
@@ -153,4 +175,7 @@ type BrokerHeartbeatResult struct {
 	// IsDemoted is true while the broker has a [Broker.Demotion]. IsStale is true while it is also fenced because its metadata
 	// stays behind. The broker's image is then not current when the heartbeat returns.
 	IsDemoted, IsStale bool
+	// HandOvers are the leaderships that the controller waits to move. The broker begins a [HandOver] for each, and sends its next
+	// heartbeat soon. They are valid also if the heartbeat fails because the broker's image stays behind.
+	HandOvers []HandOverID
 }

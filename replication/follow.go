@@ -134,23 +134,31 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 }
 
 // truncateFollowerLog removes the records from an offset on, which the leader in leaderEpoch does not have. If this replica knows
-// some of them to be committed, it may have their last copy. It then saves all of them first, and removes nothing if that fails.
+// some of them to be committed, or has acknowledged them, it may have their last copy. It then saves all of them first, and removes
+// nothing if that fails.
 //
 // The follower of a mirror saves nothing. Its leader removes committed records only on an operator's command, which saves them.
 func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32) error {
-	if highWatermark := l.HighWatermark(); to < highWatermark && !p.Role().Mirror.IsReadOnly() {
+	highWatermark, acknowledgedEnd := l.HighWatermark(), p.acknowledgedEnd.Load()
+	if to < max(highWatermark, acknowledgedEnd) && !p.Role().Mirror.IsReadOnly() {
 		if l.LeaderEpoch() != leaderEpoch {
 			return log.ErrStaleLeaderEpoch
 		}
 		path, err := l.SaveTail(to)
 		if err != nil {
-			return fmt.Errorf("the leader lacks committed records, which are kept until they can be saved: %w", err)
+			return fmt.Errorf("the leader lacks acknowledged records, which are kept until they can be saved: %w", err)
 		}
-		if path != "" {
+		if path != "" && to < highWatermark {
 			p.manager.opts.Logger.Error("truncating committed records that the leader does not have", "topic", p.Topic,
 				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "highWatermark", highWatermark, "savedTo", path)
+		} else if path != "" {
+			p.manager.opts.Logger.Warn("truncating records that were acknowledged with acks=1, and that the leader does not have", "topic", p.Topic,
+				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "records", acknowledgedEnd-to, "savedTo", path)
 		}
 	}
 	_, err := l.TruncateTo(to, leaderEpoch)
+	if err == nil {
+		p.acknowledgedEnd.CompareAndSwap(acknowledgedEnd, min(acknowledgedEnd, to))
+	}
 	return err
 }

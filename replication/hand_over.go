@@ -2,9 +2,81 @@ package replication
 
 import (
 	"context"
+	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+// AcknowledgeUnreplicated reports whether appended records may be acknowledged before the followers have them. If so, a hand-over
+// waits for them, and a truncation saves them. Otherwise the writer must wait for replication.
+func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
+	if p.isHandedOver(a.LeaderEpoch) {
+		return false
+	}
+	// A hand-over or a new role that the second check misses finds the new offset.
+	raise(&p.acknowledgedEnd, a.Offset)
+	return !p.isHandedOver(a.LeaderEpoch) && p.LeadsIn(a.LeaderEpoch)
+}
+
+func (p *Partition) isHandedOver(leaderEpoch int32) bool {
+	return int64(leaderEpoch) < p.handedOverBelow.Load()
+}
+
+// raise sets a value to at least to.
+func raise(value *atomic.Int64, to int64) {
+	for {
+		if old := value.Load(); old >= to || value.CompareAndSwap(old, to) {
+			return
+		}
+	}
+}
+
+// BeginHandOvers makes the promise of a [metadata.HandOver] for each leadership. Appends go on, so a hand-over that no controller
+// completes stops no writer.
+func (m *Manager) BeginHandOvers(leaderships []metadata.HandOverID) {
+	for _, l := range leaderships {
+		if p := m.GetByID(l.TopicID, l.Partition); p != nil {
+			raise(&p.handedOverBelow, int64(l.LeaderEpoch)+1)
+		}
+	}
+}
+
+// HandOvers returns the hand-overs that have begun. With isStopping, it includes those of [Manager.PrepareHandOver]. It leaves out
+// a partition whose lock is taken, because the holder may wait for a disk.
+func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
+	for id, t := range m.byID.All() {
+		for _, p := range t.partitions {
+			if p == nil {
+				continue
+			}
+			epoch := p.Role().LeaderEpoch
+			hasBegun := p.isHandedOver(epoch) || (isStopping && p.handsOver.Load())
+			if !hasBegun || !p.leaderMu.TryLock() {
+				continue
+			}
+			if p.leader != nil && p.LeadsIn(epoch) {
+				l := metadata.HandOverID{PartitionID: metadata.PartitionID{TopicID: id, Partition: p.Partition}, LeaderEpoch: epoch}
+				all = append(all, metadata.HandOver{HandOverID: l, Behind: p.leader.followersBehind(p.acknowledgedEnd.Load())})
+			}
+			p.leaderMu.Unlock()
+		}
+	}
+	return all
+}
+
+// followersBehind returns the followers that lack uncommitted records below an offset, or from before this leader epoch. An earlier
+// leader may have acknowledged those.
+func (l *leader) followersBehind(acknowledgedEnd int64) (behind []metadata.FollowerLag) {
+	goal := max(l.epochStart, min(acknowledgedEnd, l.logEnd))
+	for i := range l.followers {
+		f := &l.followers[i]
+		if lag := goal - max(f.provenOffset, l.highWatermark); lag > 0 {
+			behind = append(behind, metadata.FollowerLag{Broker: f.broker, Offsets: lag})
+		}
+	}
+	return behind
+}
 
 // PrepareHandOver prepares for a clean shutdown that loses no records, not even those acknowledged with acks=1. The
 // partitions that this broker leads stop accepting records for the rest of their leader epoch. PrepareHandOver returns

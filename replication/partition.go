@@ -56,6 +56,9 @@ type Partition struct {
 	gate      sync.RWMutex // read-locked by appends, write-locked while the log is being replaced
 	handsOver atomic.Bool  // appends are rejected until another leader epoch begins
 
+	acknowledgedEnd atomic.Int64 // one past the last record that this process has acknowledged without replication
+	handedOverBelow atomic.Int64 // in leader epochs below this one, only replicated records are acknowledged
+
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
 	isSettled atomic.Bool // ticks may be skipped, see leader.isSettled; set with leaderMu held

@@ -208,9 +208,11 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	})
 	h.RecoveredReplicas = n.Replicas.Recoveries()
 	h.Progress, h.Logs = n.progress(), n.unlistedLogs()
+	h.CanHandOver, h.HandOvers = h.Progress != nil && !n.IsDirected(), n.Replicas.HandOvers(n.wantsShutdown)
 	change(&h)
 	sent, isDirected := time.Now(), n.IsDirected()
 	result, err := n.Metadata.Heartbeat(ctx, h)
+	n.Replicas.BeginHandOvers(result.HandOvers)
 	if err == nil && !isDirected {
 		n.lease.noteHeartbeat(sent, time.Now(), result.IsFenced, LeaseDuration(n.Config()))
 	}
@@ -267,15 +269,19 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var rejected, fenced request.RetryLog
+	var soon <-chan time.Time // is set while the controller waits for a hand-over
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+		case <-soon:
 		}
 		attempt, cancel := context.WithTimeout(ctx, max(interval, time.Second))
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		switch {
+		case len(result.HandOvers) > 0:
+			soon = time.After(heartbeatRetryInterval)
 		case err == nil && !result.IsStale:
 			n.restartLease(attempt)
 			n.AssignDirs(attempt)

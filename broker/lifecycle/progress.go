@@ -186,6 +186,9 @@ func (n *Node) probe(ctx context.Context, id int32, peer *probedPeer, limits pro
 // requests may hang here, and the clients would look for the new leaders only after their own timeouts.
 func (n *Node) noteVerdict(sent *metadata.Progress, result metadata.BrokerHeartbeatResult) {
 	const working, stalled, stale = 0, 1, 2
+	if len(result.HandOvers) > 0 {
+		return // the followers still need their connections
+	}
 	state := int32(working)
 	switch {
 	case result.IsStale:

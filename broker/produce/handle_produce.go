@@ -348,6 +348,9 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 		Replicated: p.req.Acks == -1 || !partition.MayAcknowledgeAlone(info.LeaderEpoch),
 		Synced:     info.MustSync,
 	}
+	if !ack.Replicated {
+		ack.Replicated = !partition.AcknowledgeUnreplicated(ack)
+	}
 	if !partition.CanAcknowledge(ack) {
 		p.waits = append(p.waits, produceWait{partition: partition, index: len(p.resp.Partitions) - 1, ack: ack})
 	}

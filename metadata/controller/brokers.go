@@ -242,6 +242,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	s := c.sessionOf(b)
 	s.lastHeard, s.imageVersion = c.opts.Now(), h.ImageVersion
 	s.logEnds = leaderlessLogEnds(m, h.Logs)
+	s.noteHandOvers(m, &h)
 	verdict := c.judge(m, b, s, &h)
 	s.isFencedEarly = verdict.IsFenced
 	recovered := s.noteFailed(h.FailedReplicas)
@@ -279,8 +280,8 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		records = c.electLeaderless(m, b)
 	}
 	if len(records) == 0 && !result.ShouldShutDown {
-		records = c.applyVerdict(m, b, verdict)
-		result.IsFenced = result.IsFenced || verdict.IsFenced
+		records, result.HandOvers = c.applyVerdict(m, b, verdict)
+		result.IsFenced = result.IsFenced || (verdict.IsFenced && len(result.HandOvers) == 0)
 	}
 	result.IsDemoted, result.IsStale = verdict.Demotion != nil, verdict.IsFenced && result.IsFenced
 	if len(records) == 0 {
@@ -480,21 +481,29 @@ func (c *Controller) IsFencedEarly(broker int32) bool {
 }
 
 // BalanceLeaders elects the preferred leaders of partitions that another replica leads (auto.leader.rebalance.enable). The
-// result more is true if it stopped early, at MaxElectionsPerTick.
+// result more is true if it stopped early, at MaxElectionsPerTick. An election that needs a hand-over has its record later.
 func (c *Controller) BalanceLeaders(m *metadata.Image) (records []metadata.Record, more bool) {
+	elections := 0
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
 			if p.Leader == p.Replicas[0] {
 				continue
 			}
-			if len(records) >= c.opts.MaxElectionsPerTick {
+			if elections >= c.opts.MaxElectionsPerTick {
 				return records, true
 			}
 			b := c.newPartitionChange(m, t, int32(i))
 			b.rule = electPreferred
-			if record := b.build(); record != nil {
-				records = append(records, record)
+			record := b.build()
+			if record == nil || b.handOver() != nil {
+				continue
 			}
+			elections++
+			if b.needsHandOver() && b.changesLeader(record) {
+				b.beginHandOver().isForPreferred = true
+				continue
+			}
+			records = append(records, record)
 		}
 	}
 	return records, false

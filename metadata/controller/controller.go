@@ -88,6 +88,12 @@ type session struct {
 	awaitedVersion int64 // the newest version of the metadata at the time awaitedSince
 	awaitedSince   time.Time
 	isBehind       bool // the last heartbeat had an older version
+
+	// See hand_over.go.
+	canHandOver    bool
+	handOvers      map[metadata.HandOverID]*handOver
+	lastCopied     time.Time // when a heartbeat last showed progress of a hand-over
+	settledVersion int64     // a version of the metadata in which the broker had no role to give up
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.

@@ -135,37 +135,36 @@ func (c *Controller) IsReportedGone(m *metadata.Image, b *metadata.Broker) bool 
 }
 
 // applyVerdict returns the records that put a verdict into force, or keep it so: an ISR that has grown can spare the broker.
-func (c *Controller) applyVerdict(m *metadata.Image, b *metadata.Broker, v progress.Verdict) []metadata.Record {
-	var records []metadata.Record
+// It also returns the leaderships whose hand-over the controller waits for.
+func (c *Controller) applyVerdict(m *metadata.Image, b *metadata.Broker, v progress.Verdict) (records []metadata.Record, awaited []metadata.HandOverID) {
 	if v.Demotion != b.Demotion {
 		records = append(records, &metadata.DemotionRecord{ID: b.ID, Epoch: b.Epoch, Fault: v.Demotion})
 		m = imageAfter(m, records)
 	}
+	if b.Fenced {
+		return records, nil
+	}
+	moves, awaited := c.moveRoles(m, b, v)
+	// A broker that cannot apply a change of a topic stops serving its followers. So all its roles move together.
+	cannotApply := v.IsFenced || (v.Demotion != nil && v.Demotion.Cause == metadata.CauseStalledDisk)
 	switch {
-	case b.Fenced || v.Demotion == nil:
-		return records
+	case cannotApply && len(awaited) > 0:
+		return records, awaited
 	case v.IsFenced:
-		return append(records, c.fence(m, b)...)
+		return append(records, c.fence(m, b)...), nil
 	}
-	for t := range m.Topics() {
-		for i, p := range t.Partitions {
-			if p.InISR(b.ID) {
-				records = c.withdraw(records, c.newPartitionChange(m, t, int32(i)), b.ID, v.Demotion)
-			}
-		}
-	}
-	return records
+	return append(records, moves...), awaited
 }
 
-// withdraw appends the record that takes a demoted broker out of the roles that a partition can give to others. A slow broker
+// withdraw returns the record that takes a demoted broker out of the roles that a partition can give to others, or nil. A slow broker
 // still adds to the safety of the records, so it leaves two replicas behind even if one would do for min.insync.replicas.
-func (c *Controller) withdraw(records []metadata.Record, change *partitionChange, broker int32, fault *metadata.Fault) []metadata.Record {
+func (c *Controller) withdraw(change *partitionChange, broker int32, fault *metadata.Fault) *metadata.PartitionChangeRecord {
 	// A broker that has died is active until its session ends. It must not take over, nor count as a replica that remains.
 	leader := change.partition.Leader
 	change.acceptable = func(id int32) bool { return isActive(change.image, id) && (id == leader || !c.isSilent(id)) }
 	healthy := countOthers(change.isr, broker, func(id int32) bool { return change.canLeadWell(id) && !c.isSilent(id) })
 	if healthy == 0 {
-		return records
+		return nil
 	}
 	needed := leaderMinISR(change.image, change.topic, change.partition)
 	if fault.IsSlow() {
@@ -174,9 +173,9 @@ func (c *Controller) withdraw(records []metadata.Record, change *partitionChange
 	if fault.DelaysFollowing() && healthy >= needed {
 		change.isr = without(change.isr, []int32{broker})
 	} else if leader != broker {
-		return records
+		return nil
 	}
-	return change.appendRecord(records)
+	return change.build()
 }
 
 // firstLeader returns the leader of a new partition with a given ISR.

@@ -17,6 +17,10 @@ type demotionWorld struct {
 	stuckAt map[int32]int64 // the version of the metadata of each broker that applies no more
 	silent  []int32
 	results map[int32]metadata.BrokerHeartbeatResult // of the last heartbeats
+
+	canHandOver bool
+	begun       map[int32][]metadata.HandOverID // the hand-overs of each broker
+	behind      []metadata.FollowerLag          // in each of them
 }
 
 func newDemotionWorld(t *testing.T, minISR int, replicas ...int32) *demotionWorld {
@@ -52,6 +56,13 @@ func (w *demotionWorld) report(b *metadata.Broker) {
 	h := metadata.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch, ImageVersion: w.image.Version(), Progress: new(w.reports[b.ID])}
 	if version, isStuck := w.stuckAt[b.ID]; isStuck {
 		h.ImageVersion = version
+	}
+	if w.canHandOver {
+		h.CanHandOver = true
+		w.begun[b.ID] = append(w.begun[b.ID], w.results[b.ID].HandOvers...)
+		for _, l := range w.begun[b.ID] {
+			h.HandOvers = append(h.HandOvers, metadata.HandOver{HandOverID: l, Behind: w.behind})
+		}
 	}
 	records, result, err := w.c.Heartbeat(w.image, h)
 	if err != nil {

@@ -12,7 +12,7 @@ type electionRule int
 
 const (
 	// The zero rule keeps the leader if it can lead without data loss. Otherwise it elects the first in-sync replica that is
-	// able to lead, or else an eligible one. A demoted broker comes after the other in-sync replicas.
+	// able to lead, or else an eligible one. A demoted broker comes after the other in-sync replicas. See also bestSuccessor.
 	_ electionRule = iota
 	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
@@ -37,6 +37,8 @@ type partitionChange struct {
 	// active, if not nil, is a broker that is treated as active, and whose own LogDirs are used instead of those in the
 	// image. It is needed when the change that activates the broker is not in the image yet.
 	active *metadata.Broker
+	// isHandedOver lets a demotion or a reassignment replace a leader that could go on. The caller waits for its hand-over.
+	isHandedOver bool
 
 	// The desired state. newPartitionChange initializes it to the current state.
 	isr, replicas, adding, removing []int32
@@ -131,6 +133,9 @@ func (b *partitionChange) completeReassignment() {
 	if b.partition.Eligible != nil && !slices.ContainsFunc(isr, b.mayLead) {
 		return // the target is down, and may come back with less than the replicas that would be deleted
 	}
+	if slices.Contains(b.removing, b.partition.Leader) && b.needsHandOver() {
+		return // a heartbeat of the leader completes it
+	}
 	b.isr = isr
 	b.replicas = replicas
 	b.adding = nil
@@ -159,10 +164,13 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	if b.rule == electPreferred && b.canLeadWell(b.replicas[0]) {
 		return b.replicas[0], false
 	}
-	if id := b.leaderOrFirstReplica(b.canLeadWell); id != metadata.NoLeader {
+	if b.needsHandOver() {
+		return b.partition.Leader, false
+	}
+	if id := b.leaderOrSuccessor(b.canLeadWell); id != metadata.NoLeader {
 		return id, false
 	}
-	if id := b.leaderOrFirstReplica(b.canLeadCleanly); id != metadata.NoLeader {
+	if id := b.leaderOrSuccessor(b.canLeadCleanly); id != metadata.NoLeader {
 		return id, false
 	}
 	if id := b.electEligible(); id != metadata.NoLeader {
@@ -178,15 +186,12 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	return metadata.NoLeader, false
 }
 
-// leaderOrFirstReplica returns the leader if it qualifies, or else the first replica that does, or NoLeader.
-func (b *partitionChange) leaderOrFirstReplica(qualifies func(int32) bool) int32 {
+// leaderOrSuccessor returns the leader if it qualifies, or else the best replica that does, or NoLeader.
+func (b *partitionChange) leaderOrSuccessor(qualifies func(int32) bool) int32 {
 	if qualifies(b.partition.Leader) {
 		return b.partition.Leader
 	}
-	if i := slices.IndexFunc(b.replicas, qualifies); i >= 0 {
-		return b.replicas[i]
-	}
-	return metadata.NoLeader
+	return b.bestSuccessor(qualifies)
 }
 
 // canLeadWell reports whether a broker can lead without data loss, and is not demoted.

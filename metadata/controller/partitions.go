@@ -184,7 +184,12 @@ func (c *Controller) electLeader(m *metadata.Image, topic string, number int32, 
 	if kind == metadata.ElectUnclean {
 		b.rule = electUnclean
 	}
-	if record := b.build(); record != nil {
+	record := b.build()
+	if b.needsHandOver() && b.changesLeader(record) {
+		b.beginHandOver().isForPreferred = true
+		return nil, ErrHandingOver
+	}
+	if record != nil {
 		return record, nil
 	}
 	if kind == metadata.ElectPreferred {

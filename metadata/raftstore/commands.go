@@ -28,6 +28,8 @@ type command[In, Out any] struct {
 	// isForStaleNode is set for a command that must work also on a node that gets no metadata. It is sent to the leader that the
 	// voters name, if Raft knows none or an older one. The function reports whether a result is returned without its image.
 	isForStaleNode func(Out) bool
+	// isUrgent may be nil. It reports whether a result waits only briefly for its image, and is then returned with the error.
+	isUrgent func(Out) bool
 }
 
 // noResult is the result of commands that return only an error.
@@ -111,6 +113,7 @@ var (
 		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		},
+		isUrgent:       func(result metadata.BrokerHeartbeatResult) bool { return len(result.HandOvers) > 0 },
 		isForStaleNode: func(result metadata.BrokerHeartbeatResult) bool { return result.IsStale }}
 	unregisterBrokerCommand = &command[unregisterBroker, noResult]{number: 12, isClientChange: true,
 		decide: func(c *decider, m *image, _ int64, in unregisterBroker) (records, noResult, error) {
@@ -189,11 +192,6 @@ func (s *Store) CreatePartitions(ctx context.Context, c metadata.CreatePartition
 // AlterPartition implements metadata.Store.
 func (s *Store) AlterPartition(ctx context.Context, c metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
 	return alterPartitionCommand.run(ctx, s, c)
-}
-
-// ElectLeaders implements metadata.Store.
-func (s *Store) ElectLeaders(ctx context.Context, c metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
-	return electLeadersCommand.run(ctx, s, c)
 }
 
 // AlterPartitionReassignments implements metadata.Store.

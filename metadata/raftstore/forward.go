@@ -17,6 +17,8 @@ const (
 	leaderRetryInterval = 20 * time.Millisecond
 	// commandTimeout limits the duration of every command, even if the caller sets no deadline.
 	commandTimeout = 30 * time.Second
+	// urgentWait is how long an urgent result waits for its image.
+	urgentWait = 250 * time.Millisecond
 )
 
 // errStale rejects a client's change at a stale broker, which may have authorized it by a permission that was revoked.
@@ -96,6 +98,11 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	}
 	if c.isForStaleNode != nil && c.isForStaleNode(result) {
 		return result, nil
+	}
+	if c.isUrgent != nil && c.isUrgent(result) {
+		brief, cancel := context.WithTimeout(ctx, urgentWait)
+		defer cancel()
+		return result, s.machine.waitForVersion(brief, reply.Version)
 	}
 	if err := s.machine.waitForVersion(ctx, reply.Version); err != nil {
 		return out, err

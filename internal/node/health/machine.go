@@ -62,7 +62,7 @@ func (w *Watch) checkDiskSpace() (found []finding) {
 	return found
 }
 
-// checkSavedTails finds the data directories in which followers have saved committed records. It gives a pattern for the paths,
+// checkSavedTails finds the data directories in which followers have saved acknowledged records. It gives a pattern for the paths,
 // because they name topics.
 func (w *Watch) checkSavedTails() (found []finding) {
 	if w.SavedTails == nil {
@@ -74,7 +74,7 @@ func (w *Watch) checkSavedTails() (found []finding) {
 	}
 	for _, dir := range slices.Sorted(maps.Keys(counts)) {
 		found = append(found, finding{key: incident.KindSaved + " " + dir,
-			cause: fmt.Sprintf("Committed records were given up because a new leader or the object store lacked them. They are saved in %s named %s",
+			cause: fmt.Sprintf("Acknowledged records were given up because a new leader or the object store lacked them. They are saved in %s named %s",
 				incident.Count(counts[dir], "directory", "directories"), filepath.Join(dir, "*.saved*-stray")),
 			do: "`barnabas kafka-dump-log.sh --print-data-log --files FILE` shows the records; delete the directories when they are no longer needed"})
 	}

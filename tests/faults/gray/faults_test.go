@@ -12,6 +12,8 @@ type fault struct {
 	incident string
 	// incidentOfNonVoter, if not empty, replaces it for a plain broker, which reports only by its heartbeats.
 	incidentOfNonVoter string
+	// stopsFollowers is true if no follower may be able to copy from the node. Records of acks=1 may then be only saved.
+	stopsFollowers bool
 
 	disks       int  // of each node; 1 by default
 	needsBroker bool // a dedicated controller cannot have it
@@ -19,7 +21,7 @@ type fault struct {
 }
 
 var (
-	hangingDisk = fault{name: "hanging-disk", incident: "has not finished a write", start: freezeLastDisk}
+	hangingDisk = fault{name: "hanging-disk", incident: "has not finished a write", stopsFollowers: true, start: freezeLastDisk}
 
 	controllerPortIn = fault{name: "controller-port-in", incident: "has not been reached", needsVoter: true,
 		start: drop((*cluster.Node).DropIncoming, cluster.ControllerListener)}

@@ -16,7 +16,7 @@ var (
 	pauses = fault{name: "pauses", incident: "is paused", start: func(_ *cluster.Cluster, n *cluster.Node) (func() error, error) {
 		return n.PauseRepeatedly(), nil
 	}}
-	brokerPortIn = fault{name: "broker-port-in", incident: "has not been reached", needsBroker: true,
+	brokerPortIn = fault{name: "broker-port-in", incident: "has not been reached", needsBroker: true, stopsFollowers: true,
 		start: drop((*cluster.Node).DropIncoming, cluster.BrokerListener)}
 	forgottenConnections = fault{name: "forgotten-connections", start: func(_ *cluster.Cluster, n *cluster.Node) (func() error, error) {
 		return n.ClearFirewall, n.ForgetConnections()
@@ -26,7 +26,7 @@ var (
 var matrixFaults = []fault{
 	hangingDisk,
 	slowDisk,
-	{name: "one-of-two-disks", incident: hangingDisk.incident, disks: 2, needsBroker: true, start: freezeLastDisk},
+	{name: "one-of-two-disks", incident: hangingDisk.incident, disks: 2, stopsFollowers: true, needsBroker: true, start: freezeLastDisk},
 	brokerPortIn,
 	{name: "broker-port-out", incident: "has not reached", needsBroker: true, start: drop((*cluster.Node).DropOutgoing, cluster.BrokerListener)},
 	controllerPortIn,
@@ -78,6 +78,7 @@ func TestMatrix(t *testing.T) {
 
 func (s *scene) runCell(r role, f fault) {
 	s.startWriter()
+	producer := s.startAcksOne()
 	sick := r.node(s)
 	began, repair := s.inject(f, sick)
 	s.expectWrites(began, 2*session)
@@ -91,4 +92,5 @@ func (s *scene) runCell(r role, f fault) {
 	healthy := s.brokersBut(sick)
 	s.must(healthy[0].CreateTopic("during-fault", healthy[:2]))
 	s.expectRecovery(repair)
+	producer.verify(f.stopsFollowers && r.isBroker)
 }

@@ -32,6 +32,12 @@ func (n *Node) DropIncoming(l Listener) error {
 	return n.drop(fmt.Sprintf("input iifname eth0 ip saddr %s tcp dport %d", nodeAddresses, n.portOf(l)))
 }
 
+// DropIncomingFrom is DropIncoming for one other node. It drops the responses too, so that no open stream goes on.
+func (n *Node) DropIncomingFrom(other *Node, l Listener) error {
+	return n.drop(fmt.Sprintf("input ip saddr %s tcp dport %d", other.host, n.portOf(l)),
+		fmt.Sprintf("output ip daddr %s tcp sport %d", other.host, n.portOf(l)))
+}
+
 // DropClients drops what this program and its children send to the node's broker.
 func (n *Node) DropClients() error {
 	return n.drop(fmt.Sprintf("input iifname eth0 ip saddr %s tcp dport %d", gateway, n.Port))

@@ -217,6 +217,7 @@ func (b *broker) newHeartbeat() metadata.BrokerHeartbeat {
 	b.failures(&h)
 	if g := b.cluster.gray; g != nil {
 		h.Progress, h.Logs = g.progressOf(b), b.unlistedLogs()
+		h.CanHandOver, h.HandOvers = true, b.replicas.HandOvers(b.wantsShutdown)
 	}
 	return h
 }
@@ -228,6 +229,7 @@ func (b *broker) heartbeat() {
 		b.heard = b.world.now
 		return c.Heartbeat(m, h)
 	}, func(r metadata.BrokerHeartbeatResult, err error) {
+		b.replicas.BeginHandOvers(r.HandOvers)
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			b.register() // the request of an earlier process has come late
 			return
@@ -240,7 +242,7 @@ func (b *broker) heartbeat() {
 			b.serving = true
 			b.world.logf("broker %d serves", b.id)
 		}
-		if b.serving {
+		if b.serving && len(r.HandOvers) == 0 {
 			b.after(heartbeatInterval, b.heartbeat)
 			if err == nil {
 				b.assignDirs(func() {})

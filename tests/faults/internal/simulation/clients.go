@@ -205,7 +205,9 @@ func (b *broker) produce(batch *batch, done func(offset int64, err error)) {
 		}
 		done(info.FirstOffset, err)
 	}
-	p.When(replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: batch.producer.acks == -1}, finish)
+	ack := replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1}
+	ack.Replicated = batch.producer.acks == -1 || !p.AcknowledgeUnreplicated(ack)
+	p.When(ack, finish)
 	b.after(produceTimeout, func() { finish(protocol.ErrRequestTimedOut) })
 }
 

@@ -254,6 +254,9 @@ func (b *broker) fenceStale() {
 	})
 }
 
+// urgentWait is that of package raftstore.
+const urgentWait = 250 * time.Millisecond
+
 // command has the controller decide, wherever it is, as the commands of metadata.Store do. When
 // done is called without an error, the broker serves the image that the response rests on.
 func command[T any](b *broker, timeout time.Duration,
@@ -302,6 +305,9 @@ func command[T any](b *broker, timeout time.Duration,
 				b.after(commandRetry, attempt)
 			default:
 				b.whenLearned(int(a.version), func() { finish(a.result, a.err) })
+				if r, ok := any(a.result).(metadata.BrokerHeartbeatResult); ok && len(r.HandOvers) > 0 {
+					b.after(urgentWait, func() { finish(a.result, protocol.ErrRequestTimedOut) })
+				}
 			}
 		})
 	}

@@ -101,6 +101,8 @@ var plantedBugs = []plantedBug{
 		old: "!isJustRestored && !b.IsNeeded()", new: "!isJustRestored && (BUG || !b.IsNeeded())"},
 	{name: "verdicts: keeps a demoted leader that stays in sync", file: "metadata/controller/demotion.go",
 		old: "else if leader != broker {", new: "else if BUG || leader != broker {"},
+	{name: "verdicts: moves a leadership before its hand-over", file: "metadata/controller/hand_over.go",
+		old: "case isComplete, ", new: "case BUG, isComplete, "},
 
 	// Several data directories.
 	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.removeFailedDirectories(m, b, h.OfflineDirs)\n",

@@ -15,6 +15,8 @@ const (
 	reportTime = 2 * time.Second
 	// afterEffect is how long after its repair a fault can still show in the reports.
 	afterEffect = 6 * time.Second
+	// handOverPatience is how long the controller waits for followers that copy nothing.
+	handOverPatience = 3 * time.Second
 	// longestProbation is in units of progress.Limits.Overdue.
 	longestProbation = 64
 )
@@ -41,6 +43,7 @@ func (g *gray) checkVerdicts(before, after *metadata.Image) {
 		}
 		g.checkNoHarm(b, before, after)
 	}
+	g.checkNothingIsSaved()
 	if len(slow) > 1 {
 		w.fail("the brokers %v are demoted for slowness at the same time", slow)
 	}
@@ -49,6 +52,21 @@ func (g *gray) checkVerdicts(before, after *metadata.Image) {
 			if len(p.ISR) == 0 || p.Recovery == metadata.LeaderRecovering {
 				w.fail("partition %d has an empty ISR or an unclean leader: %+v", i, p)
 			}
+		}
+	}
+}
+
+// checkNothingIsSaved checks that no broker has given up records of acks=1, unless a fault has cut it off from all its followers.
+func (g *gray) checkNothingIsSaved() {
+	cutsOff := func(f *grayFault) bool {
+		return f.cause == metadata.CauseUnreachable || f.cause == metadata.CauseStalledDisk
+	}
+	if !g.isAlone || slices.ContainsFunc(g.faults, cutsOff) {
+		return
+	}
+	for _, b := range g.cluster.brokers {
+		if b.up && len(b.logs.SavedTails()) > 0 {
+			g.cluster.world.fail("broker %d has truncated acknowledged records, although its followers reached it: %v", b.id, b.logs.SavedTails())
 		}
 	}
 }
@@ -114,6 +132,9 @@ func (g *gray) checkLeadershipsMoved() {
 		since, limit = max(f.since, g.unsettled), 2*g.limits.Overdue+reportTime
 	case f.cause == metadata.CauseStale: // its heartbeats time out, so they are rare
 		limit = 2*g.limits.Overdue + 2*reportTime
+	}
+	if !f.isSlow() {
+		limit += handOverPatience
 	}
 	if w.now-since < limit {
 		return
