@@ -143,6 +143,7 @@ func (b *Broker) groupConfig() group.Config {
 		OffsetMetadataMaxBytes:        c.Group.OffsetMetadataMaxBytes,
 		OffsetsCommitTimeout:          c.Group.OffsetsCommitTimeout,
 		OffsetsRetention:              c.Group.OffsetsRetention,
+		ExpiryTime:                    b.logs.ExpiryTime,
 		OffsetsRetentionFloor:         func() time.Duration { return b.drift.Report().Floor.Offsets },
 		OffsetsRetentionCheckInterval: c.Group.OffsetsRetentionCheckInterval,
 		OffsetsTopicCodec:             protocol.Codec(c.Group.OffsetsTopicCompressionCodec),
@@ -171,6 +172,7 @@ func (b *Broker) transactionConfig(c *config.Broker) txn.Config {
 	return txn.Config{
 		LowestProducerID:      func() int64 { return b.Image().LowestProducerID() },
 		MaxTimeout:            c.Transaction.MaxTimeout,
+		ExpiryTime:            b.logs.ExpiryTime,
 		IDExpiration:          c.Transaction.IDExpiration,
 		AbortTimedOutInterval: c.Transaction.AbortTimedOutInterval,
 		RemoveExpiredInterval: c.Transaction.RemoveExpiredInterval,

@@ -21,7 +21,7 @@ func (b *Broker) Methods() *adminapi.Mux { return &b.methods }
 
 // registerMethods adds the methods that the broker serves itself.
 func (b *Broker) registerMethods() {
-	adminapi.Handle(&b.methods, adminapi.HiddenSettings, withoutRequest(func() []adminapi.Setting { return drift.Hidden(b.Config()) }))
+	adminapi.Handle(&b.methods, adminapi.HiddenSettings, withoutRequest(func() []adminapi.Setting { return append(drift.Hidden(b.Config()), drift.Clock()) }))
 	adminapi.Handle(&b.methods, adminapi.TenantBytes, withoutRequest(b.tenants.LedBytes))
 	adminapi.HandlePaged(&b.methods, adminapi.UnusedACLs, withoutRequest(b.UnusedACLs))
 	adminapi.HandlePaged(&b.methods, adminapi.Passwords, withoutRequest(b.security.PasswordFacts))

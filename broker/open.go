@@ -170,6 +170,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Store:          b.Metadata,
 		Logger:         b.Logger,
 		Clock:          b.Clock,
+		ExpiryTime:     b.logs.ExpiryTime,
 		ScramPepper:    b.opts.ScramPepper,
 		APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max,
 		Record:         func(c audit.OwnChange) { b.Audit.RecordDone(c) }, // the log opens later

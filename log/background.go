@@ -299,7 +299,7 @@ func (m *Manager) RunDeletions() {
 
 // RunProducerExpiration forgets producers that have not written for producer.id.expiration.ms.
 func (m *Manager) RunProducerExpiration() {
-	now := m.nowMs()
+	now := m.expiryMs()
 	for _, l := range m.currentAndFutureLogs() {
 		l.mu.Lock()
 		if l.producers != nil {

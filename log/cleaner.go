@@ -31,6 +31,7 @@ type CleanerOptions struct {
 	Backoff           time.Duration               // log.cleaner.backoff.ms; 15 s
 	FS                FS                          // the operating system's files
 	Now               func() time.Time            // time.Now
+	ExpiryTime        func() time.Time            // see Manager.ExpiryTime; Now
 	Rand              func([]byte)                // fills in the secret of the key hash; crypto/rand
 	Logger            *slog.Logger                // by default, output is discarded
 	OnDirFailure      func(dir string, err error) // called for I/O errors in a data directory
@@ -47,6 +48,9 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.ExpiryTime == nil {
+		o.ExpiryTime = o.Now
 	}
 	if o.Rand == nil {
 		o.Rand = func(b []byte) { rand.Read(b) }
@@ -268,7 +272,7 @@ func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 // grabFilthiest checks how much there is to compact in each log. Among those that are due for compaction, by dirty ratio
 // or by age, it claims and returns the one with the highest dirty ratio.
 func (c *Cleaner) grabFilthiest() (*logToClean, error) {
-	nowMs := c.opts.Now().UnixMilli()
+	nowMs := c.opts.ExpiryTime().UnixMilli()
 	var status CleanerStatus
 	var filthiest *logToClean
 	var errs []error
@@ -394,6 +398,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 		firstDirtyOffset:       l.firstDirtyOffset,
 		firstUncleanableOffset: l.firstUncleanableOffset,
 		nowMs:                  started.UnixMilli(),
+		aheadMs:                max(0, started.UnixMilli()-c.opts.ExpiryTime().UnixMilli()),
 		offsets:                offsetmap.New(settings.dedupeBufferSize/int64(settings.threads), c.opts.LoadFactor, seed),
 		buffer:                 make([]byte, max(settings.ioBufferSize/settings.threads/2, 1024)),
 		throttle:               func(bytes int) error { return c.throttle(ctx, bytes) },

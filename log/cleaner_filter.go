@@ -16,7 +16,8 @@ type batchFilter struct {
 	txns              *cleanedTransactions
 	removals          *removalGate
 	lastRecords       map[int64]LastRecord // the batch to keep for each active producer, by producer id
-	nowMs             int64
+	nowMs             int64                // new delete horizons count from it
+	expiryMs          int64                // the delete horizons up to it have passed
 	deleteRetentionMs int64
 	keepLegacyDeletes bool  // keep tombstones of magic 0 and 1
 	upperBound        int64 // first offset of the part that may not be compacted yet
@@ -45,7 +46,7 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 	discardRecords := canDiscard
 	if h.IsControl() {
 		horizonMs, set := h.DeleteHorizon()
-		discardRecords = canDiscard && set && horizonMs <= f.nowMs && f.removals.mayRemove(h.BaseOffset)
+		discardRecords = canDiscard && set && horizonMs <= f.expiryMs && f.removals.mayRemove(h.BaseOffset)
 	}
 	// Keep the last batch before the uncompacted part, even if it becomes empty, so that the log has no gap there.
 	keepEmpty := h.Magic >= 2 && (f.isLastOfProducer(h) || h.NextOffset() == f.upperBound)
@@ -140,7 +141,7 @@ func (f *batchFilter) isKept(h *protocol.RecordBatch, r *protocol.Record) bool {
 		return f.keepLegacyDeletes || !f.removals.mayRemove(r.Offset)
 	}
 	horizonMs, set := h.DeleteHorizon()
-	return !set || f.nowMs < horizonMs || !f.removals.mayRemove(r.Offset)
+	return !set || f.expiryMs < horizonMs || !f.removals.mayRemove(r.Offset)
 }
 
 // appendKeptBatch appends the batch with the chosen records. It copies the batch unchanged if all records are kept and no delete

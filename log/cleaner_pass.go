@@ -30,6 +30,7 @@ type cleanerPass struct {
 	firstDirtyOffset       int64
 	firstUncleanableOffset int64 // the base offset of a segment
 	nowMs                  int64
+	aheadMs                int64 // by how much nowMs is ahead of Manager.ExpiryTime
 	offsets                *offsetmap.Map
 	removals               removalGate
 	buffer                 []byte // read buffer
@@ -273,6 +274,7 @@ func (p *cleanerPass) cleanGroup(group []CleanableSegment, txns *cleanedTransact
 		removals:          &p.removals,
 		lastRecords:       p.log.LastRecordsOfProducers(),
 		nowMs:             p.nowMs,
+		expiryMs:          p.nowMs - p.aheadMs,
 		deleteRetentionMs: p.config.DeleteRetention.Milliseconds(),
 		upperBound:        p.firstUncleanableOffset,
 		stats:             &p.stats,

@@ -113,7 +113,7 @@ func totalSize(segments []CleanableSegment) int64 {
 // returns nil. It drops the error, which the next call of grabFilthiest finds and reports.
 func (c *Cleaner) reassessAfterClaim(old *logToClean) *logToClean {
 	checkpoint, hasCheckpoint := c.Checkpoint(old.log.DataDir(), old.partition)
-	l, err := findCleanable(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())
+	l, err := findCleanable(old.log, checkpoint, hasCheckpoint, c.opts.ExpiryTime().UnixMilli())
 	if err == nil {
 		l.isDueForHold = c.isDueForHold(l)
 	}

@@ -34,8 +34,8 @@ type ManagerOptions struct {
 	ZooKeeper     bool                 // the metadata is in ZooKeeper, so new meta.properties files get version 0
 	IdentifyLater bool                 // meta.properties is written by Identify, not by OpenManager
 	ProducerState *ProducerStateConfig // by default, producer ids expire after a day
-	// Cleaner configures compaction; nil turns it off. The manager sets its Dirs, Logs, FS, Now and OnDirFailure, and its
-	// Logger if that is nil.
+	// Cleaner configures compaction; nil turns it off. The manager sets its Dirs, Logs, FS, Now, ExpiryTime and OnDirFailure,
+	// and its Logger if that is nil.
 	Cleaner *CleanerOptions
 
 	RecoveryThreads         int           // num.recovery.threads.per.data.dir; as many as there are processors
@@ -69,6 +69,8 @@ type ManagerOptions struct {
 	Now    func() time.Time    // time.Now
 	Rand   func(n int64) int64 // a number from 0 up to, not including, n; math/rand
 	Logger *slog.Logger        // by default, output is discarded
+	// ExpiryTime gives [Manager.ExpiryTime], and must not block. The default is Now.
+	ExpiryTime func() time.Time
 }
 
 func (o *ManagerOptions) setDefaults() {
@@ -117,6 +119,9 @@ func (o *ManagerOptions) setDefaults() {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.ExpiryTime == nil {
+		o.ExpiryTime = o.Now
 	}
 	if o.Rand == nil {
 		o.Rand = rand.Int64N
@@ -292,6 +297,7 @@ func (m *Manager) makeCleaner() error {
 		o.Logger = m.opts.Logger
 	}
 	o.FS, o.Now, o.OnDirFailure = m.opts.FS, m.opts.Now, m.FailDir
+	o.ExpiryTime = m.opts.ExpiryTime
 	c, err := NewCleaner(o)
 	if err != nil {
 		return err
@@ -397,6 +403,12 @@ func (m *Manager) Identify(clusterID, metadataDir string) {
 		d.meta = p
 	}
 }
+
+// ExpiryTime returns the time by which anything on this node is deleted for its age. It is earlier than the present while the
+// node's clock may be ahead, so it is only compared, and never stored.
+func (m *Manager) ExpiryTime() time.Time { return m.opts.ExpiryTime() }
+
+func (m *Manager) expiryMs() int64 { return m.ExpiryTime().UnixMilli() }
 
 func (m *Manager) nowMs() int64 { return m.opts.Now().UnixMilli() }
 

@@ -91,7 +91,7 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 		}
 	}
 	if cfg.RetentionAge >= 0 && cfg.RetentionAge != Forever {
-		oldest := l.manager.nowMs() - cfg.RetentionAge.Milliseconds()
+		oldest := l.manager.expiryMs() - cfg.RetentionAge.Milliseconds()
 		n, err := l.deleteWhileLocked("retention time breach", func(s *segment, _ int64, _ bool) (bool, error) {
 			t, err := l.retentionTimestampLocked(s)
 			return t < oldest, err
@@ -136,7 +136,7 @@ func (l *Log) expiredOffset(age time.Duration, size int64, timeOf func(*segment)
 			if age < 0 || age == Forever {
 				return false, nil
 			}
-			if t, err := timeOf(s); err != nil || t >= l.manager.nowMs()-age.Milliseconds() {
+			if t, err := timeOf(s); err != nil || t >= l.manager.expiryMs()-age.Milliseconds() {
 				return false, err
 			}
 		}

@@ -34,7 +34,9 @@ func Compare(brokers map[int32]Settings, replicas func() map[int32]int) (all []D
 			holders[key][v.Text] = append(holders[key][v.Text], id)
 		}
 	}
-	maps.DeleteFunc(holders, func(key string, values map[string][]int32) bool { return len(values) == 1 || key == keyMachine })
+	maps.DeleteFunc(holders, func(key string, values map[string][]int32) bool {
+		return len(values) == 1 || key == keyMachine || key == keyClock
+	})
 	if len(holders) == 0 {
 		return nil
 	}

@@ -53,6 +53,10 @@ type Report struct {
 	// Until then the floor keeps everything. A broker that is lost for good thus does not suspend retention, unless it is
 	// one of two.
 	Waiting bool
+	// LacksClocks is true while the clocks of too few brokers are known. Nothing expires then.
+	LacksClocks bool
+
+	majorityClock reading // zero if no other broker has a clock to compare
 }
 
 var (
@@ -66,6 +70,7 @@ type peerState struct {
 	settings     Settings         // nil if the broker has never responded
 	registration *metadata.Broker // the registration under which it gave the settings
 	err          error            // why the last request failed
+	clock        reading          // zero if it has reported none
 }
 
 // Monitor keeps a [Report] up to date. Any number of goroutines may use it.
@@ -80,9 +85,10 @@ type Monitor struct {
 
 	mu           sync.Mutex // a leaf lock; never held during a request
 	peers        map[int32]peerState
-	running      bool // Run has begun, so the image has this broker's registration and all earlier ones
-	informed     bool // the wait that Report.Waiting describes is over
-	reconfigured bool // a dynamic setting of brokers has changed since the last round began
+	ownClock     reading // from the last round that asked all brokers
+	running      bool    // Run has begun, so the image has this broker's registration and all earlier ones
+	informed     bool    // the wait that Report.Waiting describes is over
+	reconfigured bool    // a dynamic setting of brokers has changed since the last round began
 }
 
 // New returns a monitor that has heard from no other broker.
@@ -91,7 +97,7 @@ func New(opts Options) *Monitor {
 	m.image.Store(metadata.EmptyImage())
 	m.report.Store(&Report{})
 	if opts.Clustered {
-		m.report.Store(&Report{Floor: KeepAll(), Waiting: true})
+		m.report.Store(&Report{Floor: KeepAll(), Waiting: true, LacksClocks: true})
 	}
 	return m
 }
@@ -139,7 +145,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	if !m.opts.Clustered {
 		return
 	}
-	m.update(func() { m.running = true })
+	m.update(func() { m.running, m.ownClock = true, readOwnClock() })
 	var waiters []chan struct{}
 	backoff := pace.Backoff{First: minPause, Max: maxPause}
 	all, disagreements := true, 0
@@ -149,7 +155,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			close(done)
 		}
 		pause := idlePause
-		if !m.Report().allBrokersAgree() {
+		if !m.Report().allBrokersAgree() || !m.clocksAgree() {
 			disagreements++
 			pause = backoff.After(disagreements)
 		}
@@ -202,10 +208,12 @@ func (m *Monitor) fetchPeerSettings(ctx context.Context, all bool) (reconfigured
 			continue
 		}
 		asking.Go(func() {
+			asked := time.Now()
 			settings, err := m.opts.Ask(ctx, b.ID)
 			p.err = err
 			if err == nil {
 				p.settings, p.registration = settings, b
+				p.clock = settings.clock(asked)
 			}
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -213,7 +221,11 @@ func (m *Monitor) fetchPeerSettings(ctx context.Context, all bool) (reconfigured
 		})
 	}
 	asking.Wait()
-	m.update(func() {})
+	m.update(func() {
+		if all {
+			m.ownClock = readOwnClock()
+		}
+	})
 	return reconfigured
 }
 
@@ -261,6 +273,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 			r.Machines[id] = Machine{Name: v.Text, IsStated: v.Source != kmsg.ConfigSourceDefaultConfig}
 		}
 	}
+	r.majorityClock, r.LacksClocks = m.compareClocksLocked(image, replicas())
 	if m.informed {
 		return r
 	}

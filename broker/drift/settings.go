@@ -155,7 +155,7 @@ func settingsFromEntries(entries []config.Entry) Settings {
 		d[e.Name] = e
 	}
 	s := Settings{}
-	for _, key := range slices.Concat(brokerKeys, hiddenKeys, []string{keyMachine}) {
+	for _, key := range slices.Concat(brokerKeys, hiddenKeys, []string{keyMachine, keyClock}) {
 		if v, ok := d.value(key, key); ok {
 			s[key] = v
 		}

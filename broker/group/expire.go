@@ -64,13 +64,17 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 	if floor := c.cfg.OffsetsRetentionFloor; floor != nil {
 		retentionMs = max(retentionMs, floor().Milliseconds())
 	}
+	nowMs := c.now.wallMs
+	if c.cfg.ExpiryTime != nil {
+		nowMs = c.cfg.ExpiryTime().UnixMilli()
+	}
 	var expired []partitionKey
 	for p, o := range g.offsets {
 		if (onlyUnsubscribed && g.isSubscribedTo(p.topic)) || g.hasPendingOffset(p) {
 			continue
 		}
 		if o.expireTimestampMs == mirroredExpiry {
-			if (c.cfg.IsMirrored != nil && c.cfg.IsMirrored(p.topic)) || c.now.wallMs-o.commitTimestampMs < retentionMs {
+			if (c.cfg.IsMirrored != nil && c.cfg.IsMirrored(p.topic)) || nowMs-o.commitTimestampMs < retentionMs {
 				continue
 			}
 			o.expireTimestampMs = -1
@@ -79,8 +83,8 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 		if sinceEmpty {
 			since = max(since, g.stateTimestampMs)
 		}
-		if (o.expireTimestampMs >= 0 && c.now.wallMs >= o.expireTimestampMs) ||
-			(o.expireTimestampMs < 0 && c.now.wallMs-since >= retentionMs) {
+		if (o.expireTimestampMs >= 0 && nowMs >= o.expireTimestampMs) ||
+			(o.expireTimestampMs < 0 && nowMs-since >= retentionMs) {
 			expired = append(expired, p)
 		}
 	}

@@ -55,6 +55,8 @@ type Config struct {
 	// OffsetsRetentionFloor returns the time for which offsets are kept even if OffsetsRetention is shorter. It may be nil,
 	// and must not block.
 	OffsetsRetentionFloor func() time.Duration
+	// ExpiryTime returns the time by which offsets expire. It must not block. If it is nil, the clock counts.
+	ExpiryTime func() time.Time
 
 	// HasHadMirror reports whether the cluster has ever had a mirror, and IsMirrored whether a topic belongs to one now. They may
 	// be nil, and must not block.

@@ -33,6 +33,8 @@ type Options struct {
 	Store  MetadataStore
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
+	// ExpiryTime returns the time by which expired tokens are removed from the metadata. If it is nil, Clock counts.
+	ExpiryTime func() time.Time
 	// ScramPepper helps to hide which SCRAM users exist. For an unknown user the broker sends a fake salt, which it derives
 	// from delegation.token.secret.key or, if that is not set, from ScramPepper. If ScramPepper is empty, New generates a
 	// random one.
@@ -92,7 +94,7 @@ func (m *Manager) Start() {
 		}
 	}
 	if m.tokens.Enabled() {
-		context.AfterFunc(m.ctx, m.opts.Clock.OnAdvance(m.tokens.checkInterval, func() { m.RemoveExpiredTokens(m.ctx, m.opts.Clock.Now()) }))
+		context.AfterFunc(m.ctx, m.opts.Clock.OnAdvance(m.tokens.checkInterval, func() { m.RemoveExpiredTokens(m.ctx, m.expiryTime()) }))
 		m.wg.Go(m.sweepTokens)
 	}
 }

@@ -150,7 +150,7 @@ func (m *Manager) sweepTokens() {
 		case <-m.ctx.Done():
 			return
 		case <-tick.C:
-			m.RemoveExpiredTokens(m.ctx, m.opts.Clock.Now())
+			m.RemoveExpiredTokens(m.ctx, m.expiryTime())
 		}
 	}
 }
@@ -167,6 +167,13 @@ func (m *Manager) isExpiredTokenRemover(image *metadata.Image) bool {
 		}
 	}
 	return false
+}
+
+func (m *Manager) expiryTime() time.Time {
+	if m.opts.ExpiryTime != nil {
+		return m.opts.ExpiryTime()
+	}
+	return m.opts.Clock.Now()
 }
 
 // RemoveExpiredTokens removes expired tokens from the metadata, if that is this broker's task.

@@ -274,9 +274,13 @@ func (c *core) abortIfOngoing(t *transaction) {
 
 // expireIDs removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
 func (c *core) expireIDs() {
+	nowMs := c.nowMs
+	if c.cfg.ExpiryTime != nil {
+		nowMs = c.cfg.ExpiryTime().UnixMilli()
+	}
 	for _, t := range c.transactions {
 		isIdle := len(t.pending) == 0 && (t.state == Empty || t.state.isCompleted())
-		if isIdle && c.nowMs-t.lastUpdateMs > c.cfg.IDExpiration.Milliseconds() {
+		if isIdle && nowMs-t.lastUpdateMs > c.cfg.IDExpiration.Milliseconds() {
 			c.write(t, idState{state: Dead})
 		}
 	}

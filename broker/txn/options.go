@@ -22,6 +22,9 @@ type Config struct {
 	AbortTimedOutInterval time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms; 10 s
 	RemoveExpiredInterval time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms; 1 h
 
+	// ExpiryTime returns the time by which transactional ids expire. It must not block. If it is nil, the clock counts.
+	ExpiryTime func() time.Time
+
 	// LowestProducerID returns the lowest id that the copied batches of mirrors cannot have. It may be nil.
 	LowestProducerID func() int64
 }

@@ -76,7 +76,7 @@ var (
 	}, nil)
 
 	HiddenSettings = newMethod[None, []Setting](Info{
-		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides; also the broker's machine",
+		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides; also the broker's machine and clock",
 		OnCluster: all(acl.DescribeConfigs, acl.ClusterAction),
 	}, nil)
 

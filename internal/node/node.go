@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
@@ -82,6 +83,8 @@ type Node struct {
 	closed    bool
 	failed    chan error    // receives the first fatal error; has room for one
 	done      chan struct{} // closed by Close
+
+	drift atomic.Pointer[drift.Monitor] // that of the broker; the logs read it before there is one
 
 	// These are nil on a node that is only a controller, and do not change once the broker serves.
 	services []Service

@@ -92,6 +92,14 @@ func (n *Node) namedLogger(name string) *slog.Logger {
 	return n.opts.Loggers.Logger(name, n.logger.Handler())
 }
 
+// expiryTime implements [log.Manager.ExpiryTime]. The nodes of a test broker share one clock, so they need not compare it.
+func (n *Node) expiryTime() time.Time {
+	if n.opts.Clock != nil {
+		return n.opts.Clock.Now()
+	}
+	return n.drift.Load().ExpiryTime()
+}
+
 // openLogs opens the data directories and recovers their logs. If id is -1, ZooKeeper gives the node one.
 func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 	c := n.opts.Config
@@ -116,6 +124,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 		ZooKeeper:     b.ZooKeeper.Connect != "",
 		FS:            n.opts.FS,
 		Now:           n.opts.Clock.Now,
+		ExpiryTime:    n.expiryTime,
 		OnDirFailure: func(_ string, err error, left int) {
 			if left == 0 {
 				n.fail(fmt.Errorf("all log dirs have failed: %w", err))
@@ -265,6 +274,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	if err != nil {
 		return err
 	}
+	n.drift.Store(n.broker.Parts().Drift)
 	n.openServices()
 	if err := n.http.open(ctx, n); err != nil {
 		return err

@@ -43,5 +43,8 @@ func (w *Watch) checkSettingsDrift() (found []finding) {
 	if r.Waiting {
 		f.cause += ". Until it does, it deletes nothing by the retention in its own file, and its disks can fill"
 	}
+	if r.LacksClocks {
+		f.cause += ". It knows too few clocks to delete anything for its age"
+	}
 	return append(found, f)
 }

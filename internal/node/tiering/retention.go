@@ -42,7 +42,7 @@ func (r retention) expires(o *metadata.RemoteObject) bool {
 // Records that are both remote and local count once.
 func (m *Manager) retentionOf(l *log.Log, remote *metadata.RemoteLog) (retention, error) {
 	onlyLocal, err := l.SizeFrom(max(remote.EndOffset(), l.LocalStartOffset()))
-	return newRetention(l.Config(), remote.Size()+onlyLocal, m.opts.Now()), err
+	return newRetention(l.Config(), remote.Size()+onlyLocal, m.opts.Logs.ExpiryTime()), err
 }
 
 // expire applies retention.ms and retention.bytes as far as that needs no store: first in the metadata, and then in

@@ -90,7 +90,7 @@ func (m *Manager) noteGCSnapshot() {
 // also has to have known it for a while. Then a wrong clock neither ends the delay at once nor makes it endless.
 func (m *Manager) isDelayOver(b metadata.BucketOwnership) bool {
 	s, now := m.opts.Settings(), m.opts.Now()
-	age, known := now.Sub(time.UnixMilli(b.GCSnapshotMs)), now.Sub(m.gc.seenAt)
+	age, known := m.opts.Logs.ExpiryTime().Sub(time.UnixMilli(b.GCSnapshotMs)), now.Sub(m.gc.seenAt)
 	// An upload must be committed within the delay, and rewrites and held backups wait for that long.
 	delay := max(s.DeleteDelay, max(s.VerifyDelay, s.CopyInterval+s.BackupInterval)+3*s.TaskInterval)
 	// The age counts too, so that brokers that restart more often than the delay still collect garbage.

@@ -83,9 +83,14 @@ func (s *Service) repeat(ctx context.Context, name string, task func(context.Con
 	}
 }
 
+// expiryTime returns the time by which deleted topics expire. A test that advances the clock of the logs does not move it.
+func (s *Service) expiryTime() time.Time {
+	return time.UnixMilli(min(s.Now().UnixMilli(), s.Logs.ExpiryTime().UnixMilli()))
+}
+
 func (s *Service) forgetExpired(ctx context.Context) error {
 	var ids []protocol.UUID
-	nowMs := s.Now().UnixMilli()
+	nowMs := s.expiryTime().UnixMilli()
 	for d := range s.Store.Image().DeletedTopics() {
 		if nowMs >= d.ExpiryMs && len(ids) < maxExpiredAtOnce {
 			ids = append(ids, d.Topic.ID)
@@ -120,7 +125,7 @@ func (s *Service) deleteKeptLogs() {
 	s.deleting.Lock()
 	defer s.deleting.Unlock()
 	kept := s.Logs.KeptLogs()
-	image, now := s.Store.Image(), s.Now()
+	image, now := s.Store.Image(), s.expiryTime()
 	byVerdict := map[keptFilesVerdict][]*log.KeptLog{}
 	for _, k := range kept {
 		isInService := false
