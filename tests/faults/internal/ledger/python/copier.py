@@ -5,6 +5,7 @@ It prints one line for each event, and exits when its producer cannot go on. lib
 import os
 import random
 import sys
+import threading
 import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -24,8 +25,10 @@ def leave(event):
 
 
 def call(method, *args):
-    """Repeats a transactional call while its error is retriable."""
+    """Repeats a transactional call while its error is retriable. The process exits if a call far exceeds its own timeout."""
     while True:
+        watchdog = threading.Timer(25, leave, ["overdue-" + method.__name__])
+        watchdog.start()
         try:
             return method(*args, 10)
         except KafkaException as e:
@@ -33,6 +36,9 @@ def call(method, *args):
                 leave("_CONFLICT")
             if not e.args[0].retriable():
                 raise
+            print("retrying", method.__name__, e, file=sys.stderr)
+        finally:
+            watchdog.cancel()
 
 
 def new_producer():
