@@ -39,6 +39,7 @@ func withdrawalCells() (cells []testCase) {
 	} {
 		for _, f := range matrixFaults {
 			if f.incident == hangingDisk.incident {
+				r.isBroker = true
 				r.options.Disks, f.incidentOfNonVoter = f.disks, "is down"
 				cells = append(cells, testCase{name: r.name + "_" + f.name, options: r.options, run: func(s *scene) { s.runCell(r, f) }})
 			}

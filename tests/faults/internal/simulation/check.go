@@ -310,6 +310,9 @@ func (k *checker) leads(b *broker, h *history, leaderEpoch int32) {
 // acknowledge checks the acknowledgement that a producer with acks=all gets.
 func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, info *log.AppendInfo) {
 	k.look(b)
+	if t := sent.transaction; t != nil && !sent.isMarker && sent.sequence == 0 {
+		t.firstTopics[p.Partition] = p.TopicID
+	}
 	if p.TopicID != k.topic {
 		return
 	}
@@ -497,6 +500,9 @@ func (k *checker) checkSequences(h *history) {
 		if b.producer.idempotent && b.topics == k.cluster.topics && !b.isMarker {
 			if b.transaction != transactions[b.producer.number] {
 				transactions[b.producer.number], next[b.producer.number] = b.transaction, 0 // each has an epoch of its own
+				if first := b.transaction.firstTopics[h.partition]; !first.IsZero() && first != k.topic {
+					next[b.producer.number] = -1
+				}
 			}
 			if expected := next[b.producer.number]; expected >= 0 && b.sequence != expected {
 				k.fail("partition %d has sequence %d of producer %d at offset %d instead of %d",

@@ -15,6 +15,8 @@ type transaction struct {
 	left       int   // batches to send
 	partitions [partitions]bool
 	outcome    outcome
+	// firstTopics has the topic that acknowledged its first batch in each partition. That topic may have been deleted since.
+	firstTopics [partitions]protocol.UUID
 }
 
 type outcome int8
