@@ -215,9 +215,9 @@ func (d *Draft) setDeleted(id protocol.UUID, kept *DeletedTopic) {
 	d.next.deletedBytes += kept.Bytes() - old.Bytes()
 	switch {
 	case kept != nil:
-		d.next.deleted.put(kept, d.token)
+		putEntry(&d.next.deleted, kept, d.token)
 	case old != nil:
-		d.next.deleted.remove(id, d.token)
+		removeEntry(&d.next.deleted, id, d.token)
 	}
 }
 
@@ -260,8 +260,8 @@ func (d *Draft) forgetDeleted(id protocol.UUID) {
 // removeKeys removes the sealed keys of a topic.
 func (d *Draft) removeKeys(id protocol.UUID) {
 	if d.next.sealed.count > 0 {
-		d.next.sealed.remove(SecretID{Type: typeTopicKeys, Owner: id.String()}, d.token)
-		d.next.sealed.remove(SecretID{Type: typeObjectKey, Owner: id.String()}, d.token)
+		removeEntry(&d.next.sealed, SecretID{Type: typeTopicKeys, Owner: id.String()}, d.token)
+		removeEntry(&d.next.sealed, SecretID{Type: typeObjectKey, Owner: id.String()}, d.token)
 	}
 }
 

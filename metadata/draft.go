@@ -69,7 +69,7 @@ func (d *Draft) Apply(r Record) error {
 	}
 	if d.next.sealed.count > 0 {
 		if id, _ := secretOf(r); d.next.sealed.get(id) != nil {
-			d.next.sealed.remove(id, d.token)
+			removeEntry(&d.next.sealed, id, d.token)
 		}
 	}
 	switch r := r.(type) {
@@ -123,24 +123,24 @@ func (d *Draft) Apply(r Record) error {
 		d.setQuota(r)
 	case *ScramCredentialRecord:
 		credential := r.ScramCredential
-		d.next.scram.put(&credential, d.token)
+		putEntry(&d.next.scram, &credential, d.token)
 		addToSet(&d.scram, ScramDeletion{r.User, r.Mechanism})
 	case *RemoveScramCredentialRecord:
-		d.next.scram.remove(r.ScramDeletion, d.token)
+		removeEntry(&d.next.scram, r.ScramDeletion, d.token)
 		addToSet(&d.scram, r.ScramDeletion)
 	case *DelegationTokenRecord:
 		token := r.DelegationToken
-		d.next.tokens.put(&token, d.token)
+		putEntry(&d.next.tokens, &token, d.token)
 		addToSet(&d.tokens, r.ID)
 	case *RemoveDelegationTokenRecord:
-		d.next.tokens.remove(r.ID, d.token)
+		removeEntry(&d.next.tokens, r.ID, d.token)
 		addToSet(&d.tokens, r.ID)
 	case *ACLRecord:
 		acl := r.ACL
-		d.next.acls.put(&acl, d.token)
+		putEntry(&d.next.acls, &acl, d.token)
 		addToSet(&d.acls, r.ACL.ID)
 	case *RemoveACLRecord:
-		d.next.acls.remove(r.ID, d.token)
+		removeEntry(&d.next.acls, r.ID, d.token)
 		addToSet(&d.acls, r.ID)
 	case *ProducerIDsRecord:
 		if r.Next < d.next.nextProducerID {
@@ -244,10 +244,10 @@ func (d *Draft) putTopic(t *Topic) {
 	}
 	d.topics[t.ID] = t
 	d.edits[t.Name] = t
-	d.next.topicsByName.put(t, d.token)
-	d.next.topicsByID.put(t, d.token)
+	putEntry(&d.next.topicsByName, t, d.token)
+	putEntry(&d.next.topicsByID, t, d.token)
 	if HasCollisionCharacters(t.Name) {
-		d.next.topicsColliding.put(t, d.token)
+		putEntry(&d.next.topicsColliding, t, d.token)
 	}
 }
 
@@ -277,7 +277,7 @@ func (d *Draft) SetTopicID(name string, id protocol.UUID) error {
 		return fmt.Errorf("%w: id %s of topic %q is taken", ErrRecordDoesNotFit, id, name)
 	}
 	delete(d.topics, t.ID)
-	d.next.topicsByID.remove(t.ID, d.token)
+	removeEntry(&d.next.topicsByID, t.ID, d.token)
 	d.putTopic(&Topic{Name: name, ID: id, Partitions: slices.Clone(t.Partitions)})
 	return nil
 }
@@ -292,11 +292,11 @@ func (d *Draft) removeTopic(r *RemoveTopicRecord) error {
 	}
 	delete(d.topics, r.ID)
 	d.edits[t.Name] = nil
-	d.next.topicsByName.remove(t.Name, d.token)
-	d.next.topicsByID.remove(t.ID, d.token)
+	removeEntry(&d.next.topicsByName, t.Name, d.token)
+	removeEntry(&d.next.topicsByID, t.ID, d.token)
 	if HasCollisionCharacters(t.Name) {
 		if other := d.next.topicsColliding.get(collisionName(t.Name)); other != nil && other.ID == t.ID {
-			d.next.topicsColliding.remove(collisionName(t.Name), d.token)
+			removeEntry(&d.next.topicsColliding, collisionName(t.Name), d.token)
 		}
 	}
 	d.removeRemoteLogs(t)
@@ -309,7 +309,7 @@ func (d *Draft) removeTopic(r *RemoveTopicRecord) error {
 	}
 	resource := ConfigResource{TopicResource, t.Name}
 	if d.next.configs.get(resource) != nil {
-		d.next.configs.remove(resource, d.token)
+		removeEntry(&d.next.configs, resource, d.token)
 		if d.configs == nil {
 			d.configs = map[ConfigResource]*configSet{}
 		}
@@ -466,9 +466,9 @@ func (d *Draft) setConfig(r *ConfigRecord) {
 		delete(set.values, r.Name)
 	}
 	if len(set.values) > 0 {
-		d.next.configs.put(set, d.token)
+		putEntry(&d.next.configs, set, d.token)
 	} else {
-		d.next.configs.remove(r.Resource, d.token)
+		removeEntry(&d.next.configs, r.Resource, d.token)
 	}
 }
 
@@ -490,9 +490,9 @@ func (d *Draft) setQuota(r *QuotaRecord) {
 		delete(set.values, r.Key)
 	}
 	if len(set.values) > 0 {
-		d.next.quotas.put(set, d.token)
+		putEntry(&d.next.quotas, set, d.token)
 	} else {
-		d.next.quotas.remove(r.Entity, d.token)
+		removeEntry(&d.next.quotas, r.Entity, d.token)
 	}
 }
 

@@ -282,9 +282,9 @@ func (d *Draft) changeRemoteLog(r *RemoteLogRecord) error {
 	switch {
 	case err != nil:
 	case l.Backup != nil && len(l.Objects) == 0:
-		d.next.remoteLogs.remove(r.PartitionID, d.token)
+		removeEntry(&d.next.remoteLogs, r.PartitionID, d.token)
 	default:
-		d.next.remoteLogs.put(l, d.token)
+		putEntry(&d.next.remoteLogs, l, d.token)
 	}
 	return err
 }
@@ -297,14 +297,14 @@ func (d *Draft) setBucket(b BucketOwnership) {
 	}
 	d.forgetObjectStore()
 	for _, l := range slices.Collect(d.next.RemoteLogs()) {
-		d.next.remoteLogs.remove(l.PartitionID, d.token)
+		removeEntry(&d.next.remoteLogs, l.PartitionID, d.token)
 	}
 }
 
 // removeRemoteLogs leaves the objects of a topic, which may be nil, without an owner. The garbage collection deletes them.
 func (d *Draft) removeRemoteLogs(t *Topic) {
 	for n := 0; t != nil && d.next.remoteLogs.count > 0 && n < len(t.Partitions); n++ {
-		d.next.remoteLogs.remove(PartitionID{t.ID, int32(n)}, d.token)
+		removeEntry(&d.next.remoteLogs, PartitionID{t.ID, int32(n)}, d.token)
 	}
 }
 

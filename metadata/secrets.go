@@ -183,7 +183,7 @@ func (d *Draft) applySealed(r *SealedRecord) error {
 			return fmt.Errorf("%w: secret %v: %w", ErrRecordDoesNotFit, r.ID, err)
 		}
 	}
-	d.next.sealed.put(new(*r), d.token)
+	putEntry(&d.next.sealed, new(*r), d.token)
 	return nil
 }
 

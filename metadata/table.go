@@ -15,6 +15,9 @@ import (
 //
 // Within one [Draft] shards are copied at most once: a shard that carries the draft's token
 // is the draft's own and is written in place.
+//
+// The changes are functions and not methods, because Go compiles the methods of a generic type again in each package that
+// can reach the type. For the tables of an Image, that is about forty packages.
 type persistentMap[K comparable, T any] struct {
 	kind   *persistentMapFuncs[K, T]
 	shards []*tableShard[T] // the length is a power of two; nil shards are empty
@@ -95,13 +98,13 @@ func (t *persistentMap[K, T]) all() iter.Seq[*T] {
 	}
 }
 
-// put adds the entry, or replaces the entry with the same key. It modifies only memory that the draft owns, see persistentMap.writableShard.
-func (t *persistentMap[K, T]) put(entry *T, draft *draftToken) {
+// putEntry adds the entry, or replaces the entry with the same key. It modifies only memory that the draft owns, see writableShard.
+func putEntry[K comparable, T any](t *persistentMap[K, T], entry *T, draft *draftToken) {
 	k := t.kind.key(entry)
 	h := t.kind.hash(k)
-	shard := t.writableShard(h, draft)
+	shard := writableShard(t, h, draft)
 	if 4*(shard.count+1) > 3*len(shard.slots) {
-		t.growShard(shard)
+		growShard(t, shard)
 	}
 	mask := uint64(len(shard.slots) - 1)
 	for i := h >> 32 & mask; ; i = (i + 1) & mask {
@@ -117,17 +120,17 @@ func (t *persistentMap[K, T]) put(entry *T, draft *draftToken) {
 		}
 	}
 	if t.count > tableShardTarget*len(t.shards) {
-		t.doubleShards(draft)
+		doubleShards(t, draft)
 	}
 }
 
-// remove removes the entry with key k. It modifies only memory that the draft owns, see persistentMap.writableShard.
-func (t *persistentMap[K, T]) remove(k K, draft *draftToken) {
+// removeEntry removes the entry with key k. It modifies only memory that the draft owns, see writableShard.
+func removeEntry[K comparable, T any](t *persistentMap[K, T], k K, draft *draftToken) {
 	if t.get(k) == nil {
 		return
 	}
 	h := t.kind.hash(k)
-	shard := t.writableShard(h, draft)
+	shard := writableShard(t, h, draft)
 	mask := uint64(len(shard.slots) - 1)
 	i := h >> 32 & mask
 	for t.kind.key(shard.slots[i]) != k {
@@ -154,7 +157,7 @@ func (t *persistentMap[K, T]) remove(k K, draft *draftToken) {
 
 // writableShard returns the shard for hash h. It copies the shard first if it does not belong to the draft, so that the draft may
 // write to it.
-func (t *persistentMap[K, T]) writableShard(h uint64, draft *draftToken) *tableShard[T] {
+func writableShard[K comparable, T any](t *persistentMap[K, T], h uint64, draft *draftToken) *tableShard[T] {
 	if len(t.shards) == 0 {
 		t.shards, t.owner = make([]*tableShard[T], 1), draft
 	}
@@ -175,18 +178,18 @@ func (t *persistentMap[K, T]) writableShard(h uint64, draft *draftToken) *tableS
 	return shard
 }
 
-func (t *persistentMap[K, T]) growShard(shard *tableShard[T]) {
+func growShard[K comparable, T any](t *persistentMap[K, T], shard *tableShard[T]) {
 	old := shard.slots
 	shard.slots = make([]*T, 2*len(old))
 	for _, entry := range old {
 		if entry != nil {
-			t.insertNew(shard, entry)
+			insertNew(t, shard, entry)
 		}
 	}
 }
 
 // insertNew inserts a new entry into a shard that has room for it.
-func (t *persistentMap[K, T]) insertNew(shard *tableShard[T], entry *T) {
+func insertNew[K comparable, T any](t *persistentMap[K, T], shard *tableShard[T], entry *T) {
 	mask := uint64(len(shard.slots) - 1)
 	i := t.kind.hash(t.kind.key(entry)) >> 32 & mask
 	for shard.slots[i] != nil {
@@ -196,7 +199,7 @@ func (t *persistentMap[K, T]) insertNew(shard *tableShard[T], entry *T) {
 }
 
 // doubleShards doubles the number of shards.
-func (t *persistentMap[K, T]) doubleShards(draft *draftToken) {
+func doubleShards[K comparable, T any](t *persistentMap[K, T], draft *draftToken) {
 	old := t.shards
 	t.shards = make([]*tableShard[T], 2*len(old))
 	t.owner = draft
@@ -215,9 +218,9 @@ func (t *persistentMap[K, T]) doubleShards(draft *draftToken) {
 				t.shards[at] = to
 			}
 			if 4*(to.count+1) > 3*len(to.slots) {
-				t.growShard(to)
+				growShard(t, to)
 			}
-			t.insertNew(to, entry)
+			insertNew(t, to, entry)
 			to.count++
 		}
 	}
