@@ -16,6 +16,10 @@
 // [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and
 // [Broker.Reset] gives an empty broker on the same port.
 //
+// The schema registry, the other HTTP listeners, S3 and mirrors take long to compile, so they need one more import:
+//
+//	import _ "github.com/barnabas-broker/barnabas/brokertest/full"
+//
 // The program's command test-broker does the same for tests in other languages, see docs/guides/testing.md.
 package brokertest
 
@@ -157,7 +161,7 @@ func (b *Broker) start() error {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
 	s, err := node.Open(context.Background(), node.Options{Config: b.config, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(),
-		FS: &b.disk, Ports: b.ports, NoSync: true})
+		FS: &b.disk, Ports: b.ports, NoSync: true, Extensions: inspect.Extensions})
 	if err != nil {
 		return fmt.Errorf("start the broker: %w", err)
 	}

@@ -228,6 +228,16 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 	}
 }
 
+// Each importer of brokertest compiles all that it depends on.
+func TestBrokertestDependsOnNoExtension(t *testing.T) {
+	unwanted := regexp.MustCompile(`github.com/aws/|jsonschema|html/template|internal/node/(extensions|mirror|web)$`)
+	for pkg, by := range importersFrom(t, module+"brokertest") {
+		if unwanted.MatchString(pkg) {
+			t.Errorf("brokertest depends on %s, through %s", pkg, by)
+		}
+	}
+}
+
 // A service attaches to the node, and serves requests through the table of methods. TestImportsGoDown keeps its package out of the
 // broker. This test keeps out its methods, its types and its commands.
 func TestBrokerNamesNoService(t *testing.T) {
@@ -251,7 +261,8 @@ func TestBrokerNamesNoService(t *testing.T) {
 func TestServicesGetNoRequestContext(t *testing.T) {
 	servesRequests := []string{"internal/node/web", "internal/node/web/rest"}
 	for _, s := range sources(t) {
-		if s.isTest() || !strings.HasPrefix(s.pkg(), "internal/node/") || slices.Contains(servesRequests, s.pkg()) {
+		isService := strings.HasPrefix(s.pkg(), "internal/node/") && s.pkg() != "internal/node/extensions" // that one is wiring
+		if s.isTest() || !isService || slices.Contains(servesRequests, s.pkg()) {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
@@ -282,7 +283,7 @@ func TestRemoveBrokerOfRunningController(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, err := node.Open(t.Context(), node.Options{Config: c})
+	node, err := node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 )
 
 func TestOutgoingConnectionsAcceptCommonNameUnlessStrict(t *testing.T) {
@@ -100,7 +101,7 @@ func TestOutgoingConnectionsAcceptCommonNameUnlessStrict(t *testing.T) {
 		expect("the issuer's keys", requests.Swap(0) > 0, err)
 
 		store, err := objectstore.Open(objectstore.Options{URL: "s3://bucket", Endpoint: url, CAFile: trust, HostRule: objectstore.OptionsOf(c).HostRule,
-			CredentialsFile: write([]byte("[default]\naws_access_key_id=a\naws_secret_access_key=b\n"))})
+			CredentialsFile: write([]byte("[default]\naws_access_key_id=a\naws_secret_access_key=b\n"))}, s3store.Open)
 		check(err)
 		err = store.Delete(t.Context(), "key")
 		expect("the object store", requests.Swap(0) > 0, err)

@@ -54,7 +54,7 @@ type Decisions struct {
 }
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
-// uses Config, Import, FS and Logger.
+// uses Config, Extensions, Import, FS and Logger.
 func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d := decideWithoutKeys(ctx, opts, asking, true)
 	var err error
@@ -83,6 +83,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	d.authorizer, err = broker.NewAuthorizer(b.Authorization)
 	d.reject("acl", err)
 	if !b.Metadata.NoBroker {
+		d.reject("listener", checkHTTPIsBuiltIn(opts))
 		d.checkHTTPLogins(opts.Config)
 	}
 	if !b.Metadata.NoBroker && readsDeclared {
@@ -95,7 +96,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 		asking = AskNever // no response could make the node start
 	}
 	d.chooseStore(ctx, opts, asking)
-	d.ObjectStore, err = openObjectStore(opts.Config, d.Store)
+	d.ObjectStore, err = openObjectStore(opts, d.Store)
 	d.reject("storage", err)
 	return d
 }
@@ -169,7 +170,8 @@ func (d *Decisions) IsSelf(v config.Voter) bool {
 }
 
 var (
-	errNoTokenListener = errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: " +
+	// ErrNoTokenListener rejects a console whose identity provider issues tokens that no listener checks.
+	ErrNoTokenListener = errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: " +
 		"name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
 	errNoLogin = errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in " +
 		"barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
@@ -188,7 +190,7 @@ func (d *Decisions) checkHTTPLogins(c *config.Config) {
 	if l := b.Console; l != nil {
 		hasProvider := b.ConsoleOpenID.Issuer != "" // a browser gets a token only from a provider
 		if hasProvider && c.HTTPTokenListener(*l) == "" {
-			d.reject("listener", errNoTokenListener)
+			d.reject("listener", ErrNoTokenListener)
 		} else {
 			check("barnabas.console.listener", *l, hasProvider)
 		}

@@ -111,7 +111,7 @@ func (n *Node) newInitialEntries(d *declared) (*initialEntries, error) {
 		return in, nil
 	}
 	self := &request.Caller{Context: n.broker.Context, Principal: auth.Principal{Type: "Node", Name: fmt.Sprint(n.NodeID())}, IsNode: true}
-	registry, err := n.http.schemaRegistryHandler().Client(self)
+	registry, err := n.http.Registry(self)
 	// All are barriers: a version must not be registered before an earlier one, or before its compatibility level.
 	for _, l := range d.Levels {
 		add(&initialEntry{name: "compatibility of subject " + l.Subject, key: l.Level.String(), at: l.At, isBarrier: true,

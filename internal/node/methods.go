@@ -59,7 +59,7 @@ func (n *Node) listenerFacts() (all []facts.Listener) {
 	if n.cluster != nil && n.cluster.facts != nil {
 		all = append(all, n.cluster.facts())
 	}
-	for _, s := range n.http.servers {
+	for _, s := range n.http.Servers() {
 		all = append(all, s.Facts())
 	}
 	if n.adminPort != nil {

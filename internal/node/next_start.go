@@ -130,7 +130,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	b := c.Broker()
 	isStream := func(path string) bool { return slices.Contains(s.streams, path) }
 
-	opts := Options{Config: c, Import: s.node.opts.Import, FS: s.node.opts.FS}
+	opts := Options{Config: c, Extensions: s.node.opts.Extensions, Import: s.node.opts.Import, FS: s.node.opts.FS}
 	decided := decideWithoutKeys(ctx, opts, AskNever, !slices.ContainsFunc(b.ApplyFiles, isStream))
 	for _, r := range decided.Rejections {
 		if r.Area == "apply" || r.Area == "controllers" {

@@ -36,6 +36,8 @@ type Options struct {
 	Config  *config.Config
 	Version string
 	Logger  *slog.Logger // nil discards the log
+	// Extensions is nil only in a test. The node then has no mirrors, and rejects the settings for S3 and HTTP listeners.
+	Extensions Extensions
 	// Import converts data directories of Apache Kafka in KRaft mode; Apache Kafka cannot use them afterwards. Without
 	// Import, such directories are rejected with an ApacheDirError.
 	Import bool
@@ -75,7 +77,7 @@ type Node struct {
 	logs      *log.Manager
 	store     store
 	broker    *broker.Broker
-	http      httpListeners
+	http      HTTPListeners
 	adminPort *monitor.Server   // nil if the administration port is off
 	initial   *initialEntries   // nil on a node that is only a controller
 	tiering   *tiering.Manager  // nil on a node that is only a controller
@@ -260,10 +262,10 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	var errs []error
 	if n.broker != nil {
-		n.http.closeConsumers(ctx)
+		n.http.CloseConsumers(ctx)
 		// HTTP requests in progress still need the broker's connections and coordinators.
 		n.broker.StopServing(ctx)
-		n.http.close()
+		n.http.Close()
 		errs = append(errs, n.broker.Close(ctx))
 	}
 	if n.traffic != nil {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 )
 
 func unsignedTokenOf(user string) string {

@@ -10,7 +10,8 @@ import (
 )
 
 // openObjectStore returns the store for tiered storage, or nil if the node has none. It does not contact the store.
-func openObjectStore(c *config.Config, kind metadata.StoreKind) (objectstore.Store, error) {
+func openObjectStore(opts Options, kind metadata.StoreKind) (objectstore.Store, error) {
+	c := opts.Config
 	switch {
 	case c.Broker().RemoteStorageURL == "":
 		return nil, nil
@@ -18,7 +19,7 @@ func openObjectStore(c *config.Config, kind metadata.StoreKind) (objectstore.Sto
 		return nil, errors.New("a cluster with ZooKeeper or with Apache Kafka's controllers cannot have tiered storage, " +
 			"because brokers of Apache Kafka cannot read its objects: set " + config.RemoteURLKey + " after the migration")
 	}
-	return objectstore.Open(objectstore.OptionsOf(c))
+	return objectstore.Open(objectstore.OptionsOf(c), opts.extensions().OpenBucket)
 }
 
 // checkNoTieredTopics rejects the metadata of Apache Kafka if a topic would lose its remote records by the conversion.

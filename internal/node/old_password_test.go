@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -199,7 +200,7 @@ func (c *passwordCluster) start(i int, password string) {
 		"default.replication.factor=3", "min.insync.replicas=2", "num.partitions=3", "auto.create.topics.enable=true",
 	)}))
 	var err error
-	if c.nodes[i], err = node.Open(c.t.Context(), node.Options{Config: settings, NoSync: true}); err != nil {
+	if c.nodes[i], err = node.Open(c.t.Context(), node.Options{Config: settings, Extensions: extensions.All{}, NoSync: true}); err != nil {
 		c.t.Error(err)
 	}
 }

@@ -37,6 +37,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{}),
 		storeFailed: make(chan struct{}), storeClosing: make(chan struct{})}
 	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
+	n.http = opts.extensions().NewHTTPListeners(&n.opts)
 	n.applyDynamicLogSettings(opts.Config)
 	outer := ctx
 	ctx, n.abortStart = context.WithCancelCause(outer)
@@ -237,7 +238,6 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	if slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Advertised && l.AdvertisedHost == "" }) {
 		host = HostName(ctx)
 	}
-	n.http.opts = &n.opts
 	isClustered := n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != ""
 	beforeServing := func(b *broker.Broker) {
 		n.serving.Store(b)
@@ -261,8 +261,8 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		OnConfig:           n.applyDynamicLogSettings,
 		OnServing:          beforeServing,
 		ScramPepper:        scramPepper,
-		ReservedFiles:      httpFileDescriptors(b),
-		RemoveKnownSchemas: n.http.removeKnownSchemas,
+		ReservedFiles:      n.http.MaxFiles(),
+		RemoveKnownSchemas: n.http.RemoveKnownSchemas,
 		FormerOffsets:      n.formerOffsets(),
 		StopWaitOver:       n.stopWaitOver,
 		Progress:           n.machineProgress,
@@ -276,7 +276,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	}
 	n.drift.Store(n.broker.Parts().Drift)
 	n.openServices()
-	if err := n.http.open(ctx, n); err != nil {
+	if err := n.http.Open(ctx, n.host()); err != nil {
 		return err
 	}
 	if n.initial, err = n.newInitialEntries(decided.declared); err != nil {
@@ -285,7 +285,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	if err := n.broker.Start(ctx); err != nil {
 		return err
 	}
-	n.http.serve()
+	n.http.Serve()
 	if !isClustered {
 		if err := n.CreateInitialEntries(ctx); err != nil {
 			return err

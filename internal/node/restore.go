@@ -33,7 +33,7 @@ type Restore struct {
 }
 
 // NewRestore reads the node's keys and checks its settings. It changes nothing.
-func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
+func NewRestore(ctx context.Context, c *config.Config, openBucket objectstore.BucketOpener) (r *Restore, err error) {
 	b := c.Broker()
 	switch {
 	case b.RemoteStorageURL == "":
@@ -45,20 +45,20 @@ func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
 	if !b.Metadata.NoBroker && len(b.Metadata.Controllers) <= 1 {
 		r.OnlyBroker = new(nodeID(b))
 	}
-	r.ObjectStore, r.OperatorKeys, err = OpenStoreForCommand(ctx, c)
+	r.ObjectStore, r.OperatorKeys, err = OpenStoreForCommand(ctx, c, openBucket)
 	return r, err
 }
 
 // OpenStoreForCommand returns the object store that a node's settings name, and its keys, which are nil if it has none. The store
 // waits for a server that is busy.
-func OpenStoreForCommand(ctx context.Context, c *config.Config) (objectstore.Store, *keys.Source, error) {
+func OpenStoreForCommand(ctx context.Context, c *config.Config, openBucket objectstore.BucketOpener) (objectstore.Store, *keys.Source, error) {
 	operatorKeys, err := readOperatorKeys(ctx, c, metadata.StoreEmbedded)
 	if err != nil {
 		return nil, nil, err
 	}
 	options := objectstore.OptionsOf(c)
 	options.IsPatient = true
-	store, err := objectstore.Open(options)
+	store, err := objectstore.Open(options, openBucket)
 	return store, operatorKeys, err
 }
 

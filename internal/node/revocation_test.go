@@ -26,6 +26,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -62,7 +63,7 @@ func startTLSNode(t *testing.T, more ...string) *tlsNode {
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"sasl.mechanism.controller.protocol=PLAIN", plainLoginOf("sasl_ssl", "alice"), scramLoginOf("sasl_ssl", "alice"),
 	), more...)
-	s := orPanic(node.Open(t.Context(), node.Options{Config: n.config()}))
+	s := orPanic(node.Open(t.Context(), node.Options{Config: n.config(), Extensions: extensions.All{}}))
 	t.Cleanup(func() { s.Close(context.Background()) })
 	for _, l := range s.Broker().Listeners() {
 		n.addresses[l.Name] = l.Address

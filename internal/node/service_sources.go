@@ -60,7 +60,11 @@ func (n *Node) countOfflineReplicas() (offline int) {
 
 // allListeners returns the listeners for Kafka's clients and for HTTP.
 func (n *Node) allListeners() []broker.OpenListener {
-	return append(n.broker.OpenListeners(), n.http.states()...)
+	all := n.broker.OpenListeners()
+	for _, s := range n.http.Servers() {
+		all = append(all, broker.OpenListener{Name: s.Name(), Connections: s.Open(), Expiries: s.Security().Expiries()})
+	}
+	return all
 }
 
 // ownCertificates leaves out the trust stores, which often contain old CA certificates that no client uses.

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
@@ -14,7 +13,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/cruisecontrol"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/latency"
-	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/traffic"
 	"github.com/barnabas-broker/barnabas/internal/node/undelete"
@@ -39,21 +37,6 @@ type Service interface {
 // must follow the metadata before the broker does.
 func (n *Node) openServices() {
 	b, parts := n.broker, n.broker.Parts()
-	mirrors := &mirror.Service{Options: mirror.Options{
-		NodeID:       b.NodeID,
-		Metadata:     b.Metadata,
-		Config:       b.Config,
-		Clock:        b.Clock,
-		Replicas:     b.Replicas,
-		Groups:       parts.Groups,
-		Peers:        parts.Peers,
-		EnsureTopic:  parts.EnsureTopic,
-		EnforcesACLs: b.ACLs != nil,
-		Audit:        func() *audit.Log { return b.Audit },
-		FullTenants:  b.FullTenants.Load,
-		InCharge:     n.hasLowestLiveID,
-		Logger:       n.namedLogger("mirror"),
-	}}
 	n.watch = n.newWatch()
 	n.recorder = stats.New(stats.Options{
 		Version:          n.opts.Version,
@@ -88,7 +71,8 @@ func (n *Node) openServices() {
 	n.traffic = traffic.Open(traffic.Options{Clients: b.Clients, Image: b.Image, Partitions: b.Replicas.All,
 		Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
 
-	n.services = []Service{n.tiering, deletions, mirrors, latencies, balancer, reporter, n.watch, n.recorder, n.traffic}
+	n.services = slices.Concat([]Service{n.tiering, deletions}, n.opts.extensions().Services(n.host()),
+		[]Service{latencies, balancer, reporter, n.watch, n.recorder, n.traffic})
 	if n.former != nil {
 		n.services = append(n.services, n.former)
 	}

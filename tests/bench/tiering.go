@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -241,7 +242,7 @@ func (b *tieringBench) download(ctx context.Context) (int64, error) {
 	if s := b.server; s != nil {
 		options = objectstore.Options{URL: s.URL(bucketPrefix), Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
 	}
-	store, err := objectstore.Open(options)
+	store, err := objectstore.Open(options, s3store.Open)
 	if err != nil {
 		return 0, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/scramclient"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fipstest"

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -115,7 +116,7 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 	if x.o.Offline {
 		asking = node.AskNever
 	}
-	x.start = node.Decide(ctx, node.Options{Config: x.c, Import: x.o.Import}, asking)
+	x.start = node.Decide(ctx, node.Options{Config: x.c, Extensions: extensions.All{}, Import: x.o.Import}, asking)
 	for _, r := range x.start.Rejections {
 		x.add(r.Area, Problem, "", "%v", r.Err)
 	}

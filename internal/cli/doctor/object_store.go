@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 )
 
@@ -25,7 +26,7 @@ func (x *examination) checkObjectStore(ctx context.Context) {
 
 // checkBucketPolicies reports what the bucket would do with our objects by itself.
 func (x *examination) checkBucketPolicies(ctx context.Context, store objectstore.Store) {
-	policies, err := objectstore.ReadPolicies(ctx, store, tiering.Folders()...)
+	policies, err := s3store.ReadPolicies(ctx, store, tiering.Folders()...)
 	if err != nil {
 		x.add("storage", Problem, "", "object store: %v", err)
 	}

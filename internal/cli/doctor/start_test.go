@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 )
 
 // listenAsApacheController responds to the first request of each connection with the APIs of a controller of Apache Kafka.
@@ -87,7 +88,7 @@ func TestRunningNodeThatRequiresCertificatesIsNoProblem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Open(t.Context(), node.Options{Config: c, NoSync: true})
+	n, err := node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,10 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
@@ -144,7 +146,7 @@ func TestAdviceForADamagedFile(t *testing.T) {
 	file := writeProperties(t, n.options)
 	c, err := config.Load(config.Options{File: file, SecureListeners: true})
 	if err == nil {
-		n.server, err = node.Open(t.Context(), node.Options{Config: c, ManualChecks: true})
+		n.server, err = node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, ManualChecks: true})
 	}
 	if err == nil {
 		err = os.Rename(writeProperties(t, append(n.options, "num.partitions=many")), file)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -97,7 +98,7 @@ func TestContainerServesUsersAndTopicsOfVariables(t *testing.T) {
 	if err := formatForContainer(c); err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Open(t.Context(), node.Options{Config: c, NoSync: true})
+	n, err := node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}

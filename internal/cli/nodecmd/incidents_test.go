@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
@@ -100,7 +101,8 @@ func (n *watched) open(ctx context.Context) error {
 	}
 	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx,
-		node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
+		node.Options{Config: c, Extensions: extensions.All{}, Loggers: registry,
+			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Watch()
 		n.check()

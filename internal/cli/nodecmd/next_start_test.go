@@ -18,6 +18,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
@@ -85,7 +87,7 @@ func TestCanRestartRejectsWhileAStartWouldFail(t *testing.T) {
 		Environ: []string{"KAFKA_OPTS=-Djava.security.auth.login.config=" + jaas}})
 	f.must(err)
 	n := newWatched(t)
-	n.server, err = node.Open(t.Context(), node.Options{Config: c, ManualChecks: true})
+	n.server, err = node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, ManualChecks: true})
 	f.must(err)
 	n.command(0, "cluster can-restart 1")
 
@@ -189,7 +191,7 @@ func TestKeyStatusWaitsForACheckpointWithTheNewKey(t *testing.T) {
 	newest, _, _ := strings.Cut(f.read("key"), "\n")
 	c, err := config.Load(config.Options{Overrides: append(n.options, "barnabas.encryption.key.file="+f.write("newest", newest))})
 	f.must(err)
-	restore, err := node.NewRestore(t.Context(), c)
+	restore, err := node.NewRestore(t.Context(), c, s3store.Open)
 	f.must(err)
 	_, err = restore.Inspect(t.Context())
 	f.must(err)
@@ -219,7 +221,7 @@ func TestStopWaitsUntilTheNodeCouldStartAgain(t *testing.T) {
 			ctx, signal := context.WithCancel(t.Context())
 			hurry, ended := make(chan struct{}), make(chan error, 1)
 			go func() {
-				ended <- node.Run(ctx, node.Options{Config: c, Logger: slog.New(newLogHandler(n, "kafka")), Hurry: hurry})
+				ended <- node.Run(ctx, node.Options{Config: c, Extensions: extensions.All{}, Logger: slog.New(newLogHandler(n, "kafka")), Hurry: hurry})
 			}()
 			n.says("Kafka Server started")
 			good := f.read("key")
@@ -260,7 +262,7 @@ func startBeside(t *testing.T, n *watched, c *config.Config, others ...*watched)
 	opened := make(chan error, 1)
 	go func() {
 		var err error
-		n.server, err = node.Open(t.Context(), node.Options{Config: c, ManualChecks: true})
+		n.server, err = node.Open(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, ManualChecks: true})
 		opened <- err
 	}()
 	startWatched(t, others...)

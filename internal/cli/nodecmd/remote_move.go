@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/spf13/cobra"
 )
@@ -88,6 +89,6 @@ func openStoreOf(ctx context.Context, file string) (s nodeStore, _ error) {
 	if s.settings.RemoteStorageURL == "" {
 		return s, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
 	}
-	s.store, s.keys, err = node.OpenStoreForCommand(ctx, c)
+	s.store, s.keys, err = node.OpenStoreForCommand(ctx, c, s3store.Open)
 	return s, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
@@ -66,7 +67,7 @@ only shows what the store has, and is safe beside a running cluster. So is a dri
 }
 
 func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams) error {
-	r, err := node.NewRestore(ctx, c)
+	r, err := node.NewRestore(ctx, c, s3store.Open)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -85,7 +87,9 @@ func (s *site) start() {
 	for i := range s.nodes {
 		c := s.config(i)
 		s.must(formatForContainer(c))
-		starting.Go(func() { s.nodes[i], errs[i] = node.Open(ctx, node.Options{Config: c, NoSync: true}) })
+		starting.Go(func() {
+			s.nodes[i], errs[i] = node.Open(ctx, node.Options{Config: c, Extensions: extensions.All{}, NoSync: true})
+		})
 	}
 	starting.Wait()
 	s.must(errors.Join(errs[:]...))
@@ -193,7 +197,7 @@ func (s *site) fill() {
 
 // hasCheckpointOfAll reports whether the store has all that fill has made, and some records of each partition of orders.
 func (s *site) hasCheckpointOfAll() bool {
-	r, err := node.NewRestore(s.t.Context(), s.config(0))
+	r, err := node.NewRestore(s.t.Context(), s.config(0), s3store.Open)
 	s.must(err)
 	contents, err := r.Inspect(s.t.Context())
 	ends, listErr := kadm.NewClient(s.client()).ListEndOffsets(s.t.Context(), "orders", "prices", metadata.OffsetsTopic, metadata.SchemasTopic)

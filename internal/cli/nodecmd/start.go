@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -120,7 +121,7 @@ func runNode(c *config.Config, version string, stdout, stderr io.Writer, run fun
 	}
 	setRuntimeMemoryLimit(logger)
 	go releaseMemoryPeriodically(ctx)
-	err := run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Hurry: hurry})
+	err := run(ctx, node.Options{Config: c, Extensions: extensions.All{}, Version: version, Logger: logger, Loggers: registry, Hurry: hurry})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err) //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 		fmt.Fprintln(stderr, "barnabas:", err)

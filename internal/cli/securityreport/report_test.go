@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"

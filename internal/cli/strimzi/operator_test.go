@@ -20,6 +20,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -190,7 +191,7 @@ func (p *testPod) start() {
 	logger := slog.New(slog.NewTextHandler(p.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("pod", p.id)
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := p.Run(ctx, node.Options{Config: c, Logger: logger, NoSync: true}); err != nil && ctx.Err() == nil {
+		if err := p.Run(ctx, node.Options{Config: c, Extensions: extensions.All{}, Logger: logger, NoSync: true}); err != nil && ctx.Err() == nil {
 			p.t.Errorf("pod %d: %v", p.id, err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 )
 
 func TestScript(t *testing.T) {
@@ -101,7 +102,7 @@ func TestPluginOfAListenerStopsThePod(t *testing.T) {
 	p.settings[prefix+"oauthbearer.sasl.jaas.config"] = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;"
 	p.writeSettings()
 	c := must(p.Begin(filepath.Join(p.Home, startScript), t.Output()))
-	err := p.Run(t.Context(), node.Options{Config: c, Logger: slog.New(slog.DiscardHandler), NoSync: true})
+	err := p.Run(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, Logger: slog.New(slog.DiscardHandler), NoSync: true})
 	if err == nil || !strings.Contains(err.Error(), class) {
 		t.Errorf("got %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full" // the program has all extensions anyway
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 

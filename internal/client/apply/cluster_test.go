@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/client/apply"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"

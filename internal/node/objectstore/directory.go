@@ -56,13 +56,13 @@ func takeBuffer(size int) *[]byte {
 
 func openDirectory(o Options, name string) (Store, error) {
 	if o != (Options{URL: o.URL, IsPatient: o.IsPatient, HostRule: o.HostRule, StallTimeout: o.StallTimeout}) {
-		return nil, errors.New(keyPrefix + "url names a directory, which has no endpoint, region, ca.file, credentials.file, " +
+		return nil, errors.New(SettingPrefix + "url names a directory, which has no endpoint, region, ca.file, credentials.file, " +
 			"path.style, sse or class")
 	}
 	if filepath.VolumeName(name[1:]) != "" { // file:///C:/store
 		name = name[1:]
 	}
-	return directory{path: filepath.Clean(name), stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), calls: make(chan struct{}, maxDirectoryCalls)}, nil
+	return directory{path: filepath.Clean(name), stallTimeout: cmp.Or(o.StallTimeout, DefaultStallTimeout), calls: make(chan struct{}, maxDirectoryCalls)}, nil
 }
 
 // call runs use for about size bytes, unless invalid is an error. If call returns an error, use may still be running.
@@ -89,7 +89,7 @@ func (d directory) call(ctx context.Context, invalid error, size int, use func(*
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-deadline.C:
-			return fmt.Errorf("directory %s: %w for %v; check the volume and its server", d.path, errStalled, timeout)
+			return fmt.Errorf("directory %s: %w for %v; check the volume and its server", d.path, ErrStalled, timeout)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func AwaitAbandonedCalls(ctx context.Context, s Store) error {
 		case d.calls <- struct{}{}:
 			taken++
 		case <-ctx.Done():
-			return fmt.Errorf("directory %s: %w", d.path, errStalled)
+			return fmt.Errorf("directory %s: %w", d.path, ErrStalled)
 		}
 	}
 	return nil
@@ -138,7 +138,7 @@ func (d directory) withRoot(use func(*os.Root) error) error {
 func (d directory) Put(ctx context.Context, key string, body []byte) error {
 	own := takeBuffer(len(body))
 	copy(*own, body)
-	return d.call(ctx, checkKey(key), len(body), func(root *os.Root) error {
+	return d.call(ctx, CheckKey(key), len(body), func(root *os.Root) error {
 		upload := uploadPrefix + rand.Text()
 		err := writeSynced(root, upload, *own)
 		buffers.Put(own)
@@ -190,7 +190,7 @@ func (d directory) Read(ctx context.Context, key string, pos int64, dst []byte) 
 		return nil
 	}
 	own := takeBuffer(len(dst))
-	err := d.call(ctx, checkKey(key), len(dst), func(root *os.Root) error { return readAt(root, key, pos, *own) })
+	err := d.call(ctx, CheckKey(key), len(dst), func(root *os.Root) error { return readAt(root, key, pos, *own) })
 	if err == nil {
 		copy(dst, *own)
 		buffers.Put(own)
@@ -220,7 +220,7 @@ func readAt(root *os.Root, key string, pos int64, dst []byte) error {
 
 // Scan implements Store. It also removes what a killed process has left: old uploads and empty folders.
 func (d directory) Scan(ctx context.Context, prefix string, visit func(Object) error) error {
-	if err := d.call(ctx, checkPrefix(prefix), 0, removeOldUploads); err != nil {
+	if err := d.call(ctx, CheckPrefix(prefix), 0, removeOldUploads); err != nil {
 		return err
 	}
 	return d.scanFolder(ctx, path.Clean(prefix), visit)
@@ -312,7 +312,7 @@ func (r *folderReader) close() {
 
 // Delete implements Store. It does not sync, so a power cut can bring the object back.
 func (d directory) Delete(ctx context.Context, key string) error {
-	return d.call(ctx, checkKey(key), 0, func(root *os.Root) error {
+	return d.call(ctx, CheckKey(key), 0, func(root *os.Root) error {
 		err := root.Remove(key)
 		removeEmptyFolders(root, path.Dir(key))
 		return unlessMissing(err)

@@ -1,4 +1,4 @@
-// Package objectstore keeps objects in a bucket with S3's API, or in a directory.
+// Package objectstore keeps objects in a directory or, with package s3store, in a bucket with S3's API.
 //
 // A [Store] has the four calls on which S3 servers agree: write a new key once, read a range, list a prefix, delete. The
 // caller must never write a key twice, and no key may be the folder of another. All methods are safe for concurrent use.

@@ -40,6 +40,12 @@ var ErrNotFound = errors.New("no such object")
 // ErrTooShort means that the store has the object, and that it ends before the range of a read does.
 var ErrTooShort = errors.New("the object is too short")
 
+// ErrStalled means that a call has made no progress for [Options.StallTimeout].
+var ErrStalled = errors.New("no progress")
+
+// DefaultStallTimeout is the default of [Options.StallTimeout].
+const DefaultStallTimeout = 30 * time.Second
+
 // Options of a Store. A directory needs only URL.
 type Options struct {
 	URL             string           // s3://bucket/prefix or file:///path
@@ -58,22 +64,26 @@ type Options struct {
 	IsPatient bool
 }
 
-// keyPrefix begins the settings that errors name.
-const keyPrefix = "barnabas.remote.storage."
+// SettingPrefix begins the settings that errors name.
+const SettingPrefix = "barnabas.remote.storage."
+
+// BucketOpener opens a prefix in a bucket, without contacting it.
+type BucketOpener func(o Options, bucket, prefix string) (Store, error)
 
 // Open checks the options and reads the files that they name. It does not contact the store, so a start never waits for it.
-func Open(o Options) (Store, error) {
-	switch u := parseURL(o.URL); {
+// It calls openBucket for a URL with s3://.
+func Open(o Options, openBucket BucketOpener) (Store, error) {
+	switch u := ParseURL(o.URL); {
 	case u.Scheme == "s3" && u.Host != "" && u.Port() == "":
 		return openBucket(o, u.Host, strings.Trim(u.Path, "/"))
 	case u.Scheme == "file" && u.Host == "" && strings.Trim(u.Path, "/") != "":
 		return openDirectory(o, u.Path)
 	}
-	return nil, errors.New(keyPrefix + "url must be s3://bucket/prefix or file:///path") // the value may hold a secret
+	return nil, errors.New(SettingPrefix + "url must be s3://bucket/prefix or file:///path") // the value may hold a secret
 }
 
-// parseURL returns an empty URL if the text is invalid, or has more than a scheme, a host and a path.
-func parseURL(text string) *url.URL {
+// ParseURL returns an empty URL if the text is invalid, or has more than a scheme, a host and a path.
+func ParseURL(text string) *url.URL {
 	u, err := url.Parse(text)
 	if err != nil || u.User != nil || strings.ContainsAny(text, "?#") {
 		return new(url.URL)
@@ -81,16 +91,17 @@ func parseURL(text string) *url.URL {
 	return u
 }
 
-// checkKey rejects keys that could name something outside of the store. Keys can come from the store's own content.
-func checkKey(key string) error {
+// CheckKey rejects keys that could name something outside of the store. Keys can come from the store's own content.
+func CheckKey(key string) error {
 	if !fs.ValidPath(key) || key[0] == '.' || strings.Contains(key, `\`) {
 		return fmt.Errorf("%q is not a valid key of an object", key)
 	}
 	return nil
 }
 
-func checkPrefix(prefix string) error {
-	if folder, ok := strings.CutSuffix(prefix, "/"); prefix != "" && (!ok || checkKey(folder) != nil) {
+// CheckPrefix rejects a prefix that is neither empty nor a valid key followed by a slash.
+func CheckPrefix(prefix string) error {
+	if folder, ok := strings.CutSuffix(prefix, "/"); prefix != "" && (!ok || CheckKey(folder) != nil) {
 		return fmt.Errorf("%q is not a valid prefix of objects", prefix)
 	}
 	return nil

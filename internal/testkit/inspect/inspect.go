@@ -10,6 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
+// Extensions are given to the node of each test broker. Only the initialization of package brokertest/full sets them.
+var Extensions node.Extensions
+
 // Handle holds the node of a test broker, which embeds it. It has no exported methods, so it adds nothing to that type's
 // API. It is safe for concurrent use.
 type Handle struct{ node atomic.Pointer[node.Node] }

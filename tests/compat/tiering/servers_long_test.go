@@ -24,6 +24,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
@@ -250,7 +251,7 @@ func startCluster(t *testing.T, s server, store *peers.ObjectStore) *fixture {
 		}
 	})
 	c.objects, err = objectstore.Open(objectstore.Options{URL: store.URL(storePrefix), Endpoint: store.Endpoint,
-		Region: store.Region, CAFile: store.CAFile, CredentialsFile: store.CredentialsFile})
+		Region: store.Region, CAFile: store.CAFile, CredentialsFile: store.CredentialsFile}, s3store.Open)
 	check(t, err)
 	return c
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -80,7 +81,7 @@ func (c *Cluster) compareLocalParts(topics map[string]int) error {
 func (c *Cluster) WaitForObjects() error {
 	s := c.Store.server
 	store, err := objectstore.Open(objectstore.Options{URL: s.URL(storePrefix), Endpoint: s.Endpoint,
-		Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile})
+		Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}, s3store.Open)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 

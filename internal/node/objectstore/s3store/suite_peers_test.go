@@ -1,6 +1,6 @@
 //go:build peers
 
-package objectstore
+package s3store
 
 import (
 	"crypto/rand"
@@ -9,12 +9,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // optionsFor returns options with a new prefix.
-func optionsFor(s *peers.ObjectStore) Options {
-	return Options{URL: s.URL("a/" + rand.Text()), Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
+func optionsFor(s *peers.ObjectStore) objectstore.Options {
+	return objectstore.Options{URL: s.URL("a/" + rand.Text()), Endpoint: s.Endpoint, Region: s.Region, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}
 }
 
 func TestSeaweedFS(t *testing.T) {
@@ -28,16 +29,16 @@ func TestGarage(t *testing.T) {
 }
 
 func testServer(t *testing.T, server *peers.ObjectStore) {
-	runSuite(t, func() Options { return optionsFor(server) })
+	runSuite(t, func() objectstore.Options { return optionsFor(server) })
 	t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(server))) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, server) })
 	t.Run("policies", func(t *testing.T) { testPolicies(t, server) })
 	t.Run("advice", func(t *testing.T) {
 		noCA, wrongKey, noBucket := optionsFor(server), optionsFor(server), optionsFor(server)
 		noCA.CAFile, wrongKey.CredentialsFile, noBucket.URL = "", writeCredentials(t, server.AccessKey, rand.Text()), "s3://missing"
-		wantFailure(t, Check(t.Context(), open(t, noCA)), "ca.file")
-		wantFailure(t, listError(List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a rejected PUT
-		wantFailure(t, listError(List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
+		wantFailure(t, objectstore.Check(t.Context(), open(t, noCA)), "ca.file")
+		wantFailure(t, listError(objectstore.List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a rejected PUT
+		wantFailure(t, listError(objectstore.List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
 		wantFailure(t, open(t, noBucket).Read(t.Context(), "k", 0, make([]byte, 1)), "create the bucket")
 	})
 }
@@ -60,10 +61,10 @@ func testPolicies(t *testing.T, server *peers.ObjectStore) {
 	wantRule("the-rule")
 }
 
-func testPages(t *testing.T, s Store) {
-	all := make([]Object, 1020)
+func testPages(t *testing.T, s objectstore.Store) {
+	all := make([]objectstore.Object, 1020)
 	for i := range all {
-		all[i] = Object{fmt.Sprintf("v1/%02d/%04d", i/300, i), 1}
+		all[i] = objectstore.Object{fmt.Sprintf("v1/%02d/%04d", i/300, i), 1}
 	}
 	var writers sync.WaitGroup
 	for part := range slices.Chunk(all, 128) {

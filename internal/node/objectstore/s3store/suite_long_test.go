@@ -1,10 +1,11 @@
 //go:build long
 
-package objectstore
+package s3store
 
 import (
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -22,7 +23,7 @@ func TestSuiteOnAllServers(t *testing.T) {
 				versioned, err := server.NewBucket()
 				must(t, err)
 				must(t, versioned.KeepVersions())
-				runSuite(t, func() Options { return optionsFor(versioned) })
+				runSuite(t, func() objectstore.Options { return optionsFor(versioned) })
 				t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(versioned))) })
 				t.Run("faults", func(t *testing.T) { testFaults(t, versioned) })
 			})

@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"bytes"
@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
 func must(t *testing.T, err error) {
@@ -24,23 +26,23 @@ func must(t *testing.T, err error) {
 // wantFailure wants an error with a text. It must not be ErrNotFound.
 func wantFailure(t *testing.T, err error, text string) {
 	t.Helper()
-	if err == nil || errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), text) {
+	if err == nil || errors.Is(err, objectstore.ErrNotFound) || !strings.Contains(err.Error(), text) {
 		t.Errorf("got %v, want a failure with %q", err, text)
 	}
 }
 
-func wantList(t *testing.T, s Store, prefix string, want ...Object) {
+func wantList(t *testing.T, s objectstore.Store, prefix string, want ...objectstore.Object) {
 	t.Helper()
-	if got, err := List(t.Context(), s, prefix); err != nil || !slices.Equal(got, want) {
+	if got, err := objectstore.List(t.Context(), s, prefix); err != nil || !slices.Equal(got, want) {
 		t.Errorf("list %q: %d objects, want %d: %.300s, %v", prefix, len(got), len(want), fmt.Sprint(got), err)
 	}
 }
 
-func listError(_ []Object, err error) error { return err }
+func listError(_ []objectstore.Object, err error) error { return err }
 
-func open(t *testing.T, o Options) Store {
+func open(t *testing.T, o objectstore.Options) objectstore.Store {
 	t.Helper()
-	s, err := Open(o)
+	s, err := objectstore.Open(o, Open)
 	must(t, err)
 	return s
 }
@@ -58,17 +60,17 @@ func writeCredentials(t *testing.T, id, secret string) string {
 }
 
 func TestDirectory(t *testing.T) {
-	runSuite(t, func() Options { return Options{URL: "file://" + t.TempDir()} })
+	runSuite(t, func() objectstore.Options { return objectstore.Options{URL: "file://" + t.TempDir()} })
 }
 
 // runSuite holds every store to the contract of Store.
-func runSuite(t *testing.T, emptyStore func() Options) {
-	for name, test := range map[string]func(*testing.T, Store){"ranges": testRanges, "lists": testLists, "rejections": testRejections, "check": testCheck} {
+func runSuite(t *testing.T, emptyStore func() objectstore.Options) {
+	for name, test := range map[string]func(*testing.T, objectstore.Store){"ranges": testRanges, "lists": testLists, "rejections": testRejections, "check": testCheck} {
 		t.Run(name, func(t *testing.T) { test(t, open(t, emptyStore())) })
 	}
 }
 
-func testRanges(t *testing.T, s Store) {
+func testRanges(t *testing.T, s objectstore.Store) {
 	const size = 9<<20 + 1
 	ctx, body := t.Context(), randomBytes(size)
 	must(t, s.Put(ctx, "d/k", body))
@@ -81,20 +83,20 @@ func testRanges(t *testing.T, s Store) {
 	for _, pos := range []int64{-1, size - 1, size, size + 1} {
 		err := s.Read(ctx, "d/k", pos, make([]byte, 2))
 		wantFailure(t, err, "d/k")
-		if pos >= 0 && !errors.Is(err, ErrTooShort) {
+		if pos >= 0 && !errors.Is(err, objectstore.ErrTooShort) {
 			t.Errorf("at position %d: %v", pos, err)
 		}
 	}
 	must(t, s.Delete(ctx, "d/k"))
 	must(t, s.Delete(ctx, "d/k"))
-	if err := s.Read(ctx, "d/k", 0, body); !errors.Is(err, ErrNotFound) {
+	if err := s.Read(ctx, "d/k", 0, body); !errors.Is(err, objectstore.ErrNotFound) {
 		t.Errorf("read of a deleted object: %v", err)
 	}
 }
 
-func testLists(t *testing.T, s Store) {
+func testLists(t *testing.T, s objectstore.Store) {
 	wantList(t, s, "")
-	all := []Object{{"t-1/a", 1}, {"t/a", 0}, {"t/b/c", 3}, {"t0", 4}}
+	all := []objectstore.Object{{Key: "t-1/a", Size: 1}, {Key: "t/a", Size: 0}, {Key: "t/b/c", Size: 3}, {Key: "t0", Size: 4}}
 	for _, o := range all {
 		must(t, s.Put(t.Context(), o.Key, make([]byte, o.Size)))
 	}
@@ -107,13 +109,13 @@ func testLists(t *testing.T, s Store) {
 	wantList(t, s, "")
 }
 
-func testRejections(t *testing.T, s Store) {
+func testRejections(t *testing.T, s objectstore.Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	for _, key := range []string{"", ".", "../k", "/k", "a//k", "a/../../k", "a/"} {
 		wantFailure(t, s.Put(ctx, key, nil), "not a valid")
 		wantFailure(t, s.Read(ctx, key, 0, make([]byte, 1)), "not a valid")
 		wantFailure(t, s.Delete(ctx, key), "not a valid")
-		wantFailure(t, listError(List(ctx, s, key+"/")), "not a valid")
+		wantFailure(t, listError(objectstore.List(ctx, s, key+"/")), "not a valid")
 	}
 	cancel()
 	if err := s.Put(ctx, "k", nil); !errors.Is(err, context.Canceled) {
@@ -121,10 +123,11 @@ func testRejections(t *testing.T, s Store) {
 	}
 }
 
-func testCheck(t *testing.T, s Store) {
+func testCheck(t *testing.T, s objectstore.Store) {
+	const checkKeyFormat = "v1/check/%016x-%x"
 	interrupted, running := fmt.Sprintf(checkKeyFormat, 1, "x"), fmt.Sprintf(checkKeyFormat, time.Now().Unix(), "x")
 	must(t, s.Put(t.Context(), interrupted, nil))
 	must(t, s.Put(t.Context(), running, nil))
-	must(t, Check(t.Context(), s))
-	wantList(t, s, "", Object{Key: running})
+	must(t, objectstore.Check(t.Context(), s))
+	wantList(t, s, "", objectstore.Object{Key: running})
 }

@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
 const (
@@ -23,8 +24,6 @@ const (
 	maxDocumentSize = 4 << 20  // bounds a page of a list and an error, before the SDK decodes them
 	retryPause      = 50 * time.Millisecond
 	patientTries    = 11
-
-	defaultStallTimeout = 30 * time.Second
 )
 
 // newTransport returns a transport for HTTP/1.1, where a request that hangs delays no other.
@@ -95,7 +94,7 @@ func (b *bucket) sendOnce(parent context.Context, stallTimeout time.Duration, se
 	case parent.Err() != nil:
 		return parent.Err()
 	}
-	return fmt.Errorf("%w for %v", errStalled, stallTimeout)
+	return fmt.Errorf("%w for %v", objectstore.ErrStalled, stallTimeout)
 }
 
 // request is the SDK's HTTP client for one try. It follows no redirect.

@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"crypto/tls"
@@ -8,12 +8,11 @@ import (
 
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
-var (
-	errStalled = errors.New("no progress")
-	errNotS3   = errors.New("the response is not that of an S3 server")
-)
+var errNotS3 = errors.New("the response is not that of an S3 server")
 
 // codeNoSuchKey alone says that an object is missing. The status 404 also comes for a missing bucket, and from proxies.
 const codeNoSuchKey = "NoSuchKey"
@@ -46,7 +45,7 @@ func isPermanent(err error) bool {
 	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
 		return false
 	default:
-		return (status >= 300 && status < 500) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrTooShort) ||
+		return (status >= 300 && status < 500) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooShort) ||
 			errors.As(err, new(credentialsError))
 	}
 }
@@ -84,7 +83,7 @@ func advice(err error) string {
 		return "check the server's certificate, and name its authority in " + keyPrefix + "ca.file"
 	case status == http.StatusNotFound, errors.Is(err, errNotS3):
 		return "check " + keyPrefix + "endpoint and " + keyPrefix + "path.style"
-	case errors.Is(err, errStalled), errors.As(err, new(*smithyhttp.RequestSendError)):
+	case errors.Is(err, objectstore.ErrStalled), errors.As(err, new(*smithyhttp.RequestSendError)):
 		return "check the server, the network and " + keyPrefix + "endpoint"
 	}
 	return ""

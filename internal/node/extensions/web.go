@@ -1,4 +1,4 @@
-package node
+package extensions
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/sr"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker"
@@ -19,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 	"github.com/barnabas-broker/barnabas/internal/node/web/console"
 	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
@@ -32,8 +35,8 @@ const closeHTTPTimeout = 5 * time.Second
 
 // httpListeners are the open listeners of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener.
 type httpListeners struct {
-	opts    *Options
-	broker  *broker.Broker // set by open
+	opts    *node.Options
+	broker  *broker.Broker // set by Open
 	servers []*web.Server
 	// schemas is the store of the schema registry. It exists even without an HTTP listener, because topics that validate
 	// schemas need it. It reads nothing until it is first used.
@@ -42,8 +45,9 @@ type httpListeners struct {
 	routes  *registry.Handler // the API of the schema registry; nil until a listener needs it
 }
 
-// httpFileDescriptors returns how many file descriptors the HTTP listeners need.
-func httpFileDescriptors(c *config.Broker) int {
+// MaxFiles implements [node.HTTPListeners].
+func (w *httpListeners) MaxFiles() int {
+	c := w.opts.Config.Broker()
 	n := len(c.HTTPListeners)
 	for _, l := range []*config.Listener{c.Console, c.Metrics} {
 		if l != nil {
@@ -53,9 +57,9 @@ func httpFileDescriptors(c *config.Broker) int {
 	return n * web.MaxFiles
 }
 
-// open binds the HTTP listeners that are configured, for a broker that is open and has not started.
-func (w *httpListeners) open(ctx context.Context, n *Node) error {
-	b := n.broker
+// Open implements [node.HTTPListeners].
+func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
+	b := host.Broker
 	w.broker = b
 	w.schemas = registry.NewStore(&registry.Topic{
 		NodeID:      b.NodeID,
@@ -67,12 +71,12 @@ func (w *httpListeners) open(ctx context.Context, n *Node) error {
 		EnsureTopic: b.Parts().EnsureTopic,
 	}, b.Logger)
 	if l := w.opts.Config.Broker().Console; l != nil {
-		if err := w.listenConsole(ctx, *l, n); err != nil {
+		if err := w.listenConsole(ctx, *l, host); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
 		}
 	}
 	if l := w.opts.Config.Broker().Metrics; l != nil {
-		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, brokerMonitorSource{n})), nil)
+		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, host.Monitored)), nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
@@ -102,9 +106,9 @@ func (w *httpListeners) open(ctx context.Context, n *Node) error {
 }
 
 // listenConsole opens the listener of the console.
-func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n *Node) error {
+func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, host node.Host) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
-		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: n.watch.IsQuorumLost, Controller: n.controllerForRequests})
+		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: host.IsQuorumLost, Controller: host.Controller})
 	provider, err := w.oidcProvider(l)
 	if err != nil {
 		return err
@@ -114,16 +118,8 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n 
 		return err
 	}
 	w.servers = append(w.servers, s)
-	n.recorder.EnableHistory()
+	host.EnableHistory()
 	return nil
-}
-
-// controllerForRequests implements [console.Options].Controller. Brokers forward requests to the controller, except on ZooKeeper.
-func (n *Node) controllerForRequests() int32 {
-	if image := n.store.Image(); n.znodes() != nil && image.IsAlive(image.ControllerID()) {
-		return image.ControllerID()
-	}
-	return n.NodeID()
 }
 
 // oidcProvider returns the OpenID Connect provider of the console, or nil if none is set.
@@ -134,7 +130,7 @@ func (w *httpListeners) oidcProvider(l config.Listener) (*web.Provider, error) {
 	}
 	_, tokens := w.broker.Parts().Security.HTTPLogins(l)
 	if tokens == nil {
-		return nil, errNoTokenListener // only if settings in the metadata have removed what Decide saw
+		return nil, node.ErrNoTokenListener // only if settings in the metadata have removed what Decide saw
 	}
 	transport, err := tokens.Transport()
 	if err != nil {
@@ -224,14 +220,20 @@ func (w *httpListeners) schemaRegistryHandler() *registry.Handler {
 	return w.routes
 }
 
-func (w *httpListeners) serve() {
+// Registry implements [node.HTTPListeners].
+func (w *httpListeners) Registry(who *request.Caller) (*sr.Client, error) {
+	return w.schemaRegistryHandler().Client(who)
+}
+
+// Serve implements [node.HTTPListeners].
+func (w *httpListeners) Serve() {
 	for _, s := range w.servers {
 		s.Serve()
 	}
 }
 
-// closeConsumers ends the consumers of the REST API while the broker still takes their last commits.
-func (w *httpListeners) closeConsumers(ctx context.Context) {
+// CloseConsumers implements [node.HTTPListeners].
+func (w *httpListeners) CloseConsumers(ctx context.Context) {
 	if w.records != nil {
 		ctx, cancel := context.WithTimeout(ctx, closeHTTPTimeout)
 		defer cancel()
@@ -239,7 +241,8 @@ func (w *httpListeners) closeConsumers(ctx context.Context) {
 	}
 }
 
-func (w *httpListeners) close() {
+// Close implements [node.HTTPListeners].
+func (w *httpListeners) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeHTTPTimeout)
 	defer cancel()
 	for _, s := range w.servers {
@@ -253,8 +256,8 @@ func (w *httpListeners) close() {
 	}
 }
 
-// removeKnownSchemas implements [broker.Options].RemoveKnownSchemas.
-func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, unknown map[schemaid.Name]bool) (err error) {
+// RemoveKnownSchemas implements [node.HTTPListeners].
+func (w *httpListeners) RemoveKnownSchemas(ctx context.Context, subject string, unknown map[schemaid.Name]bool) (err error) {
 	ids, guids := map[int32]bool{}, map[registry.GUID]bool{}
 	for id := range unknown {
 		if id.ID != 0 {
@@ -273,20 +276,10 @@ func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, 
 	return err
 }
 
-// states returns the state of each listener.
-func (w *httpListeners) states() (all []broker.OpenListener) {
+// Servers implements [node.HTTPListeners].
+func (w *httpListeners) Servers() (all []node.HTTPServer) {
 	for _, s := range w.servers {
-		all = append(all, broker.OpenListener{Name: s.Name(), Connections: s.Open(), Expiries: s.Security().Expiries()})
+		all = append(all, s)
 	}
 	return all
-}
-
-// HTTPAddress returns the address of the listener HTTP, HTTPS, CONSOLE or METRICS, "" if it is not open.
-func (n *Node) HTTPAddress(name string) string {
-	for _, s := range n.http.servers {
-		if s.Name() == name {
-			return s.Address()
-		}
-	}
-	return ""
 }

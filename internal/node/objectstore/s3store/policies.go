@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"cmp"
@@ -11,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
 // Policies is what a bucket does with objects by itself.
@@ -24,13 +26,13 @@ type Policies struct {
 	RulesErr error
 	// HasObjectLock says that the bucket keeps deleted objects for a time. It is false if the credentials may not ask.
 	HasObjectLock bool
-	// IgnoresEncryption says that the server has stored an object without confirming [Options.Encryption].
+	// IgnoresEncryption says that the server has stored an object without confirming [objectstore.Options.Encryption].
 	IgnoresEncryption bool
 }
 
 // ReadPolicies returns the policies for the objects in the folders. It writes and deletes a small object in each
 // folder. A directory has no policies.
-func ReadPolicies(ctx context.Context, s Store, folders ...string) (p Policies, err error) {
+func ReadPolicies(ctx context.Context, s objectstore.Store, folders ...string) (p Policies, err error) {
 	b, isBucket := s.(*bucket)
 	if !isBucket {
 		return p, nil

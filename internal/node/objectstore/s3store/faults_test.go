@@ -1,6 +1,6 @@
 //go:build peers
 
-package objectstore
+package s3store
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/faultystore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -32,8 +33,8 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 		}
 	}
 	only(faultystore.ListUnsorted)
-	wantList(t, s, "", Object{"half", 500}, Object{"whole", 1000})
-	wantFailure(t, s.Read(ctx, "half", 450, got), ErrTooShort.Error())
+	wantList(t, s, "", objectstore.Object{"half", 500}, objectstore.Object{"whole", 1000})
+	wantFailure(t, s.Read(ctx, "half", 450, got), objectstore.ErrTooShort.Error())
 
 	// A read is tried three times.
 	for _, f := range []faultystore.Fault{faultystore.Fail, faultystore.IgnoreRange, faultystore.CutBody} {
@@ -44,11 +45,11 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 			t.Errorf("%s: %d tries", f, tries)
 		}
 	}
-	wantFailure(t, listError(List(ctx, s, "")), "list")
+	wantFailure(t, listError(objectstore.List(ctx, s, "")), "list")
 
 	for f, want := range map[faultystore.Fault]string{faultystore.AckHalf: "must serve a range", faultystore.ListLate: "does not list"} {
 		only(f)
-		wantFailure(t, Check(ctx, s), want)
+		wantFailure(t, objectstore.Check(ctx, s), want)
 	}
 
 	o.StallTimeout = 100 * time.Millisecond
@@ -57,7 +58,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	wantFailure(t, shortCtx.Put(ctx, "hangs", body), "no progress")
 	only(faultystore.HangInBody)
 	wantFailure(t, shortCtx.Read(ctx, "whole", 0, got), "no progress")
-	wantFailure(t, listError(List(ctx, shortCtx, "")), "no progress")
+	wantFailure(t, listError(objectstore.List(ctx, shortCtx, "")), "no progress")
 
 	// With all faults by chance, a read fails or is right.
 	chances := faultystore.Chances{}

@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"context"
@@ -14,19 +14,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fipstest"
 )
 
 const testSecret = "a secret of a test"
 
-func serve(t *testing.T, handler http.HandlerFunc) Options {
+func serve(t *testing.T, handler http.HandlerFunc) objectstore.Options {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
-	return Options{URL: "s3://bucket/p", Endpoint: server.URL, CredentialsFile: writeCredentials(t, "FILE", testSecret)}
+	return objectstore.Options{URL: "s3://bucket/p", Endpoint: server.URL, CredentialsFile: writeCredentials(t, "FILE", testSecret)}
 }
 
 // recordPuts starts a server that accepts every PUT.
-func recordPuts(t *testing.T) (Options, chan *http.Request) {
+func recordPuts(t *testing.T) (objectstore.Options, chan *http.Request) {
 	requests := make(chan *http.Request, 10)
 	return serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", `"1"`)
@@ -35,7 +36,7 @@ func recordPuts(t *testing.T) (Options, chan *http.Request) {
 }
 
 func TestOpenNamesTheWrongSetting(t *testing.T) {
-	for o, want := range map[Options]string{
+	for o, want := range map[objectstore.Options]string{
 		{URL: "s3://id:hush@bucket"}:                      "storage.url",
 		{URL: "s3://bucket?key=hush"}:                     "storage.url",
 		{URL: "s3://bucket/a/../b"}:                       "storage.url",
@@ -48,7 +49,7 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		{URL: "s3://bucket", CredentialsFile: os.DevNull}: "[default]",
 		{URL: "s3://bucket", CredentialsFile: "missing"}:  "open missing",
 	} {
-		_, err := Open(o)
+		_, err := objectstore.Open(o, Open)
 		wantFailure(t, err, want)
 		if strings.Contains(fmt.Sprint(err), "hush") {
 			t.Errorf("a secret is shown: %v", err)
@@ -60,7 +61,7 @@ func TestOtherServerIsNoEmptyStore(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
 		s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html></html>", status) }))
 		wantFailure(t, s.Put(t.Context(), "k", nil), "endpoint")
-		wantFailure(t, listError(List(t.Context(), s, "")), "endpoint")
+		wantFailure(t, listError(objectstore.List(t.Context(), s, "")), "endpoint")
 		wantFailure(t, s.Read(t.Context(), "k", 1, make([]byte, len("<html></html>\n"))), "p/k")
 	}
 }
@@ -72,7 +73,7 @@ func TestIncompleteListFails(t *testing.T) {
 		"<IsTruncated>false</IsTruncated><Contents><Key>p/k</Key></Contents>",
 	} {
 		s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<ListBucketResult>"+page) }))
-		wantFailure(t, listError(List(t.Context(), s, "")), "list")
+		wantFailure(t, listError(objectstore.List(t.Context(), s, "")), "list")
 	}
 }
 
@@ -117,7 +118,7 @@ func TestPutHasChecksumInFIPSMode(t *testing.T) {
 			t.Error(r.Header)
 		}
 		o.CredentialsFile = writeCredentials(t, "ID", "short")
-		_, err := Open(o)
+		_, err := objectstore.Open(o, Open)
 		wantFailure(t, err, "FIPS")
 	})
 }
@@ -148,8 +149,8 @@ func TestSourcesOfCredentials(t *testing.T) {
 		}
 	}
 	withFile, requests := recordPuts(t)
-	o, roles := Options{URL: withFile.URL, Endpoint: withFile.Endpoint}, serve(t, serveRoles).Endpoint
-	wantKey := func(s Store, id string) {
+	o, roles := objectstore.Options{URL: withFile.URL, Endpoint: withFile.Endpoint}, serve(t, serveRoles).Endpoint
+	wantKey := func(s objectstore.Store, id string) {
 		t.Helper()
 		must(t, s.Put(t.Context(), "k", nil))
 		if got := (<-requests).Header.Get("Authorization"); !strings.Contains(got, "Credential="+id+"/") {

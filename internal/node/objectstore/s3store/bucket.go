@@ -1,4 +1,4 @@
-package objectstore
+package s3store
 
 import (
 	"bytes"
@@ -20,7 +20,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
+
+const keyPrefix = objectstore.SettingPrefix
 
 // bucket is a Store on S3's API. The SDK finds credentials, signs and decodes. Retries, deadlines and checks are ours.
 type bucket struct {
@@ -37,7 +41,7 @@ type bucket struct {
 var archiveClasses = []string{"GLACIER", "DEEP_ARCHIVE"}
 
 // commonHeaders checks the settings that become headers of each PUT.
-func commonHeaders(o Options) (headers s3.PutObjectInput, err error) {
+func commonHeaders(o objectstore.Options) (headers s3.PutObjectInput, err error) {
 	if slices.Contains(archiveClasses, strings.ToUpper(o.StorageClass)) {
 		return headers, fmt.Errorf("%sclass: objects of the class %s cannot be read at once", keyPrefix, o.StorageClass)
 	}
@@ -52,11 +56,12 @@ func commonHeaders(o Options) (headers s3.PutObjectInput, err error) {
 	return headers, nil
 }
 
-func openBucket(o Options, name, prefix string) (Store, error) {
+// Open is an [objectstore.BucketOpener].
+func Open(o objectstore.Options, name, prefix string) (objectstore.Store, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	if err := checkPrefix(prefix); err != nil {
+	if err := objectstore.CheckPrefix(prefix); err != nil {
 		return nil, fmt.Errorf("%surl: %w", keyPrefix, err)
 	}
 	options := s3.Options{
@@ -68,7 +73,7 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 		ContinueHeaderThresholdBytes: -1,
 	}
 	if o.Endpoint != "" {
-		if u := parseURL(o.Endpoint); (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" {
+		if u := objectstore.ParseURL(o.Endpoint); (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" {
 			return nil, errors.New(keyPrefix + "endpoint must be https://host or https://host:port")
 		}
 		options.BaseEndpoint, options.UsePathStyle = &o.Endpoint, true
@@ -91,7 +96,7 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 		return nil, err
 	}
 	return &bucket{name: name, prefix: prefix, client: s3.New(options), transport: transport,
-		stallTimeout: cmp.Or(o.StallTimeout, defaultStallTimeout), isPatient: o.IsPatient, headers: headers}, nil
+		stallTimeout: cmp.Or(o.StallTimeout, objectstore.DefaultStallTimeout), isPatient: o.IsPatient, headers: headers}, nil
 }
 
 // Put implements Store. It sends Content-MD5, because several servers store an object whose CRC is wrong.
@@ -101,7 +106,7 @@ func (b *bucket) Put(ctx context.Context, key string, body []byte) error {
 }
 
 func (b *bucket) put(ctx context.Context, key string, body []byte) (out *s3.PutObjectOutput, err error) {
-	if err := checkKey(key); err != nil {
+	if err := objectstore.CheckKey(key); err != nil {
 		return nil, err
 	}
 	var sum [md5.Size]byte
@@ -123,7 +128,7 @@ func (b *bucket) put(ctx context.Context, key string, body []byte) (out *s3.PutO
 
 // Read implements Store.
 func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) error {
-	if err := checkKey(key); err != nil || len(dst) == 0 {
+	if err := objectstore.CheckKey(key); err != nil || len(dst) == 0 {
 		return err
 	}
 	size := int64(len(dst))
@@ -133,9 +138,9 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 		r.maxResponseSize += size
 		out, err := b.client.GetObject(ctx, input, r.option)
 		if errorCode(err) == codeNoSuchKey {
-			return ErrNotFound
+			return objectstore.ErrNotFound
 		} else if httpStatus(err) == http.StatusRequestedRangeNotSatisfiable {
-			return fmt.Errorf("%w for the bytes %s", ErrTooShort, span)
+			return fmt.Errorf("%w for the bytes %s", objectstore.ErrTooShort, span)
 		} else if err != nil {
 			return err
 		}
@@ -145,7 +150,7 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 		isWhole := gotRange == "" && pos == 0 && gotSize == size
 		_, totalText, _ := strings.Cut(gotRange, "/")
 		if total, err := strconv.ParseInt(totalText, 10, 64); err == nil && total < pos+size {
-			return fmt.Errorf("%w for the bytes %s", ErrTooShort, span)
+			return fmt.Errorf("%w for the bytes %s", objectstore.ErrTooShort, span)
 		}
 		if !isWhole && !strings.HasPrefix(gotRange, "bytes "+span+"/") {
 			return fmt.Errorf("asked for the bytes %s, and got %d bytes with the range %.60q", span, gotSize, gotRange)
@@ -161,8 +166,8 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 }
 
 // Scan implements Store. It uses neither a delimiter nor start-after, with which some servers skip keys.
-func (b *bucket) Scan(ctx context.Context, prefix string, visit func(Object) error) error {
-	if err := checkPrefix(prefix); err != nil {
+func (b *bucket) Scan(ctx context.Context, prefix string, visit func(objectstore.Object) error) error {
+	if err := objectstore.CheckPrefix(prefix); err != nil {
 		return err
 	}
 	input := &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: new(b.prefix + prefix)}
@@ -185,7 +190,7 @@ func (b *bucket) Scan(ctx context.Context, prefix string, visit func(Object) err
 			if !strings.HasPrefix(key, *input.Prefix) || strings.HasSuffix(key, "/") {
 				continue
 			}
-			if err := visit(Object{key[len(b.prefix):], aws.ToInt64(o.Size)}); err != nil {
+			if err := visit(objectstore.Object{Key: key[len(b.prefix):], Size: aws.ToInt64(o.Size)}); err != nil {
 				return err
 			}
 		}
@@ -202,7 +207,7 @@ func (b *bucket) Scan(ctx context.Context, prefix string, visit func(Object) err
 
 // Delete implements Store.
 func (b *bucket) Delete(ctx context.Context, key string) error {
-	if err := checkKey(key); err != nil {
+	if err := objectstore.CheckKey(key); err != nil {
 		return err
 	}
 	return b.explain("delete", key, b.retry(ctx, func(ctx context.Context, r *request) error {

@@ -1,0 +1,44 @@
+// Package extensions wires the parts of a node that take long to compile, and that most tests of applications never run: S3,
+// mirrors, and the HTTP listeners with the schema registry, the REST API and the console. The program passes [All] to its
+// node. Package brokertest does not import this one.
+package extensions
+
+import (
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/mirror"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
+)
+
+// All implements [node.Extensions].
+type All struct{}
+
+// OpenBucket implements [node.Extensions].
+func (All) OpenBucket(o objectstore.Options, bucket, prefix string) (objectstore.Store, error) {
+	return s3store.Open(o, bucket, prefix)
+}
+
+// NewHTTPListeners implements [node.Extensions].
+func (All) NewHTTPListeners(opts *node.Options) node.HTTPListeners { return &httpListeners{opts: opts} }
+
+// Services implements [node.Extensions].
+func (All) Services(host node.Host) []node.Service {
+	b, parts := host.Broker, host.Broker.Parts()
+	mirrors := &mirror.Service{Options: mirror.Options{
+		NodeID:       b.NodeID,
+		Metadata:     b.Metadata,
+		Config:       b.Config,
+		Clock:        b.Clock,
+		Replicas:     b.Replicas,
+		Groups:       parts.Groups,
+		Peers:        parts.Peers,
+		EnsureTopic:  parts.EnsureTopic,
+		EnforcesACLs: b.ACLs != nil,
+		Audit:        func() *audit.Log { return b.Audit },
+		FullTenants:  b.FullTenants.Load,
+		InCharge:     host.InCharge,
+		Logger:       host.NamedLogger("mirror"),
+	}}
+	return []node.Service{mirrors}
+}
