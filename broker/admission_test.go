@@ -94,7 +94,7 @@ func fetchOfPartitions(version int16, replicaID int32, partitions int) *kmsg.Fet
 }
 
 func TestRequestsWithOwnDecodersAreLimited(t *testing.T) {
-	before := debug.SetMemoryLimit(64 << 20)
+	before := debug.SetMemoryLimit(256 << 20)
 	defer debug.SetMemoryLimit(before)
 	b := brokertest.Start(t)
 	debug.SetMemoryLimit(before)
@@ -130,7 +130,7 @@ func TestNodesDoNotWaitForTheMemoryOfClients(t *testing.T) {
 	}
 }
 
-// Only these requests skip the limit on the memory of requests that are being received.
+// Only these requests use the pools for nodes.
 func TestRequestsBetweenNodesAreDistinguishedFromClientRequests(t *testing.T) {
 	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT")...)
 	for _, tt := range []struct {

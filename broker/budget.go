@@ -4,14 +4,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
-
-// newCoordinatorBudget returns the budget for the state of groups and transactions, from the memory limit of the process, or
-// else from the machine's memory.
-func newCoordinatorBudget() *limit.Budget {
-	return limit.NewBudget(coordinator.BudgetBytes(platform.MemoryLimit()))
-}
 
 // budgetUsage returns the use of the budget, with the name of a principal for each owner.
 func (b *Broker) budgetUsage() limit.Usage {

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,7 +37,7 @@ func commitWithMetadata(t *testing.T, brokers []*brokertest.Broker, group string
 }
 
 func TestBudgetFollowsTheMemoryLimitAndNamesThePrincipal(t *testing.T) {
-	before := debug.SetMemoryLimit(64 << 20)
+	before := debug.SetMemoryLimit(120 << 20)
 	b := brokertest.Start(t)
 	debug.SetMemoryLimit(before)
 	b.CreateTopics(brokertest.Topic{Name: "shop.a", Partitions: 20})
@@ -47,7 +48,8 @@ func TestBudgetFollowsTheMemoryLimitAndNamesThePrincipal(t *testing.T) {
 	if groups < 100 || groups == 400 {
 		t.Errorf("%d groups of 80 KiB fit", groups)
 	}
-	expectMetrics(t, b, fmt.Sprint("barnabas_coordinator_memory_limit_bytes ", float64(24<<20)), "barnabas_coordinator_memory_refusals_total 1")
+	expectMetrics(t, b, fmt.Sprint("barnabas_coordinator_memory_limit_bytes ", float64(mempool.Groups.BytesIn(120<<20))),
+		"barnabas_coordinator_memory_refusals_total 1")
 	open := inspect.Node(b).Watch().Open()
 	if !slices.ContainsFunc(open, func(i incident.Incident) bool { return strings.Contains(i.Cause, `"User:ANONYMOUS" holds`) }) {
 		t.Errorf("incidents: %+v", open)

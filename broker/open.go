@@ -25,7 +25,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/progress"
@@ -140,9 +142,8 @@ func (b *Broker) buildDataPath() {
 	b.requestLog = requestlog.New(b.namedLogger(requestlog.AllName), b.namedLogger(requestlog.SlowName))
 	b.opts.Loggers.Set(requestlog.AllName, slog.LevelWarn) // as in Apache Kafka, DEBUG for the root does not turn it on
 	b.fetches = fetch.New(b.Context, fetch.Options{
-		SessionSlots:  c.Network.MaxIncrementalFetchSessions,
-		SessionMemory: b.Sockets.Memory.Limit(),
-		Sending:       lifecycle.SendingThrottle(b.Context),
+		SessionSlots: c.Network.MaxIncrementalFetchSessions,
+		Sending:      lifecycle.SendingThrottle(b.Context),
 	})
 	b.produces = produce.New(b.Context, produce.Options{
 		Logs: b.opts.Logs,
@@ -243,14 +244,13 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 // buildCoordinators builds the coordinators of share states, groups and transactions. Each uses the one before it.
 func (b *Broker) buildCoordinators() {
 	c := b.opts.Config.Broker()
-	b.budget = newCoordinatorBudget()
+	b.budget = limit.NewBudget(mempool.Groups.Bytes())
 	b.shares = share.New(b.Context, share.Options{
 		Budget:        b.budget,
 		PruneInterval: c.ShareState.PruneInterval,
 		Logger:        b.namedLogger("share"),
 		Peers:         b.peers,
 		Offsets:       b.offsets,
-		SessionMemory: b.Sockets.Memory.Limit(),
 		EnsureTopic:   b.admin.EnsureTopic,
 	})
 	b.groups = group.New(group.Options{

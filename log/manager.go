@@ -12,13 +12,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -52,11 +52,10 @@ type ManagerOptions struct {
 	DelayWindow time.Duration
 	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
 	MaxOpenSegments int
-	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in an eighth of the
-	// memory limit, at most 4 million.
+	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in their pool.
 	MaxProducers int
 	// MaxSegments is the number of segments in all logs from which small ones are no longer rolled. The default is as many
-	// as fit in a sixteenth of the memory limit, at most a million.
+	// as fit in their pool.
 	MaxSegments     int
 	repeatable      bool                                  // for tests
 	sharedSyncFrom  int                                   // for tests
@@ -104,10 +103,10 @@ func (o *ManagerOptions) setDefaults() {
 	}
 	o.MaxOpenSegments = max(o.MaxOpenSegments, 1)
 	if o.MaxProducers <= 0 {
-		o.MaxProducers = int(min(debug.SetMemoryLimit(-1)/8, 1<<30) / producerSize) // an argument of -1 only reads the limit
+		o.MaxProducers = int(mempool.Producers.Bytes() / producerSize)
 	}
 	if o.MaxSegments <= 0 {
-		o.MaxSegments = int(min(debug.SetMemoryLimit(-1)/16, 256<<20) / segmentMemory)
+		o.MaxSegments = int(mempool.Segments.Bytes() / segmentMemory)
 	}
 	if o.FS == nil {
 		o.FS = OS{}

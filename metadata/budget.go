@@ -1,5 +1,7 @@
 package metadata
 
+import "github.com/barnabas-broker/barnabas/internal/base/mempool"
+
 // BudgetKey is the setting of a node's [Budget].
 const BudgetKey = "barnabas.metadata.max.bytes"
 
@@ -64,9 +66,13 @@ func (t ResourceType) Share() Share {
 // Limit returns the bytes of a share.
 func (b Budget) Limit(s Share) int64 { return int64(b) / 16 * shares[s].sixteenths }
 
-// MaxReplicas returns how many replicas of new partitions a broker with this budget may host. An active replica takes about 7 KB,
-// and only on its broker. The default budget allows one for each 16 KiB of the memory limit.
-func (b Budget) MaxReplicas() int64 { return int64(b) / 2048 }
+// replicaBytes is the memory of a replica with one active producer, on the broker that hosts it.
+const replicaBytes = 7200
+
+// MaxReplicas returns how many replicas of new partitions a broker with this budget may host.
+func (b Budget) MaxReplicas() int64 {
+	return mempool.Replicas.InProportion(mempool.Metadata, int64(b)) / replicaBytes
+}
 
 // InCluster returns the smallest of b and the budgets of the registered brokers, because each of them holds all metadata. A
 // broker that is down counts too: it must be able to start again.

@@ -238,6 +238,24 @@ func TestBrokertestDependsOnNoExtension(t *testing.T) {
 	}
 }
 
+// A pool that took its size from the memory limit itself would not count in the sum of the table.
+func TestOnlyTheTableOfPoolsReadsTheMemoryLimit(t *testing.T) {
+	callers := map[string][]string{
+		"platform.MemoryLimit": {"internal/base/mempool/table.go"},
+		"debug.SetMemoryLimit": {"internal/base/platform/memory.go", "internal/cli/nodecmd/memory_limit.go"},
+	}
+	for _, s := range sources(t) {
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if selector, ok := n.(*ast.SelectorExpr); ok {
+				if files := callers[types.ExprString(selector)]; files != nil && !slices.Contains(files, s.name) {
+					t.Errorf("%s reads the memory limit; add a pool to package mempool", positions.Position(n.Pos()))
+				}
+			}
+			return !s.isTest()
+		})
+	}
+}
+
 // A service attaches to the node, and serves requests through the table of methods. TestImportsGoDown keeps its package out of the
 // broker. This test keeps out its methods, its types and its commands.
 func TestBrokerNamesNoService(t *testing.T) {

@@ -18,10 +18,6 @@ const NoOwner = ""
 // AnonymousPrincipal is the principal of clients without a login.
 const AnonymousPrincipal = "User:ANONYMOUS"
 
-// BudgetBytes returns the budget of all coordinators of a broker that may use memoryBytes. The rest is for requests, for the
-// state of producers, for the garbage collector, and for the state that comes from a broker that fails.
-func BudgetBytes(memoryBytes int64) int64 { return memoryBytes / 8 * 3 }
-
 // Counter is a [Machine] that counts its state in [Partition.Account].
 type Counter interface {
 	// CountLoaded is called after the last Load. The state takes memory from then on, even while it waits for replication.

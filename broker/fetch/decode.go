@@ -10,11 +10,8 @@ import (
 )
 
 // decode decodes the request and reserves its memory. It returns the session that the request continues, or nil. It also
-// applies the server's limits on the request's size, and on long topic names that are repeated for many partitions.
+// applies the server's limit on long topic names that are repeated for many partitions.
 func (f *fetch) decode() (*session, error) {
-	if err := f.r.CheckCopied(len(f.r.Body)); err != nil {
-		return nil, err
-	}
 	err := f.req.Decode(f.r.Version, f.r.Body, network.SmallDecodeBytes)
 	if errors.Is(err, protocol.ErrRequestMemory) {
 		return f.decodeLarge()

@@ -8,13 +8,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // Options of the handlers.
 type Options struct {
-	SessionSlots  int   // max.incremental.fetch.session.cache.slots
-	SessionMemory int64 // bytes that all sessions may hold together
+	SessionSlots int // max.incremental.fetch.session.cache.slots
 	// Sending limits the traffic to followers for replicas that an operator throttles (KIP-73).
 	Sending replication.Throttle
 }
@@ -37,8 +37,8 @@ type Handlers struct {
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory),
-		detachedReplies: semaphore.NewWeighted(maxDetachedReplies)}
+	sessions := newSessionCache(opts.SessionSlots, mempool.FetchSessions.Bytes())
+	return &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies)}
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted

@@ -105,7 +105,7 @@ type sessionCache struct {
 
 func newSessionCache(slots int, memory int64) *sessionCache {
 	return &sessionCache{
-		slots: slots, memory: max(memory, request.MinSessionMemory),
+		slots: slots, memory: memory,
 		holders: map[limit.Client]*holder{},
 	}
 }

@@ -36,12 +36,12 @@ func createAllFor(s *sessionCache, user string, from netip.Addr, partitions int)
 // fullCaches are the two ways to fill a cache with 20 sessions.
 var fullCaches = map[string]struct{ slots, partitions int }{
 	"slots":  {20, 1},
-	"memory": {1000, request.MinSessionMemory / 20 / (30_000 + request.SessionPartitionMemory)},
+	"memory": {1000, testSessionBytes / 20 / (30_000 + request.SessionPartitionMemory)},
 }
 
 func TestFollowerGetsASessionInAFullCache(t *testing.T) {
 	for name, tt := range fullCaches {
-		s := newSessionCache(tt.slots, 0)
+		s := newSessionCache(tt.slots, testSessionBytes)
 		createAllFor(s, "mallory", here, tt.partitions)
 		follower := createFor(s, "broker", here, 2, tt.partitions)
 		if follower == nil {
@@ -64,7 +64,7 @@ func TestFollowerGetsASessionInAFullCache(t *testing.T) {
 }
 
 func TestFollowersHaveABoundedReserveOfSessions(t *testing.T) {
-	s := newSessionCache(0, 0)
+	s := newSessionCache(0, testSessionBytes)
 	for i := range followerReserve + 1 {
 		if got := createFor(s, "broker", here, 2, 0) != nil; got != (i < followerReserve) {
 			t.Fatalf("session %d is created: %v", i, got)
@@ -74,7 +74,7 @@ func TestFollowersHaveABoundedReserveOfSessions(t *testing.T) {
 
 func TestFetchSessionsAreSharedFairly(t *testing.T) {
 	for name, tt := range fullCaches {
-		s := newSessionCache(tt.slots, 0)
+		s := newSessionCache(tt.slots, testSessionBytes)
 		for i, step := range []struct {
 			user string
 			from netip.Addr
@@ -100,7 +100,7 @@ func TestFetchSessionsAreSharedFairly(t *testing.T) {
 
 func TestLargerSessionsEvictNoPrincipalThatHoldsFewer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSessionCache(3, 0)
+		s := newSessionCache(3, testSessionBytes)
 		small := createFor(s, "alice", here, noFollower, 1)
 		createAllFor(s, "mallory", here, 2)
 		time.Sleep(sessionEvictionAge)

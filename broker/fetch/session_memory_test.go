@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
+const testSessionBytes = 64 << 20
+
 func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSessionCache(1000, 0)
+		s := newSessionCache(1000, testSessionBytes)
 		alice := auth.User("alice")
 		partitions := func(count, name int) (p []fetchPartition) {
 			long := strings.Repeat("n", name)
@@ -22,25 +23,25 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 			}
 			return p
 		}
-		if s.create(partitions(1+request.MinSessionMemory/30_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(1+testSessionBytes/30_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session of names that are too long")
 		}
 		first := s.create(partitions(1, 100), alice, here, false, &replication.Feed{Follower: noFollower})
-		half := s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower})
+		half := s.create(partitions(testSessionBytes/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower})
 		if first == nil || half == nil {
 			t.Fatal("no session where there is room")
 		}
-		if s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(testSessionBytes/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session for which there is no room")
 		}
 		// One that grows beyond what there is ends.
-		for _, p := range partitions(request.MinSessionMemory/60_000, 29_000) {
+		for _, p := range partitions(testSessionBytes/60_000, 29_000) {
 			first.put(p)
 		}
 		if !s.updateTotals(first) {
 			t.Fatal("the first session has gone")
 		}
-		for _, p := range partitions(request.MinSessionMemory/60_000, 28_000) {
+		for _, p := range partitions(testSessionBytes/60_000, 28_000) {
 			first.put(p)
 		}
 		if s.updateTotals(first) {
@@ -49,15 +50,15 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 		if got := s.get(first.id, alice); got != nil {
 			t.Fatal("it is still there")
 		}
-		if sessions, n, _ := s.statistics(); sessions != 1 || n != request.MinSessionMemory/60_000 {
+		if sessions, n, _ := s.statistics(); sessions != 1 || n != testSessionBytes/60_000 {
 			t.Errorf("%d sessions, %d partitions", sessions, n)
 		}
 		// One that is not used any more makes room.
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(testSessionBytes/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("another in use had to go")
 		}
 		time.Sleep(sessionEvictionAge)
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) == nil {
+		if s.create(partitions(testSessionBytes/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) == nil {
 			t.Fatal("none had to go")
 		}
 		if got := s.get(half.id, alice); got != nil {

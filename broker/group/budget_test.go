@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -349,9 +350,9 @@ func TestEstimateIsNotBelowHeap(t *testing.T) {
 	}
 }
 
-func TestOneGibibyteHoldsFiveThousandGroups(t *testing.T) {
-	const groups, memoryBytes = 5000, (1 << 30) / 10 * 9 // the runtime's limit in a container of 1 GiB
-	b := newBudgeted(t, discardStorage{newMemoryStorage(50)}, coordinator.BudgetBytes(memoryBytes))
+func TestOneGibibyteHoldsTheDocumentedGroups(t *testing.T) {
+	const groups, memoryBytes = 3500, (1 << 30) / 10 * 9 // the runtime's limit in a container of 1 GiB
+	b := newBudgeted(t, discardStorage{newMemoryStorage(50)}, mempool.Groups.BytesIn(memoryBytes))
 	for i := range groups {
 		group := fmt.Sprint("an-application-of-some-team-", i)
 		wantCode(t, "commit", b.commit(offsetsOf{group: group, count: 100, metadataBytes: 12}), protocol.None)

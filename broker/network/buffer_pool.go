@@ -16,9 +16,6 @@ const bufferSize = 64 << 10
 // smallBufferSize is the size of the buffers for reading and for responses when the pool is exhausted.
 const smallBufferSize = 4 << 10
 
-// maxBuffers limits how many buffers the connections of a server hold at a time: 64 MiB together.
-const maxBuffers = 1024
-
 // buffer is a pooled buffer of bufferSize bytes.
 type buffer struct {
 	bytes []byte

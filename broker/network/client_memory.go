@@ -37,10 +37,10 @@ func (c *Conn) memoryAccount() *clientMemory {
 		if entry == nil {
 			entry = &clientMemory{key: key}
 			for l, pool := range c.server.arrivals.pools {
-				entry.arrivals[l] = newMemoryPool(pool.limit / 2)
+				entry.arrivals[l] = pool.newShare()
 			}
 			for id, pool := range c.server.work {
-				entry.work[id] = newMemoryPool(pool.limit / 2)
+				entry.work[id] = pool.newShare()
 				entry.work[id].closed = all.closed
 			}
 			all.of[key] = entry

@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // convertedMemory limits the memory of records that were decrypted, down-converted, read from the object store or
@@ -39,10 +41,10 @@ func (m *convertedMemory) guarantee() int64 { return m.limit / 4 / guaranteedCli
 
 // room returns how many more bytes a connection may take, given what it and its client hold. It may be negative.
 //
-// The free memory counts less what the client and the connection hold already. So a single connection gets at most a
-// third of the free memory, and a client less than half.
+// A client gets its [limit.Share], and a single connection two thirds of that.
 func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
-	shared := (m.limit - m.shared.Load() - ofClient - ofConn) / 3 // each reserved byte raises all three amounts
+	clientRoom := limit.Share(m.limit, m.shared.Load()-ofClient, limit.CanWait) - ofClient
+	shared := (2*clientRoom - ofConn) / 3
 	guaranteed := min(m.guarantee()-ofClient, guaranteedClients*m.guarantee()-m.guaranteed.Load())
 	return max(shared, guaranteed)
 }

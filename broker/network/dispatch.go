@@ -97,9 +97,6 @@ func (r *Request) discardUnhandled() {
 // with kmsg. Because it is a copy, the message does not refer to the connection's buffer.
 func (r *Request) decode() (err error) {
 	defer fault.Recover(&err)
-	if err := r.CheckCopied(len(r.Body)); err != nil {
-		return err
-	}
 	estimate, err := schema.Check(r.Key, r.Version, r.Body, schema.Limits{MemoryBytes: r.Conn.server.Memory.DecodeLimit()})
 	if err != nil {
 		return err
@@ -131,19 +128,16 @@ func (r *Request) decode() (err error) {
 	return r.Msg.ReadFrom(append([]byte(nil), r.Body...))
 }
 
-// CheckCopied returns an error if a request has too many bytes other than records for the memory limit of the process. Such
-// bytes are in memory several times: in the frame, decoded, and in a response that repeats them.
-func (r *Request) CheckCopied(bytes int) error {
-	if int64(bytes) > r.Conn.server.maxCopiedBytes {
-		return fmt.Errorf("its %d bytes exceed a sixteenth of the broker's memory limit", bytes)
-	}
-	return nil
+// mayTake reports whether a single request may take that much memory until it has its response.
+func (r *Request) mayTake(bytes int64) bool {
+	s := r.Conn.server
+	return bytes <= s.maxWorkBytes || (bytes <= s.maxNodeWorkBytes && r.isBetweenNodes())
 }
 
 // workMemory returns how much memory a request takes until it has its response, or an error if that is too much.
 func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 	work := decodedBytes + elementMemory*int64(elements)
-	if work > r.Conn.server.maxWorkBytes {
+	if !r.mayTake(work) {
 		return 0, fmt.Errorf("handling %d elements would take about %d MiB", elements, work>>20)
 	}
 	if work > max(maxWork, maxWork>>20*int64(len(r.Body))) {
@@ -160,10 +154,7 @@ func (r *Request) ReserveElements(elements, nameBytes int) (WorkMemory, error) {
 	if int64(nameBytes)+int64(elements)*elementResponseBytes <= bufferSize {
 		return WorkMemory{}, nil
 	}
-	if err := r.CheckCopied(nameBytes); err != nil {
-		return WorkMemory{}, err
-	}
-	work, err := r.workMemory(int64(nameBytes), elements)
+	work, err := r.workMemory(2*int64(nameBytes), elements) // decoded, and in the response
 	if err != nil {
 		return WorkMemory{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,36 +21,39 @@ const maxArrival = 5 * time.Second
 type incomingPoolID int
 
 const (
-	mediumLane    incomingPoolID = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
-	largeLane                           // larger requests
-	slowLane                            // requests that have taken longer than maxArrival
-	oversizedLane                       // holds one slow request that is too large for its client's half of slowLane
+	mediumLane   incomingPoolID = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
+	largeLane                          // larger requests
+	nodeLane                           // requests between nodes, except Fetch; see workPoolID
+	followerLane                       // fetches with the permission of a node
+	slowLane                           // requests that have taken longer than maxArrival
 	lanes
 )
 
 // incomingMemory limits the memory of requests that do not fit their connection's buffer, from the moment that the buffer has to
 // grow until the handler returns.
 //
-// A request reserves its whole size at once, in mediumLane or largeLane, and is not read while it waits for that. It never
+// A request reserves its whole size at once, and is not read while it waits for that. It never
 // needs more, so half-received requests cannot deadlock. One client may use at most half of a lane: a request first reserves
 // from a per-client pool of that size, and only then from the lane. So what one client holds in a lane, together with what
-// it is queued for, is at most half of the lane, or a single request.
+// it is queued for, is at most half of the lane, or a single request. No request is larger than largeLane.
 //
 // A request that has held its memory for longer than maxArrival must give it up if another request is waiting. The slow
-// request moves to slowLane or oversizedLane, where it may stay for any time. If there is no room there, its connection is
-// closed. Nothing waits for these two lanes, and the requests in them are never displaced, so slow clients always make
+// request moves to slowLane, where it may stay for any time. If there is no room there, its connection is
+// closed. Nothing waits for this lane, and the requests in it are never displaced, so slow clients always make
 // progress.
 type incomingMemory struct {
 	pools   [lanes]*MemoryPool
 	waiting atomic.Int32 // connections that are reserving memory
 }
 
-func newIncomingMemory(processLimit int64) *incomingMemory {
-	a := new(incomingMemory)
-	for l, limit := range [lanes]int64{mediumLane: processLimit / 8, largeLane: processLimit / 4, slowLane: processLimit / 4} {
-		a.pools[l] = newMemoryPool(limit)
-	}
-	return a
+func newIncomingMemory() *incomingMemory {
+	return &incomingMemory{pools: [lanes]*MemoryPool{
+		mediumLane:   newMemoryPool(mempool.IncomingMedium.Bytes()),
+		largeLane:    newMemoryPool(mempool.IncomingLarge.Bytes()),
+		nodeLane:     newMemoryPool(mempool.IncomingOfNodes.Bytes()),
+		followerLane: newMemoryPool(mempool.IncomingOfFollowers.Bytes()),
+		slowLane:     newMemoryPool(mempool.IncomingSlow.Bytes()),
+	}}
 }
 
 // incomingReservation is the reservation of one connection.
@@ -71,20 +75,14 @@ const keyEnd = 6
 // must have arrived. The wait is reported to the SASL state machine (c.gate), so that the frame is still served if the
 // client's session expires during the wait.
 func (c *Conn) reserveIncomingMemory(size int) error {
-	s, l := c.server, largeLane
-	if size <= largeRequest {
-		l = mediumLane
-	}
 	if c.arrival.size > 0 {
 		return nil
 	}
-	key := keyOf(c.buf[c.start+4:])
-	if key != protocol.KeyProduce && int64(size) > s.maxCopiedBytes+bufferSize { // Request.CheckCopied would reject its body
-		return badFrame("a request of %d bytes exceeds a sixteenth of the broker's memory limit", size)
+	s, key := c.server, keyOf(c.buf[c.start+4:])
+	if most := s.arrivals.pools[largeLane].limit; int64(size) > most {
+		return badFrame("a request has %d bytes, and the broker's memory limit allows %d; give the broker more memory", size, most)
 	}
-	if between := s.options.IsBetweenNodes; between != nil && between(c.session.Load(), key) {
-		return nil
-	}
+	l := c.laneOf(key, size)
 	if err := c.awaitStart(key); err != nil { // a request must not hold memory while it waits for earlier ones or for a quota
 		return err
 	}
@@ -107,6 +105,21 @@ func (c *Conn) reserveIncomingMemory(size int) error {
 	defer c.arrival.mu.Unlock()
 	c.arrival.size, c.arrival.lane, c.arrival.since = memory, l, s.coarseNow.Load()
 	return nil
+}
+
+// laneOf returns the lane in which a request begins.
+func (c *Conn) laneOf(key int16, size int) incomingPoolID {
+	between := c.server.options.IsBetweenNodes
+	isOfNode := between != nil && between(c.session.Load(), key)
+	switch {
+	case isOfNode && key == protocol.KeyFetch:
+		return followerLane
+	case isOfNode:
+		return nodeLane
+	case size <= largeRequest:
+		return mediumLane
+	}
+	return largeLane
 }
 
 // releaseIncomingMemory releases the memory that reserveIncomingMemory took.
@@ -146,31 +159,27 @@ func (s *Server) demoteSlowReservations(now int64) {
 	}
 }
 
-// moveToSlowLane moves the connection's reservation to a lane for slow requests, if it is older than maxArrival and another
+// moveToSlowLane moves the connection's reservation to slowLane, if it is older than maxArrival and another
 // request waits for it. It returns false if that is necessary but there is no room.
 func (c *Conn) moveToSlowLane(now int64) bool {
 	a := &c.arrival
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.size == 0 || a.lane >= slowLane || now-a.since <= int64(maxArrival/time.Second) {
+	if a.size == 0 || a.lane == slowLane || now-a.since <= int64(maxArrival/time.Second) {
 		return true
 	}
 	all, own := &c.server.arrivals.pools, &c.memoryAccount().arrivals
 	if all[a.lane].waiting.Load() == 0 && own[a.lane].waiting.Load() == 0 {
 		return true
 	}
-	to := slowLane
-	if a.size > own[slowLane].limit {
-		to = oversizedLane
-	}
-	if !own[to].take(a.size) {
+	if !own[slowLane].take(a.size) {
 		return false
 	}
-	if !all[to].take(a.size) {
-		own[to].Release(a.size)
+	if !all[slowLane].take(a.size) {
+		own[slowLane].Release(a.size)
 		return false
 	}
 	c.releaseLaneMemoryLocked()
-	a.lane = to
+	a.lane = slowLane
 	return true
 }

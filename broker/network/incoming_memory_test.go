@@ -1,6 +1,7 @@
 package network
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
@@ -14,11 +15,23 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // smallLimit is the memory limit of the process in these tests. They run on the clock of synctest and on pipes, so the
 // bytes that a client has written are exactly those that the server has read.
-const smallLimit = 16 << 20
+const smallLimit = 70_000_000
+
+// These are about 2, 4 and 4 MiB.
+var (
+	mediumBytes = int(mempool.IncomingMedium.BytesIn(smallLimit))
+	largeBytes  = int(mempool.IncomingLarge.BytesIn(smallLimit))
+	slowBytes   = int(mempool.IncomingSlow.BytesIn(smallLimit))
+)
+
+// maxBuffers is the number of buffers of a server with much memory.
+const maxBuffers = 1024
 
 // startSmallServer starts a server without listeners. The principal "node" is another broker.
 func startSmallServer(t *testing.T) *Server {
@@ -26,6 +39,7 @@ func startSmallServer(t *testing.T) *Server {
 	s := New(Options{Handler: correlations{}, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1},
 		IsBetweenNodes: func(s *Session, _ int16) bool { return s.Principal.Name == "node" }})
 	debug.SetMemoryLimit(before)
+	s.Testing().SetBuffers(maxBuffers)
 	s.Serve()
 	t.Cleanup(func() {
 		s.Close()
@@ -78,10 +92,10 @@ func call(t *testing.T, conn net.Conn, body int) time.Duration {
 func TestStalledRequestsTakeBoundedMemory(t *testing.T) {
 	const connections = 40
 	for _, tt := range []struct{ body, clients, most int }{
-		{500_000, connections, smallLimit/8 + smallLimit/4},
-		{500_000, 1, (smallLimit/8 + smallLimit/4) / 2},
-		{1_500_000, connections, smallLimit/4 + smallLimit/4},
-		{1_500_000, 1, smallLimit / 4},
+		{500_000, connections, mediumBytes + slowBytes},
+		{500_000, 1, (mediumBytes + slowBytes) / 2},
+		{1_500_000, connections, largeBytes + slowBytes},
+		{1_500_000, 1, (largeBytes + slowBytes) / 2},
 	} {
 		t.Run(fmt.Sprintf("%d bytes from %d clients", tt.body, tt.clients), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -101,6 +115,27 @@ func TestStalledRequestsTakeBoundedMemory(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Without ACLs and a cluster secret, any client counts as a node.
+func TestStalledRequestsOfNodesTakeBoundedMemoryAndDoNotBlockFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const connections = 40
+		s := startSmallServer(t)
+		var held atomic.Int64
+		for range connections {
+			go stall(attach(t, s, "node"), largeFrame(0, 500_000), &held)
+		}
+		synctest.Wait()
+		if most := mempool.IncomingOfNodes.BytesIn(smallLimit) + connections*bufferSize; held.Load() > most {
+			t.Errorf("the server holds %d bytes, want at most %d", held.Load(), most)
+		}
+		fetch, began := largeFrame(0, 500_000), time.Now()
+		binary.BigEndian.PutUint16(fetch[4:], uint16(protocol.KeyFetch))
+		if _, err := attach(t, s, "node").Write(fetch); err != nil || time.Since(began) > 0 {
+			t.Errorf("the fetch of a follower: %v after %v", err, time.Since(began))
+		}
+	})
 }
 
 func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
@@ -136,7 +171,7 @@ func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
 }
 
 func TestSlowProducerGetsThrough(t *testing.T) {
-	for _, body := range []int{500_000, 1_500_000, smallLimit/4 + 1} {
+	for _, body := range []int{500_000, 1_500_000, largeBytes - 100} {
 		synctest.Test(t, func(t *testing.T) {
 			s, frame := startSmallServer(t), largeFrame(1, body)
 			slow := attach(t, s, "slow")
@@ -190,7 +225,7 @@ func TestVeryLargeRequestDelaysOthersForFiveSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSmallServer(t)
 		time.Sleep(time.Second / 2) // begin between two sweeps
-		go stall(attach(t, s, "stalled"), largeFrame(0, smallLimit/4)[:4*bufferSize], new(atomic.Int64))
+		go stall(attach(t, s, "stalled"), largeFrame(0, largeBytes-100)[:4*bufferSize], new(atomic.Int64))
 		synctest.Wait()
 		if waited := call(t, attach(t, s, "other"), 1_500_000); waited <= 5*time.Second || waited > 6*time.Second {
 			t.Errorf("the other request has waited for %v", waited)

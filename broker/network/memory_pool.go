@@ -3,10 +3,12 @@ package network
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
-// queued.max.request.bytes or, if that is not set, a default (see requestMemoryLimit). A connection whose next request does not
+// queued.max.request.bytes or, if that is not set, mempool.Decoded. A connection whose next request does not
 // fit stops reading until other requests have completed. A request is always admitted if the pool is otherwise empty.
 //
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
@@ -23,10 +25,16 @@ type MemoryPool struct {
 	turn, nextTurn uint64
 }
 
-func newMemoryPool(limit int64) *MemoryPool {
-	p := &MemoryPool{limit: limit}
+func newMemoryPool(limitBytes int64) *MemoryPool {
+	p := &MemoryPool{limit: limitBytes}
 	p.room.L = &p.mu
 	return p
+}
+
+// newShare returns the pool from which one client reserves before it reserves from p. What others hold does not lower this share:
+// the client waits for them in the queue of p.
+func (p *MemoryPool) newShare() *MemoryPool {
+	return newMemoryPool(limit.Share(p.limit, 0, limit.CanWait))
 }
 
 // acquire waits until size bytes fit. Requests are admitted in arrival order, so that small requests cannot starve a large

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -38,16 +37,4 @@ func TestLargeRequestIsNotPassedBySmallOnes(t *testing.T) {
 		close(done)
 		small.Wait()
 	})
-}
-
-func TestRequestsLeaveHalfOfTheMemoryLimit(t *testing.T) {
-	for _, tt := range []struct{ configured, processLimit, all int64 }{
-		{0, math.MaxInt64, 512 << 20},
-		{0, 200 << 20, 100 << 20},
-		{300 << 20, 200 << 20, 300 << 20},
-	} {
-		if all := requestMemoryLimit(tt.configured, 100<<20, tt.processLimit); all != tt.all {
-			t.Errorf("%d bytes configured, a limit of %d: %d for all", tt.configured, tt.processLimit, all)
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -108,9 +109,9 @@ func (r *Request) resizeReservation(size int) bool {
 		r.reserved = r.newReservation()
 	}
 	if r.build != nil {
-		return r.reserved.resize(int64(size), waitingShare)
+		return r.reserved.resize(int64(size), limit.CanWait)
 	}
-	return r.reserved.resize(int64(size), urgentShare)
+	return r.reserved.resize(int64(size), limit.CannotWait)
 }
 
 func (r *Request) releaseReservation() {

@@ -9,15 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-const (
-	// overflowSlots is how many responses may be in memory outside the limit of [responseMemory].
-	overflowSlots = 2
-
-	// The share of a client, in percent of the memory that other clients do not hold. A response that cannot wait gets more,
-	// so that the requests that can wait do not cause its rejection.
-	waitingShare = 50
-	urgentShare  = 75
-)
+// overflowSlots is how many responses may be in memory outside the limit of [responseMemory].
+const overflowSlots = 2
 
 // responseMemory limits the memory of large responses, from before they are built until they have been written. Their
 // records count in [convertedMemory] instead. reserve_response.go says when a request reserves.
@@ -26,15 +19,12 @@ const (
 // of any size. A client has at most one slot, and clients get the slots in turn, so every waiting reservation is granted
 // in the end. A slot does not count in the share, so one unread response, however large, does not block its client.
 //
-// Invariant: shared <= limit, and no waiting reservation can be granted.
+// Invariant: shared is within its limit, and no waiting reservation can be granted.
 //
 // Lock order: Conn.mu, then mu.
 type responseMemory struct {
-	limit int64
-
 	mu       sync.Mutex
-	shared   int64                  // bytes of the granted reservations that have no slot
-	ofClient map[limit.Client]int64 // the same by client, without zeros
+	shared   limit.Pool // the granted reservations that have no slot
 	slots    map[limit.Client]*responseReservation
 	granted  map[*responseReservation]struct{}
 	waiting  []*responseReservation    // in the order in which they get slots
@@ -54,7 +44,7 @@ type responseReservation struct {
 }
 
 func newResponseMemory(limitBytes int64) *responseMemory {
-	return &responseMemory{limit: limitBytes, ofClient: map[limit.Client]int64{}, slots: map[limit.Client]*responseReservation{},
+	return &responseMemory{shared: limit.Pool{LimitBytes: limitBytes}, slots: map[limit.Client]*responseReservation{},
 		granted: map[*responseReservation]struct{}{}, rejected: map[limit.Client]struct{}{}}
 }
 
@@ -65,7 +55,7 @@ func (v *responseReservation) request(size int64) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	v.size = size
-	if m.grantLocked(v, waitingShare) {
+	if m.grantLocked(v, limit.CanWait) {
 		return nil
 	}
 	v.ready = make(chan struct{})
@@ -75,17 +65,20 @@ func (v *responseReservation) request(size int64) <-chan struct{} {
 
 // resize sets the size of a reservation without waiting. It never fails for a size that is granted already. After a failure
 // the reservation holds nothing.
-func (v *responseReservation) resize(size, share int64) bool {
+func (v *responseReservation) resize(size int64, priority limit.Priority) bool {
 	m := v.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, wasGranted := m.granted[v]
 	if wasGranted && size <= v.size && m.slots[v.client] != v {
-		share = 100
+		m.shared.Add(v.client, size-v.size)
+		v.size = size
+		m.grantWaitingLocked()
+		return true
 	}
 	m.removeLocked(v)
 	v.size = size
-	ok := m.grantLocked(v, share)
+	ok := m.grantLocked(v, priority)
 	if !ok {
 		m.rejected[v.client] = struct{}{}
 	}
@@ -110,13 +103,10 @@ func (m *responseMemory) release(v *responseReservation) {
 	m.grantWaitingLocked()
 }
 
-func (m *responseMemory) grantLocked(v *responseReservation, share int64) bool {
-	own := m.ofClient[v.client]
-	leftByOthers := m.limit - (m.shared - own)
+func (m *responseMemory) grantLocked(v *responseReservation, priority limit.Priority) bool {
 	switch {
-	case (own+v.size)*100/share <= leftByOthers:
-		m.shared += v.size
-		m.ofClient[v.client] += v.size
+	case m.shared.HasRoom(v.client, v.size, priority):
+		m.shared.Add(v.client, v.size)
 	case len(m.slots) < overflowSlots && m.slots[v.client] == nil:
 		m.slots[v.client] = v
 	default:
@@ -136,11 +126,7 @@ func (m *responseMemory) removeLocked(v *responseReservation) {
 		m.moveToEndLocked(v.client)
 		return
 	}
-	m.shared -= v.size
-	m.ofClient[v.client] -= v.size
-	if m.ofClient[v.client] == 0 {
-		delete(m.ofClient, v.client)
-	}
+	m.shared.Add(v.client, -v.size)
 }
 
 // moveToEndLocked puts the waiting reservations of a client behind those of all others.
@@ -160,7 +146,7 @@ func (m *responseMemory) moveToEndLocked(client limit.Client) {
 func (m *responseMemory) grantWaitingLocked() {
 	left := m.waiting[:0]
 	for _, w := range m.waiting {
-		if m.grantLocked(w, waitingShare) {
+		if m.grantLocked(w, limit.CanWait) {
 			close(w.ready)
 		} else {
 			left = append(left, w)
@@ -202,9 +188,9 @@ func (m *responseMemory) blocking() map[*responseReservation]int64 {
 
 func (m *responseMemory) heldByLocked(client limit.Client) int64 {
 	if slot := m.slots[client]; slot != nil {
-		return m.ofClient[client] + slot.size
+		return m.shared.HeldBy(client) + slot.size
 	}
-	return m.ofClient[client]
+	return m.shared.HeldBy(client)
 }
 
 // ResponseUsage describes the memory for large responses at one moment.
@@ -219,7 +205,7 @@ func (s *Server) ResponseUsage() ResponseUsage {
 	m := s.responses
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	usage := ResponseUsage{LimitBytes: m.limit, HeldBytes: m.shared, Waiting: len(m.waiting)}
+	usage := ResponseUsage{LimitBytes: m.shared.LimitBytes, HeldBytes: m.shared.Held(), Waiting: len(m.waiting)}
 	for _, v := range m.slots {
 		usage.HeldBytes += v.size
 	}
@@ -233,5 +219,5 @@ func (s *Server) ReserveResponse(client limit.Client, size int) (release func(),
 		return func() {}, true
 	}
 	v := &responseReservation{memory: s.responses, client: client}
-	return v.release, v.resize(int64(size), waitingShare)
+	return v.release, v.resize(int64(size), limit.CanWait)
 }

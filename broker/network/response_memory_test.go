@@ -19,6 +19,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
@@ -68,8 +69,8 @@ func withSizedResponses(t *testing.T, test func(*testing.T, *Server, *sizedRespo
 		t.Cleanup(func() {
 			s.Close()
 			s.Wait()
-			if usage := s.ResponseUsage(); usage != (ResponseUsage{LimitBytes: responseLimit}) || len(s.responses.ofClient) > 0 {
-				t.Errorf("after the end: %+v of %v", usage, s.responses.ofClient)
+			if usage := s.ResponseUsage(); usage != (ResponseUsage{LimitBytes: responseLimit}) {
+				t.Errorf("after the end: %+v", usage)
 			}
 		})
 		time.Sleep(time.Second / 2)
@@ -249,10 +250,12 @@ func TestOneRequestCannotExceedTheMemoryLimit(t *testing.T) {
 
 func TestRequestTooLargeForTheMemoryLimitIsNotReceived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		frame := largeFrame(0, smallLimit/8)
-		binary.BigEndian.PutUint16(frame[4:], keyOnce)
-		if n, err := attach(t, startSmallServer(t), "app").Write(frame); err == nil || n > bufferSize {
-			t.Errorf("the server has read %d bytes: %v", n, err)
+		for _, key := range []uint16{uint16(protocol.KeyProduce), keyOnce} {
+			frame := largeFrame(0, largeBytes)
+			binary.BigEndian.PutUint16(frame[4:], key)
+			if n, err := attach(t, startSmallServer(t), "app").Write(frame); err == nil || n > bufferSize {
+				t.Errorf("key %d: the server has read %d bytes: %v", key, n, err)
+			}
 		}
 	})
 }

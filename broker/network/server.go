@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
@@ -22,11 +23,11 @@ type Options struct {
 	Logger   *slog.Logger // nil: discards
 	Repeats  LogLimiter   // rate-limits repeated log lines; if nil, every line is written
 	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
-	// never waits for memory while it is received. The key has not been validated yet. The function may be nil.
+	// has pools of memory of its own. The key has not been validated yet. The function may be nil.
 	IsBetweenNodes func(s *Session, key int16) bool
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
-	RequestMemoryBytes int64 // queued.max.request.bytes; by default there is room for a few of the largest requests
+	RequestMemoryBytes int64 // queued.max.request.bytes; by default the size of mempool.Decoded
 	// ReservedFiles is how many file descriptors of the process are reserved for logs, checkpoints and the metadata
 	// store. Connections do not use them, whatever max.connections is.
 	ReservedFiles int
@@ -79,8 +80,8 @@ type Server struct {
 	listeners []*Listener
 	started   time.Time
 
-	maxWorkBytes   int64 // the most memory that one request may take until it has its response
-	maxCopiedBytes int64 // see Request.CheckCopied
+	maxWorkBytes     int64 // the most memory that one request may take until it has its response
+	maxNodeWorkBytes int64 // the same for a request between nodes, if it is more
 
 	settings        atomic.Pointer[Settings]
 	connections     *connectionLimits
@@ -123,31 +124,42 @@ func New(o Options) *Server {
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
 	o.RateWindow = cmp.Or(o.RateWindow, time.Second)
 	o.RateWindows = cmp.Or(o.RateWindows, 11)
-	processLimit := platform.MemoryLimit()
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
-		Timers: newTimers(), Memory: newMemoryPool(requestMemoryLimit(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
-		arrivals: newIncomingMemory(processLimit), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
+		Timers: newTimers(), Memory: newMemoryPool(o.poolBytes(mempool.Decoded)),
+		arrivals: newIncomingMemory(), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
 	}
-	s.work = [workPools]*MemoryPool{clientWork: s.Memory, nodeWork: newMemoryPool(s.Memory.limit / 4), followerWork: newMemoryPool(s.Memory.limit / 2)}
-	s.maxWorkBytes = max(s.Memory.limit/2, min(minRequestMemory, processLimit/4))
-	s.maxCopiedBytes = processLimit / 16
-	s.responses = newResponseMemory(s.Memory.limit / 4)
+	s.work = [workPools]*MemoryPool{
+		clientWork:   s.Memory,
+		nodeWork:     newMemoryPool(o.poolBytes(mempool.DecodedOfNodes)),
+		followerWork: newMemoryPool(o.poolBytes(mempool.DecodedOfFollowers)),
+	}
+	s.maxWorkBytes = max(s.Memory.limit, mempool.Decoded.Bytes())
+	s.maxNodeWorkBytes = mempool.MaxNodeRequestBytes()
+	s.responses = newResponseMemory(o.poolBytes(mempool.Responses))
 	s.permits = newBuildPermits()
-	s.converted.limit = s.Memory.limit / 2
+	s.converted.limit = o.poolBytes(mempool.ResponseRecords)
 	s.converted.leastOfStarved = noneStarved
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.coarseNow.Store(1)
 	s.authTimeout.Store(int64(authTimeout))
 	s.settings.Store(&o.Settings)
 	s.unauthenticated = newUnauthenticatedClients(max(1, runtime.GOMAXPROCS(0)/2))
-	s.buffers.setLeft(maxBuffers)
+	s.buffers.setLeft(mempool.Buffers.Bytes() / bufferSize)
 	s.connections = newConnectionLimits(o.RateWindow, o.RateWindows, s.logger)
 	if files, _, err := platform.OpenFileLimit(); err == nil {
 		s.connections.maxFiles = connectionFDLimit(files, o.ReservedFiles)
 	}
 	s.connections.configure(s.ctx, &o.Settings)
 	return s
+}
+
+// poolBytes returns the size of a pool that follows RequestMemoryBytes, if that is set.
+func (o *Options) poolBytes(p mempool.Pool) int64 {
+	if o.RequestMemoryBytes > 0 {
+		return p.InProportion(mempool.Decoded, o.RequestMemoryBytes)
+	}
+	return p.Bytes()
 }
 
 // connectionFDLimit returns how many file descriptors connections may use, given the limit for the whole process. The result
@@ -239,17 +251,3 @@ func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 		c.close()
 	}
 }
-
-// requestMemoryLimit returns how much memory all decoded requests may hold together. That is the operator's setting if there
-// is one. Otherwise there is room for a few of the largest requests, but half of the process's memory limit is left to the
-// rest of the broker.
-func requestMemoryLimit(configured int64, maxRequestBytes int, processLimit int64) int64 {
-	if configured > 0 {
-		return configured
-	}
-	return min(max(minRequestMemory, 4*int64(maxRequestBytes)), processLimit/2)
-}
-
-// minRequestMemory is a lower bound for Server.maxWorkBytes. If queued.max.request.bytes is not set, it is also a lower bound
-// for the limit on all requests together. Neither applies if the process has a low memory limit.
-const minRequestMemory = 512 << 20

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -22,8 +23,6 @@ type Options struct {
 	Budget        *limit.Budget // for the share coordinator
 	Peers         *brokerclient.Pool
 	Offsets       *brokerclient.OffsetSearcher
-	// SessionMemory is how many bytes all share sessions may hold together.
-	SessionMemory int64
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
 }
@@ -49,7 +48,7 @@ type Handlers struct {
 // New returns handlers with a coordinator that leads no partition yet. The caller must then call Start.
 func New(c *request.Context, opts Options) *Handlers {
 	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: c.Clock.Now()}
-	h.shared = newSharedPartitions(h, opts.SessionMemory)
+	h.shared = newSharedPartitions(h, mempool.ShareSessions.Bytes())
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
 		Budget: opts.Budget})

@@ -30,14 +30,12 @@ type sharedPartitions struct {
 	readers    map[sharestate.Key]int // the number of sessions that include each partition
 	sessions   map[shareMember]*shareSession
 	places     limit.FairShare[limit.Client] // counts the sessions of each client
-	held       limit.FairShare[limit.Client] // counts the partitions in the sessions of each client
+	held       limit.Pool                    // the memory of the partitions in the sessions of each client
 }
 
 // newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
 func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	// Divide by two, because limit.FairShare keeps a reserve of the same size on top of its limit.
-	most := int(max(memory, request.MinSessionMemory) / request.SessionPartitionMemory / 2)
-	return &sharedPartitions{h: h, held: limit.FairShare[limit.Client]{Max: most}, partitions: map[sharestate.Key]*sharedPartition{},
+	return &sharedPartitions{h: h, held: limit.Pool{LimitBytes: memory}, partitions: map[sharestate.Key]*sharedPartition{},
 		readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 

@@ -98,7 +98,7 @@ func (s *sharedPartitions) findOrOpenSession(r *sessionRequest) ([]sharestate.Ke
 // hasRoomLocked reports whether the client's limit allows a session to add the given partitions. The map argument (has)
 // holds the partitions that are already in the session, which do not count.
 func (s *sharedPartitions) hasRoomLocked(client limit.Client, has map[sharestate.Key]struct{}, add []sharestate.Key) bool {
-	if s.held.HasRoom(client, len(add)) {
+	if s.held.HasRoom(client, int64(len(add))*request.SessionPartitionMemory, limit.CanWait) {
 		return true
 	}
 	n := 0
@@ -107,7 +107,7 @@ func (s *sharedPartitions) hasRoomLocked(client limit.Client, has map[sharestate
 			n++
 		}
 	}
-	return s.held.HasRoom(client, n)
+	return s.held.HasRoom(client, int64(n)*request.SessionPartitionMemory, limit.CanWait)
 }
 
 // addToSessionLocked adds keys to a session's partitions.
@@ -118,14 +118,14 @@ func (s *sharedPartitions) addToSessionLocked(session *shareSession, add []share
 			session.has[key] = struct{}{}
 			session.partitions = append(session.partitions, key)
 			s.readers[key]++
-			s.held.Add(session.client, 1)
+			s.held.Add(session.client, request.SessionPartitionMemory)
 		}
 	}
 }
 
 // onRemovedFromSessionLocked updates the counts after a partition has been removed from a session.
 func (s *sharedPartitions) onRemovedFromSessionLocked(session *shareSession, key sharestate.Key) {
-	s.held.Add(session.client, -1)
+	s.held.Add(session.client, -request.SessionPartitionMemory)
 	s.readers[key]--
 	if s.readers[key] <= 0 {
 		delete(s.readers, key)

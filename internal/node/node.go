@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -136,7 +137,7 @@ func (n *Node) applyDynamicLogSettings(c *config.Config) {
 	if n.logs.Cleaner() == nil {
 		return
 	}
-	if o := cleanerOptions(c.Broker(), nil); o != nil {
+	if o := cleanerOptions(c, nil); o != nil {
 		if err := n.logs.Cleaner().Configure(*o); err != nil {
 			n.logger.Error("cannot change the settings of compaction; the old ones stay in force", "err", err)
 		}
@@ -155,12 +156,14 @@ func (n *Node) directoryID() protocol.UUID {
 }
 
 // cleanerOptions returns the options of the log cleaner, or nil if log.cleaner.enable=false.
-func cleanerOptions(b *config.Broker, logger *slog.Logger) *log.CleanerOptions {
+func cleanerOptions(c *config.Config, logger *slog.Logger) *log.CleanerOptions {
+	b := c.Broker()
 	if !b.Cleaner.Enable {
 		return nil
 	}
 	return &log.CleanerOptions{
-		Threads: b.Cleaner.Threads, DedupeBufferSize: b.Cleaner.DedupeBufferSize, IOBufferSize: b.Cleaner.IOBufferSize,
+		DedupeBufferSize: poolBytes(c, "log.cleaner.dedupe.buffer.size", b.Cleaner.DedupeBufferSize, mempool.Compaction),
+		Threads:          b.Cleaner.Threads, IOBufferSize: b.Cleaner.IOBufferSize,
 		MaxBytesPerSecond: b.Cleaner.IOMaxBytesPerSecond, Backoff: b.Cleaner.Backoff, Logger: logger,
 	}
 }

@@ -131,7 +131,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 				n.fail(fmt.Errorf("all log dirs have failed: %w", err))
 			}
 		},
-		Cleaner:                 cleanerOptions(b, n.namedLogger("log.cleaner")),
+		Cleaner:                 cleanerOptions(c, n.namedLogger("log.cleaner")),
 		RecoveryThreads:         b.RecoveryThreads(runtime.GOMAXPROCS(0)),
 		RetentionInterval:       b.Log.RetentionCheckInterval,
 		FlushCheckInterval:      b.Log.FlushSchedulerInterval,

@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
@@ -16,12 +17,13 @@ import (
 // openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to
 // the metadata, so that a new leader knows all remote segments of the old one.
 func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error {
+	cacheBytes := poolBytes(n.opts.Config, "barnabas.remote.storage.cache.bytes", n.opts.Config.Broker().RemoteCacheBytes, mempool.RemoteReads)
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
 		n.logger.Warn("the cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
 	n.objects = objects
 	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store,
-		Cluster: tieringCluster{n}, Logs: n.logs, Settings: n.tieringSettings,
+		Cluster: tieringCluster{n}, Logs: n.logs, Settings: func() tiering.Settings { return n.tieringSettings(cacheBytes) },
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	image := n.store.Image()
@@ -41,14 +43,14 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 	return nil
 }
 
-func (n *Node) tieringSettings() tiering.Settings {
+func (n *Node) tieringSettings(cacheBytes int64) tiering.Settings {
 	b := n.currentConfig().Broker()
 	return tiering.Settings{
 		TaskInterval: b.RemoteTaskInterval, CopyInterval: b.RemoteCopyInterval, VerifyDelay: b.RemoteVerifyDelay,
 		CheckpointInterval: b.RemoteCheckpointInterval, BackupInterval: b.RemoteSnapshotInterval, DeleteDelay: b.RemoteDeleteDelay,
 		CheckInterval: b.RemoteCheckInterval,
 		CopyRate:      b.RemoteCopyRate, FetchRate: b.RemoteFetchRate, CopyThreads: b.RemoteCopyThreads, ReaderThreads: b.RemoteReaderThreads,
-		CacheBytes: b.RemoteCacheBytes, DeleteOlderGenerations: b.RemoteDeleteOlder,
+		CacheBytes: cacheBytes, DeleteOlderGenerations: b.RemoteDeleteOlder,
 	}
 }
 

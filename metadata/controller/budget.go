@@ -3,6 +3,7 @@ package controller
 import (
 	"maps"
 
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -50,11 +51,12 @@ func (b *commandBudget) admit(share metadata.Share, more int64) error {
 // checkOwner returns POLICY_VIOLATION if an owner would have more than three quarters of what all others leave of a share. It
 // calls held only if the share is three quarters full, so that function may be slow.
 func (b *commandBudget) checkOwner(share metadata.Share, more int64, owner string, held func() int64) error {
-	free := b.budget.Limit(share) - b.used[share] - more
-	if b.budget == 0 || more <= 0 || (b.used[share]+more)/3 <= free {
+	total := b.used[share] + more
+	fits := func(own int64) bool { return own <= limit.Share(b.budget.Limit(share), total-own, limit.CannotWait) }
+	if b.budget == 0 || more <= 0 || fits(total) {
 		return nil
 	}
-	if size := held() + more; size/3 > free {
+	if size := held() + more; !fits(size) {
 		return protocol.Errorf(protocol.ErrPolicyViolation, "'%s' would have %d bytes of the metadata budget for %s. "+
 			"That is more than three quarters of what others leave free.", owner, size, share)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -117,13 +118,15 @@ func TestEveryKindOfMetadataIsBounded(t *testing.T) {
 	for kind, fill := range map[string]func(*cluster) error{
 		"topics": func(c *cluster) error { return c.addTopics(names) },
 		"partitions": func(c *cluster) error {
-			c.allowed(c.create("t", 100, 1))
-			return c.grow("t", 150)
+			c.allowed(c.create("t", 60, 1))
+			err := c.grow("t", 150)
+			c.rejected(err, "topics and partitions")
+			return err
 		},
 		"replicas": func(c *cluster) error {
-			c.allowed(c.create("t", 64, 3))
-			c.rejected(c.create("u", 1, 1), "65 replicas")
-			return c.grow("t", 65)
+			c.allowed(c.create("t", 22, 3))
+			c.rejected(c.create("u", 1, 1), "23 replicas")
+			return c.grow("t", 23)
 		},
 		"settings of new topics": func(c *cluster) error { return c.create("t", 1, 1, fmt.Sprintf("retention.ms=%013000d", 1)) },
 		"settings of topics": func(c *cluster) error {
@@ -291,15 +294,15 @@ func TestSmallestBrokerSetsTheBudget(t *testing.T) {
 	c.allowed(err)
 	c.apply(records)
 	c.rejected(c.addGroups(names), "metadata budget")
-	for _, name := range names[:96] {
+	for _, name := range names[:33] {
 		c.allowed(c.reassign(name, 4))
 	}
-	c.rejected(c.reassign(names[96], 4), "Broker 4 would have 97 replicas")
+	c.rejected(c.reassign(names[33], 4), "Broker 4 would have 34 replicas")
 }
 
 // The cluster has more of everything than that of tests/large. The budget is the default in a container of 1 GiB.
 func TestLargeClusterFitsTheDefaultBudget(t *testing.T) {
-	c := newCluster(t).withBudget(1 << 30 / 10 * 9 / 8)
+	c := newCluster(t).withBudget(metadata.Budget(mempool.Metadata.BytesIn(1 << 30 / 10 * 9)))
 	names := numbered("team-0001.", 25_000)
 	c.allowed(c.addTopics(names[:10_000]))
 	c.allowed(c.create("wide", 10_000, 3))

@@ -16,14 +16,6 @@ var (
 	ErrUncounted = errors.New("the broker is still loading groups or transactions")
 )
 
-// An owner may hold a multiple of what is still free. So it always leaves something for the others, however many owners
-// there are, and the owner that holds the most is the first to be rejected. An owner alone gets three quarters of the
-// budget for new things, and another eighth for things that exist to grow.
-const (
-	newFactor    = 3
-	growthFactor = 7
-)
-
 // uncountedDivisor gives the part of the budget up to which an owner may grow while stored state is being read. Without
 // this bound, each restart would give an owner a fresh share until its stored state is counted.
 const uncountedDivisor = 16
@@ -105,8 +97,9 @@ func (b *Budget) Open() *Account {
 }
 
 // hasRoomLocked reports whether the owner may hold heldBytes when all owners together hold totalBytes.
-func (b *Budget) hasRoomLocked(owner string, heldBytes, totalBytes, factor int64) bool {
-	if heldBytes <= factor*(b.limitBytes-totalBytes) {
+func (b *Budget) hasRoomLocked(owner string, heldBytes, totalBytes int64, priority Priority) bool {
+	others := totalBytes - heldBytes
+	if heldBytes <= Share(b.limitBytes, others, priority) {
 		return true
 	}
 	if b.excessBytes == 0 {
@@ -120,12 +113,12 @@ func (b *Budget) hasRoomLocked(owner string, heldBytes, totalBytes, factor int64
 			largest = max(largest, bytes)
 		}
 	}
-	return heldBytes < largest && heldBytes <= factor*(b.limitBytes-totalBytes+min(b.excessBytes, largest))
+	return heldBytes < largest && heldBytes <= Share(b.limitBytes, others-min(b.excessBytes, largest), priority)
 }
 
 // aboveShareLocked returns by how much all owners together hold more than one owner can take.
 func (b *Budget) aboveShareLocked() int64 {
-	return max(0, b.totalBytes-b.limitBytes/(growthFactor+1)*growthFactor)
+	return max(0, b.totalBytes-Share(b.limitBytes, 0, Established))
 }
 
 // Account is the part of a [Budget] that one body of state holds, by owner.
@@ -159,14 +152,14 @@ func (a *Account) Take(c Claim) error {
 	b := a.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	held, factor := b.held[c.Owner]+c.Bytes, int64(growthFactor)
+	held, priority := b.held[c.Owner]+c.Bytes, Established
 	if c.FormerOwner != c.Owner {
 		held += c.FormerBytes
 	}
 	if c.IsNew {
-		factor = newFactor
+		priority = CannotWait
 	}
-	if !b.hasRoomLocked(c.Owner, held, b.totalBytes+c.Bytes, factor) {
+	if !b.hasRoomLocked(c.Owner, held, b.totalBytes+c.Bytes, priority) {
 		if !c.IsOptional {
 			b.rejections++
 			b.rejected[c.Owner] = time.Now()
@@ -212,7 +205,7 @@ func (a *Account) addLocked(owner string, bytes int64) {
 	a.budget.excessBytes = min(a.budget.excessBytes, a.budget.aboveShareLocked())
 }
 
-func addOrDelete(held map[string]int64, owner string, bytes int64) {
+func addOrDelete[Owner comparable](held map[Owner]int64, owner Owner, bytes int64) {
 	held[owner] += bytes
 	if held[owner] == 0 {
 		delete(held, owner)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -32,7 +33,7 @@ const (
 // long. Only entries without a claim are evicted. If all room is claimed, new downloads wait. So a byte is downloaded
 // about once, however slow the store is and however many partitions a consumer reads: it gets them in turn.
 //
-// Invariants: one principal claims at most half of the room that the others leave. The size exceeds the limit only for
+// Invariants: one principal claims at most its [limit.Share]. The size exceeds the limit only for
 // a single frame that is larger.
 //
 // A claim here is a reservation of memory. It has nothing to do with the claim of a cluster to its store.
@@ -109,8 +110,8 @@ type download struct {
 	run          func(buf []byte) (frame, error)
 }
 
-func newCache(limit int64, spawn func(func())) *cache {
-	return &cache{limit: limit, spawn: spawn, entries: map[frameID]*entry{}, claims: map[string]int64{},
+func newCache(limitBytes int64, spawn func(func())) *cache {
+	return &cache{limit: limitBytes, spawn: spawn, entries: map[frameID]*entry{}, claims: map[string]int64{},
 		running: map[string]int{}}
 }
 
@@ -237,15 +238,15 @@ func (c *cache) finish(e *entry, f frame, err error) (wake func()) {
 
 // makeRoomLocked ends old claims and removes frames until the new entry fits, and reports whether it does.
 func (c *cache) makeRoomLocked(next *entry) bool {
-	// A principal may claim a half of what the others leave, and a third by reading ahead. So reading ahead leaves room
-	// for the frames that readers wait for. A principal without a claim may always make one.
-	share := int64(2)
+	// Reading ahead has the lower priority, so it leaves room for the frames that readers wait for. A principal without a claim
+	// may always make one.
+	priority := limit.CannotWait
 	if next.isAhead {
-		share = 3
+		priority = limit.CanWait
 	}
 	mayClaim := func() bool {
 		own := c.claims[next.principal]
-		return own == 0 || own+next.size <= (c.limit-(c.claimed-own))/share
+		return own == 0 || own+next.size <= limit.Share(c.limit, c.claimed-own, priority)
 	}
 	fits := func() bool { return c.size+next.size <= c.limit || (c.size == 0 && !next.isAhead) }
 	now := time.Now()

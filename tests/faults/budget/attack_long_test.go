@@ -132,15 +132,27 @@ func startAttack(ctx context.Context, address, phase string) *attack {
 	return a
 }
 
+func logIn(address, user string) (*peers.Conn, error) {
+	c, err := peers.Dial(address, "budget")
+	if err != nil {
+		return nil, err
+	}
+	err = c.Call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}, &kmsg.SASLHandshakeResponse{Version: 1})
+	if err == nil {
+		err = c.Call(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + user + "\x00" + password)}, new(kmsg.SASLAuthenticateResponse))
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
 // repeat sends requests on a new connection until that fails or ctx ends. It counts a failure as NETWORK_EXCEPTION.
 func (w *way) repeat(ctx context.Context, address, prefix string, responses map[protocol.ErrorCode]int) {
-	c, err := peers.Dial(address, "budget")
+	c, err := logIn(address, "mallory")
 	if err == nil {
 		defer c.Close()
-		err = c.Call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}, &kmsg.SASLHandshakeResponse{Version: 1})
-	}
-	if err == nil {
-		err = c.Call(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00mallory\x00" + password)}, new(kmsg.SASLAuthenticateResponse))
 	}
 	for i := 0; err == nil && ctx.Err() == nil; i++ {
 		var code int16

@@ -9,6 +9,8 @@
 // group and commit in it, if the first user is never rejected, or if no incident names that user.
 //
 // The limit is that of ulimit -d, which needs no privileges: beyond it the kernel gives the process no more memory.
+//
+// TestAllPoolsFull fills the other pools of the broker too.
 package budget
 
 import (
@@ -83,7 +85,7 @@ func testPhase(t *testing.T, broker *peers.Broker, other *bystander, alone float
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	peakBytes := make(chan int64, 1)
-	go func() { peakBytes <- watchBroker(ctx, broker.Process, cancel) }()
+	go func() { peakBytes <- watchBroker(ctx, broker.Process, int64(*limitMB)*1e6, cancel) }()
 	if err := other.awaitRecords(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -111,11 +113,15 @@ func testPhase(t *testing.T, broker *peers.Broker, other *bystander, alone float
 	}
 }
 
-// watchBroker returns the most anonymous memory that the process has had until ctx ends. It calls fail if the process exits.
-func watchBroker(ctx context.Context, process *peers.Process, fail func(error)) (peakBytes int64) {
+// watchBroker returns the most anonymous memory that the process has had until ctx ends. It calls fail if the process exits,
+// or has more than limitBytes.
+func watchBroker(ctx context.Context, process *peers.Process, limitBytes int64, fail func(error)) (peakBytes int64) {
 	for {
 		if sample, err := procfs.Read(process.Pid); err == nil {
 			peakBytes = max(peakBytes, sample.RSSAnon)
+		}
+		if peakBytes > limitBytes {
+			fail(fmt.Errorf("the broker has %d MiB, and a container would kill it", peakBytes>>20))
 		}
 		select {
 		case <-ctx.Done():
@@ -123,7 +129,7 @@ func watchBroker(ctx context.Context, process *peers.Process, fail func(error)) 
 		case <-process.Done():
 			fail(errors.Join(errors.New("the broker has ended"), process.Err()))
 			return peakBytes
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

@@ -33,7 +33,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 		}
 	}
 	only(faultystore.ListUnsorted)
-	wantList(t, s, "", objectstore.Object{"half", 500}, objectstore.Object{"whole", 1000})
+	wantList(t, s, "", objectstore.Object{Key: "half", Size: 500}, objectstore.Object{Key: "whole", Size: 1000})
 	wantFailure(t, s.Read(ctx, "half", 450, got), objectstore.ErrTooShort.Error())
 
 	// A read is tried three times.

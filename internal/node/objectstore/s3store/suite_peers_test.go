@@ -64,7 +64,7 @@ func testPolicies(t *testing.T, server *peers.ObjectStore) {
 func testPages(t *testing.T, s objectstore.Store) {
 	all := make([]objectstore.Object, 1020)
 	for i := range all {
-		all[i] = objectstore.Object{fmt.Sprintf("v1/%02d/%04d", i/300, i), 1}
+		all[i] = objectstore.Object{Key: fmt.Sprintf("v1/%02d/%04d", i/300, i), Size: 1}
 	}
 	var writers sync.WaitGroup
 	for part := range slices.Chunk(all, 128) {

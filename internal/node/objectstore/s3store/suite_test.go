@@ -65,7 +65,8 @@ func TestDirectory(t *testing.T) {
 
 // runSuite holds every store to the contract of Store.
 func runSuite(t *testing.T, emptyStore func() objectstore.Options) {
-	for name, test := range map[string]func(*testing.T, objectstore.Store){"ranges": testRanges, "lists": testLists, "rejections": testRejections, "check": testCheck} {
+	tests := map[string]func(*testing.T, objectstore.Store){"ranges": testRanges, "lists": testLists, "rejections": testRejections, "check": testCheck}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) { test(t, open(t, emptyStore())) })
 	}
 }

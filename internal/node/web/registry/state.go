@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // Schema is the text of a schema together with its id. Within a context, versions with the same text share one id, even
@@ -43,6 +45,8 @@ type Version struct {
 // Invariant: the versions of a subject are in order, and every subject has at least one. The slices are replaced, never
 // changed, so a reader may keep one.
 type State struct {
+	maxBytes int // limits new schemas; all stored ones are loaded
+
 	subjects map[string][]*Version
 	contexts map[string]*idSpace
 	guids    map[GUID][]*Schema                // all schemas that have an id
@@ -62,7 +66,8 @@ type State struct {
 }
 
 func newState() *State {
-	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, guids: map[GUID][]*Schema{},
+	return &State{maxBytes: int(mempool.Schemas.Bytes()),
+		subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, guids: map[GUID][]*Schema{},
 		users: map[versionKey]map[versionKey]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
 		goneUsers: map[versionKey]map[*Schema]bool{}}
 }

@@ -71,18 +71,21 @@ func (s *State) findRegistered(subject string, given submittedSchema) *Version {
 // the memory is therefore reserved for subjects whose topic exists, and each of them may use only a little of it.
 const (
 	maxSubjectBytes  = 16 << 20
-	maxTotalBytes    = 256 << 20
-	reservedFrom     = maxTotalBytes / 2
-	maxReservedBytes = 1 << 20          // limit per subject once the total exceeds reservedFrom
-	maxShareBytes    = reservedFrom / 2 // see checkTopicMemoryShare
+	maxReservedBytes = 1 << 20 // limit per subject once the total exceeds reservedFrom
 )
+
+// reservedFrom returns the size from which only subjects of existing topics may grow.
+func (s *State) reservedFrom() int { return s.maxBytes / 2 }
+
+// maxShareBytes returns the limit of checkTopicMemoryShare.
+func (s *State) maxShareBytes() int { return s.reservedFrom() / 2 }
 
 // checkTopicMemoryShare returns an error if the subjects that are governed by one topic's ACLs have reached maxShareBytes together. A
 // topic can govern any number of subjects, through contexts or through a subject prefix that is mapped to it. Without this
 // limit, a client with access to a single topic could fill all unreserved memory. Concurrent requests can overshoot the
 // limit by the size of their schemas.
 func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error {
-	if s.size < maxShareBytes {
+	if s.size < s.maxShareBytes() {
 		return nil
 	}
 	size, counted := 0, map[*Schema]bool{}
@@ -108,9 +111,9 @@ func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error
 			size += entryBytes
 		}
 	}
-	if size >= maxShareBytes {
+	if size >= s.maxShareBytes() {
 		return errorf(codeSchemaTooLarge,
-			"The subjects that share the ACLs of one topic have %d bytes or more; delete versions permanently to free space", maxShareBytes)
+			"The subjects that share the ACLs of one topic have %d bytes or more; delete versions permanently to free space", s.maxShareBytes())
 	}
 	return nil
 }
@@ -119,11 +122,11 @@ func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error
 // may be used; see apiRequest.mayUseReservedMemory.
 func (s *State) checkMemoryLimits(size int, hasTopic bool) error {
 	switch {
-	case s.size+size > maxTotalBytes:
-		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", maxTotalBytes)
-	case s.size+size > reservedFrom && !hasTopic:
+	case s.size+size > s.maxBytes:
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", s.maxBytes)
+	case s.size+size > s.reservedFrom() && !hasTopic:
 		return errorf(codeSchemaTooLarge,
-			"All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", reservedFrom)
+			"All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", s.reservedFrom())
 	}
 	return nil
 }
@@ -253,7 +256,7 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 		}
 	}
 	most := maxSubjectBytes
-	if s.size > reservedFrom {
+	if s.size > s.reservedFrom() {
 		most = maxReservedBytes
 	}
 	if size > most {

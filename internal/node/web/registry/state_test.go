@@ -91,7 +91,7 @@ func TestVersionsCount(t *testing.T) {
 	if s.size < one+3*entryBytes {
 		t.Errorf("one subject takes %d bytes, two with a level and a mode %d", one, s.size)
 	}
-	s.size = maxTotalBytes
+	s.size = s.maxBytes
 	if _, _, err := s.planRegistration("v-value", parsed(t, `"int"`)); err == nil {
 		t.Error("a version is no longer counted")
 	}
@@ -137,7 +137,7 @@ func TestReferencesCount(t *testing.T) {
 // A client with the permission to write to all topics with a prefix can make up any number of names.
 func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	s := newState()
-	s.size = reservedFrom
+	s.size = s.reservedFrom()
 	small := parsed(t, `"int"`)
 	if _, _, err := s.planRegistration("t-value", small); err != nil {
 		t.Errorf("a topic that exists: %v", err)
@@ -168,7 +168,7 @@ func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
 	registerIn(t, s, "org.Other", `"long"`)
 	registerIn(t, s, "com.A", `"int"`)
 	registerIn(t, s, "com.B", `"int"`)
-	large, more := s.subjects["com.A"][0].Schema, maxShareBytes-20*entryBytes
+	large, more := s.subjects["com.A"][0].Schema, s.maxShareBytes()-20*entryBytes
 	large.size, s.size = large.size+more, s.size+more
 	added := 0
 	for ; s.checkTopicMemoryShare(of("com.")) == nil && added < 20; added++ {

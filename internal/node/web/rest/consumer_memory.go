@@ -12,17 +12,30 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
+// The bounds of memoryBudget.ownBytes.
 const (
-	// Each consumer instance may hold ownMemory bytes of records. Anything above that is charged to a pool of sharedMemory
-	// bytes that the instances of one principal share; see package places.
-	ownMemory    = 4 << 20
-	sharedMemory = 256 << 20
+	minOwnBytes = 512 << 10
+	maxOwnBytes = 4 << 20
 )
 
-// memoryBudget counts the bytes of records that all instances hold.
+// memoryBudget counts the bytes of records that all instances hold. Half of their pool is set aside in equal parts, so that an
+// instance with small batches never depends on the others. Principals share the other half.
 type memoryBudget struct {
-	mu     sync.Mutex                    // guards the accounts too
-	shared limit.FairShare[limit.Client] // bytes in use by request.Caller.Client
+	// Constant after init.
+	ownBytes   int // what each instance holds without a charge to shared
+	fetchBytes int // the size limit of one fetch; a single larger batch is still fetched
+
+	mu     sync.Mutex // guards the accounts too
+	shared limit.Pool // by request.Caller.Client
+}
+
+// init divides a pool, and returns how many instances one principal may have. All principals may have twice as many.
+func (b *memoryBudget) init(poolBytes int64) (instances int) {
+	b.shared.LimitBytes = poolBytes / 2
+	ofOnePrincipal := int(poolBytes / 4)
+	b.ownBytes = min(max(ofOnePrincipal/maxInstances, minOwnBytes), maxOwnBytes)
+	b.fetchBytes = min(b.ownBytes/2, maxFetchBytes)
+	return min(max(ofOnePrincipal/b.ownBytes, 1), maxInstances)
 }
 
 // memoryAccount tracks the memory of one consumer instance and its Kafka client, which runs one fetch at a time. The client holds
@@ -79,15 +92,15 @@ func (a *memoryAccount) chargeFetch(n int) {
 }
 
 func (a *memoryAccount) hasRoomLocked(n int) bool {
-	return a.all.shared.HasRoom(a.owner, a.fetched+a.polled+n-ownMemory-a.charged)
+	return a.all.shared.HasRoom(a.owner, int64(a.fetched+a.polled+n-a.all.ownBytes-a.charged), limit.CannotWait)
 }
 
 func (a *memoryAccount) updateChargeLocked() {
-	due := max(0, a.fetched+a.polled-ownMemory)
+	due := max(0, a.fetched+a.polled-a.all.ownBytes)
 	if a.closed {
 		due = 0
 	}
-	a.all.shared.Add(a.owner, due-a.charged)
+	a.all.shared.Add(a.owner, int64(due-a.charged))
 	a.charged = due
 }
 
@@ -98,7 +111,7 @@ func (a *memoryAccount) chargePolled() (hasRoom bool) {
 	defer a.all.mu.Unlock()
 	a.polled, a.peak = a.polled+a.peak, a.fetched
 	a.updateChargeLocked()
-	return a.polled < fetchBytes
+	return a.polled < a.all.fetchBytes
 }
 
 // releaseRecords notes that the instance has no records left.

@@ -24,8 +24,7 @@ func fetchInto(t *testing.T, a *memoryAccount, codec protocol.Codec, records ...
 }
 
 func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
-	var all memoryBudget
-	all.shared.Max = 40 << 20
+	all := memoryBudget{ownBytes: maxOwnBytes, shared: limit.Pool{LimitBytes: 40 << 20 / 3 * 4}}
 	ended := make(chan struct{})
 	var accounts []*memoryAccount
 	newAccount := func() *memoryAccount {
@@ -64,7 +63,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	for _, a := range accounts {
 		a.close()
 	}
-	if n := all.shared.Len(); n != 0 {
+	if n := all.shared.Held(); n != 0 {
 		t.Errorf("%d bytes are still taken", n)
 	}
 }

@@ -43,6 +43,7 @@ func (r *reader) isSubscribed() bool {
 
 // clientOptions returns the options for the reader's Kafka client. With an assignment, the positions must be set.
 func (r *reader) clientOptions() []kgo.Opt {
+	fetchBytes := int32(r.account.all.fetchBytes)
 	opts := []kgo.Opt{
 		kgo.WithDecompressor(r.account), kgo.WithHooks(r.account), kgo.WithPools(r.account), kgo.WithLogger(r.errors),
 		kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.FetchMaxWait(500 * time.Millisecond),

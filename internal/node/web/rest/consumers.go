@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 )
@@ -21,10 +22,10 @@ import (
 const (
 	// idleInstance is how long a consumer instance may stay unused before it is closed.
 	idleInstance = 5 * time.Minute
-	// maxInstances limits the instances that one principal can have at a time; see package places.
+	// maxInstances limits the instances that one principal can have at a time. A small pool allows fewer.
 	maxInstances = 64
-	// fetchBytes is the size limit of one fetch. A single larger batch is still fetched.
-	fetchBytes = 1 << 20
+	// maxFetchBytes is the upper bound of memoryBudget.fetchBytes.
+	maxFetchBytes = 1 << 20
 	// metadataPause is how often the Kafka client of an instance asks again for topics that are missing or denied.
 	metadataPause = time.Second
 	// autoCommitDelay is the time from a request for records to the automatic commit that follows it.
@@ -87,9 +88,9 @@ type consumerInstance struct {
 }
 
 func (c *consumerTable) init() {
-	c.of, c.places.Max = map[instanceKey]*consumerInstance{}, maxInstances
+	c.of = map[instanceKey]*consumerInstance{}
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
-	c.memory.shared.Max = sharedMemory
+	c.places.Max = c.memory.init(mempool.RESTConsumers.Bytes())
 }
 
 type consumerRequest struct {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 )
@@ -59,7 +60,7 @@ type Handler struct {
 	consumers    consumerTable
 	converting   *limit.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
 	convertingOf keyedSemaphore       // by caller; see maxConvertingOf
-	large        largeRequests
+	bodies       bodyMemory
 	dialing      keyedSemaphore // by address of a broker; see maxDialing
 }
 
@@ -78,7 +79,7 @@ func NewHandler(opts Options) *Handler {
 	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init()
-	h.large.places.Max = maxLargeRequests
+	h.bodies.pool.LimitBytes = mempool.RESTProduces.Bytes()
 	for _, routes := range []map[string]endpoint{routesV2(), routesV3()} {
 		for route, e := range routes {
 			pattern, query, _ := strings.Cut(route, "?")

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// A stream is not read further while maxPendingV3 records, or more than maxPendingBytes, wait for their results.
+	// A stream is not read further while maxPendingV3 records, or more than bodyMemory.streamBytes, wait for their results.
 	maxPendingV3    = 1000
 	maxPendingBytes = 4 << 20
 	// A stream ends if the client sends nothing for idleStream, or takes no results for blockedStream.
@@ -169,14 +169,14 @@ func (s *recordStream) readRecords() error {
 		s.schemas.allow(limiter.limit)
 		s.produce(reader, bytes.Clone(text))
 		limiter.used = int64(len(body.UnreadBuffer()))
-		if limiter.limit > maxBodyBytes && limiter.used <= maxBodyBytes {
-			// The decoder's buffer has grown for a large record. It is dropped before the record stops counting as large.
+		if limiter.holdsMuch() && limiter.used <= maxBodyBytes {
+			// The decoder's buffer has grown for a large record. It is dropped before the record stops counting.
 			s.awaitPending(0)
 			limiter.release()
 			limiter.body, limiter.used = io.MultiReader(bytes.NewReader(bytes.Clone(body.UnreadBuffer())), limiter.body), 0
 			body, reader = jsontext.NewDecoder(limiter, lenient...), s.request.newRequestReader()
 		}
-		s.awaitPending(maxPendingBytes)
+		s.awaitPending(s.request.h.bodies.streamBytes())
 	}
 }
 

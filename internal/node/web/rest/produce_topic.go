@@ -29,8 +29,11 @@ const (
 	// maxBatchBytes limits a record, whatever its topic allows. minBatchBytes is the lowest limit that the Kafka client accepts.
 	maxBatchBytes = 32 << 20
 	minBatchBytes = 512
-	// maxLargeRequests limits the requests above maxBodyBytes that one principal can have at a time.
-	maxLargeRequests = 2
+
+	// freeBodyBytes of each body are not counted, so small requests never fail for lack of memory.
+	freeBodyBytes = 64 << 10
+	// bodyCopies is how often a body is in memory: as text, as records, and in a Produce request.
+	bodyCopies = 3
 )
 
 // topicShape is what a Kafka client learns about a topic when it first produces to it.
@@ -113,19 +116,23 @@ func (c *apiRequest) requestTopic(name string) error {
 	return nil
 }
 
-// largeRequests counts the requests that have passed maxBodyBytes.
-type largeRequests struct {
-	mu     sync.Mutex                    // a leaf
-	places limit.FairShare[limit.Client] // by request.Caller.Client
+// bodyMemory counts the bodies with records that requests hold.
+type bodyMemory struct {
+	mu   sync.Mutex // a leaf
+	pool limit.Pool // by request.Caller.Client; its limit is constant
 }
 
+// streamBytes returns how much memory a stream may keep between two records. A listener has at most 64 requests at a time.
+func (m *bodyMemory) streamBytes() int64 { return min(m.pool.LimitBytes/64, maxPendingBytes) }
+
 // recordLimiter reads a body with records up to a limit. The limit is maxBodyBytes at first. When that is reached, it grows to
-// what the topic's largest record takes in JSON, if the caller may write to the topic and has room for a large request.
+// what the topic's largest record takes in JSON, if the caller may write to the topic. What it reads counts in bodyMemory.
 type recordLimiter struct {
-	c     *apiRequest
-	body  io.Reader
-	used  int64 // bytes that count for the limit
-	limit int64 // Invariant: above maxBodyBytes exactly while the request counts in largeRequests
+	c       *apiRequest
+	body    io.Reader
+	used    int64 // bytes that count for the limit
+	limit   int64
+	charged int64 // bytes that count in bodyMemory
 }
 
 func (c *apiRequest) newRecordLimiter(body io.Reader) *recordLimiter {
@@ -139,33 +146,56 @@ func (l *recordLimiter) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	if err := l.charge(); err != nil {
+		return 0, err
+	}
 	n, err := l.body.Read(p[:min(int64(len(p)), l.limit+1-l.used)])
 	l.used += int64(n)
 	return n, err
 }
 
 func (l *recordLimiter) raise() error {
-	who, topic, large := l.c.who, l.c.PathValue("topic"), &l.c.h.large
+	who, topic := l.c.who, l.c.PathValue("topic")
 	raised := int64(batchBytesOf(who.Context, topic)) * 3 / 2 // base 64 takes a third more
 	if l.limit > maxBodyBytes || raised < l.used || !who.MayQuietly(acl.Write, acl.Topic(topic)) {
 		return errorf(http.StatusRequestEntityTooLarge, "The request, or one record of a stream, is larger than %d bytes", l.limit)
-	}
-	large.mu.Lock()
-	defer large.mu.Unlock()
-	if !large.places.Take(who.Client()) {
-		return errorf(http.StatusServiceUnavailable, "Too many concurrent requests of more than %d bytes", maxBodyBytes)
 	}
 	l.limit = raised
 	return nil
 }
 
-// release lowers the limit again. The caller no longer holds what was read.
-func (l *recordLimiter) release() {
-	if l.limit > maxBodyBytes {
-		large := &l.c.h.large
-		large.mu.Lock()
-		defer large.mu.Unlock()
-		large.places.Add(l.c.who.Client(), -1)
-		l.limit = maxBodyBytes
+// charge counts what has been read. A body counts for at most half of the pool, so that a small broker still accepts
+// one of any permitted size at a time.
+func (l *recordLimiter) charge() error {
+	all := &l.c.h.bodies
+	more := min(bodyCopies*(l.used-freeBodyBytes), all.pool.LimitBytes/2) - l.charged
+	if more <= 0 {
+		return nil
 	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if !all.pool.HasRoom(l.c.who.Client(), more, limit.CannotWait) {
+		return errorf(http.StatusServiceUnavailable, "Too many concurrent large requests for the broker's memory")
+	}
+	all.pool.Add(l.c.who.Client(), more)
+	l.charged += more
+	return nil
+}
+
+// holdsMuch reports whether a stream must call release after its current record.
+func (l *recordLimiter) holdsMuch() bool {
+	return l.limit > maxBodyBytes || l.charged > l.c.h.bodies.streamBytes()
+}
+
+// release returns the memory, and lowers the limit again. The caller no longer holds what was read.
+func (l *recordLimiter) release() {
+	l.limit = maxBodyBytes
+	if l.charged == 0 {
+		return
+	}
+	all := &l.c.h.bodies
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.pool.Add(l.c.who.Client(), -l.charged)
+	l.charged = 0
 }
