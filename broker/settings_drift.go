@@ -13,12 +13,7 @@ func (b *Broker) newDriftMonitor() *drift.Monitor {
 	return drift.New(drift.Options{NodeID: b.NodeID, Clustered: b.opts.Clustered, Config: b.Config,
 		OnFloor: func() { b.updates.run(nil, b.Replicas.Reconfigure) },
 		Ask: func(ctx context.Context, id int32) (drift.Settings, error) {
-			conn, err := b.peers.Connect(ctx, id)
-			if err != nil {
-				return nil, err
-			}
-			defer conn.Close()
-			return drift.Ask(ctx, conn, id)
+			return drift.Ask(ctx, b.peers.Broker(id), id)
 		}})
 }
 

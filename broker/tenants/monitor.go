@@ -52,9 +52,8 @@ type Monitor struct {
 
 // peer is another broker that is alive.
 type peer struct {
-	conn     *brokerclient.Connection // nil after a failure
-	stored   bytesByPrefix            // its last response
-	err      error                    // of the last request
+	stored   bytesByPrefix // its last response
+	err      error         // of the last request
 	warnings request.RetryLog
 }
 
@@ -114,9 +113,6 @@ func (m *Monitor) Run(ctx context.Context, pool *brokerclient.Pool) {
 		case <-ctx.Done():
 		}
 	}
-	m.measuring.Lock()
-	defer m.measuring.Unlock()
-	m.keepPeers(nil)
 }
 
 // Measure finds the stored bytes of all tenants, and publishes those that are full. A broker that does not respond counts
@@ -170,13 +166,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 
 // keepPeers makes the given brokers the peers. The caller holds m.measuring.
 func (m *Monitor) keepPeers(ids []int32) {
-	maps.DeleteFunc(m.peers, func(id int32, p *peer) bool {
-		if slices.Contains(ids, id) {
-			return false
-		}
-		p.disconnect()
-		return true
-	})
+	maps.DeleteFunc(m.peers, func(id int32, _ *peer) bool { return !slices.Contains(ids, id) })
 	for _, id := range ids {
 		if m.peers[id] == nil {
 			m.peers[id] = &peer{}
@@ -225,27 +215,12 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 	return size
 }
 
-// fetchLedBytes gets the [Monitor.LedBytes] of a broker. The connection stays open, because each login costs time and an audit event.
+// fetchLedBytes gets the [Monitor.LedBytes] of a broker.
 func (p *peer) fetchLedBytes(ctx context.Context, pool *brokerclient.Pool, id int32) error {
-	if p.conn == nil {
-		conn, err := pool.Connect(ctx, id)
-		if err != nil {
-			return err
-		}
-		p.conn = &conn
-	}
-	stored, err := adminapi.TenantBytes.Call(ctx, p.conn, adminapi.None{})
+	stored, err := adminapi.TenantBytes.Call(ctx, pool.Broker(id), adminapi.None{})
 	if err != nil && !errors.Is(err, adminapi.ErrNotSupported) { // the partitions that Apache Kafka leads are not counted
-		p.disconnect()
 		return err
 	}
 	p.stored = stored
 	return nil
-}
-
-func (p *peer) disconnect() {
-	if p.conn != nil {
-		p.conn.Close()
-		p.conn = nil
-	}
 }

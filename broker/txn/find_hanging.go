@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,26 +36,13 @@ func (h *Handlers) OpenTransactions() (open []hanging.Transaction) {
 func (h *Handlers) FindHanging(candidates []hanging.Transaction) (hanging.Result, error) {
 	ctx, cancel := context.WithTimeout(h.Ctx, findTimeout)
 	defer cancel()
-	conns := map[int32]brokerclient.Connection{}
-	defer func() {
-		for _, conn := range conns {
-			conn.Close()
-		}
-	}()
 	c := hanging.Cluster{
 		Open: func(context.Context) ([]hanging.Transaction, error) { return h.OpenTransactions(), nil },
 		Request: func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
 			if broker == h.NodeID {
 				return h.serveLocally(req), nil
 			}
-			if _, ok := conns[broker]; !ok {
-				conn, err := h.opts.Peers.Connect(ctx, broker)
-				if err != nil {
-					return nil, err
-				}
-				conns[broker] = conn
-			}
-			return conns[broker].Request(ctx, req)
+			return h.opts.Peers.Broker(broker).Request(ctx, req)
 		},
 	}
 	if t := h.Image().Topic(StateTopic); t != nil {

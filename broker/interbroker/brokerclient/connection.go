@@ -15,7 +15,8 @@ import (
 // Connection is a connection to another broker.
 type Connection struct {
 	*interbroker.Conn
-	timeout time.Duration // limit for one request, on top of a fetch's MaxWaitMillis
+	timeout time.Duration   // limit for one request, on top of a fetch's MaxWaitMillis
+	closed  <-chan struct{} // ready when this broker has closed the connection
 }
 
 // Fetch implements replication.LeaderConnection.

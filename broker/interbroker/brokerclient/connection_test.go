@@ -36,7 +36,7 @@ func TestFollowerNamesItselfWhereTheLeaderLooks(t *testing.T) {
 		}
 		r := kmsg.NewPtrFetchRequest()
 		r.Version, r.ReplicaState.ID, r.ReplicaState.Epoch = 17, 2, 5
-		if _, err := (Connection{conn, 10 * time.Second}).Fetch(ctx, r); err == nil {
+		if _, err := (Connection{Conn: conn, timeout: 10 * time.Second}).Fetch(ctx, r); err == nil {
 			t.Error("the leader has not responded")
 		}
 		want := [2]int32{2, -1}

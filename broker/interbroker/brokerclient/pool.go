@@ -23,6 +23,7 @@ type Pool struct {
 
 	secret  *interbroker.Secret
 	watches watches
+	idle    idleConnections
 	dialer  atomic.Pointer[interbroker.Dialer] // nil if there can be no other brokers
 	wg      sync.WaitGroup                     // counts the goroutines of all Senders
 }
@@ -30,7 +31,8 @@ type Pool struct {
 // New returns a Pool that cannot connect to other brokers until Configure is called. The argument secret is the cluster
 // secret, or nil.
 func New(c *request.Context, secret *interbroker.Secret) *Pool {
-	return &Pool{Context: c, secret: secret, watches: watches{open: map[*watch]struct{}{}}}
+	return &Pool{Context: c, secret: secret, watches: watches{open: map[*watch]struct{}{}},
+		idle: idleConnections{byBroker: map[int32][]Connection{}}}
 }
 
 // Configure changes how this broker logs in to others from now on. If it returns an error, the old settings stay in force.
@@ -56,6 +58,7 @@ func (p *Pool) Dialer() *interbroker.Dialer { return p.dialer.Load() }
 func (p *Pool) IsClustered() bool { return p.dialer.Load() != nil }
 
 // Connect connects to the inter-broker listener of another broker. The connection is closed soon after that broker becomes fenced.
+// It is for callers that need a connection of their own, which TestOnlyListedCallersConnectToBrokers lists. Others use [Pool.Broker].
 func (p *Pool) Connect(ctx context.Context, id int32) (Connection, error) {
 	return p.connect(ctx, id, (*interbroker.Dialer).Connect)
 }
@@ -103,8 +106,11 @@ func (p *Pool) connect(ctx context.Context, id int32, dial func(*interbroker.Dia
 		return Connection{}, err
 	}
 	conn.Bind(session, endSession)
-	return Connection{conn, timeout}, nil
+	return Connection{Conn: conn, timeout: timeout, closed: session.Done()}, nil
 }
 
-// Wait waits until all goroutines that send have ended. The caller closes the senders first.
-func (p *Pool) Wait() { p.wg.Wait() }
+// Wait waits until all goroutines that send have ended, and closes the idle connections. The caller closes the senders first.
+func (p *Pool) Wait() {
+	p.wg.Wait()
+	p.idle.close()
+}

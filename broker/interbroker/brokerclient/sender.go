@@ -31,6 +31,8 @@ type SenderOptions[T any] struct {
 // Sender sends requests of one kind to other brokers. On a multiplexed connection no request waits for the response to
 // another. Otherwise at most one request to each broker is under way, and items that are added in that time go into the next
 // request together. Either way, the items of a conversation are sent in order.
+//
+// A request that fails on an old connection is sent again on a new one, so the items must be safe to repeat.
 type Sender[T any] struct {
 	opts SenderOptions[T]
 	p    *Pool
@@ -73,7 +75,7 @@ func (q *sendQueue[T]) disconnect() {
 // maxItems bounds the items of one request.
 const maxItems = 1000
 
-// requestTimeout is the timeout of each request that a Sender sends.
+// requestTimeout is the timeout of each request that a Sender or a Client sends.
 const requestTimeout = 30 * time.Second
 
 // NewSender returns a sender.

@@ -106,11 +106,6 @@ func (p *Pool) while(ctx context.Context, check condition) (context.Context, con
 	}
 }
 
-// WhileLeader returns the context for a call to the leader of a partition. It ends soon after that broker is fenced or replaced.
-func (p *Pool) WhileLeader(ctx context.Context, leader int32, tp protocol.TopicPartition) (context.Context, context.CancelFunc) {
-	return p.while(ctx, leads(leader, tp))
-}
-
 func (w *watch) checkLocked() {
 	err := w.check(w.all.image)
 	if err == nil {

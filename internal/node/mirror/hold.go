@@ -221,7 +221,7 @@ func (l *link) askForSkips(ctx context.Context, broker int32, q mirrorapi.SkipsQ
 	if broker == l.NodeID {
 		return l.skips(q), nil
 	}
-	return adminapi.MirrorPeerSkips.All(ctx, l.peers.of(broker), q)
+	return adminapi.MirrorPeerSkips.All(ctx, l.peer(broker), q)
 }
 
 // hasStateChanged reports whether a topic of an earlier image has since been deleted, or has changed its state.
@@ -513,7 +513,7 @@ func (l *link) askForOldestOffsets(ctx context.Context) (ageMs int64, ok bool) {
 		}
 		age, err := l.offsetsAge(), error(nil)
 		if b.ID != l.NodeID {
-			age, err = adminapi.MirrorPeerOffsetsAge.Call(ctx, l.peers.of(b.ID), mirrorapi.Name{Mirror: l.name})
+			age, err = adminapi.MirrorPeerOffsetsAge.Call(ctx, l.peer(b.ID), mirrorapi.Name{Mirror: l.name})
 		}
 		if err != nil {
 			l.Logger.Debug("a broker has not reported the age of its copied offsets", "mirror", l.name, "broker", b.ID, "err", err)

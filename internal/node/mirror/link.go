@@ -47,7 +47,6 @@ type link struct {
 	*Service
 	name   string
 	source *source
-	peers  peers
 	stop   func()
 	mirror atomic.Pointer[metadata.Mirror]
 	image  atomic.Pointer[metadata.Image] // the replicas have applied it; it may be newer than Service.Image
@@ -90,7 +89,7 @@ type failure struct {
 
 // startLink starts the goroutines of a mirror. link.stop ends them, and closes their connections.
 func (s *Service) startLink(ctx context.Context, image *metadata.Image, m *metadata.Mirror) *link {
-	l := &link{Service: s, name: m.Name, source: s.newSource(m), peers: peers{pool: s.Peers},
+	l := &link{Service: s, name: m.Name, source: s.newSource(m),
 		changed: make(chan struct{}, 1), stale: make(chan struct{}, 1),
 		limitsDue: map[rank]chan struct{}{changelogsRank: make(chan struct{}, 1), positionsRank: make(chan struct{}, 1)},
 		shares:    map[string]copiedShare{}, failures: map[string]failure{}, holds: map[rank]hold{},
@@ -103,7 +102,6 @@ func (s *Service) startLink(ctx context.Context, image *metadata.Image, m *metad
 	l.stop = func() {
 		stop()
 		l.source.close()
-		l.peers.close()
 	}
 	return l
 }

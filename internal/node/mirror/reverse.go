@@ -67,10 +67,8 @@ func (c *creation) planReversal(ctx context.Context, states map[string]mirrorapi
 			own[tp], atSource = true, append(atSource, tp)
 		}
 	}
-	brokers := peers{pool: c.Peers}
-	defer brokers.close()
-	starts := c.listLocalOffsets(ctx, &brokers, c.image, own, log.TimestampEarliest, readUncommitted)
-	ends := c.listLocalOffsets(ctx, &brokers, c.image, own, log.TimestampLatest, readUncommitted)
+	starts := c.listLocalOffsets(ctx, c.image, own, log.TimestampEarliest, readUncommitted)
+	ends := c.listLocalOffsets(ctx, c.image, own, log.TimestampLatest, readUncommitted)
 	theirs, err := c.source.listBounds(ctx, c.view, atSource)
 	if err != nil {
 		return err

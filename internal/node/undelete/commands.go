@@ -116,12 +116,7 @@ func (s *Service) askBroker(ctx context.Context, id int32, question adminapi.Kep
 	if id == s.NodeID {
 		return s.reportKeptLogs(ctx, nil, question)
 	}
-	conn, err := s.Peers.Connect(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	return adminapi.KeptLogs.Call(ctx, conn, question)
+	return adminapi.KeptLogs.Call(ctx, s.Peers.Broker(id), question)
 }
 
 // catchUp makes the image as new as the controller's, because a command has no second try.

@@ -34,8 +34,6 @@ type Log interface {
 	Append(ctx context.Context, batch []byte) error
 	// DeleteRetention returns the topic's delete.retention.ms: the minimum time for which compaction keeps tombstones.
 	DeleteRetention() time.Duration
-	// Close releases what the other methods have opened.
-	Close()
 }
 
 // producerID is the producer id under which all brokers write to the topic; see [Store.change]. The cluster assigns ids
@@ -153,10 +151,10 @@ func (s *Store) IsLoaded() bool {
 	return s.loaded && s.loadedFrom == s.log.ID()
 }
 
-// Close ends the use of the topic. No other method may be called afterwards.
+// Close waits for the write and the read that are under way, until ctx ends. No other method may be called afterwards.
 func (s *Store) Close(ctx context.Context) {
-	if acquireLock(ctx, s.writing) == nil && acquireLock(ctx, s.turn) == nil {
-		s.log.Close()
+	if acquireLock(ctx, s.writing) == nil {
+		_ = acquireLock(ctx, s.turn)
 	}
 }
 

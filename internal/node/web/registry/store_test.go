@@ -78,8 +78,6 @@ func (t *fakeTopic) Read(_ context.Context, from int64) (all []byte, end int64, 
 	return all, end, nil
 }
 
-func (*fakeTopic) Close() {}
-
 func (*fakeTopic) DeleteRetention() time.Duration { return 24 * time.Hour }
 
 var errLost = errors.New("the response is lost")

@@ -46,13 +46,6 @@ type Topic struct {
 
 	storeRead time.Time // the last one of confirmAbsence
 
-	reads, appends leaderConn
-}
-
-// leaderConn is a connection to the partition's leader, if that is another broker.
-type leaderConn struct {
-	conn   *brokerclient.Connection // nil if there is none
-	leader int32
 }
 
 // ID implements Log.
@@ -90,7 +83,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Timestamp, p.CurrentLeaderEpoch = log.TimestampLatest, -1
 	r.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: TopicName, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	response, err := t.askLeader(ctx, &t.reads, r)
+	response, err := t.askLeader(ctx, r)
 	if err != nil {
 		return id, 0, err
 	}
@@ -162,48 +155,13 @@ func (t *Topic) localLog() (*log.Log, error) {
 	return l, err
 }
 
-// askLeader sends a request to the partition's leader, over a new connection if the old one fails.
-func (t *Topic) askLeader(ctx context.Context, c *leaderConn, r kmsg.Request) (kmsg.Response, error) {
+// askLeader sends a request to the partition's leader.
+func (t *Topic) askLeader(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	p := t.Metadata.Image().Partition(protocol.TopicPartition{Topic: TopicName})
 	if p == nil || p.Leader < 0 {
 		return nil, protocol.ErrLeaderNotAvailable
 	}
-	ctx, cancel := t.Peers.WhileLeader(ctx, p.Leader, protocol.TopicPartition{Topic: TopicName})
-	defer cancel()
-	if c.conn != nil && c.leader != p.Leader {
-		c.close()
-	}
-	if c.conn != nil {
-		// The leader may have closed the connection after a long idle time. Then the request is sent again over a new
-		// one.
-		if response, err := c.conn.Request(ctx, r); err == nil {
-			return response, nil
-		}
-		c.close()
-	}
-	conn, err := t.Peers.Connect(ctx, p.Leader)
-	if err != nil {
-		return nil, err
-	}
-	c.conn, c.leader = &conn, p.Leader
-	response, err := conn.Request(ctx, r)
-	if err != nil {
-		c.close()
-	}
-	return response, err
-}
-
-func (c *leaderConn) close() {
-	if c.conn != nil {
-		_ = c.conn.Close()
-		c.conn = nil
-	}
-}
-
-// Close implements Log.
-func (t *Topic) Close() {
-	t.reads.close()
-	t.appends.close()
+	return t.Peers.Leader(p.Leader, protocol.TopicPartition{Topic: TopicName}).Request(ctx, r)
 }
 
 // Read implements Log.
@@ -235,7 +193,7 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	p.CurrentLeaderEpoch = -1
 	p.LogStartOffset = -1
 	r.Topics = []kmsg.FetchRequestTopic{{Topic: TopicName, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	response, err := t.askLeader(ctx, &t.reads, r)
+	response, err := t.askLeader(ctx, r)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -296,7 +254,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version, r.Acks, r.TimeoutMillis = 9, -1, appendTimeoutMs
 	r.Topics = []kmsg.ProduceRequestTopic{{Topic: TopicName, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-	response, err := t.askLeader(ctx, &t.appends, r)
+	response, err := t.askLeader(ctx, r)
 	if err != nil {
 		return err
 	}
