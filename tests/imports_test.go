@@ -314,3 +314,28 @@ func TestDesignIsKept(t *testing.T) {
 		}
 	}
 }
+
+// Features share the connections of brokerclient.Client and brokerclient.Sender. The test has no types, so it checks each use of a
+// method Connect on something that is named like a brokerclient.Pool, and all uses in files that import that package.
+func TestOnlyListedCallersConnectToBrokers(t *testing.T) {
+	permitted := map[string]string{
+		"broker.buildControlPath":   "probes measure a connection of their own",
+		"broker.replicationOptions": "a fetcher keeps its connection busy",
+	}
+	isPool := regexp.MustCompile(`(?i)(peers|pool)(\(\))?$`)
+	for _, s := range sources(t) {
+		for _, d := range s.file.Decls {
+			f, ok := d.(*ast.FuncDecl)
+			if !ok || s.isTest() || s.pkg() == "broker/interbroker/brokerclient" || permitted[s.pkg()+"."+f.Name.Name] != "" {
+				continue
+			}
+			namesPool := slices.Contains(s.ownImports(), "broker/interbroker/brokerclient")
+			ast.Inspect(f, func(n ast.Node) bool {
+				if e, ok := n.(*ast.SelectorExpr); ok && e.Sel.Name == "Connect" && (namesPool || isPool.MatchString(types.ExprString(e.X))) {
+					t.Errorf("%s: %s opens a connection of its own; use Pool.Broker, or list it with a reason", positions.Position(e.Pos()), f.Name)
+				}
+				return true
+			})
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -25,22 +26,47 @@ func (c *cluster) holdFirst(key int16) (release func()) {
 	return func() { close(released) }
 }
 
-// awaitLeader waits until a broker leads the producer's partition.
-func (p *producer) awaitLeader(broker int32) {
-	for start := time.Now(); p.topic.Partition(0).Leader != broker; time.Sleep(100 * time.Millisecond) {
-		if time.Since(start) > 20*time.Second {
-			p.t.Fatalf("the partition is %+v, want the leader %d", p.topic.Partition(0), broker)
+// otherThanController returns broker 2 or 3.
+func (c *cluster) otherThanController() int32 {
+	if c.nodes[1].Store().Image().ControllerID() == 2 {
+		return 3
+	}
+	return 2
+}
+
+// silence delays all that a broker sends to other nodes beyond their timeouts. resume returns when the cluster has recovered.
+func (c *cluster) silence(broker int32) (resume func()) {
+	const pause = 40 * time.Second
+	delay := func(d time.Duration) {
+		for other := range c.nodes {
+			c.links.extra[broker][other].Store(int64(d))
 		}
-		p.topic = p.nodes[transactionCoordinator].Store().Image().Topic(p.topic.Name)
+	}
+	delay(pause)
+	return func() {
+		delay(0)
+		time.Sleep(2 * pause)
 	}
 }
 
-func (p *producer) reassign(replicas ...int32) {
+// awaitLeader returns a topic when a broker leads its first partition.
+func (c *cluster) awaitLeader(name string, broker int32) *metadata.Topic {
+	for start := time.Now(); time.Since(start) < 20*time.Second; time.Sleep(100 * time.Millisecond) {
+		if topic := c.nodes[1].Store().Image().Topic(name); topic.Partition(0).Leader == broker {
+			c.settle()
+			return topic
+		}
+	}
+	c.t.Fatalf("%s has not got the leader %d", name, broker)
+	return nil
+}
+
+func (c *cluster) reassign(topic string, replicas ...int32) *metadata.Topic {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: p.topic.Name,
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic,
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}}}
-	p.brokers[1].call(req)
-	p.awaitLeader(replicas[0])
+	c.dial(1).call(req)
+	return c.awaitLeader(topic, replicas[0])
 }
 
 func (p *producer) expectVisibleSoon() {
@@ -54,10 +80,8 @@ func (p *producer) expectVisibleSoon() {
 // The leader gets the marker, and then its process hangs.
 func TestMarkerDoesNotWaitForFencedLeader(t *testing.T) {
 	inCluster(t, func(c *cluster) {
-		victim, successor := int32(2), int32(3)
-		if c.nodes[1].Store().Image().ControllerID() == victim {
-			victim, successor = successor, victim
-		}
+		victim := c.otherThanController()
+		successor := 5 - victim
 		p := c.newProducer(c.createTopic("ledger", [][]int32{{victim, successor, 1}}))
 		conn, err := c.nodes[1].Broker().Parts().Peers.Connect(c.t.Context(), victim)
 		if err != nil {
@@ -68,21 +92,14 @@ func TestMarkerDoesNotWaitForFencedLeader(t *testing.T) {
 		c.holdFirst(protocol.KeyWriteTxnMarkers)
 		p.commit()
 		c.settle()
-		const pause = 40 * time.Second
-		delay := func(d time.Duration) {
-			for other := range c.nodes {
-				c.links.extra[victim][other].Store(int64(d))
-			}
-		}
-		delay(pause)
-		defer time.Sleep(2 * pause)
-		defer delay(0)
+		resume := c.silence(victim)
+		defer resume()
 		ended := make(chan error, 1)
 		go func() {
 			_, err := conn.Request(c.t.Context(), kmsg.NewPtrApiVersionsRequest())
 			ended <- err
 		}()
-		p.awaitLeader(successor)
+		p.topic = c.awaitLeader(p.topic.Name, successor)
 		p.expectVisibleSoon()
 		if err := <-ended; err == nil {
 			c.t.Error("a call on another connection has waited for the fenced broker")
@@ -99,10 +116,10 @@ func TestMarkerLeavesReplacedLeaderAndHasNoLateEffect(t *testing.T) {
 		release := c.holdFirst(protocol.KeyWriteTxnMarkers)
 		p.commit()
 		c.settle()
-		p.reassign(3, 1)
+		p.topic = c.reassign(p.topic.Name, 3, 1)
 		p.expectVisibleSoon()
 
-		p.reassign(2, 1)
+		p.topic = c.reassign(p.topic.Name, 2, 1)
 		p.write()
 		release()
 		time.Sleep(time.Second)

@@ -1,17 +1,20 @@
 package share
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -23,8 +26,25 @@ import (
 // record in a separate topic that reports a record which a share group has given up on.
 const deadLetterVersion = 2
 
-// deadLetterBatchSize is the approximate maximum size of a batch of dead letters. A single large record can exceed it.
-const deadLetterBatchSize = 256 << 10
+// deadLetterTimeout limits each step of an attempt to write dead letters. It outlasts the session of a failed follower, because a
+// batch that times out is written again.
+const deadLetterTimeout = 20 * time.Second
+
+// unusableQueueError says why the settings allow no dead letters. Waiting does not help.
+type unusableQueueError string
+
+// Error implements error.
+func (e unusableQueueError) Error() string { return string(e) }
+
+// isTemporary reports whether records should wait for another attempt after this error. They do after an error without a code, such
+// as one of the network.
+func isTemporary(err error) bool {
+	if _, ok := errors.AsType[unusableQueueError](err); ok {
+		return false
+	}
+	code := request.CodeOf(err)
+	return code.Retriable() || code == protocol.ErrUnknownServerError || code == protocol.ErrBrokerNotAvailable
+}
 
 func (h *Handlers) hasDeadLetterQueue(s *config.GroupSettings) bool {
 	return s.DeadLetterTopic != "" && h.Image().Feature("share.version") >= deadLetterVersion
@@ -37,11 +57,12 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, group, name string, encr
 	c := h.Config().Broker().ShareState
 	switch {
 	case !strings.HasPrefix(name, c.DeadLetterPrefix):
-		return nil, fmt.Errorf("the name of a dead letter queue has to begin with %q (errors.deadletterqueue.topic.name.prefix)", c.DeadLetterPrefix)
+		return nil, unusableQueueError(fmt.Sprintf("the name of a dead letter queue has to begin with %q (errors.deadletterqueue.topic.name.prefix)",
+			c.DeadLetterPrefix))
 	case strings.HasPrefix(name, "__"):
-		return nil, errors.New("the name of a dead letter queue must not begin with __")
+		return nil, unusableQueueError("the name of a dead letter queue must not begin with __")
 	case h.IsProtected(name):
-		return nil, errors.New("the broker keeps its own data in this topic")
+		return nil, unusableQueueError("the broker keeps its own data in this topic")
 	}
 	if err := h.FullTenants.Load().Rejection(name); err != nil {
 		return nil, err
@@ -49,7 +70,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, group, name string, encr
 	image := h.Image()
 	if image.Topic(name) == nil {
 		if !c.DeadLetterCreate {
-			return nil, errors.New("there is no such topic, and errors.deadletterqueue.auto.create.topics.enable is false")
+			return nil, unusableQueueError("there is no such topic, and errors.deadletterqueue.auto.create.topics.enable is false")
 		}
 		n := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1}
 		yes, createTime := "true", "CreateTime"
@@ -67,7 +88,7 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, group, name string, encr
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
 	if !strings.EqualFold(image.Config(metadata.TopicResource, name)[enable], "true") {
-		return nil, errors.New("the topic is not enabled as a dead letter queue: " + enable + " is false")
+		return nil, unusableQueueError("the topic is not enabled as a dead letter queue: " + enable + " is false")
 	}
 	return t, nil
 }
@@ -87,242 +108,197 @@ func (h *Handlers) createDeadLetterQueue(ctx context.Context, group string, topi
 	return nil
 }
 
-// writeDeadLetters writes the records that the group has given up on to its dead letter queue. If that fails, it logs the
-// reason. The records are not delivered to the group again either way.
-func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *config.GroupSettings) {
-	ctx, cancel := context.WithTimeout(p.h.Ctx, shareStateTimeout)
-	defer cancel()
-	l, err := p.hosted.Log()
-	isEncrypted := err == nil && l.Config().Cipher != nil
-	queue, err := p.h.deadLetterQueue(ctx, p.key.Group, settings.DeadLetterTopic, isEncrypted)
-	if err == nil {
-		to := protocol.TopicPartition{Topic: queue.Name, Partition: p.key.Partition % int32(len(queue.Partitions))}
-		w := deadLetterWriter{ctx: ctx, p: p, to: to, copies: settings.DeadLetterCopies}
-		if w.copies && isEncrypted && !queue.IsEncrypted() {
-			w.copies = false
-			p.h.Logger.Warn("dead letters get no copies of encrypted records, because their queue is not encrypted", "topic", p.hosted.Topic, "queue", queue.Name)
-		}
-		for i := range dead {
-			if err == nil {
-				err = w.write(&dead[i])
-			}
-		}
-	}
-	if err != nil && p.h.Ctx.Err() == nil {
-		p.count(func(a *activity) { a.deadLetterFailures++ })
-		p.h.Logger.Error("cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
-			"partition", p.key.Partition, "queue", settings.DeadLetterTopic, "first", dead[0].First, "last", dead[len(dead)-1].Last, "err", err)
+// startArchivingLocked starts the goroutine that writes dead letters, if records wait for them and it does not run yet.
+// Acknowledgements do not wait for it: the stored state has these records, so the partition's next leader continues.
+func (p *sharedPartition) startArchivingLocked() {
+	if !p.isArchiving && len(p.core.PendingDeadLetters(locks.Limits{})) > 0 {
+		p.isArchiving = true
+		p.h.wg.Go(p.runArchiving)
 	}
 }
 
-// deadLetterWriter writes the dead letters of one source partition to one partition of the dead letter queue.
-type deadLetterWriter struct {
-	ctx    context.Context
-	p      *sharedPartition
-	to     protocol.TopicPartition
-	copies bool // copy the key, value and headers of the original records
-
-	builder protocol.BatchBuilder
-	buffer  protocol.RecordsBuffer
-}
-
-// write writes a dead letter for each record in the range d that is still in the log.
-func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
-	for at := d.First; at <= d.Last; {
-		l, _, err := w.p.hosted.Leader(w.p.leaderEpoch)
-		if err != nil {
-			return err
+// runArchiving writes dead letters until none is pending. Each attempt uses the group's present settings.
+func (p *sharedPartition) runArchiving() {
+	backoff := pace.Backoff{First: shareRetryPause, Max: 2 * time.Second}
+	for failures := 0; ; {
+		settings := p.h.GroupSettings(p.key.Group)
+		pending := p.pendingOrStopArchiving(shareLimits(&settings))
+		if len(pending) == 0 {
+			break
 		}
-		at = max(at, l.LogStartOffset())
-		data, err := l.ReadForClient(at, deadLetterBatchSize, log.UpToHighWatermark, true, "")
-		if log.AwaitPending(w.ctx, err) {
+		first, last := pending[0].First, pending[len(pending)-1].Last
+		err := p.writeDeadLetters(pending, &settings)
+		if isTemporary(err) {
+			failures++
+			p.h.stalled.Store(p, StalledDeadLetters{Group: p.key.Group, Source: p.hosted.TopicPartition, Queue: settings.DeadLetterTopic, Err: err})
+			_ = pace.Sleep(p.h.Ctx, backoff.After(failures))
+			p.verifyEpochIfBusy(func() {}) // the group may have been deleted or reset
 			continue
 		}
 		if err != nil {
-			return err
+			p.reportLostDeadLetters(settings.DeadLetterTopic, first, last, err)
 		}
-		if data.Region.Size() == 0 {
-			return nil
-		}
-		records, err := data.Region.AppendOpened(nil)
-		data.Region.Release()
-		if len(records) == 0 {
-			return err
-		}
-		next := at
-		for len(records) > 0 {
-			_, _, size, err := protocol.PeekBatch(records)
-			if err != nil || size > len(records) {
-				break // the read ended in the middle of a batch
-			}
-			h, err := protocol.ParseBatch(records[:size])
-			if err != nil {
-				return err
-			}
-			if h.BaseOffset > d.Last {
-				return nil
-			}
-			if err := w.writeBatch(d, records[:size], &h, w.copies); err != nil {
-				return err
-			}
-			next, records = h.NextOffset(), records[size:]
-		}
-		if next <= at {
-			return protocol.ErrCorruptMessage
-		}
-		at = next
+		failures = 0
+		p.archive(pending, last)
 	}
-	return nil
+	p.h.stalled.Delete(p)
+	p.dropIdle()
+	p.resumeInNewEpoch()
 }
 
-// deadLetters is a batch of dead letters for the source records at the offsets first through last.
-type deadLetters struct {
-	first, last int64
-	count       int64
-	batch       []byte
+// pendingOrStopArchiving returns the dead letters that this copy of the state has to write. If there are none, it clears isArchiving.
+func (p *sharedPartition) pendingOrStopArchiving(limits locks.Limits) (pending []locks.DeadLetters) {
+	_, _, err := p.hosted.Leader(p.leaderEpoch)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err == nil {
+		pending = p.core.PendingDeadLetters(limits)
+	}
+	if len(pending) > 0 && cmp.Or(err, p.h.Ctx.Err()) != nil {
+		pending, p.err = nil, protocol.ErrNotLeaderOrFollower // the next load finds them
+		p.notifyWatchersLocked()
+	}
+	p.isArchiving = len(pending) > 0
+	return pending
 }
 
-// writeBatch writes dead letters for the records of a batch that lie in the range of d. If the copy of a record is too large
-// for the queue, its dead letter is written without the copy.
-func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) error {
-	if h.IsControl() {
-		return nil
+// resumeInNewEpoch loads the state again if this broker leads in a later epoch, so that dead letters do not wait for the next fetch.
+func (p *sharedPartition) resumeInNewEpoch() {
+	_, role, err := p.hosted.Leader(-1)
+	if cmp.Or(err, p.h.Ctx.Err()) != nil || role.LeaderEpoch == p.leaderEpoch {
+		return
 	}
-	all, err := w.buildDeadLetters(d, batch, h, copies)
+	next, err := p.h.shared.get(p.key)
 	if err != nil {
-		return err
+		return
 	}
-	for _, letters := range all {
-		err := w.p.h.produceWithRetry(w.ctx, w.to, letters.batch)
-		w.p.countDeadLetters(letters.count, err)
-		if errors.Is(err, protocol.ErrMessageTooLarge) || errors.Is(err, protocol.ErrRecordListTooLarge) {
-			half, rest := *d, *d
-			half.First, rest.Last = letters.first, letters.last
-			half.Last = letters.first + (letters.last-letters.first)/2
-			rest.First = half.Last + 1
-			switch {
-			case letters.first < letters.last:
-				if err = w.writeBatch(&half, batch, h, copies); err == nil {
-					err = w.writeBatch(&rest, batch, h, copies)
-				}
-			case copies:
-				err = w.writeBatch(&half, batch, h, false)
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// buildDeadLetters builds the dead letters for a batch. The result can be several batches, because the original may have been
-// compressed.
-func (w *deadLetterWriter) buildDeadLetters(d *locks.DeadLetters, batch []byte, h *protocol.RecordBatch, copies bool) (all []deadLetters, err error) {
-	reason := "Offset delivery count exceeded the threshold."
-	if d.Rejected {
-		reason = "Offset rejected by client."
-	}
-	var next deadLetters
-	finish := func() error {
-		if w.builder.Count() == 0 {
-			return nil
-		}
-		var err error
-		next.count = int64(w.builder.Count())
-		next.batch, err = w.builder.Finish()
-		all = append(all, next)
-		w.builder.Reset(nil, protocol.BatchOptions{})
-		return err
-	}
-	w.builder.Reset(nil, protocol.BatchOptions{})
-	err = protocol.WalkRecords(batch, h, &w.buffer, func(r *protocol.Record) error {
-		if r.Offset < d.First || r.Offset > d.Last {
-			return nil
-		}
-		var key, value []byte
-		var headers []protocol.Header
-		if copies {
-			key, value, headers = r.Key, r.Value, r.AppendHeaders(nil)
-		}
-		for _, f := range [][2]string{
-			{"topic", w.p.hosted.TopicPartition.Topic}, {"partition", strconv.Itoa(int(w.p.key.Partition))}, {"offset", strconv.FormatInt(r.Offset, 10)},
-			{"group", w.p.key.Group}, {"delivery.count", strconv.Itoa(int(d.Deliveries))}, {"message", reason},
-		} {
-			headers = append(headers, protocol.Header{Key: []byte("__dlq.errors." + f[0]), Value: []byte(f[1])})
-		}
-		size := w.builder.Size() + len(key) + len(value)
-		for _, h := range headers {
-			size += len(h.Key) + len(h.Value)
-		}
-		if size > deadLetterBatchSize {
-			if err := finish(); err != nil {
-				return err
-			}
-		}
-		if w.builder.Count() == 0 {
-			next.first = r.Offset
-		}
-		next.last = r.Offset
-		return w.builder.Append(w.p.h.Clock.Now().UnixMilli(), key, value, headers...)
-	})
-	if err == nil {
-		err = finish()
-	}
-	return all, err
-}
-
-// produceWithRetry appends a batch to a partition, whichever broker leads it, and waits until it is replicated. While
-// there is no leader it tries again.
-func (h *Handlers) produceWithRetry(ctx context.Context, to protocol.TopicPartition, batch []byte) error {
-	for {
-		err := h.produceToLeader(ctx, to, batch)
-		if code := request.CodeOf(err); err == nil || (!code.Retriable() && code != protocol.ErrUnknownServerError) {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(shareRetryPause):
-		}
+	select {
+	case <-next.ready:
+		next.dropIdle()
+	case <-p.h.Ctx.Done():
 	}
 }
 
-func (h *Handlers) produceToLeader(ctx context.Context, to protocol.TopicPartition, batch []byte) error {
-	p := h.Image().Partition(to)
-	switch {
-	case p == nil:
-		return protocol.ErrUnknownTopicOrPartition
-	case p.Leader == h.NodeID:
-		hosted := h.Replicas.Get(to.Topic, to.Partition)
-		if hosted == nil {
-			return protocol.ErrNotLeaderOrFollower
-		}
-		written := make(chan error, 1)
-		internaltopic.AppendAndWait(hosted, batch, log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce}, log.DurableOff,
-			func(err error) { written <- err })
-		select {
-		case err := <-written:
-			return err
-		case <-ctx.Done():
-			return protocol.ErrRequestTimedOut
-		}
+// writeDeadLetters makes one attempt.
+func (p *sharedPartition) writeDeadLetters(pending []locks.DeadLetters, settings *config.GroupSettings) error {
+	if !p.h.hasDeadLetterQueue(settings) {
+		return unusableQueueError("the group no longer has a dead letter queue")
 	}
-	conn, err := h.opts.Peers.Connect(ctx, p.Leader)
+	l, err := p.hosted.Log()
 	if err != nil {
 		return protocol.ErrNotLeaderOrFollower
 	}
-	defer conn.Close()
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 12, -1, int32(shareStateTimeout.Milliseconds())
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: to.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}}}}
-	response, err := conn.Request(ctx, req)
+	isEncrypted := l.Config().Cipher != nil
+	ctx, cancel := context.WithTimeout(p.h.Ctx, deadLetterTimeout)
+	defer cancel()
+	queue, err := p.h.deadLetterQueue(ctx, p.key.Group, settings.DeadLetterTopic, isEncrypted)
 	if err != nil {
-		return protocol.ErrNetworkException
+		return err
+	}
+	to := protocol.TopicPartition{Topic: queue.Name, Partition: p.key.Partition % int32(len(queue.Partitions))}
+	w := deadLetterWriter{p: p, to: to, copies: settings.DeadLetterCopies, pending: pending}
+	if w.copies && isEncrypted && !queue.IsEncrypted() {
+		w.copies = false
+		if _, ok := p.h.LogLimiter.Allow("share groups", "no copies", p.hosted.Topic, time.Now()); ok {
+			p.h.Logger.Warn("dead letters get no copies of encrypted records, because their queue is not encrypted", "topic", p.hosted.Topic, "queue", queue.Name)
+		}
+	}
+	return w.write()
+}
+
+// archive finishes the pending records up to the offset last.
+func (p *sharedPartition) archive(pending []locks.DeadLetters, last int64) {
+	p.h.stalled.Delete(p)
+	p.changeAndStore(func(core *locks.Partition, _ locks.Limits) (*locks.Write, error) {
+		return core.Archive(pending, last), nil
+	}, nil)
+}
+
+func (p *sharedPartition) reportLostDeadLetters(queue string, first, last int64, err error) {
+	p.count(func(a *activity) { a.deadLetterFailures++ })
+	p.h.Logger.Error("cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.Topic,
+		"partition", p.key.Partition, "queue", queue, "first", first, "last", last, "err", err)
+}
+
+// StalledDeadLetters describes a partition whose records wait, because the last attempt to write their dead letters has failed.
+type StalledDeadLetters struct {
+	Group, Queue string
+	Source       protocol.TopicPartition
+	Err          error
+}
+
+// StalledDeadLetters returns one such partition for each group, in the order of the groups.
+func (h *Handlers) StalledDeadLetters() (all []StalledDeadLetters) {
+	for _, s := range h.stalled.Range {
+		all = append(all, s.(StalledDeadLetters))
+	}
+	slices.SortFunc(all, func(a, b StalledDeadLetters) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Source.Topic, b.Source.Topic), cmp.Compare(a.Source.Partition, b.Source.Partition))
+	})
+	return slices.CompactFunc(all, func(a, b StalledDeadLetters) bool { return a.Group == b.Group })
+}
+
+// produceToLeader appends a batch to a partition, whichever broker leads it, and waits until it is replicated.
+func (h *Handlers) produceToLeader(to protocol.TopicPartition, batch []byte) error {
+	written := make(chan error, 1)
+	var timeout <-chan time.Time // the sender has its own
+	p, hosted := h.Image().Partition(to), h.Replicas.Get(to.Topic, to.Partition)
+	switch {
+	case p == nil || p.Leader == metadata.NoLeader:
+		return protocol.Errorf(protocol.ErrLeaderNotAvailable, "%s-%d has no leader", to.Topic, to.Partition)
+	case p.Leader != h.NodeID:
+		h.deadLetters.AddForLeader(p.Leader, to, &deadLetterBatch{to: to, records: batch, written: written})
+	case hosted == nil:
+		return protocol.ErrNotLeaderOrFollower
+	default:
+		timeout = time.After(deadLetterTimeout)
+		internaltopic.AppendAndWait(hosted, batch, log.AppendOptions{LeaderEpoch: -1, RequestVersion: internaltopic.NewestProduce}, log.DurableOff,
+			func(err error) { written <- err })
+	}
+	select {
+	case err := <-written:
+		return err
+	case <-timeout:
+		return protocol.ErrRequestTimedOut
+	case <-h.Ctx.Done():
+		return h.Ctx.Err()
+	}
+}
+
+// deadLetterBatch is a batch on its way to another broker.
+type deadLetterBatch struct {
+	to      protocol.TopicPartition
+	records []byte
+	written chan<- error // it has room
+}
+
+// newDeadLetterSender returns a sender with one request for each batch. The requests of all source partitions overlap on one connection.
+func newDeadLetterSender(peers *brokerclient.Pool) *brokerclient.Sender[*deadLetterBatch] {
+	return brokerclient.NewSender(peers, brokerclient.SenderOptions[*deadLetterBatch]{
+		Request: func(one []*deadLetterBatch) kmsg.Request { return one[0].request() },
+		OnResponse: func(one []*deadLetterBatch, response kmsg.Response, err error) {
+			one[0].written <- produceError(response, err)
+		},
+		Together:     func([]*deadLetterBatch, **deadLetterBatch) bool { return false },
+		Conversation: func(b **deadLetterBatch) any { return *b },
+	})
+}
+
+func (b *deadLetterBatch) request() kmsg.Request {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = 12, -1, int32(deadLetterTimeout.Milliseconds())
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: b.to.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.to.Partition, Records: b.records}}}}
+	return req
+}
+
+// produceError returns the outcome of a Produce request for one partition.
+func produceError(response kmsg.Response, err error) error {
+	if err != nil {
+		return fmt.Errorf("%w: %v", protocol.ErrNetworkException, err)
 	}
 	resp := response.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return protocol.ErrCorruptMessage
+		return protocol.ErrUnknownServerError
 	}
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		return code

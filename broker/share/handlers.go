@@ -43,6 +43,9 @@ type Handlers struct {
 	// summaries has connections of its own, so that the calls of a scrape do not delay acknowledgements.
 	summaries *brokerclient.Sender[shareStateCall]
 	lookups   pendingLookups
+
+	deadLetters *brokerclient.Sender[*deadLetterBatch]
+	stalled     sync.Map // of StalledDeadLetters, by *sharedPartition
 }
 
 // New returns handlers with a coordinator that leads no partition yet. The caller must then call Start.
@@ -58,6 +61,7 @@ func New(c *request.Context, opts Options) *Handlers {
 		},
 		Conversation: func(call *shareStateCall) any { return call.key.Group }}
 	h.calls, h.summaries = brokerclient.NewSender(opts.Peers, sending), brokerclient.NewSender(opts.Peers, sending)
+	h.deadLetters = newDeadLetterSender(opts.Peers)
 	return h
 }
 
@@ -90,6 +94,7 @@ func (h *Handlers) Close() {
 	h.states.Close()
 	h.calls.Close()
 	h.summaries.Close()
+	h.deadLetters.Close()
 }
 
 // Wait returns when no dead letters are being written any more.

@@ -53,15 +53,16 @@ type sharedPartition struct {
 	ready      chan struct{} // closed once core or err is set
 	wasFetched atomic.Bool   // at least one fetch has requested records since the state was loaded
 
-	mu      sync.Mutex
-	err     error // why this copy of the state can no longer be used, or nil
-	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
-	core    *locks.Partition
-	resets  bool         // the stored state is being reset; see sharedPartition.adaptToLogBounds
-	unsaved []shareWrite // the changes that have not been sent to the share coordinator yet
-	storing bool         // a request to store changes is in progress
-	timer   clock.Timer  // fires when the next record lock or delay ends
-	timerMs int64        // when the timer is due; 0 if it is not running
+	mu          sync.Mutex
+	err         error // why this copy of the state can no longer be used, or nil
+	epoch       int32 // the state epoch, which is raised when the group's offsets are reset
+	core        *locks.Partition
+	resets      bool         // the stored state is being reset; see sharedPartition.adaptToLogBounds
+	unsaved     []shareWrite // the changes that have not been sent to the share coordinator yet
+	storing     bool         // a request to store changes is in progress
+	isArchiving bool         // a goroutine writes dead letters; see startArchivingLocked
+	timer       clock.Timer  // fires when the next record lock or delay ends
+	timerMs     int64        // when the timer is due; 0 if it is not running
 
 	unreadMs int64 // since when the timer has found the partition in no session, or 0; guarded by sharedPartitions.mu
 }
@@ -125,6 +126,7 @@ func (p *sharedPartition) load() {
 		p.err = err
 		if err == nil {
 			p.epoch, p.core = state.Epoch, locks.NewPartition(state)
+			p.startArchivingLocked()
 		}
 		close(p.ready)
 	}
@@ -168,7 +170,7 @@ func (p *sharedPartition) isLoaded() bool {
 	}
 }
 
-// isIdle reports whether the state can be dropped from memory: nothing is locked, delayed or being stored.
+// isIdle reports whether the state can be dropped from memory: nothing is locked, delayed, being stored or being archived.
 func (p *sharedPartition) isIdle() bool {
 	if !p.isLoaded() {
 		return false
@@ -180,7 +182,7 @@ func (p *sharedPartition) isIdle() bool {
 
 func (p *sharedPartition) isIdleLocked() bool {
 	// Ignore the record locks of a copy that has failed, because they never expire.
-	return !p.storing && (p.core == nil || p.err != nil || p.core.Deadline() == 0)
+	return !p.storing && !p.isArchiving && (p.core == nil || p.err != nil || p.core.Deadline() == 0)
 }
 
 // invalidateIfIdle makes the next request load an idle partition again. The share coordinator may be on another broker, and
@@ -198,15 +200,16 @@ func (p *sharedPartition) invalidateIfIdle() {
 	p.notifyWatchersLocked()
 }
 
-// verifyEpochIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
-// stored state's epoch and, if that is higher, makes the next request load the state again. It calls done in any case. If
+// verifyEpochIfBusy does for a partition that is not idle what invalidateIfIdle does for an idle one. It asks the share coordinator for the
+// stored state's epoch and, if that is higher or the state was deleted, makes the next request load the state again. It calls done in any case. If
 // the coordinator does not respond, the state stays in memory; if it is stale, the coordinator rejects its next write.
 func (p *sharedPartition) verifyEpochIfBusy(done func()) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateResult, err error) {
 		defer done()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if err != nil || p.err != nil || a.summary.StateEpoch <= p.epoch {
+		isCurrent := a.found && a.summary.StateEpoch <= p.epoch
+		if err != nil || p.err != nil || isCurrent {
 			return
 		}
 		p.err = protocol.ErrCoordinatorNotAvailable
@@ -228,6 +231,7 @@ func (h *Handlers) nowMs() int64 { return h.Clock.Now().Sub(h.started).Milliseco
 func (p *sharedPartition) changeAndStore(f func(core *locks.Partition, limits locks.Limits) (*locks.Write, error), done func(error)) {
 	settings := p.h.GroupSettings(p.key.Group)
 	limits := shareLimits(&settings)
+	limits.HasDeadLetters = p.h.hasDeadLetterQueue(&settings)
 	<-p.ready
 	p.mu.Lock()
 	if p.err != nil {
@@ -279,17 +283,9 @@ func (p *sharedPartition) storePendingChanges() {
 	for _, w := range writes[1:] {
 		all.StartOffset, all.Finished = w.StartOffset, w.Finished
 		all.Batches = locks.Merge(all.Batches, w.Batches, w.StartOffset)
-		all.Dead = slices.Concat(all.Dead, w.Dead)
 	}
 	update := sharestate.Update{Write: all, StateEpoch: p.epoch, LeaderEpoch: p.leaderEpoch}
 	p.mu.Unlock()
-	if settings := p.h.GroupSettings(p.key.Group); len(all.Dead) > 0 && p.h.hasDeadLetterQueue(&settings) {
-		p.h.wg.Go(func() {
-			p.writeDeadLetters(all.Dead, &settings)
-			p.storeUpdate(update, writes)
-		})
-		return
-	}
 	p.storeUpdate(update, writes)
 }
 
@@ -307,6 +303,9 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 		}
 		p.armExpiryTimerLocked()
 		p.wakeLocked(shareLimits(&settings))
+		if slices.ContainsFunc(writes, func(w shareWrite) bool { return len(w.Dead) > 0 }) {
+			p.startArchivingLocked()
+		}
 		p.mu.Unlock()
 		for _, w := range writes {
 			// While the coordinator is unavailable, the state in memory stays in use.

@@ -36,6 +36,7 @@ func (n *Node) newWatch() *health.Watch {
 		Certificates:     n.ownCertificates,
 		Positions:        n.groupPositions,
 		GivenUp:          parts.Shares.RecentlyGivenUp,
+		DeadLetters:      parts.Shares.StalledDeadLetters,
 		UnstableMembers:  parts.Groups.UnstableMembers,
 		Services:         n.serviceIncidents,
 		ZooKeeper:        n.zooKeeperHealth,

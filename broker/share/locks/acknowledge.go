@@ -93,10 +93,12 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 			s.next = Acknowledged
 		case Free:
 			s.next, s.retryMs = stateAfterRelease(s.deliveries, l), l.retryTime(s.deliveries, nowMs)
+		case Reject:
+			s.next, s.isRejected = l.givenUpState(), true
 		default:
 			s.next = Archived
 		}
-		if s.next == Archived && kinds[i] != Gap {
+		if s.next == l.givenUpState() && kinds[i] != Gap {
 			dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries, Rejected: kinds[i] == Reject})
 		}
 		counts[kinds[i]] += s.count()
@@ -151,6 +153,7 @@ func (p *Partition) Stored(w *Write, ok bool) {
 				s = s.unlocked(s.next)
 			} else {
 				s.write, s.next, s.retryMs = 0, Available, 0
+				s.isRejected = false
 			}
 		}
 		spans = appendSpan(spans, s)

@@ -10,12 +10,14 @@ import (
 // Limits are the settings of a share group that apply to each of its partitions.
 type Limits struct {
 	Deliveries int16 // a record is archived after this many deliveries
-	Records    int64 // the maximum number of records that are acquired or waiting for redelivery
+	Records    int64 // the maximum number of records that are acquired, or wait for redelivery or for dead letters
 	LockMs     int64 // how long a record is locked for a member
 
 	// A record that comes back from its first delivery waits BackoffMs, and twice as long after each further one, up to
 	// MaxBackoffMs. With 0 it does not wait, as in Apache Kafka.
 	BackoffMs, MaxBackoffMs int64
+
+	HasDeadLetters bool // a record that is given up waits for its dead letter
 }
 
 // Partition is the delivery state of one partition for one share group. A record goes through these states:
@@ -23,6 +25,9 @@ type Limits struct {
 //	Available → Acquired → Acknowledged   accepted by the member
 //	                     → Archived       rejected, or delivered too often
 //	                     → Available      released, or the lock has expired
+//
+// With dead letters, a record is Archiving before it is Archived. It counts as in flight and is not delivered, also after a
+// reload, until [Partition.Archive].
 //
 // With a backoff, a record that becomes Available again is delayed: it counts as in flight, but is not delivered until
 // [Partition.Tick] ends the delay. Delays are not stored, so a partition that is rebuilt has none.
@@ -42,6 +47,7 @@ type offsetSpan struct {
 	state       DeliveryState
 	deliveries  int16
 	batch       inFlightBatch // zero until the records have been delivered
+	isRejected  bool          // a member has rejected the records; it is not stored
 
 	holder string // the member that has acquired the records
 	lockMs int64  // when their lock expires
@@ -77,7 +83,7 @@ func (s *offsetSpan) canJoin(next *offsetSpan) bool {
 
 // unlocked returns the span without its lock, in the given state.
 func (s *offsetSpan) unlocked(state DeliveryState) offsetSpan {
-	return offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, batch: s.batch, state: state, retryMs: s.retryMs}
+	return offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, batch: s.batch, state: state, retryMs: s.retryMs, isRejected: s.isRejected}
 }
 
 // NewPartition rebuilds a partition from its stored state. The state must have a start offset.
@@ -91,11 +97,7 @@ func NewPartition(s State) *Partition {
 		if first > p.end {
 			p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: first - 1})
 		}
-		state := b.State
-		if state == Archiving {
-			state = Available // deliver it again, because its dead letter may not have been written
-		}
-		p.spans = appendSpan(p.spans, offsetSpan{first: first, last: b.Last, state: state, deliveries: b.Deliveries})
+		p.spans = appendSpan(p.spans, offsetSpan{first: first, last: b.Last, state: b.State, deliveries: b.Deliveries})
 		p.end = b.Last + 1
 	}
 	for i := range p.spans {
@@ -136,7 +138,7 @@ func (p *Partition) trimBounds() {
 	}
 }
 
-// countInFlight counts the records that are delivered or waiting to be delivered again.
+// countInFlight counts the records that are delivered, or wait for another delivery or for their dead letters.
 func (p *Partition) countInFlight() int64 {
 	n := int64(0)
 	for i := range p.spans {
@@ -292,7 +294,7 @@ func (p *Partition) releaseMatching(nowMs int64, l Limits, which func(*offsetSpa
 			s = s.unlocked(stateAfterRelease(s.deliveries, l))
 			s.retryMs = l.retryTime(s.deliveries, nowMs)
 			changed = appendBatch(changed, s, 0)
-			if s.state == Archived {
+			if s.state != Available {
 				dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries})
 			}
 		}
@@ -312,7 +314,7 @@ func (p *Partition) releaseMatching(nowMs int64, l Limits, which func(*offsetSpa
 // stateAfterRelease returns the state of a record that is released after the given number of deliveries.
 func stateAfterRelease(deliveries int16, l Limits) DeliveryState {
 	if deliveries >= l.Deliveries {
-		return Archived
+		return l.givenUpState()
 	}
 	return Available
 }
@@ -345,18 +347,21 @@ func (p *Partition) Deadline() (atMs int64) {
 	return atMs
 }
 
-// LogStartsAt removes the offsets below the start of the log.
+// LogStartsAt finishes the offsets below the start of the log, except those that wait for their dead letters.
 func (p *Partition) LogStartsAt(offset int64) {
 	if offset <= p.start {
 		return
 	}
-	p.start, p.end = offset, max(p.end, offset)
-	for len(p.spans) > 0 && p.spans[0].last < offset {
-		p.spans = p.spans[1:]
+	if offset > p.end {
+		p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: offset - 1})
+		p.end = offset
 	}
-	if len(p.spans) > 0 {
-		p.spans[0].first = max(p.spans[0].first, offset)
-	}
+	p.replaceRanges([]Range{{First: p.start, Last: offset - 1}}, func(_ int, s offsetSpan) spanChange {
+		if s.state != Archiving && s.next != Archiving {
+			s = offsetSpan{first: s.first, last: s.last, state: Archived}
+		}
+		return spanChange{s, 0}
+	})
 	p.trimBounds()
 }
 

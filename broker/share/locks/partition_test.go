@@ -382,7 +382,7 @@ func TestOneRecordIsHeldForLong(t *testing.T) {
 
 func TestGivenUpRecordsAreDeadLetters(t *testing.T) {
 	limits := Limits{Deliveries: 2, Records: 100, LockMs: 10}
-	p := NewPartition(State{Batches: []Batch{{First: 0, Last: 0, State: Archiving, Deliveries: 1}}}) // by Apache Kafka, whose dead letter may be missing
+	p := NewPartition(State{Batches: []Batch{{First: 0, Last: 0, State: Available, Deliveries: 1}}})
 	acquire := func(nowMs int64) {
 		t.Helper()
 		if from, _ := p.Next(limits); from != 0 {

@@ -12,11 +12,11 @@ const (
 	Available    DeliveryState = 0 // to be delivered, for the first time or again
 	Acquired     DeliveryState = 1 // locked for a member; never stored
 	Acknowledged DeliveryState = 2
-	Archiving    DeliveryState = 3 // only Apache Kafka stores this state: the dead letter is not written yet
+	Archiving    DeliveryState = 3 // given up, but the dead letter is not written yet (KIP-1191)
 	Archived     DeliveryState = 4 // not delivered again: rejected, delivered too often, or the offset has no record
 )
 
-// isFinal reports whether the record is finished: it is never delivered again.
+// isFinal reports whether the record is finished: the start offset may pass it.
 func (s DeliveryState) isFinal() bool { return s == Acknowledged || s == Archived }
 
 // Batch is a run of offsets that are in the same state.
@@ -49,7 +49,7 @@ type Write struct {
 	StartOffset int64
 	Finished    int32 // the number of offsets at or above StartOffset that are acknowledged or archived
 	Batches     []Batch
-	Dead        []DeadLetters // dead letters to write, if the group has a dead letter queue, before the state is stored
+	Dead        []DeadLetters // the records that this change gives up; it is not stored
 	Tally       Tally         // for metrics; it is not stored
 
 	id uint64

@@ -51,6 +51,7 @@ const (
 const (
 	KindStuck      = "stuck"      // a group commits nothing although records are left
 	KindGivenUp    = "given-up"   // a share group has given up records
+	KindDeadLetter = "letters"    // records of a share group wait for their dead letters
 	KindRebalances = "rebalances" // a group keeps rebalancing
 	KindRetention  = "retention"  // retention will soon delete records that a group has not read
 	KindLogins     = "logins"     // the logins of a client keep failing
@@ -110,7 +111,7 @@ func (i Incident) IsNotice() bool {
 // No restart of a broker makes it better or worse.
 func (i Incident) IsOfApplication() bool {
 	return slices.Contains([]string{KindStuck, KindGivenUp, KindRebalances, KindRetention, KindLogins, KindTooLarge, KindReconnects, KindFencing,
-		KindHanging}, i.Kind())
+		KindHanging, KindDeadLetter}, i.Kind())
 }
 
 // Headline returns the part of Cause that may be shown to a reader whose permissions are not known.

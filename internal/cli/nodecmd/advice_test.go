@@ -163,6 +163,8 @@ var testsOfAdvice = map[string]string{
 	"checkConnectionFlood: config set cluster":                "TestAdviceForAFloodOfConnections",
 	"checkDirs: cluster can-restart":                          "TestAdviceForAFailedDirectory",
 	"checkRebalances: group describe":                         "TestMemberThatKeepsDroppingOutIsNamed",
+	"checkDeadLetters: topic describe":                        "TestAdviceForWaitingDeadLetters",
+	"checkDeadLetters: config delete group":                   "TestAdviceForWaitingDeadLetters",
 	"checkGivenUp: consume":                                   "TestGivenUpJobIsReported",
 	"checkHangingTransactions: cluster hanging-transactions":  "TestHangingTransactionIsReportedAndEnded",
 	"checkQuorum: cluster recover":                            "TestAdviceForDifferingSettingsAndALostQuorum",

@@ -42,6 +42,38 @@ func TestGivenUpJobIsReported(t *testing.T) {
 	}
 }
 
+func TestAdviceForWaitingDeadLetters(t *testing.T) {
+	t.Parallel()
+	nodes := newWatchedCluster(t)
+	n := nodes[0]
+	startWatched(t, nodes...)
+	n.command(0, "cluster status --brokers 3 --wait 2m")
+	n.command(0, "topic create jobs __consumer_offsets __share_group_state --assignment 1")
+	n.command(0, "topic create dlq.jobs --assignment 3 -c errors.deadletterqueue.group.enable=true")
+	n.command(0, "produce jobs broken")
+	n.command(0, "config set group thumbnails share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq.jobs")
+	nodes[2].stop()
+	worker := n.client(kgo.ShareGroup("thumbnails"), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(50*time.Millisecond))
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	var jobs []*kgo.Record
+	for len(jobs) == 0 && ctx.Err() == nil {
+		jobs = worker.PollFetches(ctx).Records()
+	}
+	for _, r := range jobs {
+		r.Ack(kgo.AckReject)
+	}
+	if err := worker.FlushAcks(ctx); err != nil {
+		t.Fatal(err)
+	}
+	waiting := n.advice(incident.KindDeadLetter, func() { n.ahead += 10 * time.Second }).with("TOPIC", "dlq.jobs").with("GROUP", "thumbnails")
+	n.says("wait for their dead letters.*dlq.jobs-0 has no leader")
+	waiting.run("topic describe", 0, "dlq.jobs")
+	waiting.run("config delete group", 0)
+	waiting.awaitEnd()
+	n.says("the records are archived without them")
+}
+
 func TestUnusableDeadLetterTopicIsNamedWhenItIsSet(t *testing.T) {
 	t.Parallel()
 	n := newWatched(t)

@@ -21,7 +21,7 @@ func (f *finding) incident(since time.Time) incident.Incident {
 func (w *Watch) checkLocalState(now time.Time) []finding {
 	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkOpenZnodes(), w.checkDemotions(now), w.checkMetadataImage(), w.checkMetadataBudget(),
 		w.checkSettingsDrift(), w.checkServices(), w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now), w.checkBudget(),
-			w.checkNextStart()), w.checkForeignNodes())
+			w.checkNextStart(), w.checkDeadLetters()), w.checkForeignNodes())
 }
 
 // markAsThisBroker marks findings as concerning this broker, and not the whole cluster.

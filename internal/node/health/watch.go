@@ -54,6 +54,8 @@ type Sources struct {
 	Positions func() []Position
 	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.
 	GivenUp func() []share.GivenUp
+	// DeadLetters returns the share groups whose dead letters cannot be written now. It may be nil, and any goroutine may call it.
+	DeadLetters func() []share.StalledDeadLetters
 	// UnstableMembers returns the members that keep their groups rebalancing. It may be nil.
 	UnstableMembers func() []group.UnstableMember
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
