@@ -3,7 +3,6 @@
 package deploy_test
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -17,10 +16,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
-	"github.com/goreleaser/nfpm/v2"
-	_ "github.com/goreleaser/nfpm/v2/deb" // registers the format
-	"github.com/goreleaser/nfpm/v2/files"
-	_ "github.com/goreleaser/nfpm/v2/rpm" // registers the format
 )
 
 // The Debian package unpacks into a root of its own; its unit is valid, and the broker reads the
@@ -179,7 +174,7 @@ chroot root sh /packages/test || { cat root/packages/log; exit 1; }
 }
 
 // An Apache Kafka that was unpacked in /opt/kafka, here a link as many guides make it, is the same after packages were installed,
-// upgraded and removed. Earlier packages had links in its bin directory: an upgrade removes these, and not what was unpacked over them.
+// upgraded and removed.
 func TestPackagesLeaveApacheKafkaAlone(t *testing.T) {
 	needOverlay(t)
 	for _, tt := range []struct{ format, program, install, remove string }{
@@ -213,19 +208,17 @@ ls /usr/lib/barnabas/kafka/bin | grep -c -e start -e storage || true
 %[5]s
 show removed
 %[4]s /packages/old
-show replaced
-unpack
 %[4]s /packages/new
 show upgraded
 %[5]s
 show "removed again"
 END
 chroot root sh /packages/test
-`, t.TempDir(), packageOf(t, tt.format, newVersion), packageWithLinks(t, tt.format), tt.install, tt.remove)
+`, t.TempDir(), packageOf(t, tt.format, newVersion), packageOf(t, tt.format, oldVersion), tt.install, tt.remove)
 			out := run(t, "unshare", "--mount", "--propagation", "private", "sh", "-c", script)
 			const all = "kafka-run-class.sh kafka-server-start.sh kafka-topics.sh of 3\n"
 			for _, want := range []string{"installed: " + all, "/usr/bin/barnabas\n0\n", "removed: " + all,
-				"replaced: kafka-run-class.sh of 4\n", "upgraded: " + all, "removed again: " + all} {
+				"upgraded: " + all, "removed again: " + all} {
 				if !strings.Contains(out, want) {
 					t.Errorf("%q is missing", want)
 				}
@@ -235,59 +228,4 @@ chroot root sh /packages/test
 			}
 		})
 	}
-}
-
-// The directory of Apache's scripts often belongs to the user of its service. What root does there on an upgrade by rpm stays in
-// it, also if that user has put links in its way.
-func TestUpgradeFollowsNoLinksOutOfApacheKafka(t *testing.T) {
-	dir := t.TempDir()
-	kafka, other := filepath.Join(dir, "kafka"), filepath.Join(dir, "other")
-	script := func(name string, args ...string) {
-		t.Helper()
-		content, err := os.ReadFile(filepath.Join("packages/scripts", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		run(t, "sh", append([]string{"-c", strings.ReplaceAll(string(content), "/opt/kafka", kafka), name}, args...)...)
-	}
-	bin := filepath.Join(kafka, "bin")
-	err := errors.Join(os.MkdirAll(bin, 0o755), os.Mkdir(other, 0o755), os.WriteFile(filepath.Join(bin, "kafka-topics.sh"), []byte("of Apache"), 0o755),
-		os.Symlink(other, filepath.Join(bin, "kafka-topics.sh.barnabas-upgrade")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	script("preinstall.sh", "2")
-	if files, _ := os.ReadDir(other); len(files) > 0 {
-		t.Errorf("%s was put into another directory", files[0].Name())
-	}
-	os.Remove(filepath.Join(bin, "kafka-topics.sh")) // by the upgrade
-	script("posttransaction.sh")
-	if content, err := os.ReadFile(filepath.Join(bin, "kafka-topics.sh")); string(content) != "of Apache" {
-		t.Errorf("the script of Apache is %q after the upgrade, %v", content, err)
-	}
-	if files, _ := os.ReadDir(bin); len(files) != 1 {
-		t.Errorf("%d files are left, want 1", len(files))
-	}
-}
-
-// packageWithLinks writes a package that has links in /opt/kafka/bin, as those before version 1 had.
-func packageWithLinks(t *testing.T, format string) string {
-	t.Helper()
-	info := nfpm.WithDefaults(&nfpm.Info{Name: "barnabas", Arch: "amd64", Version: "0.0.1", VersionSchema: "none",
-		Maintainer: "The Barnabas maintainers <maintainers@barnabas.invalid>"})
-	for _, tool := range []string{"kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh"} {
-		info.Contents = append(info.Contents, &files.Content{Source: "/usr/bin/barnabas", Destination: "/opt/kafka/bin/" + tool, Type: files.TypeSymlink})
-	}
-	packager, err := nfpm.Get(format)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := os.Create(filepath.Join(t.TempDir(), "old."+format))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(nfpm.PrepareForPackager(info, format), packager.Package(info, f), f.Close()); err != nil {
-		t.Fatal(err)
-	}
-	return f.Name()
 }

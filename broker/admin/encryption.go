@@ -26,7 +26,7 @@ func describedTopicSettings(c *config.Config, image *metadata.Image, name string
 }
 
 // checkCanEncrypt rejects barnabas.encryption=true for brokers in a cluster without a key. Our controller checks that too, but
-// Apache Kafka's and those of earlier versions store any broker setting that they do not know.
+// Apache Kafka's store any broker setting that they do not know.
 func checkCanEncrypt(image *metadata.Image, resource metadata.ConfigResource, c metadata.ConfigChange) error {
 	turnsOn := c.Name == metadata.EncryptionKey && c.Op != metadata.ConfigDelete && metadata.IsTrue(deref(c.Value))
 	if resource.Type == metadata.BrokerResource && turnsOn && image.OperatorKey() == "" {

@@ -95,7 +95,7 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 	case bytes > 0:
 		ch.owner = owner
 		ch.countedBytes += bytes
-	case ch.owner == coordinator.NoOwner: // the group comes from Apache Kafka, or from an earlier release
+	case ch.owner == coordinator.NoOwner: // the group comes from Apache Kafka
 		c.setOwner(ch, owner)
 	}
 	c.charges[groupID] = ch

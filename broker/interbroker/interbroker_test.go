@@ -129,15 +129,6 @@ func TestSecretIsChangedNodeByNode(t *testing.T) {
 			}
 		}
 	}
-	// A node of an earlier version names no key. It has the old one.
-	_, address := listen(t, NetworkOptions{Secret: both})
-	if _, err := dial(t, &Dialer{tls: func() *tls.Config {
-		c := older.Config()
-		c.NextProtos = nil
-		return c
-	}}, address); err != nil {
-		t.Error(err)
-	}
 }
 
 func TestAShortSecretIsRejected(t *testing.T) {

@@ -113,15 +113,15 @@ func (s *Secret) Config() *tls.Config {
 	}
 }
 
-// negotiateKey returns the key to present to a node that has offered the given key names. A node that offers no names runs an
-// older version without this negotiation, so it gets the oldest key.
+// negotiateKey returns the key to present to a node that has offered the given key names. A node that has none of the keys
+// gets the first, and reports that the secrets differ.
 func (s *Secret) negotiateKey(names []string) derivedCertKey {
 	for _, k := range s.keys {
 		if slices.Contains(names, k.name) {
 			return k
 		}
 	}
-	return s.keys[len(s.keys)-1]
+	return s.keys[0]
 }
 
 var errOtherSecret = errors.New("the other node has another barnabas.cluster.secret")

@@ -91,7 +91,7 @@ func (n *Node) requestStop(ctx context.Context) (waitReason string, err error) {
 	if err != nil || result.MayStop || result.WaitReason != "" {
 		return result.WaitReason, err
 	}
-	// Apache Kafka's controllers, and ours of earlier versions, do not decide. The broker applies the controller's rule itself,
+	// Apache Kafka's controllers do not decide. The broker applies the controller's rule itself,
 	// to the image that the heartbeat has brought up to date. Two brokers that do so at the same moment can both stop.
 	image := n.Image()
 	return controller.ReasonToDelayStop(image, n.NodeID, nil, func(topic string) int {

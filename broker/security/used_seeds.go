@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // A seed is an entry of barnabas.scram.users. The cluster-wide setting [metadata.UsedScramSeedsKey] lists seedNoteFormat and
@@ -71,27 +69,20 @@ func initialUsedSeeds(image *metadata.Image, seeds []auth.ScramUser) []string {
 
 // NoteUsedSeeds adds items to the list with the given key. It sends no command if the list has them all.
 func NoteUsedSeeds(ctx context.Context, store metadata.Store, key string, items []string) error {
-	alter := func(op metadata.ConfigOp, list []string) error {
-		results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
-			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
-			Changes:  []metadata.ConfigChange{{Name: key, Op: op, Value: new(strings.Join(list, ","))}},
-		}}})
-		if err != nil {
-			return err
-		}
-		return results[0].Err
-	}
 	err := retryCommand(ctx, func() error {
 		used := UsedSeeds(store.Image(), key)
 		missing := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(used, item) })
 		if len(missing) == 0 {
 			return nil
 		}
-		err := alter(metadata.ConfigAppend, missing)
-		if errors.Is(err, protocol.ErrInvalidConfig) { // a controller of an earlier release does not know that the key is a list
-			return alter(metadata.ConfigSet, append(used, missing...))
+		results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+			Changes:  []metadata.ConfigChange{{Name: key, Op: metadata.ConfigAppend, Value: new(strings.Join(missing, ","))}},
+		}}})
+		if err != nil {
+			return err
 		}
-		return err
+		return results[0].Err
 	})
 	if err != nil {
 		return fmt.Errorf("note the used entries in the cluster-wide setting %s: %w", key, err)

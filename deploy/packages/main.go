@@ -109,12 +109,9 @@ func write(deploy, out, built, format, arch, version string) (path string, err e
 			Contents:   contents,
 			Recommends: []string{"ca-certificates"},
 			Scripts: nfpm.Scripts{
-				PreInstall:  filepath.Join(scripts, "preinstall.sh"),
 				PostInstall: filepath.Join(scripts, "postinstall.sh"),
 				PreRemove:   filepath.Join(scripts, "preremove.sh"),
-				PostRemove:  filepath.Join(scripts, "postremove.sh"),
 			},
-			RPM: nfpm.RPM{Scripts: nfpm.RPMScripts{PostTrans: filepath.Join(scripts, "posttransaction.sh")}},
 		},
 	})
 	packager, err := nfpm.Get(format)

@@ -140,16 +140,6 @@ func TestDeletedFirstUserStaysDeleted(t *testing.T) {
 	}
 }
 
-// earlierController is a store whose controller does not know the key that lists used seeds.
-type earlierController struct{ metadata.Store }
-
-func (s earlierController) IncrementalAlterConfigs(ctx context.Context, c metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error) {
-	if c.Alterations[0].Changes[0].Op == metadata.ConfigAppend {
-		return []metadata.ConfigResult{{Err: protocol.Errorf(protocol.ErrInvalidConfig, "its type is not LIST")}}, nil
-	}
-	return s.Store.IncrementalAlterConfigs(ctx, c)
-}
-
 func TestSeedsInExistingCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name, existing, note string
@@ -171,7 +161,7 @@ func TestSeedsInExistingCluster(t *testing.T) {
 						Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
 						Changes:  []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
 				}
-				return earlierController{s}
+				return s
 			}, "barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=first]")
 			if err != nil {
 				t.Fatal(err)

@@ -1,11 +1,6 @@
 #!/bin/sh
 # After installation and upgrade: the broker's user, its data directory, and the unit.
 set -e
-if [ "$1" = configure ]; then # dpkg: Apache's files in /opt/kafka were kept out of the upgrade by preinstall.sh
-	LC_ALL=C dpkg-divert --list '/opt/kafka*' | sed -n 's/^local diversion of \(.*\) to .*\.barnabas-upgrade$/\1/p' | while read -r path; do
-		dpkg-divert --quiet --local --no-rename --remove "$path"
-	done
-fi
 if ! getent group barnabas >/dev/null; then
 	groupadd --system barnabas
 fi

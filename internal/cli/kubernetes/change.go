@@ -209,7 +209,7 @@ func (c Change) rejection(set *statefulSet) string {
 
 // size returns the number of brokers that may have data.
 func (s *statefulSet) size() int {
-	declared, _ := strconv.Atoi(s.Metadata.Annotations[sizeAnnotation]) // an earlier chart has none
+	declared, _ := strconv.Atoi(s.Metadata.Annotations[sizeAnnotation])
 	return max(declared, s.Spec.Replicas)
 }
 

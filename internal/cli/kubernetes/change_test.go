@@ -57,7 +57,7 @@ func TestChangeIsPreparedOrRejected(t *testing.T) {
 		{name: "repair without a response", declared: 3, replicas: 3, change: Change{Brokers: 3}},
 		{name: "growth", declared: 3, replicas: 3, ready: 3, change: Change{Brokers: 5}},
 		{name: "fewer", declared: 5, replicas: 5, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3, 4, 100}, calls: "drain 3 4;"},
-		{name: "an earlier chart", replicas: 4, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3}, calls: "drain 3;"},
+		{name: "grown by hand", declared: 3, replicas: 4, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3}, calls: "drain 3;"},
 		{name: "scaled by hand", declared: 4, replicas: 3, change: Change{Brokers: 3}, brokers: []int{0, 1, 2, 3}, calls: "drain 3;"},
 		{name: "after a failed growth", declared: 5, replicas: 5, change: Change{Brokers: 3}, brokers: []int{0, 1, 2}},
 		{name: "a single broker stops", declared: 1, replicas: 1},
