@@ -98,7 +98,7 @@ func (l *leaving) leaveUndisturbed(flags ...string) {
 	before, err := l.c.Admin.ListTopicsWithInternal(l.t.Context())
 	l.must(err)
 	l.permissions.ResetGap()
-	l.t.Log(l.barnabas(append([]string{"migrate", "leave", l.properties()}, flags...)...))
+	l.t.Log(l.barnabas(append([]string{"migrate", "leave", "--execute", l.properties()}, flags...)...))
 	l.must(l.waitForLogs("the metadata has moved"))
 	time.Sleep(12 * time.Second) // longer than a session: a broker whose heartbeats do not arrive is fenced by then
 	l.settle()
@@ -325,7 +325,7 @@ func TestInterruptedMoveFromZooKeeper(t *testing.T) {
 				i.settle()
 
 				i.nextStep()
-				i.barnabas("migrate", "leave", i.properties())
+				i.barnabas("migrate", "leave", "--execute", i.properties())
 				i.settle()
 				i.must(i.finish())
 				i.checkUnchanged("", i.await(zkstore.MoveCommitted).Votes[0].Attempt)
@@ -354,7 +354,8 @@ func (i *interruption) holdAt(step string) (release func()) {
 	if step == "frozen" {
 		i.signal(syscall.SIGSTOP, 1, 2, 3)
 	}
-	i.command = exec.CommandContext(i.t.Context(), i.c.Program, "migrate", "leave", "--freeze-limit", "2m", "--timeout", "5m", i.properties())
+	i.command = exec.CommandContext(i.t.Context(), i.c.Program, "migrate", "leave", "--execute", "--freeze-limit", "2m", "--timeout", "5m",
+		i.properties())
 	i.must(i.command.Start())
 	i.t.Cleanup(func() { _ = i.command.Wait() })
 	i.await(zkstore.MoveFrozen)

@@ -14,6 +14,9 @@ import (
 const (
 	afterMoveText = "The cluster has left ZooKeeper. Next: barnabas migrate verify, and barnabas migrate offsets.\n" +
 		"Then remove zookeeper.connect, and restart one broker at a time.\n"
+	leavePlanText = "%s\nThe move freezes the metadata for at most %v, and makes the brokers %d the controllers. Clients continue.\n" +
+		"Afterwards the cluster cannot return to ZooKeeper or to Apache Kafka, and writes to ZooKeeper have no effect.\n" +
+		"Nothing was changed: add --execute to apply.\n"
 	frozenText = "Wait: the metadata is frozen for the move from ZooKeeper. To abort the move: barnabas migrate cancel.\n"
 )
 
@@ -30,7 +33,7 @@ func describeLeaving(m *zkstore.Metadata) (text string, isReady bool) {
 	return "All brokers are prepared. Next: barnabas migrate leave.\n", true
 }
 
-// leave begins the move from ZooKeeper, unless it has begun, and waits for its end.
+// leave begins the move from ZooKeeper, unless it has begun, and waits for its end. Without --execute it writes nothing.
 func (c *command) leave(ctx context.Context) error {
 	m, err := c.readZooKeeper(ctx)
 	if err != nil {
@@ -40,6 +43,9 @@ func (c *command) leave(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if m.Move.State != zkstore.MoveIdle && !c.execute {
+		return c.plan(ctx)
+	}
 	if m.Move.State == zkstore.MoveIdle {
 		if obstacles := m.MoveObstacles(); len(obstacles) > 0 {
 			return fmt.Errorf("the cluster cannot leave ZooKeeper now:\n  %s", strings.Join(obstacles, "\n  "))
@@ -47,6 +53,10 @@ func (c *command) leave(ctx context.Context) error {
 		if text, isReady := describeMigrationPlan(ctx, m, isListening); !isReady {
 			fmt.Fprint(c.stdout, text)
 			return ErrReported
+		}
+		if !c.execute {
+			fmt.Fprintf(c.stdout, leavePlanText, summaryLine(m), c.freezeLimit, m.Brokers[0].Voters)
+			return nil
 		}
 		fmt.Fprintf(c.stdout, "%s\nFreezing the metadata for at most %v.\n", summaryLine(m), c.freezeLimit)
 	}

@@ -27,6 +27,7 @@ type command struct {
 	commandConfig string
 	wait          time.Duration
 	freezeLimit   time.Duration
+	execute       bool
 	stdout        io.Writer
 }
 
@@ -41,12 +42,13 @@ type Options struct {
 
 	Wait        time.Duration // for plan: how long to wait until the next step can be taken
 	FreezeLimit time.Duration // for leave
+	Execute     bool          // for leave: begin the move; without it, only show the plan
 }
 
 // Run runs one step of a migration: plan, leave, copy, cancel, verify or offsets. It returns nil if the next step can be done, or
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
-	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, wait: o.Wait, freezeLimit: o.FreezeLimit, stdout: stdout}
+	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, wait: o.Wait, freezeLimit: o.FreezeLimit, execute: o.Execute, stdout: stdout}
 	run := map[string]func(context.Context) error{"plan": c.plan, "leave": c.leave, "copy": c.copy,
 		"cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
 	if run == nil {

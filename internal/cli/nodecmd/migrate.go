@@ -70,6 +70,7 @@ func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Comma
 	cmd.Flags().StringVar(&o.CommandConfig, "command-config", "", "for verify and offsets: a `FILE` of client properties")
 	cmd.Flags().DurationVar(&timeout, "timeout", zooKeeperTimeout, "time limit for the command, a `DURATION`")
 	if step == "leave" {
+		cmd.Flags().BoolVarP(&o.Execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
 		cmd.Flags().DurationVar(&o.FreezeLimit, "freeze-limit", 30*time.Second, "the `DURATION` after which the brokers abort a move that is not committed")
 	}
 	return cmd

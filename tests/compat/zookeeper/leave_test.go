@@ -46,11 +46,17 @@ func TestRunningClusterLeavesZooKeeper(t *testing.T) {
 	if response := responseText(c, 1, commitRequest("readers", offsets)); response != "orders-3: error 0" {
 		t.Fatal(response)
 	}
+	m.stop(3) // such a cluster needs migrate copy
+	if out, err := m.migrate("leave", "--execute", m.properties(1)); err == nil || !strings.Contains(out, "is offline") {
+		t.Fatalf("without a broker: %v\n%s", err, out)
+	}
+	m.start(3, peers.Barnabas)
 	m.run("Next: barnabas migrate leave", "migrate", "check", "--wait", "3m", m.properties(1))
+	m.run("add --execute", "migrate", "leave", m.properties(1))
 	m.run("No move is under way", "migrate", "cancel", m.properties(1))
 	before := m.partitionsOf("orders")
 
-	m.run("has left ZooKeeper", "migrate", "leave", "--freeze-limit", "3m", "--timeout", "5m", m.properties(1))
+	m.run("has left ZooKeeper", "migrate", "leave", "--execute", "--freeze-limit", "3m", "--timeout", "5m", m.properties(1))
 	m.run("are the same", "migrate", "verify", m.properties(1))
 	c.CreateTopic("later", []int32{3, 2, 1})
 	if after := m.partitionsOf("orders"); !reflect.DeepEqual(before, after) {
@@ -58,8 +64,9 @@ func TestRunningClusterLeavesZooKeeper(t *testing.T) {
 	}
 	c.Produce("orders", 4, "after the move")
 	m.awaitOldOffset(offsets)
-	m.run("1 committed", "migrate", "offsets", m.properties(1))
 	m.run("has left ZooKeeper", "migrate", "leave", m.properties(2))
+	m.run("1 committed", "migrate", "offsets", m.properties(1))
+	m.run("has left ZooKeeper", "migrate", "leave", "--execute", m.properties(2))
 	if out, err := m.migrate("cancel", m.properties(1)); err == nil {
 		t.Errorf("there is a rollback after the commit: %s", out)
 	}
@@ -116,7 +123,7 @@ func TestVerifyComparesSettingsOfClosedCluster(t *testing.T) {
 	m.run("", "cluster", "close-to-apache", "--execute")
 	m.run("", "config", "set", "group", "workers", "share.auto.offset.reset=earliest")
 	m.run("", "config", "set", "client-metrics", "all", "interval.ms=60000")
-	m.run("has left ZooKeeper", "migrate", "leave", "--freeze-limit", "3m", "--timeout", "5m", m.properties(1))
+	m.run("has left ZooKeeper", "migrate", "leave", "--execute", "--freeze-limit", "3m", "--timeout", "5m", m.properties(1))
 	m.run("are the same", "migrate", "verify", m.properties(1))
 
 	m.run("", "config", "set", "group", "workers", "share.auto.offset.reset=latest")
