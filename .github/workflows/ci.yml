@@ -3,12 +3,17 @@ name: CI
 
 on:
   push:
-    branches: ["**"]
+    branches: [main] # other branches run as pull requests
   pull_request:
   workflow_call:
 
 permissions:
   contents: read
+
+# A new commit of a pull request cancels the run before it.
+concurrency:
+  group: ci-${{ github.event.pull_request.number || github.run_id }}
+  cancel-in-progress: true
 
 jobs:
   test:
@@ -20,10 +25,17 @@ jobs:
           fetch-depth: 0 # tests of upgrades build an earlier revision
           persist-credentials: false
       - uses: actions/setup-go@v6
+        id: go
         with:
           go-version: 1.26.x
           check-latest: true
           cache: false
+      # The tests run as root, so the cache of setup-go would stay empty. A release uses no cache.
+      - if: github.ref_type != 'tag'
+        uses: actions/cache@v4
+        with:
+          path: ${{ runner.temp }}/go
+          key: go-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum') }}
       - run: .github/as-root.sh .ci/run
 
   vulnerabilities:

@@ -44,9 +44,14 @@ jobs:
           fetch-depth: 0 # tests of upgrades build an earlier revision
           persist-credentials: false
       - uses: actions/setup-go@v6
+        id: go
         with:
           go-version: 1.26.x
           check-latest: true
           cache: false
+      - uses: actions/cache/restore@v4 # ci.yml saves it
+        with:
+          path: ${{ runner.temp }}/go
+          key: go-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum') }}
       - run: make tools
       - run: .github/as-root.sh make --keep-going ${{ matrix.arguments }}
