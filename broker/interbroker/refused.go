@@ -14,13 +14,13 @@ const (
 	// dyingListenerWait is how long IsRefused watches a connection that was accepted. A process that is dying may close its listener
 	// after its other sockets.
 	dyingListenerWait = 200 * time.Millisecond
-	rejectedTries     = 3
+	maxDials          = 3
 )
 
 // IsRefused reports whether the machine at address, a host and a port, refuses connections, as it does when no process listens
 // there. It reports false for a machine that does not respond before ctx ends. It sends nothing and does not log in.
 func IsRefused(ctx context.Context, address string) bool {
-	for range rejectedTries {
+	for range maxDials {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if errors.Is(err, platform.ErrConnectionRefused) {
 			return true

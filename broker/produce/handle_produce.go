@@ -498,7 +498,7 @@ func (p *produce) onTimeout() {
 }
 
 // replyToParked sends the response to a request that was parked. It does not return p to the pool, because an acknowledgement
-// that arrives after the timeout still calls p.done.
+// that arrives after the timeout still calls p.onAck.
 func (p *produce) replyToParked() {
 	r := p.r
 	p.countCodes()

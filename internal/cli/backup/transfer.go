@@ -32,7 +32,7 @@ type transfer struct {
 	advice     string  // what to do about an existing topic that cannot be used
 	masker     *masker // counts what the source masks; nil without masks
 
-	summary sourceSummary // set by survey
+	summary sourceSummary // set by scanSource
 
 	// Set by check.
 	exists   bool

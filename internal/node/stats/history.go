@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// Limits on the number of time series for group lag and for topics. They are soft limits: package places keeps a
+	// Limits on the number of time series for group lag and for topics. They are soft limits: limit.FairShare keeps a
 	// reserve of the same size, so that one group or topic cannot crowd out the others. The total can reach twice these
 	// numbers.
 	lagSeries   = 6000

@@ -34,7 +34,7 @@ const (
 	maxHeaderBytes = 16 << 10
 
 	// Limits that apply when only one client uses the listener. A reserve of the same size is kept for other clients; see
-	// package places. Connections are counted by network, and requests by principal once the client has logged in.
+	// limit.FairShare. Connections are counted by network, and requests by principal once the client has logged in.
 	maxConnections = 256
 	maxRequests    = 32
 )

@@ -21,7 +21,7 @@ const (
 	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
 	idleClient = time.Minute
 	// maxClients limits the Kafka clients that one principal can have at a time, one for each address and set of groups; see
-	// package places.
+	// limit.FairShare.
 	maxClients = 64
 	// maxDialing limits the connections that are being opened to one broker. Until such a connection has named its caller,
 	// it counts for this broker's address in max.connections.per.ip.
