@@ -19,8 +19,10 @@ var actsWithoutExecute = map[string][]string{
 		"mirror list", "mirror describe", "remote status", "audit verify", "audit search", "security report", "tenant list",
 		"profile list", "profile show", "profile current",
 	},
-	"it runs nodes, and an import needs its own flag":        {"start", "dev-cluster", "test-broker"},
-	"it only adds to a cluster":                              {"topic create", "produce", "copy", "schema register", "acl create", "user create", "token create", "migrate offsets"},
+	"it runs nodes, and an import needs its own flag": {"start", "dev-cluster", "test-broker"},
+	"it only adds to a cluster": {
+		"topic create", "produce", "copy", "schema register", "acl create", "user create", "token create", "migrate offsets",
+	},
 	"it only writes new files, unless a flag says otherwise": {"backup", "debug bundle", "cluster plan", "cert ca", "cert server", "cert client", "key create"},
 	"another command undoes it": {
 		"consume", "migrate copy", "migrate cancel", "quota set", "token renew", "mirror pause", "mirror resume", "mirror throttle", "mirror ignore",
