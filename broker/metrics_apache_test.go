@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 )
 
 //go:embed testdata/apache_metrics.txt
@@ -20,7 +20,7 @@ var exporterNames = strings.NewReplacer("raft-metrics", "raftmetrics", "raft-cha
 
 // checkApacheMetrics checks that each metric of Apache Kafka is either in the scrape or has a reason, and returns the section of
 // the reference with the reasons.
-func checkApacheMetrics(t *testing.T, scrape *exposition.Writer) []byte {
+func checkApacheMetrics(t *testing.T, scrape *prom.Samples) []byte {
 	exists := map[string]bool{"barnabas_broker_ready": true} // the listener adds this one
 	for _, f := range scrape.Families() {
 		exists[f.GetName()] = true

@@ -6,7 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -52,8 +52,8 @@ func TestFailureCountersCountWhatApacheCounts(t *testing.T) {
 		if got != int16(step.want) {
 			t.Errorf("%s: error %d, want %d", step.name, got, step.want)
 		}
-		var out exposition.Writer
-		inspect.Broker(b).WriteMetrics(&out, true)
+		var out prom.Samples
+		inspect.Broker(b).WriteMetrics(out.Writer(), true)
 		for name, want := range map[string]int{"failedproducerequests": step.produces, "failedfetchrequests": step.fetch} {
 			for _, topic := range []string{"", `{topic="orders"}`} {
 				line := "kafka_server_brokertopicmetrics_" + name + "_total" + topic + " " + string(rune('0'+want)) + "\n"

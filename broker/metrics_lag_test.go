@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -42,8 +42,8 @@ func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 	}
 	size, began := 0, cpuTime(b)
 	for b.Loop() {
-		var out exposition.Writer
-		inspect.Broker(broker).WriteMetrics(&out, true)
+		var out prom.Samples
+		inspect.Broker(broker).WriteMetrics(out.Writer(), true)
 		size = len(out.Bytes())
 	}
 	b.ReportMetric((cpuTime(b)-began)/1e6/float64(b.N), "cpu-ms/op")
@@ -77,9 +77,9 @@ func TestConsumerLagComesFromLeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkLagOfShareGroup(t, brokers, cl)
-	var out exposition.Writer
+	var out prom.Samples
 	for _, b := range brokers {
-		inspect.Broker(b).WriteMetrics(&out, false)
+		inspect.Broker(b).WriteMetrics(out.Writer(), false)
 	}
 	for p := range 6 {
 		want := fmt.Sprintf(`kafka_consumergroup_lag{consumergroup="billing",partition="%d",topic="orders"} %d`+"\n", p, p)
@@ -99,9 +99,9 @@ func checkLagOfShareGroup(t *testing.T, brokers []*brokertest.Broker, cl *kgo.Cl
 		if _, err := set.RequestWith(t.Context(), cl); err != nil {
 			return err
 		}
-		var out exposition.Writer
+		var out prom.Samples
 		for _, b := range brokers {
-			inspect.Broker(b).WriteMetrics(&out, false)
+			inspect.Broker(b).WriteMetrics(out.Writer(), false)
 		}
 		text := string(out.Bytes())
 		for p := range 6 {

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/requestlog"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -21,8 +21,8 @@ func awaitPositive(t *testing.T, b *brokertest.Broker, series ...string) {
 	t.Helper()
 	for _, name := range series {
 		testkit.Eventually(t, name, func() bool {
-			var w exposition.Writer
-			inspect.Node(b).WriteMetrics(&w, false)
+			var w prom.Samples
+			inspect.Node(b).WriteMetrics(w.Writer(), false)
 			_, value, found := strings.Cut(string(w.Bytes()), name+" ")
 			return found && !strings.HasPrefix(value, "0\n")
 		})

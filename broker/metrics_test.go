@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -26,7 +26,7 @@ import (
 
 // metricsOf starts a broker, has a client write and read three records, and returns the
 // broker's metrics.
-func metricsOf(t *testing.T) *exposition.Writer {
+func metricsOf(t *testing.T) *prom.Samples {
 	t.Helper()
 	b := brokertest.Start(t, "message.max.bytes=5000")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(),
@@ -55,8 +55,8 @@ func metricsOf(t *testing.T) *exposition.Writer {
 	if err := cl.CommitUncommittedOffsets(ctx); err != nil {
 		t.Fatal(err)
 	}
-	var w exposition.Writer
-	inspect.Node(b).WriteMetrics(&w, true)
+	var w prom.Samples
+	inspect.Node(b).WriteMetrics(w.Writer(), true)
 	cl.Close()
 	return &w
 }
@@ -115,8 +115,8 @@ func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 		fetch.ReplicaID, fetch.MaxWaitMillis = replica, 0
 		w.Call(fetch)
 	}
-	var out exposition.Writer
-	inspect.Node(b).WriteMetrics(&out, false)
+	var out prom.Samples
+	inspect.Node(b).WriteMetrics(out.Writer(), false)
 	for _, want := range []string{
 		`kafka_network_requestmetrics_requests_total{request="Fetch",version="12"} 3`,
 		`kafka_network_requestmetrics_requests_total{request="FetchConsumer",version="12"} 2`,
@@ -139,8 +139,8 @@ func TestBytesForFollowersAreCountedApart(t *testing.T) {
 		return slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool { return inspect.Broker(b).Metrics.ReplicationBytesOut.Load() > 0 })
 	})
 	for _, b := range brokers {
-		var out exposition.Writer
-		inspect.Node(b).WriteMetrics(&out, false)
+		var out prom.Samples
+		inspect.Node(b).WriteMetrics(out.Writer(), false)
 		for line := range strings.Lines(string(out.Bytes())) {
 			if strings.HasPrefix(line, "kafka_server_brokertopicmetrics_bytesout_total") && !strings.HasSuffix(line, " 0\n") {
 				t.Errorf("without a consumer: %s", line)
@@ -165,8 +165,8 @@ func TestFollowersCountTheBytesThatTheyReceive(t *testing.T) {
 			fmt.Sprintln(`barnabas_replication_sent_bytes_total{topic="orders"}`, sent),
 		} {
 			testkit.Eventually(t, "the size in the metrics", func() bool {
-				var out exposition.Writer
-				inspect.Node(b).WriteMetrics(&out, true)
+				var out prom.Samples
+				inspect.Node(b).WriteMetrics(out.Writer(), true)
 				return size > 0 && strings.Contains(string(out.Bytes()), want)
 			})
 		}
@@ -176,10 +176,10 @@ func TestFollowersCountTheBytesThatTheyReceive(t *testing.T) {
 const metricsDocument = "../docs/reference/metrics.md"
 
 func TestDocumentMetricsListsThemAll(t *testing.T) {
-	var process exposition.Writer
+	var process prom.Samples
 	process.Runtime()
 	node := metricsOf(t)
-	broker.WriteZooKeeperMetrics(node, metadata.ZooKeeperStatus{})
+	broker.WriteZooKeeperMetrics(node.Writer(), metadata.ZooKeeperStatus{})
 	if _, err := (prometheus.Gatherers{node, &process}).Gather(); err != nil {
 		t.Errorf("a scrape would leave out series: %v", err)
 	}
@@ -235,7 +235,7 @@ var beans = []struct{ prefix, bean string }{
 	{"kafka_cluster_partition_", "kafka.cluster:type=Partition,name=*,topic=*,partition=*"},
 }
 
-func metricsMarkdown(node, process *exposition.Writer) []byte {
+func metricsMarkdown(node, process *prom.Samples) []byte {
 	var b bytes.Buffer
 	b.WriteString(`# Metrics
 
@@ -272,7 +272,7 @@ Those by topic count from when this broker got to know the partition.
 ## Broker
 
 `)
-	table := func(writers ...*exposition.Writer) {
+	table := func(writers ...*prom.Samples) {
 		b.WriteString("| metric | type | meaning | Kafka's bean |\n|---|---|---|---|\n")
 		for _, w := range writers {
 			for _, f := range w.Families() {
@@ -281,7 +281,7 @@ Those by topic count from when this broker got to know the partition.
 			}
 		}
 	}
-	var port exposition.Writer
+	var port prom.Samples
 	port.Gauge("barnabas_info", "The program's version.")
 	port.Gauge("barnabas_broker_ready", "1 while clients are served.")
 	table(&port, node)

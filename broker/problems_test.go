@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -42,8 +42,8 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if p := inspect.Node(b).Watch().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "1 partition is offline") {
 		t.Errorf("problems: %+v", p)
 	}
-	var w exposition.Writer
-	inspect.Broker(b).WriteMetrics(&w, false)
+	var w prom.Samples
+	inspect.Broker(b).WriteMetrics(w.Writer(), false)
 	if !strings.Contains(string(w.Bytes()), "kafka_server_replicamanager_offlinereplicacount 1\n") {
 		t.Error("no metric counts the partition")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
@@ -208,8 +208,8 @@ func TestRequestsAtOnceShareOneLimit(t *testing.T) {
 
 func expectMetrics(t *testing.T, b *brokertest.Broker, lines ...string) {
 	t.Helper()
-	var out exposition.Writer
-	inspect.Broker(b).WriteMetrics(&out, false)
+	var out prom.Samples
+	inspect.Broker(b).WriteMetrics(out.Writer(), false)
 	for _, want := range lines {
 		if !strings.Contains(string(out.Bytes()), want+"\n") {
 			t.Errorf("%s is missing", want)

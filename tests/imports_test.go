@@ -230,7 +230,7 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 
 // Each importer of brokertest compiles all that it depends on.
 func TestBrokertestDependsOnNoExtension(t *testing.T) {
-	unwanted := regexp.MustCompile(`github.com/aws/|jsonschema|html/template|internal/node/(extensions|mirror|web)$`)
+	unwanted := regexp.MustCompile(`github.com/(aws|prometheus)/|jsonschema|html/template|internal/node/(extensions|mirror|web)$`)
 	for pkg, by := range importersFrom(t, module+"brokertest") {
 		if unwanted.MatchString(pkg) {
 			t.Errorf("brokertest depends on %s, through %s", pkg, by)

@@ -1,5 +1,5 @@
 // Package full adds to the brokers of package brokertest what most tests do not need, and what takes long to compile: the schema
-// registry, the REST API, the console, barnabas.metrics.listener, S3 and mirrors. Import it in one file of the test:
+// registry, the REST API, the console, the ports for metrics, S3 and mirrors. Import it in one file of the test:
 //
 //	import _ "github.com/barnabas-broker/barnabas/brokertest/full"
 package full

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -33,9 +33,9 @@ func awaitLagText(t *testing.T, read func() string, patterns ...string) {
 
 func lagMetrics(brokers ...*brokertest.Broker) func() string {
 	return func() string {
-		var out exposition.Writer
+		var out prom.Samples
 		for _, b := range brokers {
-			inspect.Node(b).WriteMetrics(&out, false)
+			inspect.Node(b).WriteMetrics(out.Writer(), false)
 		}
 		return string(slices.Concat(regexp.MustCompile(`(?m)^\w*(group_lag|remotefetch).*\n`).FindAll(out.Bytes(), -1)...))
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -36,8 +36,8 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 	stored := fmt.Sprintf(`tenant_stored_bytes{prefix="old"} %d\n`, 2*(71+log.SegmentOverhead)) // the segment and its copy
 	for _, sample := range []string{`remotelogsizebytes{topic="old"} 71\n`, `remotecopylagbytes 0\n`, `remotecopybytes_total [1-9]`, stored} {
 		testkit.Eventually(t, sample, func() bool {
-			var w exposition.Writer
-			inspect.Node(b).WriteMetrics(&w, true)
+			var w prom.Samples
+			inspect.Node(b).WriteMetrics(w.Writer(), true)
 			return regexp.MustCompile(sample).Match(w.Bytes())
 		}, testkit.Every(20*time.Millisecond))
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
-	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 )
 
 // Extensions are the parts of a node that this package does not import, so that importers of brokertest need not compile them.
@@ -24,6 +24,8 @@ type Extensions interface {
 	OpenBucket(o objectstore.Options, bucket, prefix string) (objectstore.Store, error)
 	// NewHTTPListeners returns listeners that are not open yet.
 	NewHTTPListeners(*Options) HTTPListeners
+	// OpenAdminPort opens barnabas.admin.listener.
+	OpenAdminPort(context.Context, *Options) (AdminPort, error)
 	// Services builds further services.
 	Services(Host) []Service
 }
@@ -31,7 +33,7 @@ type Extensions interface {
 // Host is what [Extensions] use of a node whose broker is open and has not started.
 type Host struct {
 	Broker        *broker.Broker
-	Monitored     monitor.Broker
+	Monitored     health.Monitored
 	NamedLogger   func(name string) *slog.Logger
 	InCharge      func() bool // reports whether this broker does the work that only one may do
 	IsQuorumLost  func() bool
@@ -57,6 +59,13 @@ type HTTPListeners interface {
 	CloseConsumers(context.Context)
 	// Close closes what is open, also after Open has failed or without it.
 	Close()
+}
+
+// AdminPort is an open administration port.
+type AdminPort interface {
+	Address() string
+	SetBroker(health.Monitored)
+	Close() error
 }
 
 // HTTPServer is one open HTTP listener.
@@ -124,6 +133,10 @@ func (noExtensions) Close()                                       {}
 
 func (noExtensions) OpenBucket(objectstore.Options, string, string) (objectstore.Store, error) {
 	return nil, fmt.Errorf("S3 is %w", errNotBuiltIn)
+}
+
+func (noExtensions) OpenAdminPort(context.Context, *Options) (AdminPort, error) {
+	return nil, fmt.Errorf("the administration port is %w", errNotBuiltIn)
 }
 
 // RemoveKnownSchemas removes none: without a registry, no schema is registered.

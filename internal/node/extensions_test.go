@@ -12,7 +12,7 @@ import (
 
 func TestSettingsOfMissingExtensionsAreRejected(t *testing.T) {
 	for _, setting := range []string{"barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.console.listener=HTTP://127.0.0.1:0",
-		"barnabas.metrics.listener=HTTP://127.0.0.1:0", "barnabas.remote.storage.url=s3://bucket"} {
+		"barnabas.metrics.listener=HTTP://127.0.0.1:0", "barnabas.admin.listener=127.0.0.1:0", "barnabas.remote.storage.url=s3://bucket"} {
 		c, err := config.Load(config.Options{Overrides: []string{"log.dirs=" + t.TempDir(), "listeners=PLAINTEXT://127.0.0.1:0", setting}})
 		if err != nil {
 			t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
-	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 )
 
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
@@ -16,41 +15,41 @@ const adminListenerKey = "barnabas.admin.listener"
 // adminPortName stands for the administration port in a list of listeners.
 const adminPortName = "administration port"
 
-// brokerMonitorSource implements monitor.Broker for a node with a broker. The node has the problems and the metrics.
+// brokerMonitorSource implements health.Monitored for a node with a broker. The node has the problems and the metrics.
 type brokerMonitorSource struct{ *Node }
 
-// Ready implements monitor.Broker.
+// Ready implements health.Monitored.
 func (s brokerMonitorSource) Ready() bool { return s.broker.Ready() }
 
-// Absence implements monitor.Broker.
+// Absence implements health.Monitored.
 func (s brokerMonitorSource) Absence() string { return s.broker.Absence() }
 
-// ReplicasBehind implements monitor.Broker.
+// ReplicasBehind implements health.Monitored.
 func (s brokerMonitorSource) ReplicasBehind() int { return s.broker.ReplicasBehind() }
 
-// UnusedACLs implements monitor.Broker.
+// UnusedACLs implements health.Monitored.
 func (s brokerMonitorSource) UnusedACLs() []*acl.Binding { return s.broker.UnusedACLs() }
 
-// controllerMonitorSource implements monitor.Broker, the source of the administration port's data, for a node that is only a
+// controllerMonitorSource implements health.Monitored, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerMonitorSource struct {
 	*broker.ClusterMetrics
 	nextStart *health.NextStart
 }
 
-// Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
+// Ready implements health.Monitored. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
 
-// Absence implements monitor.Broker.
+// Absence implements health.Monitored.
 func (c controllerMonitorSource) Absence() string { return "" }
 
-// ReplicasBehind implements monitor.Broker.
+// ReplicasBehind implements health.Monitored.
 func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
 
-// UnusedACLs implements monitor.Broker.
+// UnusedACLs implements health.Monitored.
 func (c controllerMonitorSource) UnusedACLs() []*acl.Binding { return nil }
 
-// Problems implements monitor.Broker.
+// Problems implements health.Monitored.
 func (c controllerMonitorSource) Problems() (headlines []string) {
 	for _, o := range c.nextStart.Obstacles() {
 		headlines = append(headlines, o.Headline())
@@ -58,7 +57,7 @@ func (c controllerMonitorSource) Problems() (headlines []string) {
 	return headlines
 }
 
-// WriteMetrics implements monitor.Broker.
+// WriteMetrics implements health.Monitored.
 func (c controllerMonitorSource) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
 // openAdminPort opens the administration port. Call it before anything slow, so that health checks do not mistake a long
@@ -69,8 +68,7 @@ func (n *Node) openAdminPort(ctx context.Context) error {
 	if c.AdminListener == "" {
 		return nil
 	}
-	port, err := monitor.Listen(ctx, monitor.Options{Address: c.AdminListener, Version: n.opts.Version, Logger: n.logger, NoDebug: !c.AdminDebug,
-		ProbesOnly: c.AdminProbesOnly})
+	port, err := n.opts.extensions().OpenAdminPort(ctx, &n.opts)
 	if err != nil {
 		if n.opts.Config.IsSet(adminListenerKey) {
 			return err
@@ -88,13 +86,13 @@ func (n *Node) reportOnAdminPort() {
 	if n.adminPort == nil && n.opts.MetricsPort == nil {
 		return
 	}
-	var source monitor.Broker = brokerMonitorSource{n}
+	var source health.Monitored = brokerMonitorSource{n}
 	if n.broker == nil {
 		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close
 		source = controllerMonitorSource{metrics, n.nextStart}
 	}
-	for _, port := range []*monitor.Server{n.adminPort, n.opts.MetricsPort} {
+	for _, port := range []AdminPort{n.adminPort, n.opts.MetricsPort} {
 		if port != nil {
 			port.SetBroker(source)
 		}

@@ -23,7 +23,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/internal/node/traffic"
-	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -50,7 +49,7 @@ type Options struct {
 	// OnPhase is called when the node enters a phase. It may be nil.
 	OnPhase func(Phase)
 	// MetricsPort reports on the node as the administration port does. The caller opens and closes it. It may be nil.
-	MetricsPort *monitor.Server
+	MetricsPort AdminPort
 	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *network.Request, handle func(*network.Request))
 	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
@@ -79,7 +78,7 @@ type Node struct {
 	store     store
 	broker    *broker.Broker
 	http      HTTPListeners
-	adminPort *monitor.Server   // nil if the administration port is off
+	adminPort AdminPort         // nil if the administration port is off
 	initial   *initialEntries   // nil on a node that is only a controller
 	tiering   *tiering.Manager  // nil on a node that is only a controller
 	objects   objectstore.Store // that of tiering; nil if there is none

@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -120,8 +120,8 @@ func TestABadKeyStoreIsRejectedWhereItIsSet(t *testing.T) {
 	if err := fixture.TryCreateTopic(t, fixture.SASLClient(t, b, nil, kgo.DialTLSConfig(f.Client(t, "alice"))), "after"); err != nil {
 		t.Error(err)
 	}
-	var w exposition.Writer
-	inspect.Broker(b).WriteMetrics(&w, false)
+	var w prom.Samples
+	inspect.Broker(b).WriteMetrics(w.Writer(), false)
 	for _, role := range []string{"key", "trusted"} {
 		if want := `barnabas_tls_certificate_expiry_timestamp_seconds{listener="SSL",role="` + role + `"} `; !strings.Contains(string(w.Bytes()), want) {
 			t.Errorf("no %s in the metrics", want)

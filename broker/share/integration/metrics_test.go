@@ -8,7 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
@@ -21,8 +21,8 @@ func (w *shareWorker) awaitMetrics(lines ...string) {
 func awaitMetrics(t testing.TB, b *brokertest.Broker, lines ...string) {
 	t.Helper()
 	testkit.Eventually(t, "the metrics", func() error {
-		var out exposition.Writer
-		inspect.Broker(b).WriteMetrics(&out, false)
+		var out prom.Samples
+		inspect.Broker(b).WriteMetrics(out.Writer(), false)
 		text := string(out.Bytes())
 		for _, line := range lines {
 			if !strings.Contains(text, line+"\n") {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
@@ -50,8 +50,8 @@ func TestEveryToolNamesTheBusyClient(t *testing.T) {
 		`<tbody>\s*<tr><td>backfill-job`:        func() string { return n.consolePage("/clients?q=job") },
 		`q=backfill-job.*writes`:                func() string { return n.consolePage("/topics/jobs") },
 		`kafka_server_produce_byte_rate{client_id="backfill-job",user="ANONYMOUS"} [1-9]`: func() string {
-			var out exposition.Writer
-			n.server.WriteMetrics(&out, true)
+			var out prom.Samples
+			n.server.WriteMetrics(out.Writer(), true)
 			return string(out.Bytes())
 		},
 	} {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -29,8 +29,8 @@ func TestRackAndMachineWithMostVotersAreNamed(t *testing.T) {
 	if page := n.consolePage("/"); !strings.Contains(page, "would stop writes") {
 		t.Errorf("the console:\n%s", page)
 	}
-	var metrics exposition.Writer
-	n.server.WriteMetrics(&metrics, false)
+	var metrics prom.Samples
+	n.server.WriteMetrics(metrics.Writer(), false)
 	if text := string(metrics.Bytes()); !strings.Contains(text, `barnabas_placement_risks{domain="rack"} 1`) {
 		t.Errorf("the metrics:\n%s", text)
 	}

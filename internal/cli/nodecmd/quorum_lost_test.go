@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
@@ -62,8 +62,8 @@ func TestEveryToolSaysFirstThatTheQuorumIsLost(t *testing.T) {
 	if degraded := left.server.Problems(); len(degraded) == 0 || !strings.HasPrefix(degraded[0], lost) {
 		t.Errorf("/readyz has %q", degraded)
 	}
-	var metrics exposition.Writer
-	left.server.Broker().WriteMetrics(&metrics, false)
+	var metrics prom.Samples
+	left.server.Broker().WriteMetrics(metrics.Writer(), false)
 	if !strings.Contains(string(metrics.Bytes()), "activecontrollercount 0\n") {
 		t.Error("the node counts itself as the active controller")
 	}

@@ -1,14 +1,17 @@
 // Package extensions wires the parts of a node that take long to compile, and that most tests of applications never run: S3,
-// mirrors, and the HTTP listeners with the schema registry, the REST API and the console. The program passes [All] to its
-// node. Package brokertest does not import this one.
+// mirrors, and the HTTP listeners with the schema registry, the REST API, the console and the metrics. The program passes
+// [All] to its node. Package brokertest does not import this one.
 package extensions
 
 import (
+	"context"
+
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
+	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 )
 
 // All implements [node.Extensions].
@@ -21,6 +24,17 @@ func (All) OpenBucket(o objectstore.Options, bucket, prefix string) (objectstore
 
 // NewHTTPListeners implements [node.Extensions].
 func (All) NewHTTPListeners(opts *node.Options) node.HTTPListeners { return &httpListeners{opts: opts} }
+
+// OpenAdminPort implements [node.Extensions].
+func (All) OpenAdminPort(ctx context.Context, opts *node.Options) (node.AdminPort, error) {
+	c := opts.Config.Broker()
+	port, err := monitor.Listen(ctx, monitor.Options{Address: c.AdminListener, Version: opts.Version, Logger: opts.Logger, NoDebug: !c.AdminDebug,
+		ProbesOnly: c.AdminProbesOnly})
+	if err != nil {
+		return nil, err
+	}
+	return port, nil
+}
 
 // Services implements [node.Extensions].
 func (All) Services(host node.Host) []node.Service {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	_ "github.com/barnabas-broker/barnabas/brokertest/full"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -97,8 +97,8 @@ func TestDetachedGroupIsAProblemAndCanFollowAgain(t *testing.T) {
 	awaitProblems := func(count string) {
 		t.Helper()
 		testkit.Eventually(t, count+" problems", func() bool {
-			var w exposition.Writer
-			inspect.Node(target.Broker).WriteMetrics(&w, false)
+			var w prom.Samples
+			inspect.Node(target.Broker).WriteMetrics(w.Writer(), false)
 			return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_problems{mirror="m"} `+count))
 		}, withinTimeout())
 	}

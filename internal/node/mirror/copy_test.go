@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
@@ -123,8 +123,8 @@ func TestLagIsReportedUnderARateLimit(t *testing.T) {
 	source.write(strings.Repeat("a", 1000), "b", "c")
 	target.run(createLine(source, "orders --rate 1"))
 	testkit.Eventually(t, "the lag", func() bool {
-		var w exposition.Writer
-		inspect.Node(target.Broker).WriteMetrics(&w, false)
+		var w prom.Samples
+		inspect.Node(target.Broker).WriteMetrics(w.Writer(), false)
 		return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_lag_records{mirror="m",topic="orders"} 2`))
 	}, withinTimeout())
 	target.rejects("mirror promote m --wait 1ms -x", "the source has the offsets 0 to 3, and the copy 0 to 1")

@@ -13,8 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
 )
 
 const (
@@ -24,22 +25,6 @@ const (
 	maxHeaderBytes  = 16 << 10
 	maxRequests     = 16 // requests served at a time; further ones get status 503
 )
-
-// Broker is what the port reports on. Before SetBroker the process counts as alive, but not as ready.
-type Broker interface {
-	// Ready reports whether clients are served.
-	Ready() bool
-	// Absence returns why the cluster cannot count on the broker although it runs, or "".
-	Absence() string
-	// ReplicasBehind returns how many replicas have not been in sync since the broker was started, fenced or demoted.
-	ReplicasBehind() int
-	// Problems returns what is wrong although clients are served, one line for each problem.
-	Problems() []string
-	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
-	UnusedACLs() []*acl.Binding
-	// WriteMetrics writes the broker's metrics; partitions adds those of each topic and partition.
-	WriteMetrics(w *exposition.Writer, partitions bool)
-}
 
 // Options of a Server. Address is required.
 type Options struct {
@@ -51,7 +36,7 @@ type Options struct {
 	ProbesOnly bool
 }
 
-// Server is an open administration port.
+// Server is an open administration port. Before SetBroker the process counts as alive, but not as ready.
 type Server struct {
 	listener   net.Listener
 	server     *http.Server
@@ -60,7 +45,7 @@ type Server struct {
 	loopback   bool   // only this machine reaches the port
 	noDebug    bool   // see Options.NoDebug
 	probesOnly bool   // see Options.ProbesOnly
-	broker     atomic.Pointer[Broker]
+	broker     atomic.Pointer[health.Monitored]
 	slots      chan struct{}
 }
 
@@ -106,13 +91,13 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 func (s *Server) Address() string { return s.listener.Addr().String() }
 
 // SetBroker makes the port report on b from now on.
-func (s *Server) SetBroker(b Broker) { s.broker.Store(&b) }
+func (s *Server) SetBroker(b health.Monitored) { s.broker.Store(&b) }
 
 // Close closes the port. Requests in progress are cut off.
 func (s *Server) Close() error { return s.server.Close() }
 
 // Monitoring returns the pages /metrics, /livez and /readyz about a broker, for a listener on which clients log in.
-func Monitoring(version string, b Broker) http.Handler {
+func Monitoring(version string, b health.Monitored) http.Handler {
 	s := &Server{version: version}
 	s.SetBroker(b)
 	return s.monitoringRoutes()
@@ -120,7 +105,7 @@ func Monitoring(version string, b Broker) http.Handler {
 
 func (s *Server) monitoringRoutes() *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", exposition.NewHandler(s.writeMetrics))
+	mux.Handle("/metrics", prom.NewHandler(s.writeMetrics))
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", s.serveReady)
 	return mux

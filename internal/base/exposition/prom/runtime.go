@@ -1,4 +1,4 @@
-package exposition
+package prom
 
 import (
 	"runtime"
@@ -6,7 +6,7 @@ import (
 )
 
 // Runtime writes the metrics of the Go runtime that the library's collector lacks, or has under other names.
-func (w *Writer) Runtime() {
+func (w *Samples) Runtime() {
 	w.Gauge("go_gc_heap_goal_bytes", "Heap size target of the current garbage collection cycle.")
 	w.Float(runtimeValue("/gc/heap/goal:bytes"))
 	w.Counter("go_gc_cycles_total", "Garbage collections completed.")

@@ -1,4 +1,4 @@
-package exposition
+package prom
 
 import (
 	"math"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestSamplesAreInPrometheusTextFormat(t *testing.T) {
-	var w Writer
+	var w Samples
 	w.Gauge("a", "help with \\ and\nnewline")
 	w.Int(-3)
 	w.Float(math.Inf(-1), "label", "quote \" backslash \\ newline \n bad \xff")
@@ -45,7 +45,7 @@ s_count 2
 
 func TestRuntimeMetricsAllHaveValues(t *testing.T) {
 	runtime.GC()
-	var w Writer
+	var w Samples
 	w.Runtime()
 	for _, f := range w.Families() {
 		if m := f.Metric[0]; m.GetGauge().GetValue()+m.GetCounter().GetValue() <= 0 {

@@ -1,4 +1,4 @@
-package exposition
+package prom
 
 import (
 	"net/http"
@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
@@ -18,7 +19,7 @@ const maxScrapes = 4
 
 // Handler serves scrapes. Each Handler has its own registry.
 type Handler struct {
-	write    func(*Writer, *http.Request)
+	write    func(*exposition.Writer, *http.Request)
 	registry *prometheus.Registry
 
 	mu      sync.Mutex
@@ -26,7 +27,7 @@ type Handler struct {
 }
 
 // NewHandler returns a Handler that calls write for each scrape, and adds the metrics of the runtime and the process.
-func NewHandler(write func(*Writer, *http.Request)) *Handler {
+func NewHandler(write func(*exposition.Writer, *http.Request)) *Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return &Handler{write: write, registry: registry, scrapes: limit.FairShare[netip.Addr]{Max: maxScrapes / 2}}
@@ -55,8 +56,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer h.release(client)
 
-	var samples Writer
-	h.write(&samples, r)
+	var samples Samples
+	h.write(samples.Writer(), r)
 	samples.Runtime()
 	// An invalid series is left out, and promhttp_metric_handler_errors_total counts the scrape. OpenMetrics stays off:
 	// it would change the type of Kafka's counters whose names do not end in _total.

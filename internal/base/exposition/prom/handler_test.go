@@ -1,4 +1,4 @@
-package exposition
+package prom
 
 import (
 	"compress/gzip"
@@ -13,12 +13,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
+
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
 const gatherErrors = `promhttp_metric_handler_errors_total{cause="gathering"} `
 
 func handlerWithValue(value int64) *Handler {
-	return NewHandler(func(w *Writer, _ *http.Request) { w.Gauge("a", "x", value) })
+	return NewHandler(func(w *exposition.Writer, _ *http.Request) { w.Gauge("a", "x", value) })
 }
 
 func scrape(h *Handler, header http.Header) *httptest.ResponseRecorder {
@@ -96,7 +98,7 @@ func TestFormatIsNegotiated(t *testing.T) {
 }
 
 func TestLabelValuesOfClientsDoNotFailAScrape(t *testing.T) {
-	h := NewHandler(func(w *Writer, _ *http.Request) {
+	h := NewHandler(func(w *exposition.Writer, _ *http.Request) {
 		w.Gauge("lag", "x")
 		for _, group := range []string{"g\xff", "twice", "g\xfe", "", "g\uFFFD", "twice", "\"} 1\n"} {
 			w.Int(1, "group", group)
@@ -107,7 +109,7 @@ func TestLabelValuesOfClientsDoNotFailAScrape(t *testing.T) {
 }
 
 func TestConflictingFamilyIsLeftOutAndCounted(t *testing.T) {
-	h := NewHandler(func(w *Writer, _ *http.Request) {
+	h := NewHandler(func(w *exposition.Writer, _ *http.Request) {
 		w.Gauge("a", "x", 1)
 		w.Gauge("a", "x", 1)
 		w.Counter("a", "x", 1)
@@ -134,7 +136,7 @@ func TestHandlersShareNoRegistry(t *testing.T) {
 
 func TestConcurrentScrapesAreBounded(t *testing.T) {
 	entered, release := make(chan struct{}), make(chan struct{})
-	h := NewHandler(func(w *Writer, r *http.Request) {
+	h := NewHandler(func(w *exposition.Writer, r *http.Request) {
 		if r.Header.Get("Block") != "" {
 			entered <- struct{}{}
 			<-release
