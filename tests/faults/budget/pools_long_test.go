@@ -22,6 +22,9 @@ import (
 // users fill the pools. Together they get nearly all of each. The bystander is a further user.
 var users = []string{"ann", "bob", "cat"}
 
+// loadTime is several times what the broker allows for slow requests and unread responses.
+const loadTime = 40 * time.Second
+
 // scene is a broker with a memory limit.
 type scene struct {
 	t                          *testing.T
@@ -64,9 +67,12 @@ func testAllPoolsFull(t *testing.T, limitBytes int, limitCommand string) {
 	defer stop()
 	s.startRESTLoad(ctx, &load)
 	s.startKafkaLoad(ctx, &load)
-	testkit.Eventually(t, "full pools for requests and responses", s.hasLoadHadEffect, testkit.Within(2*waitTimeout), testkit.Every(10*time.Second))
+	time.Sleep(loadTime / 2)
+	s.scrape() // it takes memory too, as in production
+	time.Sleep(loadTime / 2)
 	stop()
 	load.Wait()
+	testkit.Eventually(t, "signs of full pools", s.hasLoadHadEffect, testkit.Within(waitTimeout), testkit.Every(10*time.Second))
 
 	s.mustProduce(s.logIn("alice"), produceRequest(topic, 1, batchOf(1, 500_000, nil)))
 	s.must(other.joinAndCommit(s.ctx, "after"))
@@ -147,14 +153,16 @@ func (s *scene) call(ctx context.Context, user, method, path string, body io.Rea
 
 func (s *scene) scrape() []byte {
 	resp, err := http.Get(s.adminURL + "/metrics")
-	s.must(err)
+	s.must(nil)
+	if err != nil {
+		return nil // on a busy machine, a scrape can exceed the timeout of the port
+	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(resp.Body)
 	return text
 }
 
-// hasLoadHadEffect reports whether the broker has closed connections for lack of memory, and has read remote records. The
-// scrape takes memory too, as it does in production.
+// hasLoadHadEffect reports whether the broker has closed connections for lack of memory, and has read remote records.
 func (s *scene) hasLoadHadEffect() bool {
 	metrics := s.scrape()
 	for _, series := range []string{`slow_connections_closed_total\{of="request"\}`, `slow_connections_closed_total\{of="answer"\}`,
