@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 )
 
 func TestStrictProfileRejectsWeakKeyFiles(t *testing.T) {
@@ -28,7 +29,7 @@ func TestStrictProfileRejectsWeakKeyFiles(t *testing.T) {
 	want := func(text string) {
 		t.Helper()
 		rejections := func(more ...string) string {
-			return fmt.Sprint(node.Decide(t.Context(), node.Options{Config: n.config(more...)}, node.AskNever).Rejections)
+			return fmt.Sprint(node.Decide(t.Context(), node.Options{Config: n.config(more...), Extensions: extensions.All{}}, node.AskNever).Rejections)
 		}
 		weaknesses := orPanic(adminapi.SecurityFacts.Call(t.Context(), client.SeedBrokers()[0], adminapi.None{})).Weaknesses
 		for _, got := range []string{rejections(), fmt.Sprint(weaknesses)} {
