@@ -49,7 +49,7 @@ func TestMemoryDocumentIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	written := regexp.MustCompile(`\| pool \|.*\n(\|.*\n)+`)
+	written := regexp.MustCompile(`(?m)^\| pool \|.*\n(\|.*\n)+`)
 	if *update {
 		page = written.ReplaceAllLiteral(page, []byte(rows.String()))
 		if err := os.WriteFile(path, page, 0o644); err != nil {
