@@ -58,7 +58,7 @@ func (s *scene) startKafkaLoad(ctx context.Context, load *sync.WaitGroup) {
 	})
 	start(s.tieredBatches(), func(c *peers.Conn, i int) { c.Send(fetchRequest(7, "tiered", 1, int64(i))) })
 	readSlowly(12, 8, groups)
-	readSlowly(12, 60, new(kmsg.MetadataRequest))
+	readSlowly(96, 200, new(kmsg.MetadataRequest))
 	readSlowly(12*scale, 8, fetchRequest(3, topic, 4, 0)) // the broker converts these records
 	readSlowly(6, 8, wideFetch)
 	readSlowly(6, 8, offsets)
