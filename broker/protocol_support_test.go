@@ -10,7 +10,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -129,7 +128,7 @@ Apache Kafka skips them.
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
 | %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
 `, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics,
-		txn.TagLeaderEpoch)
+		protocol.TagLeaderEpoch)
 }
 
 func versionRange(low, high int16) string {

@@ -18,6 +18,10 @@ const (
 	// TagWitness is in the topics of OffsetForLeaderEpoch, and has the topic id. With it, a leader asks for the leader epochs of
 	// another broker's replicas. The response has it too if its field LeaderEpoch has these.
 	TagWitness = 10_000
+	// TagLeaderEpoch is a tagged field in the topics of WriteTxnMarkers: the only leader epoch in which the marker may be written, as an
+	// int32. The coordinator does not wait for a replaced leader. If that broker leads again when it gets to the marker, a marker of
+	// the old transaction protocol would end the producer's next transaction.
+	TagLeaderEpoch = 10_000
 	// TagStopRequest marks an AlterPartition request without partitions as the question whether its broker may stop. In the
 	// response it holds the reason to wait, and is empty if the broker may stop.
 	//

@@ -66,7 +66,7 @@ var allowed = map[string]string{
 	"broker/group":                     handler + "broker/audit broker/coordinator broker/group/internal/assign",
 	"broker/group/internal/assign":     "",
 	"broker/interbroker":               "acl auth protocol broker/audit",
-	"broker/interbroker/brokerclient":  "log metadata protocol broker/interbroker broker/request",
+	"broker/interbroker/brokerclient":  "log metadata protocol replication broker/interbroker broker/request",
 	"broker/lifecycle":                 core + "broker/quota broker/request",
 	"broker/network":                   "auth log protocol",
 	"broker/produce":                   handler + "broker/quota broker/txn",

@@ -16,16 +16,11 @@ type remoteMarker struct {
 	done        func(error)
 }
 
-// TagLeaderEpoch is a tagged field in the topics of WriteTxnMarkers: the only leader epoch in which the marker may be written, as an
-// int32. The coordinator does not wait for a replaced leader. If that broker leads again when it gets to the marker, a marker of
-// the old transaction protocol would end the producer's next transaction.
-const TagLeaderEpoch = 10_000
-
-// leaderEpochOf returns the value of TagLeaderEpoch, or -1.
+// leaderEpochOf returns the value of protocol.TagLeaderEpoch, or -1.
 func leaderEpochOf(topic *kmsg.WriteTxnMarkersRequestMarkerTopic) int32 {
 	epoch := int32(-1)
 	topic.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == TagLeaderEpoch && len(value) == 4 {
+		if tag == protocol.TagLeaderEpoch && len(value) == 4 {
 			epoch = int32(binary.BigEndian.Uint32(value))
 		}
 	})
@@ -54,7 +49,7 @@ func markersRequest(items []remoteMarker) kmsg.Request {
 		}
 		topic := kmsg.NewWriteTxnMarkersRequestMarkerTopic()
 		topic.Topic, topic.Partitions = item.partition.Topic, []int32{item.partition.Partition}
-		topic.UnknownTags.Set(TagLeaderEpoch, binary.BigEndian.AppendUint32(nil, uint32(item.leaderEpoch)))
+		topic.UnknownTags.Set(protocol.TagLeaderEpoch, binary.BigEndian.AppendUint32(nil, uint32(item.leaderEpoch)))
 		req.Markers[i].Topics = append(req.Markers[i].Topics, topic)
 	}
 	return req
