@@ -263,7 +263,11 @@ func (b *Broker) buildCoordinators() {
 	})
 	b.shares.Start(b.groups)
 	b.tenants.WatchGroups(b.groups.EachStored)
-	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic, FormerOffsets: b.opts.FormerOffsets})
+	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{
+		EnsureTopic:   b.admin.EnsureTopic,
+		Absence:       b.Absence,
+		FormerOffsets: b.opts.FormerOffsets,
+	})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
 		Config:          b.transactionConfig(c),
 		Logger:          b.namedLogger("txn"),

@@ -320,7 +320,7 @@ func TestDesignIsKept(t *testing.T) {
 func TestOnlyListedCallersConnectToBrokers(t *testing.T) {
 	permitted := map[string]string{
 		"broker.buildControlPath":   "probes measure a connection of their own",
-		"broker.replicationOptions": "a fetcher keeps its connection busy",
+		"broker.replicationOptions": "a fetcher keeps its connection busy, and a confirmation must not wait behind other requests",
 	}
 	isPool := regexp.MustCompile(`(?i)(peers|pool)(\(\))?$`)
 	for _, s := range sources(t) {

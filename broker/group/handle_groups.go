@@ -245,8 +245,8 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 		switch {
 		case confirmation.Proves(replica, p.LeaderEpoch()):
 			return protocol.None
-		case confirmation.Refutes(replica):
-			return protocol.ErrNotCoordinator
+		case confirmation.Refutes(replica) || h.opts.Absence() != "":
+			return protocol.ErrNotCoordinator // the Java client looks for a successor only after this error
 		}
 		// This broker may still be the coordinator. librdkafka does not repeat an OffsetFetch after NOT_COORDINATOR.
 		return protocol.ErrCoordinatorLoadInProgress

@@ -60,6 +60,7 @@ func TestReplacedLeader(t *testing.T) {
 		{name: "paused", options: combined, run: pausedLeaderResumes},
 		{name: "without-controllers", options: combined, run: behind((*cluster.Node).DropControllers)},
 		{name: "isolated", options: combined, run: behind((*cluster.Node).DropNodes)},
+		{name: "isolated-coordinator", options: combined, run: isolatedCoordinatorSendsClientsAway},
 		{name: "rejecting-firewall", options: combined, run: behind((*cluster.Node).RejectNodes)},
 		{name: "lost-quorum", options: dedicated, run: func(s *scene) { s.startLeader().checkServiceAfter(s.c.ControllerNodes()[0].Kill) }},
 		{name: "delayed-proof", options: dedicated, run: consumerWaitsForProof},
@@ -311,6 +312,21 @@ func consumerWaitsForProof(s *scene) {
 		}
 	}
 	all.ask(s.Errorf)
+}
+
+// The Java client repeats OffsetFetch at the same broker until it gets NOT_COORDINATOR.
+func isolatedCoordinatorSendsClientsAway(s *scene) {
+	l := s.startLeader()
+	s.must(l.node.DropNodes())
+	for _, query := range offsets.CommittedQueries(l.group, payments) {
+		s.atOneOf([]*cluster.Node{l.node}, "NOT_COORDINATOR for "+query.Name, func(conn *peers.Conn) error {
+			if _, err := query.Ask(conn); !errors.Is(err, protocol.ErrNotCoordinator) {
+				return errors.Join(errors.New("the response is another one"), err)
+			}
+			return nil
+		})
+	}
+	s.must(l.node.ClearFirewall())
 }
 
 // checkCutOff checks a leader that has just been cut off: as soon as it has successors, and again after its session.
