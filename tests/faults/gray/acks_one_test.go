@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,6 +40,8 @@ func (s *scene) startAcksOne() *acksOneProducer {
 		second, third := n[(i+1)%3], n[(i+2)%3]
 		p.assignment = append(p.assignment, []*cluster.Node{n[i], second, third}, []*cluster.Node{n[i], third, second})
 	}
+	// Apache Kafka 3.9.2 loses records of acks=1 when it returns a leadership to the preferred replica, so it is no successor here.
+	p.assignment = slices.DeleteFunc(p.assignment, func(replicas []*cluster.Node) bool { return replicas[1].Kind.IsApache() })
 	s.must(n[0].CreateTopic(acksOneTopic, p.assignment...))
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.c.Addresses()...), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
