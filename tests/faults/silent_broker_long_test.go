@@ -17,7 +17,7 @@ import (
 func TestLeaderWithoutQuorumResetsNoConsumer(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{Brokers: 3})
 	leader, others := c.Nodes()[0], c.Nodes()[1:]
-	if err := leader.CreateTopic("orders", []*cluster.Node{leader}); err != nil {
+	if err := leader.CreateTopic("orders", c.Nodes()); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := peers.Dial(leader.Addr, "test")
