@@ -127,8 +127,8 @@ Apache Kafka skips them.
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
 | %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
-`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers, protocol.TagStopRequest, protocol.TagCreateTopics,
-		protocol.TagLeaderEpoch)
+`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers,
+		protocol.TagStopRequest, protocol.TagCreateTopics, protocol.TagLeaderEpoch)
 }
 
 func versionRange(low, high int16) string {
