@@ -102,7 +102,7 @@ func (c *Conn) request(ctx context.Context, request kmsg.Request, reuse *reusedB
 	}
 	deadline, _ := ctx.Deadline()
 	c.conn.SetDeadline(deadline)
-	stop := context.AfterFunc(ctx, func() { c.conn.SetDeadline(time.Unix(1, 0)) })
+	stop := interruptWhenDone(ctx, c.conn)
 	defer stop()
 	var response kmsg.Response
 	var err error
@@ -117,6 +117,21 @@ func (c *Conn) request(ctx context.Context, request kmsg.Request, reuse *reusedB
 		return nil, errors.Join(err, ctx.Err())
 	}
 	return response, nil
+}
+
+// interruptWhenDone makes reads and writes fail when ctx ends. The function stop waits for an interruption that has begun, which
+// could otherwise hit the next request of the connection.
+func interruptWhenDone(ctx context.Context, conn net.Conn) (stop func()) {
+	interrupted := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		conn.SetDeadline(time.Unix(1, 0))
+		close(interrupted)
+	})
+	return func() {
+		if !prevent() {
+			<-interrupted
+		}
+	}
 }
 
 func (c *Conn) isRenewalDue() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
