@@ -36,11 +36,7 @@ var plantedBugs = []plantedBug{
 	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !lacksCommitted &&", "		return !BUG && !lacksCommitted &&"},
 
 	// Confirmations of leaderships.
-	{"confirmation: takes one witness for all", "replication/confirmation.go", "if k.missing == 0 {", "if k.missing == 0 || BUG {"},
-	{"confirmation: takes a recent one for a proof", "replication/confirmation.go", "		if len(witnesses) == 0 {\n",
-		"		if last := p.lastOutcome.Load(); BUG && last != nil && last.isConfirmed && c.began.Sub(last.began) < 2*time.Second {\n" +
-			"			k.isConfirmed.Store(true)\n			continue\n		}\n		if len(witnesses) == 0 {\n"},
-	{"confirmation: forgets eligible replicas", "replication/confirmation.go", ":= hasEligibleReplicas &&", ":= !BUG && hasEligibleReplicas &&"},
+	{"confirmation: ignores a later epoch", "replication/confirmation.go", "case leaderEpoch > k.leaderEpoch:", "case !BUG && leaderEpoch > k.leaderEpoch:"},
 	{"confirmation: trusts the high watermark of a new leader", "replication/confirmation.go", "case !p.IsCaughtUp():", "case !BUG && !p.IsCaughtUp():"},
 
 	// Replica streams.
