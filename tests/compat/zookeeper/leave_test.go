@@ -103,7 +103,7 @@ func TestMoveWithWronglyPairedVotersIsAborted(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &migration{t: t, c: mixed.NewChecker(t, nodes)}
-	out, err := m.migrate("leave", m.properties(1))
+	out, err := m.migrate("leave", "--execute", m.properties(1))
 	if err == nil || !strings.Contains(out, "broker 3: its controller.quorum.voters has") {
 		t.Fatalf("%v: %s", err, out)
 	}
