@@ -48,8 +48,10 @@ func each[T any](names []string, itemOf func(string) T) (items []T) {
 // last entry.
 
 func (c *cluster) addTopics(names []string) error {
+	var broker int32 // in turn: a random placement could exceed one broker's limit on replicas
 	records, results := c.controller.CreateTopics(c.image, metadata.CreateTopics{Topics: each(names, func(name string) metadata.NewTopic {
-		return metadata.NewTopic{Name: name, Partitions: 1, ReplicationFactor: 1}
+		broker = broker%3 + 1
+		return metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{broker}}}}
 	})})
 	c.apply(records)
 	return results[len(names)-1].Err
