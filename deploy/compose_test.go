@@ -52,12 +52,17 @@ func (p *podman) testHealthChecks(t *testing.T) {
 // A recreated container has a new host name, and keeps only its named volume.
 func (p *podman) testRecreatedContainer(t *testing.T) {
 	const format, kraft = "kafka-storage format --ignore-formatted -t shop -c ", "/opt/kafka/config/kraft/server.properties"
+	const confluent = "echo " + format + "/etc/kafka/kafka.properties >> /etc/confluent/docker/ensure && /etc/confluent/docker/run"
 	for name, args := range map[string][]string{
 		"wurstmeister": {"-v", "wurstmeister:/kafka", defaultImage, "start-kafka.sh"},
 		"Bitnami":      {"-v", "bitnami:/bitnami", "--user", "1001", defaultImage, "/entrypoint.sh", "/opt/bitnami/scripts/kafka/run.sh"},
 		"Apache":       {"-v", "apache:/tmp/kraft-combined-logs", defaultImage, "sh", "-c", format + kraft + " && kafka-server-start.sh " + kraft},
-		"Confluent": {"-v", "confluent:/var/lib/kafka/data", defaultImage, "bash", "-c",
-			"echo " + format + "/etc/kafka/kafka.properties >> /etc/confluent/docker/ensure && /etc/confluent/docker/run"},
+		"Confluent":    {"-v", "confluent:/var/lib/kafka/data", defaultImage, "bash", "-c", confluent},
+
+		"Confluent's scripts, Apache's volume":       {"-v", "mixed:/tmp/kraft-combined-logs", defaultImage, "bash", "-c", confluent},
+		"Confluent's scripts, wurstmeister's volume": {"-v", "shared:/kafka", "-e", "KAFKA_BROKER_ID=4", defaultImage, "bash", "-c", confluent},
+		"file without log.dirs": {"-v", "file:/tmp/kafka-logs", defaultImage, "sh", "-c",
+			"grep -v log.dirs " + kraft + " > /tmp/own && " + format + "/tmp/own && kafka-server-start.sh /tmp/own"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, verb := range []string{"create", "describe"} {

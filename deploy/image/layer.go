@@ -144,7 +144,7 @@ func brokerLayer(program string, license []byte) (v1.Layer, error) {
 	l.text("etc/group", "root:x:0:\n")
 	l.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, certificates())
 	l.add(tar.Header{Name: "usr/bin/barnabas", Mode: 0o755}, binary)
-	l.add(tar.Header{Name: "licenses/barnabas", Mode: 0o644}, license)
+	l.add(tar.Header{Name: "licenses/barnabas", Mode: 0o644}, license) // package config recognizes the image by this file
 	for _, tool := range build.KafkaTools {
 		for _, path := range toolPaths(strings.TrimSuffix(tool, ".sh")) {
 			l.link(path, "/usr/bin/barnabas")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,7 +21,7 @@ type Options struct {
 	Environ        []string // name=value of the process; nil: none
 	MapEnvironment bool     // do what container images do: keys from KAFKA_* variables override the file; see package imageenv
 
-	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user and on Environ.
+	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user, on Environ, and on a container's volumes.
 	DefaultDataDir string
 
 	// Providers has further config providers, by the names of their Java classes.
@@ -50,7 +49,7 @@ func (o Options) withDefaults() Options {
 		o.Geteuid = os.Geteuid
 	}
 	if o.DefaultDataDir == "" {
-		o.DefaultDataDir = defaultDataDir(o.getenv, o.Geteuid())
+		o.DefaultDataDir = o.chooseDataDir()
 	}
 	return o
 }
@@ -67,22 +66,6 @@ func lookupEnv(environ []string, name string) (string, bool) {
 		}
 	}
 	return "", false
-}
-
-// defaultDataDir returns the data directory if none is configured: /var/lib/barnabas for root, else the user's data
-// directory ($XDG_DATA_HOME/barnabas or ~/.local/share/barnabas). It is never Apache's /tmp/kafka-logs, because the
-// system may empty /tmp at any restart.
-func defaultDataDir(getenv func(string) string, euid int) string {
-	if euid == 0 {
-		return "/var/lib/barnabas"
-	}
-	if dir := getenv("XDG_DATA_HOME"); filepath.IsAbs(dir) {
-		return filepath.Join(dir, "barnabas")
-	}
-	if home := getenv("HOME"); filepath.IsAbs(home) {
-		return filepath.Join(home, ".local", "share", "barnabas")
-	}
-	return "/var/lib/barnabas"
 }
 
 // Load reads a broker's configuration and checks all of it. The error is of type Problems, with everything that is wrong,

@@ -49,9 +49,6 @@ type doctorFlags struct {
 func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
-	if options.MapEnvironment {
-		applyContainerDefaults(&options)
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	report := doctor.Examine(ctx, doctor.Options{System: doctor.RealSystem(), Load: options, Offline: offline, Import: imports})

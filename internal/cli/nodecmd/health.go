@@ -31,9 +31,6 @@ listener accepts a connection. The exit code is 1 if the node is not ready. This
 		Args: cli.ArgCount(0, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			options := config.Options{File: optionalArg(args), MapEnvironment: env, Environ: os.Environ(), SecureListeners: true, Providers: strimzi.Providers()}
-			if env {
-				applyContainerDefaults(&options)
-			}
 			c, err := config.Load(options)
 			if err == nil {
 				err = checkReady(c.Broker().AdminListener, c.Broker().Listeners)

@@ -44,9 +44,6 @@ only shows what the store has, and is safe beside a running cluster. So is a dri
 		RunE: func(_ *cobra.Command, args []string) error {
 			options := f.options(args)
 			options.Environ, options.SecureListeners = os.Environ(), true
-			if options.MapEnvironment {
-				applyContainerDefaults(&options)
-			}
 			c, err := config.Load(options)
 			if err != nil {
 				return err

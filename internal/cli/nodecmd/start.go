@@ -79,9 +79,7 @@ func withApplyFiles(overrides, paths []string) []string {
 func runBroker(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
-	if options.MapEnvironment {
-		applyContainerDefaults(&options)
-	} else {
+	if !options.MapEnvironment {
 		enableDefaultHTTP(&options, defaultConsole, defaultRegistry)
 	}
 	c, err := config.Load(options)
@@ -96,11 +94,9 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 		}
 	}
 	return runNode(c, version, stdout, stderr, func(ctx context.Context, o node.Options) error {
-		if options.MapEnvironment {
-			for _, dir := range unusedDataDirs(imageVolumes(), c.Broker().LogDirs, wurstmeisterDirs(wurstmeisterVolume)...) {
-				o.Logger.Warn("directory contains broker data but is not used; KAFKA_LOG_DIRS selects the data directories",
-					"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
-			}
+		for _, dir := range c.UnusedDataDirs() {
+			o.Logger.Warn("directory contains broker data but is not used; log.dirs (KAFKA_LOG_DIRS) selects the data directories",
+				"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
 		o.Import = imports
 		err := node.Run(ctx, o)
