@@ -221,10 +221,15 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	if !h.mayBeStartingConsumer(r, req) {
 		rc.Conn = nil
 	}
+	client := request.ClientOf(r)
+	usesLibrdkafka := isLibrdkafka(client.SoftwareName, client.SoftwareVersion)
 	h.groups.OffsetFetch(rc, req, h.confirmCoordinator(r, req), h.Lookup(r, acl.Describe),
 		func(resp *kmsg.OffsetFetchResponse) {
 			if r.Version == 0 && h.opts.FormerOffsets != nil {
 				h.addFormerOffsets(req.Group, resp)
+			}
+			if usesLibrdkafka {
+				makeLibrdkafkaRetry(resp)
 			}
 			r.Reply(resp)
 		})
