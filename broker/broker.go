@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
@@ -69,9 +70,8 @@ type Options struct {
 	// Ports is for tests that start a broker again on the ports that the system chose before. It has the ports of listeners
 	// that are configured with port 0, by listener name.
 	Ports map[string]int
-	// Transport is for tests. The broker connects to others through it, and accepts no connections itself: the test passes them
-	// to [network.Testing.ServeConn].
-	Transport interbroker.Transport
+	// Env has the network on which the broker listens and connects to others.
+	Env env.Env
 	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
 	// clients cannot find out which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
 	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.

@@ -16,6 +16,8 @@ import (
 // thread pools as the measure of how much more load a broker could take. In this broker the same threads read, handle and
 // handle requests, and they use CPU time only while there is work.
 type cpuMeter struct {
+	isOn bool // constant after begin
+
 	mu           sync.Mutex
 	older, newer cpuSample // two samples, taken at least meterWindow apart
 }
@@ -30,10 +32,17 @@ type cpuSample struct {
 const meterWindow = time.Minute
 
 // begin starts measuring.
-func (m *cpuMeter) begin() { m.newer = sampleCPU(); m.older = m.newer }
+func (m *cpuMeter) begin() {
+	m.isOn = true
+	m.newer = sampleCPU()
+	m.older = m.newer
+}
 
-// idleShare returns the idle share, from 0 to 1.
+// idleShare returns the idle share, from 0 to 1. It is 1 if the meter has not begun.
 func (m *cpuMeter) idleShare() float64 {
+	if !m.isOn {
+		return 1
+	}
 	return m.idleShareAt(sampleCPU(), availableCPUs())
 }
 

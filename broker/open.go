@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -25,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
@@ -54,7 +54,9 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs, opened: time.Now()}
-	b.cpu.begin()
+	if !b.opts.Env.IsSimulated() {
+		b.cpu.begin()
+	}
 	b.logs.Cordon(opts.Config.CordonedDirs())
 	b.buildHandlerContext()
 	b.buildAPITable()
@@ -128,6 +130,7 @@ func (b *Broker) buildAPITable() {
 func (b *Broker) buildDataPath() {
 	c := b.opts.Config.Broker()
 	b.Sockets = network.New(network.Options{
+		Network:            b.opts.Env.Network,
 		Handler:            connectionHandler{b.handlers},
 		Settings:           socketServerSettings(b.opts.Config),
 		Logger:             b.Logger,
@@ -189,7 +192,7 @@ func (b *Broker) buildControlPath() (err error) {
 			return b.peers.Connect(ctx, id)
 		},
 		HasSession:      func() bool { return b.directed.HasSession() },
-		LookupHost:      net.DefaultResolver.LookupHost,
+		LookupHost:      env.ResolverOf(b.opts.Env.Network).LookupHost,
 		MayElectUnclean: b.mayElectUnclean,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
@@ -231,7 +234,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 		b.listeners = append(b.listeners, bound)
 	}
 	b.peers = brokerclient.New(b.Context, b.secret)
-	b.peers.Transport = b.opts.Transport
+	b.peers.Network = b.opts.Env.Network
 	if b.opts.Clustered {
 		if err := b.peers.Configure(b.opts.Config); err != nil {
 			return err

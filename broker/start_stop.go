@@ -41,9 +41,7 @@ func (b *Broker) Start(ctx context.Context) error {
 		b.opts.OnServing(b)
 	}
 	b.security.Start()
-	if b.opts.Transport == nil {
-		b.Sockets.Serve()
-	}
+	b.Sockets.Serve()
 	b.monitors.Go(func() { b.requestLog.Run(b.Ctx) })
 	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
 	b.monitors.Go(func() { b.tenants.Run(b.Ctx, b.peers) })

@@ -52,4 +52,6 @@ func (c *streamCompression) Histories(broker int32) (ofStream, ofAll int) {
 	return c.histories / others / max(1, c.b.Config().Broker().Replication.NumFetchers), c.histories
 }
 
-func (c *streamCompression) IsShortOfCPU() bool { return c.processors.BusyPercent() >= busyPercent }
+func (c *streamCompression) IsShortOfCPU() bool {
+	return !c.b.opts.Env.IsSimulated() && c.processors.BusyPercent() >= busyPercent
+}

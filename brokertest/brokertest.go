@@ -38,6 +38,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -161,7 +162,7 @@ func (b *Broker) start() error {
 		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
 	s, err := node.Open(context.Background(), node.Options{Config: b.config, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(),
-		FS: &b.disk, Ports: b.ports, NoSync: true, Extensions: inspect.Extensions})
+		Env: env.Env{FS: &b.disk}, Ports: b.ports, NoSync: true, Extensions: inspect.Extensions})
 	if err != nil {
 		return fmt.Errorf("start the broker: %w", err)
 	}

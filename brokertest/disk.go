@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// disk is the file system under the logs of a broker: the operating system's, without syncs. A test can make it full.
+// disk is the file system of a broker: the operating system's, without syncs. A test can make it full.
 type disk struct {
 	log.OS
 	full atomic.Bool

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
@@ -27,7 +28,7 @@ func (c *cluster) reset() error {
 	defer c.changing.Unlock()
 	var dirs []string
 	for _, b := range c.brokers {
-		metadataDir, err := node.MetadataDir(inspect.Broker(b).Config())
+		metadataDir, err := node.MetadataDir(env.OS{}, inspect.Broker(b).Config())
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
@@ -43,9 +44,7 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 	o.LoadFactor = cmp.Or(o.LoadFactor, 0.9)
 	o.IOBufferSize = cmp.Or(o.IOBufferSize, 512<<10)
 	o.Backoff = cmp.Or(o.Backoff, 15*time.Second)
-	if o.FS == nil {
-		o.FS = OS{}
-	}
+	o.FS = env.OrOS(o.FS)
 	if o.Now == nil {
 		o.Now = time.Now
 	}

@@ -9,15 +9,14 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -108,13 +107,9 @@ func (o *ManagerOptions) setDefaults() {
 	if o.MaxSegments <= 0 {
 		o.MaxSegments = int(mempool.Segments.Bytes() / segmentMemory)
 	}
-	if o.FS == nil {
-		o.FS = OS{}
-	}
+	o.FS = env.OrOS(o.FS)
 	if o.BootID == "" {
-		if b, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
-			o.BootID = strings.TrimSpace(string(b))
-		}
+		o.BootID = env.SystemBootID()
 	}
 	if o.Now == nil {
 		o.Now = time.Now

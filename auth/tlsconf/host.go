@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // HostRule says where a server's certificate may name its host.
@@ -55,22 +57,31 @@ func (rule HostRule) ForHost(settings *tls.Config, host string) *tls.Config {
 }
 
 // Dial opens a TLS connection to a host and port.
-func (rule HostRule) Dial(ctx context.Context, settings *tls.Config, network, address string) (net.Conn, error) {
+func (rule HostRule) Dial(ctx context.Context, network env.Network, settings *tls.Config, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	return (&tls.Dialer{Config: rule.ForHost(settings, host)}).DialContext(ctx, network, address)
+	socket, err := env.Dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(socket, rule.ForHost(settings, host))
+	if err := conn.HandshakeContext(ctx); err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // Apply makes an HTTP transport follow the rule, and returns it. The transport must have a TLSClientConfig. Package http has no
 // hook for a connection that is tunnelled through a proxy, so that one needs an alternative name under either rule.
 func (rule HostRule) Apply(t *http.Transport) *http.Transport {
-	t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+	t.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 		// The transport goes on connecting after its request has ended.
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(t.TLSHandshakeTimeout, 30*time.Second))
 		defer cancel()
-		return rule.Dial(ctx, t.TLSClientConfig, network, address)
+		return rule.Dial(ctx, nil, t.TLSClientConfig, address)
 	}
 	return t
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -25,20 +26,20 @@ type Dialer struct {
 	clientID  string
 	stores    *tlsconf.Client // nil without TLS, and with a cluster secret
 	liveness  liveness
-	transport Transport // nil for TCP
-	foreign   bool      // see NewForeignDialer
+	network   env.Network // nil for the operating system's
+	foreign   bool        // see NewForeignDialer
 }
 
 // NewDialer reads the settings for a listener of the other nodes. This node may not have that listener itself: a node
 // that is not a controller does not open the controller listener.
-func NewDialer(c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret) (*Dialer, error) {
-	return newDialer(c, listener, protocol, secret, nil)
+func NewDialer(network env.Network, c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret) (*Dialer, error) {
+	return newDialer(network, c, listener, protocol, secret, nil)
 }
 
 // NewForeignDialer returns a dialer for the brokers of another cluster. Their responses are checked before they are decoded. The
 // TLS settings and the mechanism may be nil.
-func NewForeignDialer(clientID string, settings *tls.Config, hostRule tlsconf.HostRule, mechanism sasl.Mechanism) *Dialer {
-	d := &Dialer{clientID: clientID, hostRule: hostRule, mechanism: mechanism, foreign: true}
+func NewForeignDialer(network env.Network, clientID string, settings *tls.Config, hostRule tlsconf.HostRule, mechanism sasl.Mechanism) *Dialer {
+	d := &Dialer{network: network, clientID: clientID, hostRule: hostRule, mechanism: mechanism, foreign: true}
 	if settings != nil {
 		d.tls = func() *tls.Config { return settings }
 	}
@@ -47,15 +48,16 @@ func NewForeignDialer(clientID string, settings *tls.Config, hostRule tlsconf.Ho
 
 // Successor is NewDialer for changed settings of the same listener. Certificates that d knows as revoked stay revoked. d may
 // be nil.
-func (d *Dialer) Successor(c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret) (*Dialer, error) {
+func (d *Dialer) Successor(network env.Network, c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret) (*Dialer, error) {
 	if d == nil {
-		return NewDialer(c, listener, protocol, secret)
+		return NewDialer(network, c, listener, protocol, secret)
 	}
-	return newDialer(c, listener, protocol, secret, d.stores)
+	return newDialer(network, c, listener, protocol, secret, d.stores)
 }
 
-func newDialer(c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret, previous *tlsconf.Client) (*Dialer, error) {
-	d := &Dialer{clientID: fmt.Sprintf("broker-%d", c.Broker().NodeID), hostRule: tlsconf.HostRuleOf(c.IsStrict()),
+func newDialer(network env.Network, c *config.Config, listener string, protocol config.SecurityProtocol, secret *Secret,
+	previous *tlsconf.Client) (*Dialer, error) {
+	d := &Dialer{network: network, clientID: fmt.Sprintf("broker-%d", c.Broker().NodeID), hostRule: tlsconf.HostRuleOf(c.IsStrict()),
 		liveness: livenessOf(c.Broker().Metadata.BrokerSessionTimeout)}
 	if secret != nil {
 		d.tls = secret.Config
@@ -100,7 +102,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 func (d *Dialer) dial(ctx context.Context, address string) (*Conn, error) {
 	address, socket := splitPinned(address)
-	conn, err := d.openSocket(ctx, socket)
+	conn, err := env.DialWith(ctx, d.network, d.liveness.dialer(), socket)
 	if err != nil {
 		return nil, err
 	}

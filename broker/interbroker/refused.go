@@ -3,10 +3,10 @@ package interbroker
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
@@ -19,9 +19,9 @@ const (
 
 // IsRefused reports whether the machine at address, a host and a port, refuses connections, as it does when no process listens
 // there. It reports false for a machine that does not respond before ctx ends. It sends nothing and does not log in.
-func IsRefused(ctx context.Context, address string) bool {
+func IsRefused(ctx context.Context, network env.Network, address string) bool {
 	for range maxDials {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		conn, err := env.Dial(ctx, network, address)
 		if errors.Is(err, platform.ErrConnectionRefused) {
 			return true
 		}

@@ -6,14 +6,16 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // Resolve returns an address for each machine that the host of an address stands for. If there are several, each has the form
 // name/IP:port: a [Dialer] connects to the IP address, and uses the name for TLS and SASL. Otherwise, or if the lookup fails,
 // the result is the address itself.
-func Resolve(ctx context.Context, address string) []string {
+func Resolve(ctx context.Context, network env.Network, address string) []string {
 	host, port, _ := net.SplitHostPort(address)
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // the connection reports the error
+	ips, _ := env.ResolverOf(network).LookupNetIP(ctx, "ip", host) // the connection reports the error
 	return pinAddresses(host, port, ips)
 }
 

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"net"
 	"net/netip"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // connectionLimits counts connections, and decides when the next one may be accepted:
@@ -29,6 +30,7 @@ import (
 //
 // Lock order: mu is a leaf.
 type connectionLimits struct {
+	network env.Network // resolves the hosts of overrides; constant
 	// Constant after newConnectionLimits.
 	window  time.Duration // the length of one sampling window for connection rates
 	windows int           // the number of windows that a rate is averaged over
@@ -134,7 +136,7 @@ func (l *connectionLimits) configure(ctx context.Context, s *Settings) {
 func (l *connectionLimits) resolveOverrideHosts(ctx context.Context, names map[string]int, resolution int) {
 	found := map[netip.Addr]int{}
 	for host, n := range names {
-		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		ips, err := env.ResolverOf(l.network).LookupNetIP(ctx, "ip", host)
 		if err != nil {
 			l.logger.Warn("a host of max.connections.per.ip.overrides cannot be resolved", "host", host, "err", err)
 			continue

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // ListenerOptions are what a listener is opened with. Name and Authenticator are required.
@@ -81,12 +82,12 @@ func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, erro
 }
 
 func (l *Listener) bind(ctx context.Context, port int) error {
-	nl, err := listenConfig(&l.options).Listen(ctx, "tcp", net.JoinHostPort(l.options.Host, strconv.Itoa(port)))
+	nl, err := env.Listen(ctx, l.server.options.Network, listenConfig(&l.options), net.JoinHostPort(l.options.Host, strconv.Itoa(port)))
 	if err != nil {
 		return fmt.Errorf("listener %s: %w", l.name, err)
 	}
-	if l.options.Backlog > 0 {
-		setBacklog(nl.(*net.TCPListener), l.options.Backlog)
+	if tcp, ok := nl.(*net.TCPListener); ok && l.options.Backlog > 0 {
+		setBacklog(tcp, l.options.Backlog)
 	}
 	l.net = nl
 	return nil

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
@@ -26,6 +27,9 @@ type Options struct {
 	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
 	// has pools of memory of its own. The key has not been validated yet. The function may be nil.
 	IsBetweenNodes func(s *Session, key int16) bool
+
+	// Network is where the listeners are bound; nil for the operating system's.
+	Network env.Network
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
 	RequestMemoryBytes int64 // queued.max.request.bytes; by default the size of mempool.Decoded
@@ -141,6 +145,7 @@ func New(o Options) *Server {
 	s.unauthenticated = newUnauthenticatedClients(max(1, runtime.GOMAXPROCS(0)/2))
 	s.buffers.setLeft(mempool.Buffers.Bytes() / bufferSize)
 	s.connections = newConnectionLimits(o.RateWindow, o.RateWindows, s.logger)
+	s.connections.network = o.Network
 	if files, _, err := platform.OpenFileLimit(); err == nil {
 		s.connections.maxFiles = connectionFDLimit(files, o.ReservedFiles)
 	}

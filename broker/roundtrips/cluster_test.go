@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
@@ -72,12 +73,11 @@ func atEachDistance(t *testing.T, test func(*cluster)) {
 // startCluster forms the cluster without delays, because the controller holds a mutex while it admits a node.
 func startCluster(t *testing.T) *cluster {
 	c := &cluster{t: t}
-	dirs := []string{1: t.TempDir(), 2: t.TempDir(), 3: t.TempDir()}
 	t.Cleanup(c.stop)
 	var starting sync.WaitGroup
 	for id := int32(1); id <= 3; id++ {
 		starting.Go(func() {
-			if err := c.startNode(id, dirs[id]); err != nil {
+			if err := c.startNode(id); err != nil {
 				t.Error(err)
 			}
 		})
@@ -94,31 +94,25 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-func (c *cluster) startNode(id int32, dir string) error {
+func (c *cluster) startNode(id int32) error {
 	settings, err := config.Load(config.Options{Overrides: []string{
-		fmt.Sprintf("node.id=%d", id), "log.dirs=" + dir, "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
-		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:%d", id),
+		fmt.Sprintf("node.id=%d", id), "log.dirs=/data", "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
+		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:1%d,CONTROLLER://127.0.0.1:%d", id, id),
 		"controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3",
 		"min.insync.replicas=2", "group.initial.rebalance.delay.ms=0", "barnabas.admin.listener=", "default.replication.factor=3", "num.partitions=3",
 	}})
 	if err != nil {
 		return err
 	}
-	transport := host{&c.links, id}
+	machine := env.Env{Network: host{&c.links, id}, FS: crashfs.New(crashfs.PerMount), BootID: "1"}
 	logger := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
-	n, err := node.Open(context.Background(), node.Options{Config: settings, Logger: logger, Transport: transport, Intercept: c.watchVerifications,
-		FS: crashfs.New(crashfs.PerMount), NoSync: true, ManualChecks: true})
+	n, err := node.Open(context.Background(), node.Options{Config: settings, Logger: logger, Env: machine, Intercept: c.watchVerifications,
+		NoSync: true, ManualChecks: true})
 	if err != nil {
 		return err
 	}
-	l, _ := transport.Listen(c.t.Context(), "tcp", n.Broker().Listeners()[0].Address)
-	c.nodes[id], c.listeners[id] = n, l
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			context.AfterFunc(c.t.Context(), func() { conn.Close() })
-			go n.Broker().Sockets.Testing().ServeConn(conn)
-		}
-	}()
+	l, _ := c.links.listeners.Load(n.Broker().Listeners()[0].Address)
+	c.nodes[id], c.listeners[id] = n, l.(net.Listener)
 	return nil
 }
 

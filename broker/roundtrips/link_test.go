@@ -38,7 +38,7 @@ func (l *links) delay(from, to int32) time.Duration {
 	return time.Duration(l.roundTrip.Load()/2 + l.extra[from][to].Load())
 }
 
-// host implements interbroker.Transport.
+// host implements env.Network.
 type host struct {
 	*links
 	id int32

@@ -124,7 +124,7 @@ func (c *copyFlags) run(e *env) error {
 		}
 		return e.Getenv(name)
 	}
-	to := &env{Env: &session.Env{Ctx: e.Ctx, Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: getenv,
+	to := &env{Env: &session.Env{Ctx: e.Ctx, Network: e.Network, Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: getenv,
 		Timeout: e.Timeout, HasTimeout: e.HasTimeout, Bootstrap: c.to, CommandConfig: c.toConfig, Flags: toFlags}, output: e.output}
 	target, err := to.backupCluster(c.toRegistry)
 	if err != nil {

@@ -316,7 +316,8 @@ here. The command copies once: run it again before a promotion. A mirror of the 
 			if from == "" {
 				return cmdline.Usagef("--from-registry is required")
 			}
-			other := &env{Env: &session.Env{Ctx: e.Ctx, Stderr: e.Stderr, Getenv: func(string) string { return "" }, Timeout: e.Timeout, CommandConfig: fromConfig}}
+			other := &env{Env: &session.Env{Ctx: e.Ctx, Network: e.Network, Stderr: e.Stderr, Getenv: func(string) string { return "" },
+				Timeout: e.Timeout, CommandConfig: fromConfig}}
 			source, err := other.registryClient(from)
 			if err != nil {
 				return err

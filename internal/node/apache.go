@@ -43,21 +43,21 @@ const findOutTimeout = 5 * time.Second
 // The controllers may be in the middle of their replacement, which can still be undone. So detectApacheControllers does not count a
 // Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
 // the metadata directory shows, and Barnabas has replaced them since.
-func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir string,
-	asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
+func detectApacheControllers(ctx context.Context, opts Options, metadataDir string, asking Asking) (_ *apacheControllers, moved bool, _ error) {
+	c, logger := opts.Config, opts.Logger
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
 		return nil, false, nil
 	}
-	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, nil)
+	dialer, err := interbroker.NewDialer(opts.Env.Network, c, m.ControllerListener, m.ControllerProtocol, nil)
 	if err != nil {
 		return nil, false, err
 	}
 	if asking == AskNever {
 		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerResponds)
 	}
-	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
-	seen, ranUnderApache := readFollowedPosition(metadataDir)
+	found := &apacheControllers{dialer: dialer, nodeID: nodeID(opts.Env.FS, c.Broker())}
+	seen, ranUnderApache := readFollowedPosition(opts.Env.FS, metadataDir)
 	for _, v := range m.Controllers {
 		found.addresses = append(found.addresses, net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
 	}
@@ -196,7 +196,7 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 func (n *Node) openApacheStore(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
 	// The controller that has responded may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
-	seen, _ := readFollowedPosition(dir)
+	seen, _ := readFollowedPosition(n.opts.Env.FS, dir)
 	seen.clusterID = n.logs.ClusterID()
 	opening, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup

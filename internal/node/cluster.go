@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -28,7 +29,8 @@ import (
 // and follows no controller.
 type quorumLinks struct {
 	network   *interbroker.Network
-	address   string // the address at which other nodes reach this node
+	sockets   env.Network // what network runs on
+	address   string      // the address at which other nodes reach this node
 	voters    []raftstore.Voter
 	votes     bool
 	onlyVoter bool // the configuration names no other controller
@@ -83,11 +85,11 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 		return nil, nil
 	}
 	listener := *own
-	out := &quorumLinks{votes: b.Metadata.AutoJoin, onlyVoter: true}
+	out := &quorumLinks{sockets: n.opts.Env.Network, votes: b.Metadata.AutoJoin, onlyVoter: true}
 	for _, v := range b.Metadata.Controllers {
 		address := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: address})
-		if isOwnVoter(v, nodeID(b), listener) {
+		if isOwnVoter(v, nodeID(n.opts.Env.FS, b), listener) {
 			out.address, out.votes = address, true
 		} else {
 			out.onlyVoter = false
@@ -97,7 +99,7 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 		out.address = ownAddress(listener)
 	}
 	if len(out.voters) == 0 { // allowed without process.roles; this node is then the only voter
-		out.voters, out.votes = []raftstore.Voter{{NodeID: nodeID(b), Address: out.address}}, true
+		out.voters, out.votes = []raftstore.Voter{{NodeID: nodeID(n.opts.Env.FS, b), Address: out.address}}, true
 	}
 	secret, err := interbroker.ClusterSecret(b)
 	if err != nil {
@@ -106,7 +108,7 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	var authenticator interbroker.Authenticator
 	if secret == nil {
 		out.store, out.access = &deferredStore{}, newControllerAccess(authorizer)
-		out.security = security.New(security.Options{NodeID: nodeID(b), Config: c, Store: out.store, Logger: n.logger,
+		out.security = security.New(security.Options{NodeID: nodeID(n.opts.Env.FS, b), Config: c, Store: out.store, Logger: n.logger,
 			APIVersionsMax: interbroker.MaxAPIVersionsVersion})
 		l, err := out.security.Listen(ctx, listener)
 		if err != nil {
@@ -114,12 +116,11 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 		}
 		authenticator = l
 	}
-	dialer, err := interbroker.NewDialer(c, listener.Name, listener.Protocol, secret)
+	dialer, err := interbroker.NewDialer(n.opts.Env.Network, c, listener.Name, listener.Protocol, secret)
 	if err != nil {
 		return nil, err
 	}
-	dialer.SetTransport(n.opts.Transport)
-	socket, err := n.listen(ctx, net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
+	socket, err := env.Listen(ctx, n.opts.Env.Network, new(net.ListenConfig), net.JoinHostPort(listener.Host, strconv.Itoa(listener.Port)))
 	if err != nil {
 		return nil, fmt.Errorf("open controller listener %s: %w", listener.Name, err)
 	}
@@ -140,13 +141,6 @@ func (n *Node) openControllerListener(ctx context.Context, c *config.Config, aut
 	out.network = interbroker.NewNetwork(socket, options)
 	n.enter(PhaseListening)
 	return out, nil
-}
-
-func (n *Node) listen(ctx context.Context, address string) (net.Listener, error) {
-	if n.opts.Transport != nil {
-		return n.opts.Transport.Listen(ctx, "tcp", address)
-	}
-	return new(net.ListenConfig).Listen(ctx, "tcp", address)
 }
 
 // onStoreOpened is called once the metadata store is open. From then on, the controller listener uses the store's credentials and
@@ -217,15 +211,14 @@ func (n *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, secret)
+	dialer, err := interbroker.NewDialer(n.opts.Env.Network, c, m.ControllerListener, m.ControllerProtocol, secret)
 	if err != nil {
 		return nil, err
 	}
-	dialer.SetTransport(n.opts.Transport)
 	if n.apache != nil { // the controllers were replaced while this broker runs; its tickets and its failing logins stay
 		dialer = n.apache.dialer
 	}
-	out := &quorumLinks{network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: n.logger})}
+	out := &quorumLinks{sockets: n.opts.Env.Network, network: interbroker.NewNetwork(nil, interbroker.NetworkOptions{Dialer: dialer, Logger: n.logger})}
 	for _, v := range m.Controllers {
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})
 	}
@@ -278,6 +271,8 @@ func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Address = c.address
 	o.Voters = c.voters
 	o.Votes = c.votes
-	o.Resolve = interbroker.Resolve
-	o.IsRefused = interbroker.IsRefused
+	o.Resolve = func(ctx context.Context, address string) []string {
+		return interbroker.Resolve(ctx, c.sockets, address)
+	}
+	o.IsRefused = func(ctx context.Context, address string) bool { return interbroker.IsRefused(ctx, c.sockets, address) }
 }

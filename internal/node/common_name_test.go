@@ -72,7 +72,7 @@ func TestOutgoingConnectionsAcceptCommonNameUnlessStrict(t *testing.T) {
 				conn.Close()
 			}
 		}
-		dialer, err := interbroker.NewDialer(c, "SSL", config.SSL, nil)
+		dialer, err := interbroker.NewDialer(nil, c, "SSL", config.SSL, nil)
 		check(err)
 		conn, err := dialer.Dial(t.Context(), address)
 		expectConnection("another node", conn, err)

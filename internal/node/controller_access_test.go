@@ -81,7 +81,7 @@ func (c *controllers) startAs(t *testing.T, i int, user string) (s *node.Node, s
 func (c *controllers) connect(t *testing.T, i int, user string) (net.Conn, error) {
 	t.Helper()
 	settings := c.config(t, i, user)
-	dialer, err := interbroker.NewDialer(settings, "CONTROLLER", settings.Broker().Metadata.ControllerProtocol, nil)
+	dialer, err := interbroker.NewDialer(nil, settings, "CONTROLLER", settings.Broker().Metadata.ControllerProtocol, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

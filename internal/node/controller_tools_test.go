@@ -38,7 +38,7 @@ func (c *controllers) startAll(t *testing.T) ([]*node.Node, []func()) {
 func (c *controllers) dialer(t *testing.T, user string) *interbroker.Dialer {
 	t.Helper()
 	settings := c.config(t, 0, user)
-	dialer, err := interbroker.NewDialer(settings, "CONTROLLER", settings.Broker().Metadata.ControllerProtocol, nil)
+	dialer, err := interbroker.NewDialer(nil, settings, "CONTROLLER", settings.Broker().Metadata.ControllerProtocol, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -54,7 +55,7 @@ type Decisions struct {
 }
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
-// uses Config, Extensions, Import, FS and Logger.
+// uses Config, Extensions, Import, Env and Logger.
 func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d := decideWithoutKeys(ctx, opts, asking, true)
 	var err error
@@ -71,13 +72,11 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	if opts.FS == nil {
-		opts.FS = log.OS{}
-	}
+	opts.Env.FS = env.OrOS(opts.Env.FS)
 	b := opts.Config.Broker()
-	d := &Decisions{NodeID: nodeID(b), ControllerListener: controllerListener(b)}
+	d := &Decisions{NodeID: nodeID(opts.Env.FS, b), ControllerListener: controllerListener(b)}
 	if b.ZooKeeper.Connect != "" {
-		d.NodeID = knownNodeID(b)
+		d.NodeID = knownNodeID(opts.Env.FS, b)
 	}
 	var err error
 	d.authorizer, err = broker.NewAuthorizer(b.Authorization)
@@ -91,7 +90,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 		d.reject("apply", err)
 	}
 	d.reject("storage", audit.CheckConfig(b.Audit))
-	d.reject("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
+	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
 	if len(d.Rejections) > 0 && asking == AskUntilResponse {
 		asking = AskNever // no response could make the node start
 	}
@@ -123,28 +122,28 @@ func (d *Decisions) err() error {
 
 // chooseStore decides which metadata store the node uses, and rejects data directories that belong to another kind.
 func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking) {
-	c := opts.Config
+	c, fsys := opts.Config, opts.Env.FS
 	b := c.Broker()
-	if b.ZooKeeper.Connect != "" && !hasLeftZooKeeper(c) {
+	if b.ZooKeeper.Connect != "" && !hasLeftZooKeeper(fsys, c) {
 		d.Store = metadata.StoreZooKeeper
-		d.reject("storage", checkNoLocalMetadata(b))
+		d.reject("storage", checkNoLocalMetadata(fsys, b))
 		return
 	}
 	var err error
-	if d.metadataDir, err = MetadataDir(c); d.reject("storage", err) {
+	if d.metadataDir, err = MetadataDir(fsys, c); d.reject("storage", err) {
 		return
 	}
-	if d.reject("storage", checkMoveIsDecided(d.metadataDir)) {
+	if d.reject("storage", checkMoveIsDecided(fsys, d.metadataDir)) {
 		return
 	}
 	if b.Metadata.NoController {
-		if _, _, err := loadFollowedPosition(d.metadataDir); d.reject("storage", err) {
+		if _, _, err := loadFollowedPosition(fsys, d.metadataDir); d.reject("storage", err) {
 			return
 		}
 	}
 	moved := false // the controllers were replaced while this broker was down
-	if !hasStore(d.metadataDir) || awaitsControllerMigration(b, d.metadataDir) {
-		d.apache, moved, err = detectApacheControllers(ctx, c, d.metadataDir, asking, opts.Logger)
+	if !hasStore(fsys, d.metadataDir) || awaitsControllerMigration(fsys, b, d.metadataDir) {
+		d.apache, moved, err = detectApacheControllers(ctx, opts, d.metadataDir, asking)
 	}
 	switch {
 	case errors.Is(err, errNoControllerResponds):
@@ -159,7 +158,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	default:
 		d.Store = metadata.StoreEmbedded
 		if !moved && !opts.Import {
-			d.reject("storage", CheckApacheDirs(b, d.metadataDir))
+			d.reject("storage", CheckApacheDirs(fsys, b, d.metadataDir))
 		}
 	}
 }

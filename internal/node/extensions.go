@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -32,6 +33,7 @@ type Extensions interface {
 
 // Host is what [Extensions] use of a node whose broker is open and has not started.
 type Host struct {
+	Network       env.Network
 	Broker        *broker.Broker
 	Monitored     health.Monitored
 	NamedLogger   func(name string) *slog.Logger
@@ -78,7 +80,7 @@ type HTTPServer interface {
 }
 
 func (n *Node) host() Host {
-	return Host{Broker: n.broker, Monitored: brokerMonitorSource{n}, NamedLogger: n.namedLogger, InCharge: n.hasLowestLiveID,
+	return Host{Network: n.opts.Env.Network, Broker: n.broker, Monitored: brokerMonitorSource{n}, NamedLogger: n.namedLogger, InCharge: n.hasLowestLiveID,
 		IsQuorumLost: n.watch.IsQuorumLost, Controller: n.controllerForRequests, EnableHistory: n.recorder.EnableHistory}
 }
 

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
@@ -63,7 +63,7 @@ func setInitialVoters(options *raftstore.Options, b *config.Broker, dir string) 
 	if configured := b.Metadata.Controllers; len(configured) > 1 && configured[0].ID >= 0 {
 		return nil
 	}
-	p, err := log.ReadMetaProperties(log.OS{}, dir)
+	p, err := log.ReadMetaProperties(options.FS, dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -93,20 +93,20 @@ func setInitialVoters(options *raftstore.Options, b *config.Broker, dir string) 
 }
 
 // WriteInitialUsers stores the credentials of a cluster that is founded in the metadata directory dir. It replaces earlier ones.
-func WriteInitialUsers(dir string, credentials []metadata.Record) error {
+func WriteInitialUsers(fsys env.FS, dir string, credentials []metadata.Record) error {
 	if len(credentials) == 0 {
-		return removeInitialUsers(dir)
+		return removeInitialUsers(fsys, dir)
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return privatefile.Replace(filepath.Join(dir, initialUsersName), metadata.AppendRecords(nil, credentials), privatefile.Options{})
+	return privatefile.ReplaceOn(fsys, filepath.Join(dir, initialUsersName), metadata.AppendRecords(nil, credentials), privatefile.Options{})
 }
 
 // initialUsers implements raftstore.Options.InitialSecrets.
-func initialUsers(dir string) ([]metadata.Record, error) {
+func initialUsers(fsys env.FS, dir string) ([]metadata.Record, error) {
 	path := filepath.Join(dir, initialUsersName)
-	content, err := os.ReadFile(path)
+	content, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
@@ -119,8 +119,8 @@ func initialUsers(dir string) ([]metadata.Record, error) {
 	return append(records, security.NoSeedUsedRecord()), nil
 }
 
-func removeInitialUsers(dir string) error {
-	if err := os.Remove(filepath.Join(dir, initialUsersName)); !errors.Is(err, fs.ErrNotExist) {
+func removeInitialUsers(fsys env.FS, dir string) error {
+	if err := fsys.Remove(filepath.Join(dir, initialUsersName)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -2,11 +2,12 @@ package node
 
 import (
 	"context"
-	"net"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // resolver is the subset of [net.Resolver] that is needed to find the fully qualified host name.
@@ -19,14 +20,14 @@ type resolver interface {
 const resolveTimeout = 3 * time.Second
 
 // HostName returns this machine's fully qualified name, which is advertised for listeners that have no host of their own.
-func HostName(ctx context.Context) string {
+func HostName(ctx context.Context, network env.Network) string {
 	name, err := os.Hostname()
 	if err != nil || name == "" {
 		return "localhost"
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	return canonicalHostName(ctx, net.DefaultResolver, name)
+	return canonicalHostName(ctx, env.ResolverOf(network), name)
 }
 
 // canonicalHostName resolves the name and then does a reverse lookup of its address, as Java's getCanonicalHostName does. It returns

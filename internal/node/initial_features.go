@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -32,8 +33,8 @@ func ParseFeatureLevel(text string) (*metadata.FeatureRecord, error) {
 }
 
 // initialFeatures returns the feature levels that kafka-storage.sh has written into the metadata directory, if any.
-func initialFeatures(dir string) (records []metadata.Record, err error) {
-	p, err := log.ReadMetaProperties(log.OS{}, dir)
+func initialFeatures(fsys env.FS, dir string) (records []metadata.Record, err error) {
+	p, err := log.ReadMetaProperties(fsys, dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

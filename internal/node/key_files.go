@@ -27,7 +27,7 @@ func keyFileWeaknesses(c *config.Config, operatorKeys keys.Ring) (found []config
 		files = append(files, keyFile{config.LDAPPasswordFileKey, path})
 	}
 	for _, file := range slices.Compact(files) {
-		if isOpenToOthers(file.path) {
+		if file.path != "" && isOpenToOthers(file.path) {
 			found = append(found, config.Weakness{Key: file.key, Text: "every user of the machine can read or change the key in " + file.path,
 				Advice: "Run chmod o= on the file. In Kubernetes, give its volume a defaultMode of 0440."})
 		}

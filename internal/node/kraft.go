@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -25,9 +26,9 @@ import (
 
 // readKRaft reads the metadata log that an Apache Kafka node has left in a directory. It returns nil if the log is missing
 // or empty.
-func readKRaft(dir string) (*kraftimport.Metadata, error) {
+func readKRaft(fsys env.FS, dir string) (*kraftimport.Metadata, error) {
 	dir = filepath.Join(dir, kraftimport.DirName)
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+	if _, err := fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	m, err := kraftimport.Read(os.DirFS(dir))
@@ -151,8 +152,8 @@ const movedStateVersion = "1000"
 // checkNoNewerApacheElection returns an error if Apache Kafka's controllers have held an election since the store took over their log.
 // That is possible if this node was killed before lockOutApache, and the move was undone. The store then lacks all later
 // changes. read returns the log in dir.
-func checkNoNewerApacheElection(dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
-	if state, err := readQuorumState(dir); err != nil || string(state["data_version"]) == movedStateVersion {
+func checkNoNewerApacheElection(fsys env.FS, dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
+	if state, err := readQuorumState(fsys, dir); err != nil || string(state["data_version"]) == movedStateVersion {
 		return nil // lockOutApache reports the error
 	}
 	m, err := read()
@@ -170,8 +171,8 @@ func quorumStatePath(dir string) string {
 }
 
 // readQuorumState returns the fields of Apache Kafka's file quorum-state.
-func readQuorumState(dir string) (state map[string]json.RawMessage, _ error) {
-	content, err := os.ReadFile(quorumStatePath(dir))
+func readQuorumState(fsys env.FS, dir string) (state map[string]json.RawMessage, _ error) {
+	content, err := env.ReadFile(fsys, quorumStatePath(dir))
 	if err != nil {
 		return nil, err
 	}
@@ -183,8 +184,8 @@ func readQuorumState(dir string) (state map[string]json.RawMessage, _ error) {
 
 // lockOutApache makes Apache Kafka reject a controller's directory after its metadata has moved. Controllers of Apache Kafka
 // that were started again would be a second quorum, with the old metadata. Only the format version of quorum-state changes.
-func lockOutApache(dir string) error {
-	state, err := readQuorumState(dir)
+func lockOutApache(fsys env.FS, dir string) error {
+	state, err := readQuorumState(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // Apache Kafka has not run here
 	} else if err != nil {
@@ -198,5 +199,5 @@ func lockOutApache(dir string) error {
 	if err != nil {
 		return err
 	}
-	return privatefile.Replace(quorumStatePath(dir), content, privatefile.Options{})
+	return privatefile.ReplaceOn(fsys, quorumStatePath(dir), content, privatefile.Options{})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
@@ -18,13 +19,13 @@ import (
 // is the first of log.dirs, but a store in any of them is found, so their order may change. If this broker had a store and
 // it is not where it is expected, MetadataDir returns an error that says where the store is or was. Creating a new store
 // instead would lose the broker's topics, users and ACLs.
-func MetadataDir(c *config.Config) (string, error) {
+func MetadataDir(fsys env.FS, c *config.Config) (string, error) {
 	b := c.Broker()
 	configured, err := filepath.Abs(b.MetadataLogDir)
 	if err != nil {
 		return "", err
 	}
-	if hasStore(configured) {
+	if hasStore(fsys, configured) {
 		return configured, nil
 	}
 	// noted lists the store locations that meta.properties files record; found lists the directories that have a store.
@@ -33,10 +34,10 @@ func MetadataDir(c *config.Config) (string, error) {
 		if dir, err = filepath.Abs(dir); err != nil {
 			return "", err
 		}
-		if hasStore(dir) {
+		if hasStore(fsys, dir) {
 			found = append(found, dir)
 		}
-		p, err := log.ReadMetaProperties(log.OS{}, dir)
+		p, err := log.ReadMetaProperties(fsys, dir)
 		if err == nil && p.MetadataDir != "" && !slices.Contains(noted, p.MetadataDir) {
 			noted = append(noted, p.MetadataDir)
 		}
@@ -45,10 +46,10 @@ func MetadataDir(c *config.Config) (string, error) {
 		return found[0], nil
 	}
 	for _, dir := range noted {
-		if _, err := os.ReadDir(filepath.Join(dir, raftstore.DirName)); errors.Is(err, os.ErrPermission) {
+		if _, err := fsys.ReadDir(filepath.Join(dir, raftstore.DirName)); errors.Is(err, os.ErrPermission) {
 			return "", fmt.Errorf("read the metadata store: %w", err) // it must not be reported as missing
 		}
-		if hasStore(dir) && !slices.Contains(found, dir) {
+		if hasStore(fsys, dir) && !slices.Contains(found, dir) {
 			found = append(found, dir)
 		}
 	}
@@ -88,13 +89,13 @@ func (e *ApacheDirError) Error() string {
 
 // CheckApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
 // has never run there. metadataDir is what MetadataDir returned.
-func CheckApacheDirs(b *config.Broker, metadataDir string) error {
-	if hasStore(metadataDir) {
+func CheckApacheDirs(fsys env.FS, b *config.Broker, metadataDir string) error {
+	if hasStore(fsys, metadataDir) {
 		return nil // already imported; Apache's metadata directory is left in place
 	}
 	for _, dir := range append([]string{metadataDir}, b.LogDirs...) {
 		// A read error is ignored, because the broker will not write to an unreadable directory either.
-		files, _ := os.ReadDir(filepath.Join(dir, kraftimport.DirName))
+		files, _ := fsys.ReadDir(filepath.Join(dir, kraftimport.DirName))
 		for _, file := range files {
 			extension := filepath.Ext(file.Name())
 			if info, err := file.Info(); err == nil && info.Size() > 0 && (extension == ".log" || extension == ".checkpoint") {
@@ -105,4 +106,6 @@ func CheckApacheDirs(b *config.Broker, metadataDir string) error {
 	return nil
 }
 
-func hasStore(dir string) bool { return raftstore.Exists(filepath.Join(dir, raftstore.DirName)) }
+func hasStore(fsys env.FS, dir string) bool {
+	return raftstore.Exists(fsys, filepath.Join(dir, raftstore.DirName))
+}

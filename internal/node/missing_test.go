@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/log"
@@ -74,7 +75,7 @@ func TestMetadataStoreIsFoundInAnotherLogDir(t *testing.T) {
 	a, b := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
 	withServer(t, createTopic(t, "t", 1), "log.dirs="+a+","+b)
 	withServer(t, wantTopic(t, "t"), "log.dirs="+b+","+a)
-	if raftstore.Exists(filepath.Join(b, raftstore.DirName)) {
+	if raftstore.Exists(env.OS{}, filepath.Join(b, raftstore.DirName)) {
 		t.Error("there is a second metadata store")
 	}
 }

@@ -7,15 +7,14 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/metadata/switchstore"
@@ -41,16 +40,16 @@ const followedName = "kraft-position"
 
 // readFollowedPosition reads the file in dir. The boolean is false if there is none. A file that cannot be read has stopped the
 // start before: see [Decisions.chooseStore].
-func readFollowedPosition(dir string) (f followedPosition, ok bool) {
-	f, ok, _ = loadFollowedPosition(dir)
+func readFollowedPosition(fsys env.FS, dir string) (f followedPosition, ok bool) {
+	f, ok, _ = loadFollowedPosition(fsys, dir)
 	return f, ok
 }
 
 // loadFollowedPosition reads and verifies the file in dir. With a lower position, or none, the broker would accept controllers
 // that lack committed changes.
-func loadFollowedPosition(dir string) (f followedPosition, ok bool, err error) {
+func loadFollowedPosition(fsys env.FS, dir string) (f followedPosition, ok bool, err error) {
 	path := filepath.Join(dir, followedName)
-	content, err := os.ReadFile(path)
+	content, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, false, nil
 	}
@@ -71,20 +70,20 @@ func (f followedPosition) line() string {
 }
 
 // write replaces the file in dir.
-func (f followedPosition) write(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+func (f followedPosition) write(fsys env.FS, dir string) error {
+	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	return privatefile.Replace(filepath.Join(dir, followedName), []byte(f.line()), privatefile.Options{})
+	return privatefile.ReplaceOn(fsys, filepath.Join(dir, followedName), []byte(f.line()), privatefile.Options{})
 }
 
 // awaitsControllerMigration reports whether this node is a broker that comes from Apache Kafka's controllers, and has not yet accepted the
 // metadata of ours. dir is its metadata directory.
-func awaitsControllerMigration(b *config.Broker, dir string) bool {
+func awaitsControllerMigration(fsys env.FS, b *config.Broker, dir string) bool {
 	if !b.Metadata.NoController {
 		return false
 	}
-	_, ok := readFollowedPosition(dir)
+	_, ok := readFollowedPosition(fsys, dir)
 	return ok
 }
 
@@ -97,11 +96,12 @@ func awaitsControllerMigration(b *config.Broker, dir string) bool {
 // It gives a broker whose directory of Apache Kafka is converted a position at the beginning of the log. So that broker too
 // rejects controllers that have begun without the metadata, instead of setting all its partitions aside.
 func (n *Node) prepareMove(b *config.Broker, dir string) error {
+	fsys := n.opts.Env.FS
 	switch id := n.logs.ClusterID(); {
-	case awaitsControllerMigration(b, dir):
-		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
-	case b.Metadata.NoController && n.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
-		return followedPosition{clusterID: id}.write(dir)
+	case awaitsControllerMigration(fsys, b, dir):
+		return fsys.RemoveAll(filepath.Join(dir, raftstore.DirName))
+	case b.Metadata.NoController && n.apache == nil && id != "" && CheckApacheDirs(fsys, b, dir) != nil:
+		return followedPosition{clusterID: id}.write(fsys, dir)
 	}
 	return nil
 }
@@ -132,8 +132,8 @@ func (f followedPosition) check(p raftstore.Peer) error {
 
 // finishMove checks an embedded store against the file of a broker that has run under Apache Kafka's controllers, and then
 // removes the file. After an error the file stays, so every later start fails in the same way.
-func finishMove(dir string, store *raftstore.Store) error {
-	seen, ok := readFollowedPosition(dir)
+func finishMove(fsys env.FS, dir string, store *raftstore.Store) error {
+	seen, ok := readFollowedPosition(fsys, dir)
 	if !ok {
 		return nil
 	}
@@ -141,10 +141,10 @@ func finishMove(dir string, store *raftstore.Store) error {
 	if err := seen.check(raftstore.Peer{ClusterID: store.Image().ClusterID(), InCluster: true, Origin: store.Origin()}); err != nil {
 		return fmt.Errorf("%w. To accept their metadata as it is, remove %s", err, path)
 	}
-	if err := os.Remove(path); err != nil {
+	if err := fsys.Remove(path); err != nil {
 		return err
 	}
-	return log.OS{}.SyncDir(dir) // if the file came back after a power failure, prepareMove would remove the store
+	return fsys.SyncDir(dir) // if the file came back after a power failure, prepareMove would remove the store
 }
 
 const (
@@ -270,7 +270,7 @@ func (m *migratingStore) followedPosition() followedPosition {
 // savePosition writes the result of followedPosition to the disk. A failure is not fatal: a broker runs on when one of its
 // disks has failed.
 func (m *migratingStore) savePosition() {
-	if err := m.followedPosition().write(m.dir); err != nil {
+	if err := m.followedPosition().write(m.options.FS, m.dir); err != nil {
 		m.logger.Warn("cannot record how far this broker has followed the metadata log", "err", err)
 	}
 }
@@ -288,7 +288,7 @@ func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftsto
 	// The image is final now, and a controller of Apache Kafka may have sent more, so check again before the store is opened.
 	// The position is saved first: after a failed check, the next start must reject these controllers too.
 	seen := m.followedPosition()
-	if err := seen.write(m.dir); err != nil {
+	if err := seen.write(m.options.FS, m.dir); err != nil {
 		return nil, err
 	}
 	if err := seen.check(peer); err != nil {
@@ -309,7 +309,7 @@ func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftsto
 		return nil, errors.Join(err, embedded.Close())
 	}
 	// Check the store too: it may have its metadata from another controller than the one that was asked.
-	if err := finishMove(m.dir, embedded); err != nil {
+	if err := finishMove(m.options.FS, m.dir, embedded); err != nil {
 		return nil, errors.Join(err, embedded.Close())
 	}
 	if err := m.Continue(embedded); err != nil {

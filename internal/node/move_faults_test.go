@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -86,7 +87,7 @@ func TestStoreOfAnUnfinishedMoveIsDiscarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(left.Close(), followedPosition{clusterID: apacheClusterID}.write(dir)); err != nil {
+	if err := errors.Join(left.Close(), followedPosition{clusterID: apacheClusterID}.write(env.OS{}, dir)); err != nil {
 		t.Fatal(err)
 	}
 	mustImport(t, controller)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -99,7 +100,7 @@ func (c cancelAt) Write(line []byte) (int, error) {
 func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 	c, brokerConfig := apacheNodes(t)
 	controllerDir := dataDir(c)
-	old, err := readKRaft(controllerDir)
+	old, err := readKRaft(env.OS{}, controllerDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,22 +116,22 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 
 	dir, c := dataDir(brokerConfig), brokerConfig
 	seen := followedPosition{apacheClusterID, raftstore.Position{Epoch: old.Epoch, End: old.NextOffset + 1}}
-	secret, err := loadOrCreatePepper(dir, false)
-	if err = errors.Join(err, seen.write(dir)); err != nil {
+	secret, err := loadOrCreatePepper(env.OS{}, dir, false)
+	if err = errors.Join(err, seen.write(env.OS{}, dir)); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	log := cancelAt{"changes are missing", cancel}
-	if _, err := Open(ctx, Options{Config: c, Import: true, Logger: slog.New(slog.NewTextHandler(log, nil))}); err == nil || hasStore(dir) {
+	if _, err := Open(ctx, Options{Config: c, Import: true, Logger: slog.New(slog.NewTextHandler(log, nil))}); err == nil || hasStore(env.OS{}, dir) {
 		t.Fatalf("a broker that has seen more has joined: %v", err)
 	}
-	if finishMove(dir, controller.Store().(*raftstore.Store)) == nil {
+	if finishMove(env.OS{}, dir, controller.Store().(*raftstore.Store)) == nil {
 		t.Error("the check of an open store passes")
 	}
 
 	seen.End--
-	if err := seen.write(dir); err != nil {
+	if err := seen.write(env.OS{}, dir); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Open(t.Context(), Options{Config: c})
@@ -138,10 +139,10 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close(context.Background())
-	if _, left := readFollowedPosition(dir); left || !hasStore(dir) || s.Store().Image().Topic("late") == nil {
-		t.Errorf("position left: %v, store: %v, %d topics", left, hasStore(dir), s.Store().Image().TopicCount())
+	if _, left := readFollowedPosition(env.OS{}, dir); left || !hasStore(env.OS{}, dir) || s.Store().Image().Topic("late") == nil {
+		t.Errorf("position left: %v, store: %v, %d topics", left, hasStore(env.OS{}, dir), s.Store().Image().TopicCount())
 	}
-	if now, err := loadOrCreatePepper(pepperDir(filepath.Join(dir, raftstore.DirName), dir), false); err != nil || !now.Equal(secret) {
+	if now, err := loadOrCreatePepper(env.OS{}, pepperDir(env.OS{}, filepath.Join(dir, raftstore.DirName), dir), false); err != nil || !now.Equal(secret) {
 		t.Errorf("the salts of unknown users have changed: %v", err)
 	}
 }

@@ -68,6 +68,9 @@ func (n *Node) newNextStart() *health.NextStart {
 
 // isStream is also true for standard input and other descriptors, which may be regular files that have been read to their end.
 func isStream(path string) bool {
+	if path == "" {
+		return false
+	}
 	info, err := os.Stat(path)
 	isSpecial := err == nil && !info.Mode().IsRegular() && !info.IsDir()
 	return isSpecial || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/")
@@ -130,7 +133,7 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	b := c.Broker()
 	isStream := func(path string) bool { return slices.Contains(s.streams, path) }
 
-	opts := Options{Config: c, Extensions: s.node.opts.Extensions, Import: s.node.opts.Import, FS: s.node.opts.FS}
+	opts := Options{Config: c, Extensions: s.node.opts.Extensions, Import: s.node.opts.Import, Env: s.node.opts.Env}
 	decided := decideWithoutKeys(ctx, opts, AskNever, !slices.ContainsFunc(b.ApplyFiles, isStream))
 	for _, r := range decided.Rejections {
 		if r.Area == "apply" || r.Area == "controllers" {
@@ -246,9 +249,9 @@ func checkDialers(c *config.Config, secret *interbroker.Secret) (err error) {
 	switch {
 	case b.ZooKeeper.Connect != "" && !b.PreparesToLeaveZooKeeper():
 	case own != nil:
-		_, err = interbroker.NewDialer(c, own.Name, own.Protocol, secret)
+		_, err = interbroker.NewDialer(nil, c, own.Name, own.Protocol, secret)
 	case b.Metadata.NoController:
-		_, err = interbroker.NewDialer(c, b.Metadata.ControllerListener, b.Metadata.ControllerProtocol, secret)
+		_, err = interbroker.NewDialer(nil, c, b.Metadata.ControllerListener, b.Metadata.ControllerProtocol, secret)
 	default:
 		return nil // no other node can join
 	}
@@ -259,13 +262,16 @@ func checkDialers(c *config.Config, secret *interbroker.Secret) (err error) {
 	if !b.Authorization.BrokersProveSecret {
 		secret = nil
 	}
-	_, err = interbroker.NewDialer(c, l.Name, l.Protocol, secret)
+	_, err = interbroker.NewDialer(nil, c, l.Name, l.Protocol, secret)
 	return err
 }
 
 // checkCreatable returns an error if a file does not exist and cannot be created. An empty path names none.
 func checkCreatable(path string) error {
-	if _, err := os.Stat(path); path == "" || err == nil || platform.Writable(filepath.Dir(path)) {
+	if path == "" {
+		return nil
+	}
+	if _, err := os.Stat(path); err == nil || platform.Writable(filepath.Dir(path)) {
 		return nil
 	}
 	return fmt.Errorf("%s does not exist or is not writable", filepath.Dir(path))

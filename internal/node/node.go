@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/drift"
-	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
@@ -52,13 +52,12 @@ type Options struct {
 	MetricsPort AdminPort
 	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *network.Request, handle func(*network.Request))
-	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
+	// Env has the node's network, files and boot id. Only tests set it.
+	Env env.Env
+	// Clock replaces the time by which things expire in a test broker. If nil, the system's is used.
 	Clock *clock.Clock
-	FS    log.FS
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
 	Ports map[string]int
-	// Transport replaces TCP between the nodes of a test; see [broker.Options].
-	Transport interbroker.Transport
 	// ManualChecks is for tests that call the Check method of [Node.Watch] themselves.
 	ManualChecks bool
 	// ObservesProgress makes the node probe its disks and its peers, and give up its roles while it makes no progress. [Run] sets
@@ -169,20 +168,20 @@ func cleanerOptions(c *config.Config, logger *slog.Logger) *log.CleanerOptions {
 
 // nodeID returns the id from the configuration, or else the id that an earlier run stored in a data directory, or else
 // DefaultNodeID.
-func nodeID(b *config.Broker) int32 {
-	if id := knownNodeID(b); id >= 0 {
+func nodeID(fsys env.FS, b *config.Broker) int32 {
+	if id := knownNodeID(fsys, b); id >= 0 {
 		return id
 	}
 	return DefaultNodeID
 }
 
 // knownNodeID is like nodeID, but returns -1 instead of DefaultNodeID.
-func knownNodeID(b *config.Broker) int32 {
+func knownNodeID(fsys env.FS, b *config.Broker) int32 {
 	if b.NodeID >= 0 {
 		return b.NodeID
 	}
 	for _, dir := range b.LogDirs {
-		if p, err := log.ReadMetaProperties(log.OS{}, dir); err == nil && p.NodeID >= 0 {
+		if p, err := log.ReadMetaProperties(fsys, dir); err == nil && p.NodeID >= 0 {
 			return p.NodeID
 		}
 	}

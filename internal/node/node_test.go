@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -103,7 +104,7 @@ func TestAnInterruptedImportIsTakenUp(t *testing.T) {
 				s.Close()
 				t.Fatal(err)
 			}
-			if !raftstore.Exists(storeDir) {
+			if !raftstore.Exists(env.OS{}, storeDir) {
 				t.Fatal("there is no store")
 			}
 		},

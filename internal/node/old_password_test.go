@@ -37,7 +37,7 @@ func scramLogin(user, password string) sasl.Mechanism {
 
 // logInWith opens one connection, which is not replaced when the broker closes it.
 func logInWith(t *testing.T, address string, mechanism sasl.Mechanism) (*interbroker.Conn, error) {
-	c, err := interbroker.NewForeignDialer("test", nil, tlsconf.AltNamesOnly, mechanism).Connect(t.Context(), address)
+	c, err := interbroker.NewForeignDialer(nil, "test", nil, tlsconf.AltNamesOnly, mechanism).Connect(t.Context(), address)
 	if err == nil {
 		t.Cleanup(func() { c.Close() })
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
@@ -35,6 +36,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	if opts.Loggers == nil {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
+	opts.Env.FS = env.OrOS(opts.Env.FS)
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{}),
 		storeFailed: make(chan struct{}), storeClosing: make(chan struct{})}
 	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
@@ -124,7 +126,8 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 		Logger:        n.namedLogger("log"),
 		ProducerState: n.producerState,
 		ZooKeeper:     b.ZooKeeper.Connect != "",
-		FS:            n.opts.FS,
+		FS:            n.opts.Env.FS,
+		BootID:        n.opts.Env.BootID,
 		Now:           n.opts.Clock.Now,
 		ExpiryTime:    n.expiryTime,
 		OnDirFailure: func(_ string, err error, left int) {
@@ -179,7 +182,7 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 		n.apache = nil
 		fallthrough
 	default:
-		secretsDir = pepperDir(storeDir, secretsDir)
+		secretsDir = pepperDir(n.opts.Env.FS, storeDir, secretsDir)
 		err = n.openEmbedded(ctx, c, embedded, authorizer)
 	}
 	if err != nil {
@@ -232,13 +235,13 @@ func (n *Node) controllerOptions() controller.Options {
 // port that is in use does not disturb the cluster.
 func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Decisions) error {
 	b := n.opts.Config.Broker()
-	scramPepper, err := loadOrCreatePepper(secretsDir, !n.opts.NoSync)
+	scramPepper, err := loadOrCreatePepper(n.opts.Env.FS, secretsDir, !n.opts.NoSync)
 	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
 		n.logger.Warn("cannot store the secret for the salts of unknown SCRAM users; the salts change at the next start", "error", err)
 	}
 	host := ""
 	if slices.ContainsFunc(b.Listeners, func(l config.Listener) bool { return l.Advertised && l.AdvertisedHost == "" }) {
-		host = HostName(ctx)
+		host = HostName(ctx, n.opts.Env.Network)
 	}
 	isClustered := n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != ""
 	beforeServing := func(b *broker.Broker) {
@@ -271,7 +274,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Intercept:          n.opts.Intercept,
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,
-		Transport:          n.opts.Transport,
+		Env:                n.opts.Env,
 	})
 	if err != nil {
 		return err

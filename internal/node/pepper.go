@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 )
 
@@ -21,11 +21,11 @@ const pepperName = "scram-salts"
 
 // loadOrCreatePepper returns the secret from the file in dir, and creates the file if it is missing. A file of the wrong size is
 // replaced; only a manual change or a failing disk can cause that. A new file is synced if durable is true.
-func loadOrCreatePepper(dir string, durable bool) (auth.Secret, error) {
+func loadOrCreatePepper(fsys env.FS, dir string, durable bool) (auth.Secret, error) {
 	path := filepath.Join(dir, pepperName)
-	info, err := os.Lstat(path)
+	info, err := fsys.Lstat(path)
 	if err == nil && info.Mode().IsRegular() && info.Size() == sha512.Size {
-		b, err := os.ReadFile(path)
+		b, err := env.ReadFile(fsys, path)
 		return auth.NewSecret(string(b)), err
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -33,7 +33,7 @@ func loadOrCreatePepper(dir string, durable bool) (auth.Secret, error) {
 	}
 	b := make([]byte, sha512.Size)
 	rand.Read(b)
-	if err := privatefile.Replace(path, b, privatefile.Options{NoSync: !durable}); err != nil {
+	if err := privatefile.ReplaceOn(fsys, path, b, privatefile.Options{NoSync: !durable}); err != nil {
 		return auth.Secret{}, fmt.Errorf("make %s: %w", path, err)
 	}
 	return auth.NewSecret(string(b)), nil
@@ -41,9 +41,9 @@ func loadOrCreatePepper(dir string, durable bool) (auth.Secret, error) {
 
 // pepperDir returns the directory for the secret of a broker with an embedded store. That is the store's directory, unless
 // the broker made its secret in the first data directory before the metadata moved to the store.
-func pepperDir(storeDir, firstDataDir string) string {
-	_, inStore := os.Lstat(filepath.Join(storeDir, pepperName))
-	if _, err := os.Lstat(filepath.Join(firstDataDir, pepperName)); err == nil && inStore != nil {
+func pepperDir(fsys env.FS, storeDir, firstDataDir string) string {
+	_, inStore := fsys.Lstat(filepath.Join(storeDir, pepperName))
+	if _, err := fsys.Lstat(filepath.Join(firstDataDir, pepperName)); err == nil && inStore != nil {
 		return firstDataDir
 	}
 	return storeDir

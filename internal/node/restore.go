@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -43,7 +44,7 @@ func NewRestore(ctx context.Context, c *config.Config, openBucket objectstore.Bu
 	}
 	r = &Restore{config: c, Restorer: tiering.Restorer{Rand: rand.Uint64, Threads: b.RemoteReaderThreads}}
 	if !b.Metadata.NoBroker && len(b.Metadata.Controllers) <= 1 {
-		r.OnlyBroker = new(nodeID(b))
+		r.OnlyBroker = new(nodeID(env.OS{}, b))
 	}
 	r.ObjectStore, r.OperatorKeys, err = OpenStoreForCommand(ctx, c, openBucket)
 	return r, err
@@ -130,7 +131,7 @@ func (r *Restore) create(ctx context.Context, restore func(context.Context) (*ti
 		return nil, err
 	}
 	store, err := raftstore.Open(ctx, raftstore.Options{
-		Dir: dir, NodeID: nodeID(b), DirectoryID: protocol.NewUUID(), ClusterID: contents.Image.ClusterID(),
+		Dir: dir, NodeID: nodeID(env.OS{}, b), DirectoryID: protocol.NewUUID(), ClusterID: contents.Image.ClusterID(),
 		Controller: controller.Options{OperatorKeys: r.OperatorKeys},
 		Initial:    func() ([]metadata.Record, error) { return slices.Collect(contents.Image.Records()), nil },
 	})

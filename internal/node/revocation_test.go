@@ -114,7 +114,7 @@ func (n *tlsNode) revoke(file string, certificates ...*x509.Certificate) (settin
 
 func (n *tlsNode) dialer(listener string, settings ...string) *interbroker.Dialer {
 	c := n.config(settings...)
-	return orPanic(interbroker.NewDialer(c, listener, c.Broker().Listeners.Find(listener).Protocol, nil))
+	return orPanic(interbroker.NewDialer(nil, c, listener, c.Broker().Listeners.Find(listener).Protocol, nil))
 }
 
 // connect logs in at a listener as another node would.

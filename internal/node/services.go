@@ -57,9 +57,10 @@ func (n *Node) openServices() {
 	})
 	b.OnDenial = n.recorder.RecordDenial
 
-	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
+	balancer := &balance.Balancer{Config: b.Config, Address: n.interBrokerAddress(), Network: n.opts.Env.Network,
+		InCharge: n.hasLowestLiveID, Logger: n.namedLogger("balance")}
 	reporter := &cruisecontrol.Reporter{NodeID: b.NodeID, Config: b.Config, Image: b.Image, Replicas: b.Replicas, Load: b.Load,
-		Address: n.interBrokerAddress(), Logger: n.namedLogger("cruisecontrol")}
+		Address: n.interBrokerAddress(), Network: n.opts.Env.Network, Logger: n.namedLogger("cruisecontrol")}
 
 	deletions := &undelete.Service{NodeID: b.NodeID, Store: n.store, Logs: n.logs, Tiering: n.tiering, Peers: parts.Peers,
 		Config: b.Config, Clients: b.Clients, Creators: &b.Creators, Groups: parts.Groups, Shares: parts.Shares,
@@ -70,7 +71,7 @@ func (n *Node) openServices() {
 		Paused: n.pausedPercent})
 
 	n.traffic = traffic.Open(traffic.Options{Clients: b.Clients, Image: b.Image, Partitions: b.Replicas.All,
-		Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
+		FS: n.opts.Env.FS, Dir: n.logs.Dirs()[0].Path, NoSync: n.opts.NoSync, Logger: b.Logger})
 
 	n.services = slices.Concat([]Service{n.tiering, deletions}, n.opts.extensions().Services(n.host()),
 		[]Service{latencies, balancer, reporter, n.watch, n.recorder, n.traffic})

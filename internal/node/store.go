@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -35,6 +35,7 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
 		BrokerListener:    interBrokerListenerName(b),
+		FS:                n.opts.Env.FS,
 		NoSync:            n.opts.NoSync,
 		Progress:          n.machineProgress,
 		Logger:            logger,
@@ -54,18 +55,18 @@ func interBrokerListenerName(b *config.Broker) string {
 
 // openEmbedded opens the embedded store, alone or as one node of a cluster.
 func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options raftstore.Options, authorizer acl.Authorizer) error {
-	b, dir, logger := c.Broker(), options.Dir, options.Logger
+	b, fsys, dir, logger := c.Broker(), options.FS, options.Dir, options.Logger
 	// The function initial below returns the records that a new cluster starts with: those copied from ZooKeeper, those
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
 	// ended before it stored anything.
-	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
-	copied, err := readZooKeeperSnapshot(append([]string{filepath.Dir(dir)}, b.LogDirs...))
+	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(fsys, filepath.Dir(dir)) })
+	copied, err := readZooKeeperSnapshot(fsys, append([]string{filepath.Dir(dir)}, b.LogDirs...))
 	if err != nil {
 		return err
 	}
 	clusterID := n.logs.ClusterID()
 	if copied != nil {
-		if !raftstore.Exists(dir) {
+		if !raftstore.Exists(fsys, dir) {
 			if err := copied.checkNotStale(n.logs); err != nil {
 				return err
 			}
@@ -95,14 +96,14 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	}
 	needsOthers := options.NeverFounds || len(options.InitialVoters) > 1
 	isAlone := !needsOthers && (n.cluster == nil || n.cluster.onlyVoter)
-	if isAlone && !raftstore.Exists(dir) && !hasLeftZooKeeper(c) {
+	if isAlone && !raftstore.Exists(fsys, dir) && !hasLeftZooKeeper(fsys, c) {
 		if _, err := initial(); err != nil {
 			return err // fail before a new store is created
 		}
 	}
 	options.ClusterID, options.Initial, options.ContinuesLog = clusterID, initial, copied == nil
-	options.InitialFeatures = func() ([]metadata.Record, error) { return initialFeatures(filepath.Dir(dir)) }
-	options.InitialSecrets = func() ([]metadata.Record, error) { return initialUsers(filepath.Dir(dir)) }
+	options.InitialFeatures = func() ([]metadata.Record, error) { return initialFeatures(fsys, filepath.Dir(dir)) }
+	options.InitialSecrets = func() ([]metadata.Record, error) { return initialUsers(fsys, filepath.Dir(dir)) }
 	options.NewClusterID = c.InitialClusterID()
 	if options.Votes {
 		options.Inherited = func() (*raftstore.Inherited, error) {
@@ -121,25 +122,25 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		return fmt.Errorf("open the metadata store: %w", err)
 	}
 	n.store = opened
-	if err := removeInitialUsers(filepath.Dir(dir)); err != nil {
+	if err := removeInitialUsers(fsys, filepath.Dir(dir)); err != nil {
 		logger.Warn("cannot remove the credentials of --add-scram", "err", err)
 	}
 	if n.cluster != nil {
 		n.cluster.onStoreOpened(opened)
-		if err := finishMove(filepath.Dir(dir), opened); err != nil {
+		if err := finishMove(fsys, filepath.Dir(dir), opened); err != nil {
 			return err
 		}
 	}
 	if b.Metadata.NoBroker && opened.Origin() != nil {
-		if err := checkNoNewerApacheElection(filepath.Dir(dir), *opened.Origin(), apache); err != nil {
+		if err := checkNoNewerApacheElection(fsys, filepath.Dir(dir), *opened.Origin(), apache); err != nil {
 			return err
 		}
-		if err := lockOutApache(filepath.Dir(dir)); err != nil {
+		if err := lockOutApache(fsys, filepath.Dir(dir)); err != nil {
 			logger.Warn("cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
 		}
 	}
 	if copied != nil { // the snapshot is in the store now, and must not seed another cluster
-		if err := os.Remove(copied.Path); err != nil {
+		if err := fsys.Remove(copied.Path); err != nil {
 			logger.Warn("the copy of the metadata in ZooKeeper cannot be removed", "err", err)
 		}
 	}
@@ -149,16 +150,16 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 // checkNoLocalMetadata is called when zookeeper.connect is set. It returns an error if this broker's metadata is in an embedded
 // store or in Apache Kafka's metadata log, or is about to move to an embedded store. Using ZooKeeper would silently abandon
 // that metadata.
-func checkNoLocalMetadata(b *config.Broker) error {
-	if copied, err := readZooKeeperSnapshot(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
+func checkNoLocalMetadata(fsys env.FS, b *config.Broker) error {
+	if copied, err := readZooKeeperSnapshot(fsys, append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
 		return err
 	} else if copied != nil {
 		return fmt.Errorf("zookeeper.connect is set, but %s says that the cluster is leaving ZooKeeper: remove zookeeper.connect, "+
 			"or go back with barnabas migrate cancel on all brokers", copied.Path)
 	}
 	for _, dir := range append(slices.Clone(b.LogDirs), b.MetadataLogDir) {
-		p, err := log.ReadMetaProperties(log.OS{}, dir)
-		if hasStore(dir) || (err == nil && p.MetadataDir != "") {
+		p, err := log.ReadMetaProperties(fsys, dir)
+		if hasStore(fsys, dir) || (err == nil && p.MetadataDir != "") {
 			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, "+
 				"as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}

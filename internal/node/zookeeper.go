@@ -166,7 +166,7 @@ func interBrokerDialer(c *config.Config, running *atomic.Pointer[broker.Broker])
 			return nil, err
 		}
 	}
-	dialer, err := interbroker.NewDialer(c, listener.Name, listener.Protocol, secret)
+	dialer, err := interbroker.NewDialer(nil, c, listener.Name, listener.Protocol, secret)
 	if err != nil {
 		return nil, err
 	}

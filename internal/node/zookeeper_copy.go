@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
@@ -73,10 +74,10 @@ func ZooKeeperSnapshotPath(c *config.Config) string {
 // readZooKeeperSnapshot returns the snapshot from the first of these directories that has one, or nil if none has. dirs[0] is
 // the metadata directory and must be readable. Read errors in the other directories are ignored, because a failed data
 // directory does not stop the broker.
-func readZooKeeperSnapshot(dirs []string) (*ZooKeeperSnapshot, error) {
+func readZooKeeperSnapshot(fsys env.FS, dirs []string) (*ZooKeeperSnapshot, error) {
 	for i, dir := range dirs {
 		path := filepath.Join(dir, zooKeeperSnapshotName)
-		data, err := os.ReadFile(path)
+		data, err := env.ReadFile(fsys, path)
 		if errors.Is(err, fs.ErrNotExist) || (err != nil && i > 0) {
 			continue
 		}
@@ -182,11 +183,11 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 	}
 	defer unlock()
 	for _, dir := range append([]string{b.MetadataLogDir}, b.LogDirs...) {
-		if hasStore(dir) {
+		if hasStore(env.OS{}, dir) {
 			return "", fmt.Errorf("there is a metadata store in %s already", dir)
 		}
 	}
-	if err := removeFrozenCopy(b.MetadataLogDir); err != nil { // of an aborted move
+	if err := removeFrozenCopy(env.OS{}, b.MetadataLogDir); err != nil { // of an aborted move
 		return "", err
 	}
 	records := m.OfflineRecords()
@@ -198,7 +199,7 @@ func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64)
 	if err := privatefile.Replace(path, encodeZooKeeperSnapshot(m, timeMs, records), privatefile.Options{}); err != nil {
 		return "", err
 	}
-	back, err := readZooKeeperSnapshot([]string{filepath.Dir(path)})
+	back, err := readZooKeeperSnapshot(env.OS{}, []string{filepath.Dir(path)})
 	if err == nil && len(back.Records) != len(records) {
 		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records))
 	}
@@ -218,11 +219,11 @@ func RemoveZooKeeperSnapshot(c *config.Config) (path string, err error) {
 	defer unlock()
 	dirs := append([]string{b.MetadataLogDir}, b.LogDirs...)
 	for _, dir := range dirs {
-		if hasStore(dir) {
+		if hasStore(env.OS{}, dir) {
 			return "", fmt.Errorf("this broker has been started without ZooKeeper, and has its own metadata in %s since: there is no way back", dir)
 		}
 	}
-	found, err := readZooKeeperSnapshot(dirs)
+	found, err := readZooKeeperSnapshot(env.OS{}, dirs)
 	if err != nil || found == nil {
 		return "", err
 	}

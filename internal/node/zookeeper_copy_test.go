@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -34,7 +35,7 @@ func TestDamagedCopyOfZooKeeperIsRejected(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("others can read the copy: %+v, %v", info, err)
 	}
-	copied, err := readZooKeeperSnapshot([]string{filepath.Join(dir, "none"), dir})
+	copied, err := readZooKeeperSnapshot(env.OS{}, []string{filepath.Join(dir, "none"), dir})
 	if err != nil || copied.ClusterID != "cluster" || copied.ControllerEpoch != 3 || copied.TimeMs != 1000 || len(copied.Records) != 2 {
 		t.Fatalf("%+v, %v", copied, err)
 	}

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/metadata/switchstore"
@@ -49,19 +49,19 @@ func moveVoters(b *config.Broker) (ids []int32) {
 }
 
 // hasLeftZooKeeper reports whether a node that still has zookeeper.connect knows that the move is committed.
-func hasLeftZooKeeper(c *config.Config) bool {
+func hasLeftZooKeeper(fsys env.FS, c *config.Config) bool {
 	b := c.Broker()
 	return b.PreparesToLeaveZooKeeper() && slices.ContainsFunc(append([]string{b.MetadataLogDir}, b.LogDirs...), func(dir string) bool {
-		_, err := os.Stat(filepath.Join(dir, committedMoveName))
+		_, err := fsys.Stat(filepath.Join(dir, committedMoveName))
 		return err == nil
 	})
 }
 
 // checkMoveIsDecided is for a start without ZooKeeper. It returns an error if this node has voted, and does not know the result.
 // After a commit, the quorum may need the identity that the node has voted with.
-func checkMoveIsDecided(dir string) error {
-	_, noCopy := os.Stat(filepath.Join(dir, frozenCopyName))
-	_, noCommit := os.Stat(filepath.Join(dir, committedMoveName))
+func checkMoveIsDecided(fsys env.FS, dir string) error {
+	_, noCopy := fsys.Stat(filepath.Join(dir, frozenCopyName))
+	_, noCommit := fsys.Stat(filepath.Join(dir, committedMoveName))
 	if noCopy != nil || noCommit == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func openRaftStore(ctx context.Context, options raftstore.Options) (*raftstore.S
 		return nil, err
 	}
 	// With the copy, a node that has lost its store would return under the same identity, and without what it has acknowledged.
-	if err := removeFrozenCopy(dir); err != nil {
+	if err := removeFrozenCopy(options.FS, dir); err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
 	return opened, nil
@@ -114,7 +114,7 @@ func openRaftStore(ctx context.Context, options raftstore.Options) (*raftstore.S
 // addFounders returns fs.ErrNotExist unless both files of the move are in dir.
 func addFounders(options *raftstore.Options, dir string) error {
 	path := filepath.Join(dir, frozenCopyName)
-	data, err := os.ReadFile(path)
+	data, err := env.ReadFile(options.FS, path)
 	if err != nil {
 		return err
 	}
@@ -146,22 +146,22 @@ func addFounders(options *raftstore.Options, dir string) error {
 	return nil
 }
 
-func removeFrozenCopy(dir string) error {
-	err := os.Remove(filepath.Join(dir, frozenCopyName))
+func removeFrozenCopy(fsys env.FS, dir string) error {
+	err := fsys.Remove(filepath.Join(dir, frozenCopyName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return log.OS{}.SyncDir(dir)
+	return fsys.SyncDir(dir)
 }
 
 // openPreparedStore opens the store of a broker that is prepared to leave ZooKeeper. That is the embedded store if the move was
 // committed while the broker was down. Only then it returns the metadata directory.
 func (n *Node) openPreparedStore(ctx context.Context, embedded raftstore.Options, authorizer acl.Authorizer) (metadataDir string, _ error) {
 	c := n.opts.Config
-	dir, err := MetadataDir(c)
+	dir, err := MetadataDir(n.opts.Env.FS, c)
 	if err != nil {
 		return "", err
 	}
@@ -348,7 +348,7 @@ func (l *leavingStore) CheckReady(ctx context.Context) error {
 			return err
 		}
 	}
-	return os.MkdirAll(l.dir, 0o755)
+	return l.options.FS.MkdirAll(l.dir, 0o755)
 }
 
 // SaveCopy implements zkstore.Participant.
@@ -362,12 +362,12 @@ func (l *leavingStore) SaveCopy(m *zkstore.Metadata) (*zkstore.SavedCopy, error)
 	if _, err := parseZooKeeperSnapshot(data); err != nil {
 		return nil, err
 	}
-	return saved, privatefile.Replace(filepath.Join(l.dir, frozenCopyName), data, privatefile.Options{})
+	return saved, privatefile.ReplaceOn(l.options.FS, filepath.Join(l.dir, frozenCopyName), data, privatefile.Options{})
 }
 
 // DiscardCopy implements zkstore.Participant.
 func (l *leavingStore) DiscardCopy() {
-	if err := removeFrozenCopy(l.dir); err != nil {
+	if err := removeFrozenCopy(l.options.FS, l.dir); err != nil {
 		l.node.logger.Warn("the copy of the metadata in ZooKeeper cannot be removed", "err", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -17,7 +18,7 @@ func TestOnlyTheCommittedCopyFoundsTheStore(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, frozenCopyName), copied, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if checkMoveIsDecided(dir) == nil {
+	if checkMoveIsDecided(env.OS{}, dir) == nil {
 		t.Error("a voter that does not know the result starts without ZooKeeper")
 	}
 	for timeMs, founders := range map[int64]int{5: 1, 6: 0} {
@@ -25,14 +26,14 @@ func TestOnlyTheCommittedCopyFoundsTheStore(t *testing.T) {
 		if err := writeCommittedMove(dir, &zkstore.Move{Votes: []zkstore.Vote{vote, {Broker: metadata.Broker{ID: 2}}}}); err != nil {
 			t.Fatal(err)
 		}
-		options := raftstore.Options{NodeID: 1}
+		options := raftstore.Options{FS: env.OS{}, NodeID: 1}
 		err := addFounders(&options, dir)
 		hasIdentity := options.DirectoryID == vote.Copy.DirectoryID
 		if err != nil || len(options.Founders) != founders || hasIdentity != (founders > 0) {
 			t.Errorf("a vote for the copy %d: founders %v, %v", timeMs, options.Founders, err)
 		}
 	}
-	if err := checkMoveIsDecided(dir); err != nil {
+	if err := checkMoveIsDecided(env.OS{}, dir); err != nil {
 		t.Error(err)
 	}
 }

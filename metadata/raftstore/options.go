@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -93,7 +94,7 @@ type Options struct {
 	SnapshotThreshold uint64
 	// SegmentBytes is the size of a file of the log; 4 MiB.
 	SegmentBytes int
-	// FS is the file system for the log and Raft's state, but not for snapshots; the real disk.
+	// FS is the file system for the log, Raft's state and the snapshots; the real disk.
 	FS log.FS
 	// NoSync is for test brokers: the log and Raft's state are written without syncing, so a power cut may damage them.
 	NoSync bool
@@ -127,9 +128,7 @@ func (o *Options) setDefaults() {
 	if o.RebalanceInterval == 0 {
 		o.RebalanceInterval = 300 * time.Second
 	}
-	if o.FS == nil {
-		o.FS = log.OS{}
-	}
+	o.FS = env.OrOS(o.FS)
 	if o.NoSync {
 		o.FS = unsyncedFS{o.FS}
 	}

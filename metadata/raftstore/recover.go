@@ -43,7 +43,7 @@ type Stopped struct {
 // OpenStopped opens the store in dir, the directory called [DirName]. It fails while the node runs. If no part of the
 // metadata can be read, [IsDamage] is true for the error.
 func OpenStopped(dir string) (*Stopped, error) {
-	if !Exists(dir) {
+	if !Exists(log.OS{}, dir) {
 		return nil, fmt.Errorf("there is no metadata in %s", dir)
 	}
 	entries, err := storage.Open(log.OS{}, dir, defaultSegmentBytes)
@@ -224,7 +224,7 @@ func Discard(dir string) error { return storage.Discard(log.OS{}, dir) }
 
 // UndoDiscard brings back the metadata that [Discard] has given up, unless the node has received its cluster's since.
 func UndoDiscard(dir string) error {
-	if !Exists(dir) {
+	if !Exists(log.OS{}, dir) {
 		return fmt.Errorf("there is no metadata in %s", dir)
 	}
 	return storage.UndoDiscard(log.OS{}, dir)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -79,7 +80,7 @@ func TestRecoverFromOneNode(t *testing.T) {
 	if err := Discard(opts[0].Dir); err != nil {
 		t.Fatal(err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(opts[0].Dir, "*.log")); len(left) > 0 || !Exists(opts[0].Dir) {
+	if left, _ := filepath.Glob(filepath.Join(opts[0].Dir, "*.log")); len(left) > 0 || !Exists(env.OS{}, opts[0].Dir) {
 		t.Errorf("left: %v", left)
 	}
 	first, err := openNode(t, network, opts[0])

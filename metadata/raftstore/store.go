@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -18,8 +17,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/stall"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/metadata/progress"
@@ -329,17 +328,17 @@ func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, sn
 // makeDir creates the directory and denies access to other users, even if it exists, as after a copy. Its files contain
 // passwords from the configuration and the credentials of SCRAM users.
 func (s *Store) makeDir() error {
-	if err := os.MkdirAll(filepath.Dir(s.opts.Dir), 0o755); err != nil {
+	if err := s.opts.FS.MkdirAll(filepath.Dir(s.opts.Dir), 0o755); err != nil {
 		return err
 	}
-	if err := os.Mkdir(s.opts.Dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := s.opts.FS.Mkdir(s.opts.Dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	info, err := os.Stat(s.opts.Dir)
+	info, err := s.opts.FS.Stat(s.opts.Dir)
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
 		return err
 	}
-	if err := os.Chmod(s.opts.Dir, 0o700); err != nil { // a volume may have another owner
+	if err := s.opts.FS.Chmod(s.opts.Dir, 0o700); err != nil { // a volume may have another owner
 		s.opts.Logger.Warn("other users of this machine may read passwords in the metadata", "dir", s.opts.Dir, "mode", info.Mode().String(), "err", err)
 	}
 	return nil
@@ -393,7 +392,7 @@ func (s *Store) isBootstrapped() (bool, error) {
 }
 
 // Exists reports whether there is a store in dir.
-func Exists(dir string) bool { return storage.Exists(log.OS{}, dir) }
+func Exists(fsys env.FS, dir string) bool { return storage.Exists(fsys, dir) }
 
 // aloneTrailingLogs is how many log entries a single node keeps after taking a snapshot. It has no follower that would need
 // more to catch up.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -18,8 +19,8 @@ import (
 // Pool connects to the inter-broker listeners of the other brokers.
 type Pool struct {
 	*request.Context
-	// Transport is for tests. It is set before Configure is called.
-	Transport interbroker.Transport
+	// Network is nil for the operating system's. It is set before Configure is called.
+	Network env.Network
 
 	secret  *interbroker.Secret
 	watches watches
@@ -41,9 +42,8 @@ func (p *Pool) Configure(c *config.Config) error {
 	if l == nil {
 		return nil
 	}
-	dialer, err := p.Dialer().Successor(c, l.Name, l.Protocol, p.secret)
+	dialer, err := p.Dialer().Successor(p.Network, c, l.Name, l.Protocol, p.secret)
 	if err == nil {
-		dialer.SetTransport(p.Transport)
 		dialer.KeepToken(p.dialer.Load())
 		p.dialer.Store(dialer)
 	}

@@ -1,7 +1,5 @@
 // Package privatefile creates and replaces small files that may hold secrets. From its first byte on, only its owner can
 // read such a file.
-//
-// The files of logs do not use it: package log writes through a file system that tests substitute.
 package privatefile
 
 import (
@@ -11,12 +9,13 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // Options change how [Replace] writes a file.
 type Options struct {
-	// Like, if not nil, is a file whose owner, group and mode the new file gets.
+	// Like, if not nil, is a file whose owner, group and mode the new file gets. It needs the real file system.
 	Like fs.FileInfo
 	// Concurrent says that no lock keeps other processes from replacing the file at the same time. The temporary file then
 	// has a random name. Otherwise its name is fixed, so that the next call removes what a killed process has left.
@@ -27,51 +26,57 @@ type Options struct {
 
 // Create writes a new file, and syncs it and its directory. It fails if the file exists.
 func Create(path string, content []byte) error {
-	if err := writeNew(path, content, Options{}); err != nil {
+	fsys := env.OS{}
+	if err := writeNew(fsys, path, content, Options{}); err != nil {
 		return err
 	}
-	return platform.SyncDir(filepath.Dir(path))
+	return fsys.SyncDir(filepath.Dir(path))
 }
 
 // Replace writes a temporary file, syncs it, renames it to path, and syncs the directory. A crash leaves the old file, if
 // there was one, or the new one.
 func Replace(path string, content []byte, opts Options) error {
+	return ReplaceOn(env.OS{}, path, content, opts)
+}
+
+// ReplaceOn is [Replace] on the file system of a node.
+func ReplaceOn(fsys env.FS, path string, content []byte, opts Options) error {
 	temporary := path + ".tmp"
 	if opts.Concurrent {
 		temporary = filepath.Join(filepath.Dir(path), ".new-"+rand.Text())
 	} else {
-		_ = os.Remove(temporary) // if it stays, writeNew fails
+		_ = fsys.Remove(temporary) // if it stays, writeNew fails
 	}
-	if err := writeNew(temporary, content, opts); err != nil {
+	if err := writeNew(fsys, temporary, content, opts); err != nil {
 		return err
 	}
-	if err := os.Rename(temporary, path); err != nil {
-		return errors.Join(err, os.Remove(temporary))
+	if err := fsys.Rename(temporary, path); err != nil {
+		return errors.Join(err, fsys.Remove(temporary))
 	}
 	if opts.NoSync {
 		return nil
 	}
-	return platform.SyncDir(filepath.Dir(path))
+	return fsys.SyncDir(filepath.Dir(path))
 }
 
 // writeNew creates a file, and removes it again after an error. It follows no link at path.
-func writeNew(path string, content []byte, opts Options) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+func writeNew(fsys env.FS, path string, content []byte, opts Options) error {
+	f, err := fsys.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(content)
+	_, err = f.WriteAt(content, 0)
 	if err == nil && opts.Like != nil {
-		err = platform.ChownLike(f, opts.Like)
+		err = platform.ChownLike(f.OS(), opts.Like)
 		if err == nil {
-			err = f.Chmod(opts.Like.Mode().Perm())
+			err = f.OS().Chmod(opts.Like.Mode().Perm())
 		}
 	}
 	if err == nil && !opts.NoSync {
-		err = f.Sync()
+		err = env.SyncWithAttributes(f)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		_ = os.Remove(path)
+		_ = fsys.Remove(path)
 	}
 	return err
 }

@@ -186,7 +186,7 @@ func (c *cluster) waitUntilServing(ctx context.Context, ended <-chan int) error 
 func acceptsConnections(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	r, err := probe.Ask(ctx, address)
+	r, err := probe.Ask(ctx, nil, address)
 	return err == nil && r.Kafka
 }
 

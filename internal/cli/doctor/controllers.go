@@ -42,7 +42,7 @@ func (x *examination) checkControllers(ctx context.Context) {
 	if own != nil {
 		name, protocol = own.Name, own.Protocol
 	}
-	dialer, err := interbroker.NewDialer(x.c, name, protocol, secret)
+	dialer, err := interbroker.NewDialer(nil, x.c, name, protocol, secret)
 	if err != nil {
 		x.add("controllers", Problem, "", "%v", err)
 		return

@@ -29,7 +29,7 @@ func (x *examination) checkSettingsDrift(ctx context.Context) {
 	if l.Protocol == config.Plaintext { // the other protocols authenticate brokers themselves
 		secret, _ = interbroker.ClusterSecret(b) // the check of the controllers reports a bad secret
 	}
-	dialer, err := interbroker.NewDialer(x.c, l.Name, l.Protocol, secret)
+	dialer, err := interbroker.NewDialer(nil, x.c, l.Name, l.Protocol, secret)
 	if err != nil {
 		return // the check of the listener reports it
 	}

@@ -50,7 +50,8 @@ func RealSystem() System {
 		Resolve: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		},
-		Probe: probe.Ask, Connect: probeController, Stat: os.Stat, Writable: platform.Writable,
+		Probe:   func(ctx context.Context, address string) (probe.Result, error) { return probe.Ask(ctx, nil, address) },
+		Connect: probeController, Stat: os.Stat, Writable: platform.Writable,
 		ConnectBroker: func(ctx context.Context, dialer *interbroker.Dialer, address string) (*interbroker.Conn, error) {
 			return dialer.Connect(ctx, address)
 		},
@@ -62,6 +63,6 @@ func RealSystem() System {
 			_, most, err := platform.OpenFileLimit()
 			return most, err // Go raises the soft limit to the hard one
 		},
-		Now: time.Now, HostName: node.HostName,
+		Now: time.Now, HostName: func(ctx context.Context) string { return node.HostName(ctx, nil) },
 	}
 }

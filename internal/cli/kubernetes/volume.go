@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -36,7 +37,7 @@ func (v Volume) Restore(ctx context.Context, flags []string) error {
 	if err != nil {
 		return err
 	}
-	if raftstore.Exists(v.storeDir()) {
+	if raftstore.Exists(env.OS{}, v.storeDir()) {
 		if !isMarked {
 			return errors.New("this volume has data from before restore.enabled, and a restore overwrites nothing: " +
 				"turn restore.enabled off, or run helm uninstall and delete all volume claims")
@@ -159,7 +160,7 @@ func (v Volume) storeDir() string { return filepath.Join(v.MetadataDir, raftstor
 
 // hasMetadata is false for an empty volume, also if a node has waited on it for its cluster.
 func (v Volume) hasMetadata() (bool, error) {
-	if !raftstore.Exists(v.storeDir()) {
+	if !raftstore.Exists(env.OS{}, v.storeDir()) {
 		return false, nil
 	}
 	store, err := raftstore.OpenStopped(v.storeDir())

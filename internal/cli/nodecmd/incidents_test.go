@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -102,7 +103,7 @@ func (n *watched) open(ctx context.Context) error {
 	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx,
 		node.Options{Config: c, Extensions: extensions.All{}, Loggers: registry,
-			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
+			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), Env: env.Env{FS: &n.disk}, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Watch()
 		n.check()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/kubernetes"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -45,7 +46,7 @@ func volumeCommand(s cli.Streams, name string, step func(context.Context, kubern
 				return err
 			}
 			v := kubernetes.Volume{NodeID: c.Broker().NodeID, Marker: args[0], Run: runner(s), Out: s.Stdout}
-			if v.MetadataDir, err = node.MetadataDir(c); err != nil {
+			if v.MetadataDir, err = node.MetadataDir(env.OS{}, c); err != nil {
 				return err
 			}
 			addresses := map[int32]string{}
@@ -68,7 +69,7 @@ func isInCluster(ctx context.Context, c *config.Config, address string) (bool, e
 		return false, err
 	}
 	m := &c.Broker().Metadata
-	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, secret)
+	dialer, err := interbroker.NewDialer(nil, c, m.ControllerListener, m.ControllerProtocol, secret)
 	if err != nil {
 		return false, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools/storage"
 	"github.com/barnabas-broker/barnabas/internal/cli/kubernetes"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -131,9 +132,9 @@ func (p Pod) readWord(name string) (string, error) {
 
 // checkVolumes makes the node's own checks of its metadata before the format, and gives advice that works under Strimzi.
 func checkVolumes(c *config.Config) error {
-	dir, err := node.MetadataDir(c)
+	dir, err := node.MetadataDir(env.OS{}, c)
 	if err == nil && !c.Broker().Metadata.NoController { // a broker can run under Apache Kafka's controllers
-		err = node.CheckApacheDirs(c.Broker(), dir)
+		err = node.CheckApacheDirs(env.OS{}, c.Broker(), dir)
 	}
 	if apache, ok := errors.AsType[*node.ApacheDirError](err); ok {
 		return fmt.Errorf("%s belongs to a controller of Apache Kafka, which Barnabas does not replace under Strimzi: "+

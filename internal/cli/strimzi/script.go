@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
@@ -99,7 +100,7 @@ func (p Pod) checkNoStore() error {
 			continue
 		}
 		for _, dir := range config.SplitCSV(property.Value) {
-			if raftstore.Exists(filepath.Join(dir, raftstore.DirName)) {
+			if raftstore.Exists(env.OS{}, filepath.Join(dir, raftstore.DirName)) {
 				return fmt.Errorf("%s belongs to a cluster whose controllers are Barnabas, and Apache Kafka cannot read its metadata: "+
 					"set spec.kafka.image to the image of Barnabas again", dir)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -32,6 +33,8 @@ type Client struct {
 	// Dial, if set, opens a connection that is already authenticated. TLS and Mechanism are then nil. See AsNode.
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Warnings []string
+
+	network env.Network
 }
 
 // Options configure how the environment is read.
@@ -41,6 +44,8 @@ type Options struct {
 	NoTicketCache bool
 	// IsStrict is for a client inside a node with security.profile=strict.
 	IsStrict bool
+	// Network carries the connections to brokers; nil for the operating system's.
+	Network env.Network
 }
 
 // knownKeys lists the client properties that this package reads. All other properties are ignored.
@@ -100,7 +105,8 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 	for _, p := range props {
 		r.values[p.Name] = strings.TrimSpace(p.Value)
 	}
-	c := &Client{BootstrapServers: r.values["bootstrap.servers"], ClientID: r.values["client.id"], Partitioner: r.values["partitioner"], HostRule: r.hostRule}
+	c := &Client{BootstrapServers: r.values["bootstrap.servers"], ClientID: r.values["client.id"], Partitioner: r.values["partitioner"],
+		HostRule: r.hostRule, network: o.Network}
 	if text := r.values["request.timeout.ms"]; text != "" {
 		if ms, err := strconv.ParseInt(text, 10, 32); err != nil || ms < 0 {
 			return nil, fmt.Errorf("request.timeout.ms=%s is not a number of milliseconds", text)
@@ -173,9 +179,9 @@ func (c *Client) Dialer(timeout time.Duration) func(ctx context.Context, network
 		case c.Dial != nil:
 			return c.Dial(ctx, network, address)
 		case c.TLS != nil:
-			return c.HostRule.Dial(ctx, c.TLS, network, address)
+			return c.HostRule.Dial(ctx, c.network, c.TLS, address)
 		}
-		return new(net.Dialer).DialContext(ctx, network, address)
+		return env.Dial(ctx, c.network, address)
 	}
 }
 
@@ -185,7 +191,7 @@ func (c *Client) Kgo() []kgo.Opt {
 	if c.ClientID != "" {
 		opts = append(opts, kgo.ClientID(c.ClientID))
 	}
-	if c.Dial != nil || c.TLS != nil {
+	if c.Dial != nil || c.TLS != nil || c.network != nil {
 		opts = append(opts, kgo.Dialer(c.Dialer(10*time.Second))) // the library's default
 	}
 	if c.Mechanism != nil {

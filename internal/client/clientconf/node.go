@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // AsNode returns the settings with which the broker with this configuration connects to other brokers: the inter-broker
 // listener, and the broker's certificate, login or cluster secret. bootstrap.servers lists this broker first, followed by
 // the other nodes that the configuration names.
-func AsNode(c *config.Config) (*Client, error) {
+func AsNode(network env.Network, c *config.Config) (*Client, error) {
 	b := c.Broker()
 	l := b.Listeners.InterBroker()
 	if l == nil {
@@ -27,7 +28,7 @@ func AsNode(c *config.Config) (*Client, error) {
 			return nil, err
 		}
 	}
-	dialer, err := interbroker.NewDialer(c, l.Name, l.Protocol, secret)
+	dialer, err := interbroker.NewDialer(network, c, l.Name, l.Protocol, secret)
 	if err != nil {
 		return nil, err
 	}
@@ -43,14 +44,14 @@ func AsNode(c *config.Config) (*Client, error) {
 }
 
 // AsNodeAtControllers returns the settings with which the node with this configuration connects to controller listeners.
-func AsNodeAtControllers(c *config.Config) (*Client, error) {
+func AsNodeAtControllers(network env.Network, c *config.Config) (*Client, error) {
 	b := c.Broker()
 	name, protocol := b.Metadata.ControllerListener, b.Metadata.ControllerProtocol
 	secret, err := interbroker.ClusterSecret(b)
 	if err != nil {
 		return nil, err
 	}
-	dialer, err := interbroker.NewDialer(c, name, protocol, secret)
+	dialer, err := interbroker.NewDialer(network, c, name, protocol, secret)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // Result is what the probe has found out about an address.
@@ -67,12 +69,12 @@ func (r *Result) String() string {
 const responseMaxBytes = 1 << 20
 
 // Ask probes the address, first without TLS and then with it. It returns an error only if it cannot connect or ctx ends.
-func Ask(ctx context.Context, address string) (Result, error) {
+func Ask(ctx context.Context, network env.Network, address string) (Result, error) {
 	var r Result
-	if err := probeOnce(ctx, address, false, &r); err != nil || r.Kafka {
+	if err := probeOnce(ctx, network, address, false, &r); err != nil || r.Kafka {
 		return r, err
 	}
-	err := probeOnce(ctx, address, true, &r)
+	err := probeOnce(ctx, network, address, true, &r)
 	return r, err
 }
 
@@ -81,10 +83,10 @@ const timeout = 3 * time.Second
 
 // probeOnce connects once and records its findings in r. It returns an error only if it cannot connect; a failed handshake or
 // request is not an error.
-func probeOnce(ctx context.Context, address string, useTLS bool, r *Result) error {
+func probeOnce(ctx context.Context, network env.Network, address string, useTLS bool, r *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	c, err := env.Dial(ctx, network, address)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -35,6 +36,8 @@ type Balancer struct {
 	Config func() *config.Config
 	// Address is the host and port at which other brokers reach this one.
 	Address string
+	// Network is that of the node.
+	Network env.Network
 	// InCharge reports whether this broker is the one that balances. It is harmless if it returns true on two brokers at
 	// once.
 	InCharge func() bool
@@ -89,7 +92,7 @@ func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 
 // connectAndStep runs one step on connections of its own, so that it uses the credentials that the broker has now.
 func (b *Balancer) connectAndStep(ctx context.Context, c *config.Config, now time.Time) (busy bool, err error) {
-	conf, err := clientconf.AsNode(c)
+	conf, err := clientconf.AsNode(b.Network, c)
 	if err != nil {
 		return false, err
 	}

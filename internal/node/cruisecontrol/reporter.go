@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
@@ -38,6 +39,7 @@ type Reporter struct {
 	Load     func() broker.Load
 	// Address is the host and port at which other brokers reach this one.
 	Address string
+	Network env.Network
 	Logger  *slog.Logger
 }
 
@@ -105,7 +107,7 @@ func (r *Reporter) read() *reading {
 
 // send writes one report. It uses connections of its own, so that they have the credentials that the broker has now.
 func (r *Reporter) send(ctx context.Context, c *config.Config, at time.Time, values []value) error {
-	login, err := clientconf.AsNode(c)
+	login, err := clientconf.AsNode(r.Network, c)
 	if err != nil {
 		return err
 	}

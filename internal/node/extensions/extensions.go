@@ -44,6 +44,7 @@ func (All) Services(host node.Host) []node.Service {
 		Metadata:     b.Metadata,
 		Config:       b.Config,
 		Clock:        b.Clock,
+		Network:      host.Network,
 		Replicas:     b.Replicas,
 		Groups:       parts.Groups,
 		Peers:        parts.Peers,

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -38,6 +39,7 @@ type Options struct {
 	Metadata    MetadataStore
 	Config      func() *config.Config // returns the effective settings, including dynamic ones
 	Clock       *clock.Clock          // nil except in tests
+	Network     env.Network           // carries the connections to sources
 	Replicas    *replication.Manager
 	Groups      *group.Coordinator
 	Peers       *brokerclient.Pool

@@ -22,6 +22,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -86,7 +87,7 @@ func (s *Service) newSource(m *metadata.Mirror) *source {
 			defer mu.Unlock()
 			if dialer == nil || time.Since(made) > time.Minute {
 				old := dialer
-				if dialer, err = newDialer(m, s.Config().IsStrict()); err == nil {
+				if dialer, err = newDialer(s.Network, m, s.Config().IsStrict()); err == nil {
 					dialer.KeepToken(old)
 				}
 				made = time.Now()
@@ -97,7 +98,7 @@ func (s *Service) newSource(m *metadata.Mirror) *source {
 
 // newDialer makes the login from a mirror's properties. The brokers use it with their own permissions on files and their own
 // environment, so it rejects the properties that would hand a secret of the broker to the source.
-func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
+func newDialer(network env.Network, m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	var props []config.Property
 	for name, value := range m.Client {
 		if !clientconf.Known(name) || strings.HasPrefix(name, bearer.AssertionPrefix) {
@@ -124,7 +125,7 @@ func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 			return nil, err
 		}
 	}
-	return interbroker.NewForeignDialer(cmp.Or(c.ClientID, "barnabas-mirror-"+m.Name), c.TLS, c.HostRule, c.Mechanism), nil
+	return interbroker.NewForeignDialer(network, cmp.Or(c.ClientID, "barnabas-mirror-"+m.Name), c.TLS, c.HostRule, c.Mechanism), nil
 }
 
 // checkStrictLogin rejects what security.profile=strict does not allow on this cluster's own listeners either.

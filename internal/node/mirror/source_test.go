@@ -26,11 +26,11 @@ func TestUnsafeLoginsAreRejected(t *testing.T) {
 	} {
 		client := map[string]string{"security.protocol": "SASL_SSL"}
 		maps.Copy(client, more)
-		if _, err := newDialer(&metadata.Mirror{Client: client}, true); !strings.Contains(describe(err), reason) {
+		if _, err := newDialer(nil, &metadata.Mirror{Client: client}, true); !strings.Contains(describe(err), reason) {
 			t.Errorf("%s: got %v", reason, err)
 		}
 	}
-	if _, err := newDialer(&metadata.Mirror{Client: map[string]string{"security.protocol": "SSL"}}, true); err != nil {
+	if _, err := newDialer(nil, &metadata.Mirror{Client: map[string]string{"security.protocol": "SSL"}}, true); err != nil {
 		t.Error(err)
 	}
 }

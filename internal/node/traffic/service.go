@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -28,6 +28,7 @@ type Options struct {
 	Clients    *activity.Table
 	Image      func() *metadata.Image
 	Partitions func() iter.Seq[*replication.Partition]
+	FS         env.FS
 	Dir        string // for the file
 	NoSync     bool
 	Logger     *slog.Logger
@@ -62,7 +63,7 @@ func countsOf(t *replication.Traffic) counts {
 // Open reads the file. The caller must call Close after the broker has closed its connections.
 func Open(opts Options) *Service {
 	now := time.Now()
-	content, _ := os.ReadFile(filepath.Join(opts.Dir, fileName)) // without it, the use of topics is known from now on
+	content, _ := env.ReadFile(opts.FS, filepath.Join(opts.Dir, fileName)) // without it, the use of topics is known from now on
 	return &Service{opts: opts, ledger: decodeLedger(content, now.UnixMilli()), version: -1,
 		partitions: map[*replication.Traffic]*partition{}, older: now, newer: now}
 }
@@ -134,9 +135,9 @@ func (s *Service) save(isFinal bool) int {
 		return 0
 	}
 	path := filepath.Join(s.opts.Dir, fileName)
-	err := privatefile.Replace(path, content, privatefile.Options{NoSync: s.opts.NoSync})
+	err := privatefile.ReplaceOn(s.opts.FS, path, content, privatefile.Options{NoSync: s.opts.NoSync})
 	if err != nil {
-		_ = os.Remove(path) // the old file would hide a use
+		_ = s.opts.FS.Remove(path) // the old file would hide a use
 		if !s.saveFailed {
 			s.opts.Logger.Info("cannot save when topics were last used; a restart would forget it", "reason", incident.Reason(err))
 		}

@@ -254,6 +254,14 @@ func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
 	return info, err
 }
 
+// Lstat is Stat, because a disk has no links.
+func (d *Disk) Lstat(name string) (fs.FileInfo, error) { return d.Stat(name) }
+
+// Chmod only checks that the file exists, because a disk stores no modes.
+func (d *Disk) Chmod(name string, _ fs.FileMode) error {
+	return d.withLockedNode("chmod", name, func(_, _ *node) error { return nil })
+}
+
 // ReadDir is like [os.ReadDir].
 func (d *Disk) ReadDir(name string) (entries []fs.DirEntry, err error) {
 	err = d.withLockedNode("readdir", name, func(_, n *node) error {

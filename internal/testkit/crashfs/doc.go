@@ -1,4 +1,4 @@
-// Package crashfs is a file system in memory for tests of crashes. It implements the interface FS of package log.
+// Package crashfs is a file system in memory for tests of crashes. It implements the interface FS of package env.
 //
 // A [Disk] is the storage. It knows which changes have been synced, and can be copied at any moment as a kill or a power cut
 // would leave it. [Faulty] wraps a Disk and asks a function before each operation, which can fail the operation, delay it or

@@ -121,6 +121,12 @@ func (f *Faulty) Stat(name string) (fs.FileInfo, error) {
 	return f.disk.Stat(name)
 }
 
+// Lstat is Stat, because a disk has no links.
+func (f *Faulty) Lstat(name string) (fs.FileInfo, error) { return f.Stat(name) }
+
+// Chmod is [Disk.Chmod]. It has no faults.
+func (f *Faulty) Chmod(name string, mode fs.FileMode) error { return f.disk.Chmod(name, mode) }
+
 // ReadDir is [Disk.ReadDir].
 func (f *Faulty) ReadDir(name string) ([]fs.DirEntry, error) {
 	if err := f.faultBefore(Op{Kind: ReadDir, Path: name}); err != nil {

@@ -7,19 +7,12 @@ import (
 	"path"
 	"slices"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
-// File is an open file. It is the same type as File of package log, which this package cannot import because the tests of
-// that package import this one.
-type File = interface {
-	io.ReaderAt
-	io.WriterAt
-	io.Closer
-	Truncate(size int64) error
-	Sync() error
-	Stat() (fs.FileInfo, error)
-	OS() *os.File
-}
+// File is an open file.
+type File = env.File
 
 type file struct {
 	disk *Disk

@@ -8,105 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
-// FS is the file system that logs are stored in. [OS] is the real one. Tests substitute one that injects errors or
-// simulates a power cut.
-type FS interface {
-	// OpenFile opens name as os.OpenFile does.
-	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
-	Rename(oldName, newName string) error
-	Remove(name string) error
-	RemoveAll(name string) error
-	Mkdir(name string, perm fs.FileMode) error
-	MkdirAll(name string, perm fs.FileMode) error
-	Stat(name string) (fs.FileInfo, error)
-	ReadDir(name string) ([]fs.DirEntry, error)
-	// SetModTime sets a file's modification time.
-	SetModTime(name string, modified time.Time) error
-	// SyncDir makes the creations, renames and removals in a directory durable.
-	SyncDir(name string) error
-	// Lock takes an exclusive lock on the file, creating the file if needed. If the lock is held already, Lock fails
-	// at once with EWOULDBLOCK. Closing the closer releases the lock.
-	Lock(name string) (io.Closer, error)
-}
-
-// File is an open file of an [FS]. It is an alias, so that a file system can return it without importing this package.
-type File = interface {
-	io.ReaderAt
-	io.WriterAt
-	io.Closer
-	Truncate(size int64) error
-	// Sync makes the content durable (fdatasync where the system has it).
-	Sync() error
-	Stat() (fs.FileInfo, error)
-	// OS returns the operating system's file for sendfile, or nil if there is none.
-	OS() *os.File
-}
-
-// OS is the operating system's file system.
-type OS struct{}
-
-type osFile struct{ *os.File }
-
-func (f osFile) OS() *os.File { return f.File }
-
-// Sync uses fdatasync where the system has it. That makes the file's content and length durable, but not its timestamps.
-func (f osFile) Sync() error { return platform.SyncData(f.File) }
-
-// OpenFile implements [FS].
-func (OS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
-	f, err := os.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
-	}
-	return osFile{f}, nil
-}
-
-// Rename implements [FS].
-func (OS) Rename(oldName, newName string) error { return os.Rename(oldName, newName) }
-
-// Remove implements [FS].
-func (OS) Remove(name string) error { return os.Remove(name) }
-
-// RemoveAll implements [FS].
-func (OS) RemoveAll(name string) error { return os.RemoveAll(name) }
-
-// Mkdir implements [FS].
-func (OS) Mkdir(name string, perm fs.FileMode) error { return os.Mkdir(name, perm) }
-
-// MkdirAll implements [FS].
-func (OS) MkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm) }
-
-// Stat implements [FS].
-func (OS) Stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
-
-// ReadDir implements [FS].
-func (OS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
-
-// SetModTime implements [FS].
-func (OS) SetModTime(name string, modified time.Time) error {
-	return os.Chtimes(name, modified, modified)
-}
-
-// SyncDir implements [FS].
-func (OS) SyncDir(name string) error { return platform.SyncDir(name) }
-
-// MountID identifies the present mount of the file system that holds name, see [platform.MountID].
-func (OS) MountID(name string) string { return platform.MountID(name) }
-
-// Usage returns the size of the file system that contains name, and the space available to this process, in bytes.
-func (OS) Usage(name string) (total, usable int64, err error) {
-	return platform.DiskSpace(name)
-}
-
-// Inodes returns how many inodes the file system that contains name has, and how many of them are free.
-func (OS) Inodes(name string) (total, free int64, err error) {
-	return platform.Inodes(name)
-}
+type (
+	// FS is the file system that logs are stored in.
+	FS = env.FS
+	// File is an open file of an [FS].
+	File = env.File
+	// OS is the operating system's file system.
+	OS = env.OS
+)
 
 // SyncFile waits until a file's content is on the disk. It wraps an error in a SyncError, so that callers can distinguish a
 // failed sync from other errors.

@@ -117,7 +117,7 @@ func isClosedByPeer(err error) bool {
 func (e *Env) usesWrongProtocol() bool {
 	ctx, cancel := context.WithTimeout(e.Ctx, min(e.Timeout, attemptTimeout))
 	defer cancel()
-	r, err := probe.Ask(ctx, e.Addresses()[0])
+	r, err := probe.Ask(ctx, e.Network, e.Addresses()[0])
 	if err != nil {
 		return false
 	}

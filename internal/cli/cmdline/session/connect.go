@@ -41,7 +41,7 @@ func (e *Env) ClientConfig() (*clientconf.Client, error) {
 	if e.ToolProperties != nil {
 		file, more = "", e.ToolProperties
 	}
-	c, err := clientconf.Load(file, append(fromProfile, more...), clientconf.Options{Getenv: e.Getenv})
+	c, err := clientconf.Load(file, append(fromProfile, more...), clientconf.Options{Getenv: e.Getenv, Network: e.Network})
 	if err != nil {
 		return nil, &Failure{What: "cannot use the client's properties", Cause: err}
 	}
@@ -81,9 +81,9 @@ func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
 	}
 	c, err := config.Load(o)
 	if err == nil && e.Controllers != "" {
-		e.Config, err = clientconf.AsNodeAtControllers(c)
+		e.Config, err = clientconf.AsNodeAtControllers(e.Network, c)
 	} else if err == nil {
-		e.Config, err = clientconf.AsNode(c)
+		e.Config, err = clientconf.AsNode(e.Network, c)
 	}
 	if err != nil {
 		return nil, &Failure{What: "cannot connect as the node of " + e.AsNode, Cause: err}

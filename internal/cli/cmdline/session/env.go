@@ -2,6 +2,7 @@ package session
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/profile"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -36,6 +38,9 @@ type Env struct {
 	Stdout io.Writer
 	Stderr io.Writer
 	Getenv func(string) string
+
+	Network        env.Network // see Streams
+	ignoresSignals bool        // Streams.Context is set
 
 	Bootstrap     string        // --bootstrap-server; if empty, bootstrap.servers from the properties is used, or else DefaultBootstrap
 	Controllers   string        // --bootstrap-controller; see AddControllerFlag
@@ -76,15 +81,24 @@ type Streams struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
+	// Network carries the connections to Kafka listeners; nil for the operating system's.
+	Network env.Network
+	// Context, if not nil, interrupts the command in place of SIGINT and SIGTERM. A test on a fake clock cannot wait for signals.
+	Context context.Context
 }
 
 // NewEnv returns an Env for the streams, with no flags set.
 func NewEnv(s Streams) *Env {
-	return &Env{Ctx: context.Background(), Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, Getenv: s.Getenv}
+	return &Env{Ctx: cmp.Or(s.Context, context.Background()), Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, Getenv: s.Getenv,
+		Network: s.Network, ignoresSignals: s.Context != nil}
 }
 
 // CancelOnSignal makes SIGINT and SIGTERM cancel e.Ctx, until stop is called.
 func (e *Env) CancelOnSignal() (stop func()) {
+	if e.ignoresSignals {
+		e.Ctx, stop = context.WithCancel(e.Ctx)
+		return stop
+	}
 	e.Ctx, stop = signal.NotifyContext(e.Ctx, os.Interrupt, syscall.SIGTERM)
 	return stop
 }

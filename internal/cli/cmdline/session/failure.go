@@ -211,7 +211,7 @@ func (e *Env) probeProtocolMismatch(otherwise string) string {
 	}
 	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
 	defer cancel()
-	r, err := probe.Ask(ctx, servers[0])
+	r, err := probe.Ask(ctx, e.Network, servers[0])
 	want := c.Protocol.String()
 	switch {
 	case err != nil:

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/log"
@@ -285,7 +286,7 @@ func Format(dirs []string, clusterID string, nodeID int32, initial Initial, igno
 	}
 	// The users come first, so that an interrupted call leaves no formatted directory without them.
 	if slices.Contains(missing, initial.MetadataDir) {
-		if err := node.WriteInitialUsers(initial.MetadataDir, initial.Users); err != nil {
+		if err := node.WriteInitialUsers(env.OS{}, initial.MetadataDir, initial.Users); err != nil {
 			return nil, nil, err
 		}
 	}

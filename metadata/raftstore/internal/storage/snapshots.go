@@ -7,20 +7,13 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
-	"math"
-	"os"
 	"path/filepath"
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-)
 
-// The names that raft.FileSnapshotStore uses.
-const (
-	snapshotsName       = "snapshots"
-	snapshotMetaName    = "meta.json"
-	snapshotContentName = "state.bin"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
 )
 
 // snapshotRef identifies the snapshot of a node. It is zero if there is none.
@@ -33,22 +26,21 @@ type snapshotRef struct {
 
 // Snapshots is Raft's snapshot store. It lists at most one snapshot: the one that the state of the [Log] names.
 //
-// raft.FileSnapshotStore writes the files, always on the real disk. Alone it would believe any index and any list of voters
+// The files are those of raft.FileSnapshotStore. That store would believe any index and any list of voters
 // in meta.json, and would go back to an older snapshot, or to none, if that file is missing.
 type Snapshots struct {
-	log   *Log
-	files *raft.FileSnapshotStore
+	log    *Log
+	logger hclog.Logger
 
 	mu sync.RWMutex // keeps a snapshot from being replaced while it is opened; taken before the locks of log
 }
 
 // OpenSnapshots returns the snapshot store beside a log. It returns a [DamageError] if the snapshot fails its checksums.
 func OpenSnapshots(l *Log, logger hclog.Logger) (*Snapshots, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(l.dir, math.MaxInt, logger)
-	if err != nil {
-		return nil, err
+	s := &Snapshots{log: l, logger: logger}
+	if err := makeWritableDir(l.fs, s.path()); err != nil {
+		return nil, fmt.Errorf("prepare the directory for snapshots: %w", err)
 	}
-	s := &Snapshots{log: l, files: files}
 	if s.current().ID == "" {
 		return s, nil
 	}
@@ -67,7 +59,7 @@ func (s *Snapshots) path(elements ...string) string {
 
 // RemoveUnused removes the snapshots that a crash has left. It is called after [Log.Recover], and before Raft starts.
 func (s *Snapshots) RemoveUnused() error {
-	dirs, err := os.ReadDir(s.path())
+	dirs, err := s.log.fs.ReadDir(s.path())
 	if err != nil {
 		return err
 	}
@@ -75,7 +67,7 @@ func (s *Snapshots) RemoveUnused() error {
 		if dir.Name() == s.current().ID {
 			continue
 		}
-		if err := os.RemoveAll(s.path(dir.Name())); err != nil {
+		if err := s.log.fs.RemoveAll(s.path(dir.Name())); err != nil {
 			return err
 		}
 	}
@@ -93,19 +85,19 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []*raft.SnapshotMeta{meta}, nil
+	return []*raft.SnapshotMeta{&meta.SnapshotMeta}, nil
 }
 
-func (s *Snapshots) readMeta(ref snapshotRef) (*raft.SnapshotMeta, error) {
+func (s *Snapshots) readMeta(ref snapshotRef) (*snapshotMeta, error) {
 	path := s.path(ref.ID, snapshotMetaName)
-	content, err := os.ReadFile(path)
+	content, err := env.ReadFile(s.log.fs, path)
 	if err == nil && crc32.Checksum(content, castagnoli) != ref.MetaCRC {
 		err = errChecksum
 	}
 	if err != nil {
 		return nil, snapshotError(path, err)
 	}
-	meta := &raft.SnapshotMeta{}
+	meta := &snapshotMeta{}
 	return meta, json.Unmarshal(content, meta)
 }
 
@@ -132,17 +124,29 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	_, content, err := s.files.Open(id)
+	path := s.path(id, snapshotContentName)
+	content, err := openContent(s.log.fs, path, meta.CRC)
 	if err != nil {
-		return nil, nil, snapshotError(s.path(id, snapshotContentName), err)
+		return nil, nil, snapshotError(path, err)
 	}
-	return meta, content, nil
+	return &meta.SnapshotMeta, content, nil
 }
 
 // Create implements raft.SnapshotStore.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
-	files, err := s.files.Create(version, index, term, configuration, configurationIndex, transport)
+	// Raft does not export how it names a snapshot and encodes its peers, so its store in memory fills in the description.
+	described := raft.NewInmemSnapshotStore()
+	if _, err := described.Create(version, index, term, configuration, configurationIndex, transport); err != nil {
+		return nil, err
+	}
+	metas, err := described.List()
+	if err != nil {
+		return nil, err
+	}
+	dir := s.path(metas[0].ID)
+	s.logger.Info("creating new snapshot", "path", dir+incompleteSuffix)
+	files, err := newSnapshotWriter(s.log.fs, dir, *metas[0])
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +171,7 @@ func (k *snapshotSink) Close() error {
 	if err := k.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	meta, err := os.ReadFile(s.path(k.ref.ID, snapshotMetaName))
+	meta, err := env.ReadFile(s.log.fs, s.path(k.ref.ID, snapshotMetaName))
 	if err != nil {
 		return err
 	}
@@ -184,7 +188,7 @@ func (s *Snapshots) adopt(ref snapshotRef) error {
 	defer s.mu.Unlock()
 	previous := s.current()
 	if previous.Index > ref.Index { // the leader's snapshot has arrived while this node wrote its own
-		_ = os.RemoveAll(s.path(ref.ID)) // the next start tries again
+		_ = s.log.fs.RemoveAll(s.path(ref.ID)) // the next start tries again
 		return fmt.Errorf("snapshot %s is older than snapshot %s", ref.ID, previous.ID)
 	}
 	err := s.log.change(func(next *state) error {
@@ -192,7 +196,7 @@ func (s *Snapshots) adopt(ref snapshotRef) error {
 		return s.log.files.writeBoth(*next)
 	})
 	if err == nil && previous.ID != "" {
-		_ = os.RemoveAll(s.path(previous.ID)) // likewise
+		_ = s.log.fs.RemoveAll(s.path(previous.ID)) // likewise
 	}
 	return err
 }

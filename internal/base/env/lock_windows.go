@@ -1,4 +1,4 @@
-package vfs
+package env
 
 import (
 	"io"

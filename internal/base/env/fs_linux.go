@@ -1,6 +1,6 @@
 //go:build !portable
 
-package vfs
+package env
 
 import (
 	"os"
