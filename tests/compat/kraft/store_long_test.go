@@ -42,7 +42,7 @@ func TestStoreKeepsItsContractUnderApache(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dialer, err := interbroker.NewDialer(c, "CONTROLLER", config.Plaintext, nil)
+	dialer, err := interbroker.NewDialer(nil, c, "CONTROLLER", config.Plaintext, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
