@@ -4,6 +4,7 @@ package log
 
 import (
 	"flag"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,19 +12,25 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
 )
 
 // TestRandomHistoriesLong is the long run of [TestRandomHistoriesKeepAllPromises].
-func TestRandomHistoriesLong(t *testing.T) { explore(t, 80_000) }
+func TestRandomHistoriesLong(t *testing.T) {
+	testkit.DrawSeed(t, "explore.seed")
+	explore(t, 80_000)
+}
 
 // TestInterleavedHistories runs the explorer with the background goroutines, interleaved at every file operation and lock.
 //
 // The explorer runs on a fake clock, which advances only while all goroutines are known to wait. A goroutine that waits for a
 // sync.Mutex does not count. So the tests are built again, with logtest.InterleavedMutex in its place.
 func TestInterleavedHistories(t *testing.T) {
+	testkit.DrawSeed(t, "explore.seed")
 	program := overlay.BuildTests(t, sourcesWithInterleavedMutexes(t), ".")
-	run := overlay.Command(t, program, "-test.run=^TestRandomHistoriesKeepAllPromises$", "-test.v", "-explore.count=20000")
+	run := overlay.Command(t, program, "-test.run=^TestRandomHistoriesKeepAllPromises$", "-test.v", "-explore.count=20000",
+		fmt.Sprint("-explore.seed=", *exploreSeed))
 	flag.Visit(func(f *flag.Flag) {
 		if strings.HasPrefix(f.Name, "explore.") {
 			run.Args = append(run.Args, "-"+f.Name+"="+f.Value.String())

@@ -16,18 +16,21 @@ import (
 
 var (
 	simSeed  = flag.Uint64("sim.seed", 0, "run the simulation with this seed only")
+	simFrom  = flag.Uint64("sim.from", 1, "the first seed")
 	simSteps = flag.Int("sim.steps", 3000, "events per simulation")
 	simRuns  = flag.Int("sim.runs", 20, "simulations")
 )
 
 // TestSimulation feeds random events to a core and holds it to its invariants. A failure
 // prints its seed; -sim.seed runs that very history again.
-func TestSimulation(t *testing.T) {
+func TestSimulation(t *testing.T) { runSimulations(t, *simRuns) }
+
+func runSimulations(t *testing.T, count int) {
 	seeds := []uint64{*simSeed}
 	if *simSeed == 0 {
 		seeds = nil
-		for i := range *simRuns {
-			seeds = append(seeds, uint64(i+1))
+		for i := range count {
+			seeds = append(seeds, *simFrom+uint64(i))
 		}
 	}
 	for _, seed := range seeds {

@@ -12,7 +12,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var simSeed = flag.Uint64("sim.seed", 0, "run this history only")
+var (
+	simSeed = flag.Uint64("sim.seed", 0, "run this history only")
+	simFrom = flag.Uint64("sim.from", 1, "the first seed")
+)
 
 // world is a cluster of brokers that come, go, fall silent, shrink and grow ISRs, and of
 // admins that do what they like, all chosen by one seed.
@@ -276,16 +279,18 @@ func (w *world) alterISR(topic *metadata.Topic, n int32) {
 
 // Whatever brokers and admins do, one leader leads in one epoch, leaders are in sync and
 // alive, and epochs never go back. A failure prints its seed; -sim.seed runs that history again.
-func TestInvariantsHoldThroughAnyHistory(t *testing.T) {
-	seeds, steps := uint64(200), 400
+func TestInvariantsHoldThroughAnyHistory(t *testing.T) { checkHistories(t, 200) }
+
+func checkHistories(t *testing.T, seeds uint64) {
+	const steps = 400
 	if testing.Short() {
 		seeds = 20
 	}
-	first := uint64(1)
+	first := *simFrom
 	if *simSeed != 0 {
-		first, seeds = *simSeed, *simSeed
+		first, seeds = *simSeed, 1
 	}
-	for seed := first; seed <= seeds; seed++ {
+	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			w := newWorld(t, seed)
 			w.apply([]metadata.Record{&metadata.FeatureRecord{Name: metadata.EligibleReplicasFeature, Level: int16(seed % 2)}})

@@ -1,12 +1,15 @@
 package kraftstore
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 )
+
+var firstSeed = flag.Uint64("sim.from", 1, "the first seed of the simulation")
 
 // quorumLog is the log of one simulated controller.
 type quorumLog struct {
@@ -153,11 +156,12 @@ func (l *quorumLog) serve(r *replica, most int) (*replica, error) {
 
 // Controllers follow each other, also before all have heard of the one before, and truncate their logs. Whatever a broker gets from
 // them, its image has exactly what was committed, and it never stands still.
-func TestReplicaHasWhatWasCommitted(t *testing.T) {
-	for range 100 {
-		seed := rand.Uint64()
+func TestReplicaHasWhatWasCommitted(t *testing.T) { checkHistories(t, 100) }
+
+func checkHistories(t *testing.T, count uint64) {
+	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		if err := simulate(t, rand.New(rand.NewPCG(seed, 0))); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
+			t.Fatalf("-sim.from=%d: %v", seed, err)
 		}
 	}
 }

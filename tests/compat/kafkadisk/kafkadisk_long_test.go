@@ -29,6 +29,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/workdir"
 )
@@ -38,8 +39,8 @@ const waitTimeout = 3 * time.Minute
 var seed = flag.Int64("seed", 1, "seed of the moments of the kills")
 
 func TestDataDirectories(t *testing.T) {
+	testkit.DrawSeed(t, "seed")
 	cache := peers.CacheFor(t)
-	t.Logf("seed %d", *seed)
 	r := &runner{cache: cache, dir: workdir.New(t)}
 	t.Run("ours", r.ours)
 	t.Run("in", r.intoBarnabas)

@@ -26,6 +26,7 @@ import (
 // metadata. What the two make of a partition is counted as equal, or as ours serving more
 // or less.
 func TestTortureBesideApache(t *testing.T) {
+	testkit.DrawSeed(t, "seed")
 	r, count := newRunner(t), cmp.Or(*caseCount, 60)
 	scenes, err := r.apacheScenes()
 	if err != nil {

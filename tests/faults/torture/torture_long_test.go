@@ -2,6 +2,13 @@
 
 package torture
 
-import "testing"
+import (
+	"testing"
 
-func TestTorture(t *testing.T) { testTorture(t, 1000) }
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+)
+
+func TestTorture(t *testing.T) {
+	testkit.DrawSeed(t, "seed")
+	testTorture(t, 1000)
+}

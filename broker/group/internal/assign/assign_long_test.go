@@ -11,15 +11,18 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func TestRandomSequencesLong(t *testing.T) {
 	const sequences = 1000
+	t.Run("partitions beside Apache", func(t *testing.T) { compareGroupAssignors(t, sequences) })
+	t.Run("tasks beside Apache", func(t *testing.T) { compareTasks(t, sequences) })
+	testkit.DrawSeed(t, "assign.seed") // the comparisons above are measurements, and keep their inputs
 	t.Run("groups", func(t *testing.T) { checkRandomGroups(t, sequences) })
 	t.Run("racks", func(t *testing.T) { checkRandomRacks(t, sequences) })
 	t.Run("applications", func(t *testing.T) { checkRandomApplications(t, sequences) })
-	t.Run("partitions beside Apache", func(t *testing.T) { compareGroupAssignors(t, sequences) })
-	t.Run("tasks beside Apache", func(t *testing.T) { compareTasks(t, sequences) })
 }
 
 const largeMembers, largePartitions = 1000, 50_000

@@ -22,7 +22,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var histories = flag.Uint64("storage.histories", 60, "number of random histories with crashes")
+var (
+	histories = flag.Uint64("storage.histories", 60, "number of random histories with crashes")
+	firstSeed = flag.Uint64("storage.seed", 0, "the seed of the first history")
+)
 
 const (
 	testDir      = "/store"
@@ -134,8 +137,10 @@ func changeAtRandom(l *Log, c content, random *rand.Rand) (content, error) {
 
 // Kills, power cuts and failed writes strike at any operation, also of a start. None looks like damage, and none loses a change
 // that has returned, even if one copy of the state is damaged afterwards.
-func TestCrashesLoseNothingAndAreNoDamage(t *testing.T) {
-	for seed := range *histories {
+func TestCrashesLoseNothingAndAreNoDamage(t *testing.T) { runHistories(t, *histories) }
+
+func runHistories(t *testing.T, count uint64) {
+	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runHistory(t, rand.New(rand.NewPCG(seed, 0))) })
 	}
 }
