@@ -192,6 +192,11 @@ func checkRejection(t *testing.T, resp kmsg.Response, want protocol.ErrorCode) {
 			t.Errorf("%d parts of the response carry %v, want %v: %+v", count, code, want, resp)
 		}
 	}
+	sweep.EachNode(resp, func(field string, id int32) {
+		if id != -1 && id != 1 {
+			t.Errorf("%s names node %d, which does not exist", field, id)
+		}
+	})
 	if want != protocol.None && seen[want] == 0 {
 		t.Errorf("no part of the response carries %v: %+v", want, resp)
 	}

@@ -94,7 +94,7 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 		for range t.Partitions {
 			result := results[0]
 			results = results[1:]
-			p := kmsg.AlterPartitionResponseTopicPartition{Partition: result.Partition, ErrorCode: codeOf(result.Err)}
+			p := kmsg.AlterPartitionResponseTopicPartition{Partition: result.Partition, ErrorCode: codeOf(result.Err), LeaderID: metadata.NoLeader}
 			switch state := result.State; {
 			case state != nil:
 				p.LeaderID = state.Leader

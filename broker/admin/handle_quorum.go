@@ -45,6 +45,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 			if checksPermission {
 				describeQuorum(&out, store.Quorum())
 			} else {
+				out.LeaderID, out.LeaderEpoch = -1, -1
 				out.ErrorCode, out.ErrorMessage = request.Explain(protocol.ErrUnknownTopicOrPartition)
 			}
 			topic.Partitions = append(topic.Partitions, out)

@@ -62,6 +62,9 @@ var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": 
 	"Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
 	"SessionID": true, "Type": true, "TransactionalID": true, "ProducerID": true, "Feature": true, "User": true}
 
+// leaderFields are the fields of a response that name a leader or a coordinator. Their default is often 0, which is a valid id.
+var leaderFields = map[string]bool{"LeaderID": true, "LeaderEpoch": true, "NodeID": true}
+
 // fillRejection fills in a response, or a part of one, from the same part of the request: the error code, the message, and
 // one entry for each resource that the request lists.
 func fillRejection(resp, req reflect.Value, code protocol.ErrorCode, message string) {
@@ -76,6 +79,12 @@ func fillRejection(resp, req reflect.Value, code protocol.ErrorCode, message str
 			continue
 		case name == "ErrorMessage" && out.Type() == reflect.TypeFor[*string]():
 			out.Set(reflect.ValueOf(&message))
+			continue
+		case name == "CurrentLeader":
+			fillRejection(out, reflect.ValueOf(struct{}{}), code, message)
+			continue
+		case leaderFields[name] && out.CanInt():
+			out.SetInt(-1)
 			continue
 		}
 		in := req.FieldByName(name)

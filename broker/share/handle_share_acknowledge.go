@@ -138,6 +138,7 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 			}
 			out := kmsg.NewShareAcknowledgeResponseTopicPartition()
 			out.Partition, out.ErrorCode, out.ErrorMessage = p.partition, request.ErrorCode(p.err), request.MessageOf(p.err)
+			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1 // the default would name broker 0
 			if protocol.ErrorCode(out.ErrorCode) == protocol.ErrNotLeaderOrFollower {
 				leader, endpoint := h.leaderAndEndpoint(r, p.topic, p.partition)
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch

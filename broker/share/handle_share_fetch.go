@@ -404,7 +404,7 @@ func (f *shareFetch) failPartition(key sharestate.Key, err error) {
 }
 
 // leaderAndEndpoint returns the leader of a partition, and the address at which the client can reach it, nil if it
-// cannot.
+// cannot. It never names this broker, which has just rejected the request: the share coordinator may know of a newer leader.
 func (h *Handlers) leaderAndEndpoint(r *network.Request, topic protocol.UUID, partition int32) (protocol.LeaderIDAndEpoch, *protocol.NodeEndpoint) {
 	var leader *protocol.LeaderIDAndEpoch
 	var endpoints []protocol.NodeEndpoint
@@ -412,7 +412,7 @@ func (h *Handlers) leaderAndEndpoint(r *network.Request, topic protocol.UUID, pa
 		h.NameLeader(r, t.Name, partition, &leader, &endpoints)
 	}
 	switch {
-	case leader == nil:
+	case leader == nil || leader.LeaderID == h.NodeID:
 		return protocol.LeaderIDAndEpoch{LeaderID: -1, LeaderEpoch: -1}, nil
 	case len(endpoints) == 0:
 		return *leader, nil
@@ -442,6 +442,7 @@ func (f *shareFetch) responsePartition(key sharestate.Key) *kmsg.ShareFetchRespo
 		f.slots[key] = i
 		out := kmsg.NewShareFetchResponseTopicPartition()
 		out.Partition, out.Records = key.Partition, []byte{}
+		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1 // the default would name broker 0
 		topic.Partitions = append(topic.Partitions, out)
 	}
 	return &topic.Partitions[i]

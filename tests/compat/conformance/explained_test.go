@@ -84,6 +84,8 @@ var explanations = []explanation{
 		why: "a member without tasks is asked to retry as soon as there can be some; Apache has it wait for its next heartbeat"},
 	{script: "share groups: .*", peer: peers.Apache39,
 		why: "share groups (KIP-932): 4.x and we have them, 3.9 only as a preview that is disabled"},
+	{script: "(?i).*(share|describequorum).*", path: `.*(CurrentLeader|Partitions[^.]*)\.Leader(Id|Epoch)`, theirs: "0", ours: "-1",
+		why: "ShareFetch, ShareAcknowledge and DescribeQuorum with no leader to name: Apache sends 0, which is a valid id, we send -1"},
 	{script: "share groups: .*", path: ".*Epoch", theirs: "3", ours: "2",
 		why: "the first member of a share group: Apache gives it partitions with its second heartbeat, in another epoch, we with its first"},
 	{script: "share groups: .*", path: ".*ErrorMessage", theirs: "null", ours: `".*"`,
