@@ -124,14 +124,28 @@ func (p *Partition[M, W]) deliverOutcomesLocked() {
 		if reload {
 			// The later writes were decided on state that differs from the log, so they fail too.
 			p.replies = append(p.replies, p.failWritesLocked(b.err)...)
-			p.dropMachineLocked(loading)
-			p.callUnlocked(p.startReload)
+			p.restoreStateLocked(b)
 		}
 		if b.err != nil && records > 0 {
 			transactional := b.writes[0].Transaction() != nil
 			p.callUnlocked(func() { p.reportFailure(b.err, transactional) })
 		}
 	}
+}
+
+// restoreStateLocked makes the state equal to the log again, after a batch and all later writes have failed. It may release the lock.
+func (p *Partition[M, W]) restoreStateLocked(failed *appendedBatch[W]) {
+	reverter, canRevert := any(p.machine).(Reverter[W])
+	mayBeInLog := failed.offset >= 0 || len(p.inFlight) > 0
+	if mayBeInLog || !canRevert {
+		p.dropMachineLocked(loading)
+		p.callUnlocked(p.startReload)
+		return
+	}
+	for _, w := range slices.Backward(slices.Concat(failed.writes, p.queue)) {
+		reverter.Revert(w)
+	}
+	p.queue = nil
 }
 
 // reportFailure counts and logs a failed append. It does not warn about a leader change, or about a write that belongs to a

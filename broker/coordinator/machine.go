@@ -28,6 +28,13 @@ type Machine[W Write] interface {
 	Unload() Actions[W]
 }
 
+// Reverter is a [Machine] that changes its state before the write, and can undo that. If the log rejects a batch, the runtime
+// reverts the unfinished writes and ignores Actions.Reload. A full disk or a lack of replicas then causes no loads.
+type Reverter[W Write] interface {
+	// Revert undoes the change of a write. It is called for the newest write first.
+	Revert(w W)
+}
+
 // Write is a group of records that are appended in the same batch and succeed or fail together. A write without records
 // succeeds when everything before it is replicated.
 type Write interface {
@@ -86,7 +93,7 @@ type Storage interface {
 	//
 	// The error is ErrRequestTimedOut or ErrNotEnoughReplicasAfterAppend if the batch is in the log but was not replicated
 	// within the timeout. After ErrNotLeaderOrFollower, the next leader may or may not have the batch. If the log
-	// rejects the batch, done is called before Append returns.
+	// rejects the batch, done is called before Append returns, with a negative offset.
 	Append(a Append, done func(firstOffset int64, err error))
 }
 

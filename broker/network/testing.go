@@ -109,7 +109,13 @@ func (t Testing) UseUpConverted() {
 func (t Testing) Converted() int64 { return t.s.converted.held.Load() }
 
 // ServeConn serves requests from nc, which need not be a socket, until it ends.
-func (t Testing) ServeConn(nc net.Conn) { newConn(t.s, t.s.listeners[0], nc, 0).serve() }
+func (t Testing) ServeConn(nc net.Conn) {
+	t.s.mu.Lock()
+	t.s.connSeq++
+	id := t.s.connSeq
+	t.s.mu.Unlock()
+	newConn(t.s, t.s.listeners[0], nc, id).serve()
+}
 
 // ServeFullConn is like ServeConn, for a connection with so many unsent responses that it must send some before it can start
 // another request.

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,6 +42,7 @@ type cluster struct {
 	listeners [4]net.Listener
 	names     int
 
+	isDiskFull [4]atomic.Bool
 	rejections atomic.Int64                           // see watchVerifications
 	onRequest  atomic.Pointer[func(*network.Request)] // if set, it is called before a request is handled
 }
@@ -104,7 +106,13 @@ func (c *cluster) startNode(id int32) error {
 	if err != nil {
 		return err
 	}
-	machine := env.Env{Network: host{&c.links, id}, FS: crashfs.New(crashfs.PerMount), BootID: "1"}
+	disk := crashfs.WithFaults(crashfs.New(crashfs.PerMount), func(op crashfs.Op) error {
+		if op.Grows && c.isDiskFull[id].Load() {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	machine := env.Env{Network: host{&c.links, id}, FS: disk, BootID: "1"}
 	logger := slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	n, err := node.Open(context.Background(), node.Options{Config: settings, Logger: logger, Env: machine, Intercept: c.watchVerifications,
 		NoSync: true, ManualChecks: true})

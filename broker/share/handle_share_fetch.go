@@ -235,10 +235,10 @@ func (f *shareFetch) findStates(w *sessionWatch, active []*watchedPartition) []*
 	for i, p := range active {
 		shared, err := lookups[i].shared, lookups[i].err
 		if err == nil {
+			w.watch(p, shared)
 			err = f.awaitLoaded(shared)
 		}
 		if err == nil {
-			w.watch(p, shared)
 			usable = append(usable, p)
 		} else if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) { // then the partition just returns no records
 			f.failPartition(p.key, err)
@@ -259,16 +259,22 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 	return f.h.shared.get(key)
 }
 
-// awaitLoaded waits until a partition is loaded, and audits the access.
+// awaitLoaded waits until a partition is loaded or its load counts as slow, and audits the access.
 func (f *shareFetch) awaitLoaded(p *sharedPartition) error {
-	select {
-	case <-p.ready:
-		unusable := p.unusableError()
-		auditErr := f.h.AuditAccess(f.r, f.h.Image(), acl.Read, p.hosted.Topic)
-		return cmp.Or(unusable, auditErr)
-	case <-f.closed:
-		return protocol.ErrNetworkException
+	if !p.isLoaded() {
+		select {
+		case <-p.ready:
+		case <-time.After(time.Until(p.slowAt)):
+		case <-f.closed:
+			return protocol.ErrNetworkException
+		}
 	}
+	if !p.isLoaded() {
+		return protocol.ErrCoordinatorNotAvailable
+	}
+	unusable := p.unusableError()
+	auditErr := f.h.AuditAccess(f.r, f.h.Image(), acl.Read, p.hosted.Topic)
+	return cmp.Or(unusable, auditErr)
 }
 
 // missingBytes returns how many more bytes the partitions must have before records are acquired. As in Apache Kafka, all records

@@ -52,6 +52,7 @@ type sharedPartition struct {
 	leaderEpoch int32
 
 	ready      chan struct{} // closed once core or err is set
+	slowAt     time.Time     // fetches wait for the load until this time; a later load wakes them
 	wasFetched atomic.Bool   // at least one fetch has requested records since the state was loaded
 
 	mu          sync.Mutex
@@ -59,8 +60,8 @@ type sharedPartition struct {
 	epoch       int32 // the state epoch, which is raised when the group's offsets are reset
 	core        *locks.Partition
 	resets      bool         // the stored state is being reset; see sharedPartition.adaptToLogBounds
-	unsaved     []shareWrite // the changes that have not been sent to the share coordinator yet
-	storing     bool         // a request to store changes is in progress
+	unsaved     []shareWrite // the changes for the next request to the share coordinator
+	storing     bool         // a request to store changes is in progress, or waits for its retry
 	isArchiving bool         // a goroutine writes dead letters; see startArchivingLocked
 	timer       clock.Timer  // fires when the next record lock or delay ends
 	timerMs     int64        // when the timer is due; 0 if it is not running
@@ -69,6 +70,9 @@ type sharedPartition struct {
 
 	unreadMs int64 // since when the timer has found the partition in no session, or 0; guarded by sharedPartitions.mu
 }
+
+// loadWait is how long the load of a state may hold up the other partitions of a fetch.
+const loadWait = 2 * time.Second
 
 // get returns the state of a group in a partition. If it is not in memory, get starts to load it. The channel
 // sharedPartition.ready is closed when the load is done.
@@ -95,7 +99,11 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	p := s.partitions[key]
 	isNew := p == nil || p.leaderEpoch != role.LeaderEpoch || p.hosted != hosted || p.unusableError() != nil
 	if isNew {
-		p = &sharedPartition{h: s.h, key: key, hosted: hosted, leaderEpoch: role.LeaderEpoch, ready: make(chan struct{})}
+		slowAt := time.Now().Add(loadWait)
+		if p != nil && p.hasLoadTimedOut() {
+			slowAt = p.slowAt
+		}
+		p = &sharedPartition{h: s.h, key: key, hosted: hosted, leaderEpoch: role.LeaderEpoch, ready: make(chan struct{}), slowAt: slowAt}
 		s.partitions[key] = p
 	}
 	s.mu.Unlock()
@@ -132,6 +140,9 @@ func (p *sharedPartition) load() {
 			p.startArchivingLocked()
 		}
 		close(p.ready)
+		if !time.Now().Before(p.slowAt) {
+			p.notifyWatchersLocked()
+		}
 	}
 	p.h.readShareState(p.key, p.leaderEpoch, func(state locks.State, err error) {
 		if err != nil || state.StartOffset >= 0 {
@@ -162,6 +173,12 @@ func (p *sharedPartition) unusableError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
+}
+
+func (p *sharedPartition) hasLoadTimedOut() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.core == nil && errors.Is(p.err, protocol.ErrCoordinatorNotAvailable)
 }
 
 func (p *sharedPartition) isLoaded() bool {
@@ -255,80 +272,20 @@ func (p *sharedPartition) changeAndStore(f func(core *locks.Partition, limits lo
 		}
 		return
 	}
-	p.unsaved = append(p.unsaved, shareWrite{w, done})
+	p.unsaved = append(p.unsaved, shareWrite{w, done, time.Now()})
 	isFirst := !p.storing
 	p.storing = true
 	p.mu.Unlock()
 	if isFirst {
-		p.storePendingChanges()
+		p.storePendingChanges(0)
 	}
-}
-
-// shareWrite is a change to store, and the function to call with the outcome.
-type shareWrite struct {
-	*locks.Write
-	done func(error) // or nil
-}
-
-// storePendingChanges merges all changes that have accumulated since the last request, and sends them to the share coordinator. Only one
-// request at a time is in flight, so the changes stay in order.
-func (p *sharedPartition) storePendingChanges() {
-	p.mu.Lock()
-	writes := p.unsaved
-	p.unsaved = nil
-	if len(writes) == 0 {
-		p.storing = false
-		p.mu.Unlock()
-		p.dropIdle()
-		return
-	}
-	all := *writes[0].Write
-	for _, w := range writes[1:] {
-		all.StartOffset, all.Finished = w.StartOffset, w.Finished
-		all.Batches = locks.Merge(all.Batches, w.Batches, w.StartOffset)
-	}
-	update := sharestate.Update{Write: all, StateEpoch: p.epoch, LeaderEpoch: p.leaderEpoch}
-	p.mu.Unlock()
-	p.storeUpdate(update, writes)
-}
-
-// storeUpdate sends one update, reports its outcome to p.core and to the callers, and then stores the changes that have
-// accumulated in the meantime.
-func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWrite) {
-	p.h.writeShareState(p.key, update, func(err error) {
-		settings := p.h.GroupSettings(p.key.Group)
-		p.mu.Lock()
-		for _, w := range writes {
-			p.core.Stored(w.Write, err == nil)
-		}
-		if err != nil && !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-			p.err = err // the state was reset, or another broker leads the partition; the next request reloads it
-		}
-		p.armExpiryTimerLocked()
-		p.wakeLocked(shareLimits(&settings))
-		if slices.ContainsFunc(writes, func(w shareWrite) bool { return len(w.Dead) > 0 }) {
-			p.startArchivingLocked()
-		}
-		p.mu.Unlock()
-		for _, w := range writes {
-			// While the coordinator is unavailable, the state in memory stays in use.
-			staysInMemory := !w.IsTentative() && errors.Is(err, protocol.ErrCoordinatorNotAvailable)
-			if err == nil || staysInMemory {
-				p.reportChange(w.Write)
-			}
-			if w.done != nil {
-				w.done(err)
-			}
-		}
-		p.storePendingChanges()
-	})
 }
 
 const (
 	// maxTimerMs is the longest wait of the timer, so that a long delay follows a change of the group's settings.
 	maxTimerMs = 30_000
-	// keepUnreadMs is how long a partition that is in no session keeps its delays. That covers the restart of a worker. Without
-	// a limit, the partitions of deleted groups would stay in memory for as long as a client chooses.
+	// keepUnreadMs is how long a partition that is in no session keeps its delays and unsaved changes. That covers the restart of a
+	// worker. Without a limit, the partitions of deleted groups would stay in memory for as long as a client chooses.
 	keepUnreadMs = 60_000
 )
 

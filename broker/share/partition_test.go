@@ -54,7 +54,7 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 	if h.shared.partitions[key] != p {
 		t.Error("the partition was forgotten while its state was being stored")
 	}
-	p.storePendingChanges()
+	p.storePendingChanges(0)
 	if len(h.shared.partitions) != 0 { // nothing is left to store
 		t.Error("the partition is kept for ever")
 	}

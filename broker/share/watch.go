@@ -32,7 +32,7 @@ type sessionWatch struct {
 type watchedPartition struct {
 	key      sharestate.Key
 	rank     request.Rank     // in sessionWatch.order
-	shared   *sharedPartition // the state for which entry was made; nil until it has been loaded
+	shared   *sharedPartition // the state for which entry was made; nil until the first fetch
 	entry    *replication.FeedEntry
 	isActive bool // Invariant: true while the partition is in sessionWatch.active
 }

@@ -59,7 +59,7 @@ func CheckAcknowledgements(acks []Acknowledgement, renews bool) error {
 
 // Acknowledge applies a member's acknowledgements, either all or none. They must have passed CheckAcknowledgements. Offsets
 // below the start offset are ignored. If it returns a Write, the acknowledgements take effect when Stored is called for that
-// Write.
+// Write. Until then the member may repeat them, as clients do after an error.
 func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgement, l Limits) (*Write, error) {
 	ranges := make([]Range, 0, len(acks))
 	kinds := make([]int8, 0, len(acks))
@@ -78,26 +78,28 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 			first = last + 1
 		}
 	}
-	if err := p.checkHeld(member, ranges); err != nil {
+	if err := p.checkHeld(member, ranges, kinds, l); err != nil {
 		return nil, err
 	}
 	id, changed := p.writes+1, []Batch(nil)
+	isRepeated := false
 	var dead []DeadLetters
 	var counts [Renew]int64 // by the type of the acknowledgement
 	p.replaceRanges(ranges, func(i int, s offsetSpan) spanChange {
+		if s.write != 0 {
+			isRepeated = true
+			return spanChange{s, 0}
+		}
 		switch kinds[i] {
 		case Renew:
 			s.lockMs, p.renewedMs = nowMs+l.LockMs, nowMs
 			return spanChange{s, 0}
-		case Accept:
-			s.next = Acknowledged
 		case Free:
-			s.next, s.retryMs = stateAfterRelease(s.deliveries, l), l.retryTime(s.deliveries, nowMs)
+			s.retryMs = l.retryTime(s.deliveries, nowMs)
 		case Reject:
-			s.next, s.isRejected = l.givenUpState(), true
-		default:
-			s.next = Archived
+			s.isRejected = true
 		}
+		s.next = stateAfter(kinds[i], s.deliveries, l)
 		if s.next == l.givenUpState() && kinds[i] != Gap {
 			dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries, Rejected: kinds[i] == Reject})
 		}
@@ -108,6 +110,9 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		changed = appendBatch(changed, stored, 0)
 		return spanChange{s, 0}
 	})
+	if changed == nil && isRepeated {
+		return p.newWrite(nil), nil // it is stored after the first acknowledgement
+	}
 	if changed == nil {
 		return nil, nil
 	}
@@ -118,10 +123,25 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 	return w, nil
 }
 
-// checkHeld rejects ranges that the member has not acquired.
-func (p *Partition) checkHeld(member string, ranges []Range) error {
+// stateAfter returns the state that an acknowledgement gives a record with so many deliveries.
+func stateAfter(kind int8, deliveries int16, l Limits) DeliveryState {
+	switch kind {
+	case Renew:
+		return Acquired
+	case Accept:
+		return Acknowledged
+	case Free:
+		return stateAfterRelease(deliveries, l)
+	case Reject:
+		return l.givenUpState()
+	}
+	return Archived
+}
+
+// checkHeld rejects ranges that the member has not acquired, or has acknowledged in another way.
+func (p *Partition) checkHeld(member string, ranges []Range, kinds []int8, l Limits) error {
 	n := 0
-	for _, r := range ranges {
+	for k, r := range ranges {
 		if r.Last >= p.end {
 			return errPastEnd
 		}
@@ -130,7 +150,7 @@ func (p *Partition) checkHeld(member string, ranges []Range) error {
 		}
 		for i := n; i < len(p.spans) && p.spans[i].first <= r.Last; i++ {
 			switch s := &p.spans[i]; {
-			case s.state != Acquired || s.write != 0:
+			case s.state != Acquired, s.write != 0 && s.next != stateAfter(kinds[k], s.deliveries, l):
 				return errNotAcquired
 			case s.holder != member:
 				return errNotOwner
@@ -140,21 +160,15 @@ func (p *Partition) checkHeld(member string, ranges []Range) error {
 	return nil
 }
 
-// Stored reports to the partition whether a Write was stored. If it was not, the member still holds the records, as it did before
-// its acknowledgement.
-func (p *Partition) Stored(w *Write, ok bool) {
+// Stored reports to the partition that a Write is stored. The caller retries a Write that has failed, or drops the partition.
+func (p *Partition) Stored(w *Write) {
 	if !w.IsTentative() {
 		return
 	}
 	spans := p.spans[:0]
 	for _, s := range p.spans {
 		if s.write == w.id {
-			if ok {
-				s = s.unlocked(s.next)
-			} else {
-				s.write, s.next, s.retryMs = 0, Available, 0
-				s.isRejected = false
-			}
+			s = s.unlocked(s.next)
 		}
 		spans = appendSpan(spans, s)
 	}

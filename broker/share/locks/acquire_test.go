@@ -54,7 +54,7 @@ func (w *worker) acknowledge(got []Batch, kind int8) {
 		if err != nil {
 			panic(err)
 		}
-		w.p.Stored(write, true)
+		w.p.Stored(write)
 		w.store(write)
 	}
 }

@@ -13,7 +13,7 @@ func TestRecordsWaitForTheirDeadLetters(t *testing.T) {
 	if pending := p.PendingDeadLetters(l); pending != nil {
 		t.Errorf("%+v are pending before the acknowledgement is stored", pending)
 	}
-	p.Stored(w, true)
+	p.Stored(w)
 	reloaded := NewPartition(State{Batches: Merge(w.Batches, p.Tick(10, l).Batches, 0)})
 	for i, p := range []*Partition{p, reloaded} {
 		p.LogStartsAt(7)

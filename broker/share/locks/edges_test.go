@@ -63,10 +63,10 @@ func TestOnlyItsOwnWriteEndsALock(t *testing.T) {
 	if w, err := p.Acknowledge("a", 0, []Acknowledgement{{First: 0, Last: 9, Types: []int8{Renew}}}, limits); w != nil || err != nil {
 		t.Errorf("a renewal from below the start offset: %+v, %v", w, err)
 	}
-	p.Stored(&Write{}, true)
-	accept := []Acknowledgement{{First: 2, Last: 9, Types: []int8{Accept}}}
-	for _, want := range []error{nil, errNotAcquired} { // the first one is not stored yet
-		if _, err := p.Acknowledge("a", 0, accept, limits); err != want {
+	p.Stored(&Write{})
+	for i, want := range []error{nil, nil, errNotAcquired, errNotAcquired} { // the first one is not stored yet
+		kind := []int8{Accept, Accept, Free, Renew}[i]
+		if w, err := p.Acknowledge("a", 0, []Acknowledgement{{First: 2, Last: 9, Types: []int8{kind}}}, limits); err != want || (w != nil) != (err == nil) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
@@ -84,5 +84,17 @@ func TestStoredBatchesBelowTheStartAreIgnored(t *testing.T) {
 	}
 	if got := show(Merge([]Batch{{Last: 9, Deliveries: 1}}, []Batch{{First: 4, Last: 5, Deliveries: 2}}, 0)); got != "0-3 x1 4-5 x2 6-9 x1" {
 		t.Errorf("merged into the middle: %s", got)
+	}
+}
+
+func TestUnstoredReleaseEndsWithItsLock(t *testing.T) {
+	p := NewPartition(State{})
+	acquire(p, "a", 0, 2, Range{Last: 1})
+	if _, err := p.Acknowledge("a", 0, []Acknowledgement{{Last: 1, Types: []int8{Accept, Free}}}, limits); err != nil {
+		t.Fatal(err)
+	}
+	p.Tick(p.Deadline(), limits)
+	if next, _ := p.Next(limits); next != 1 {
+		t.Errorf("the next delivery is offset %d, want 1", next)
 	}
 }

@@ -68,6 +68,10 @@ func (s *offsetSpan) count() int64 { return s.last - s.first + 1 }
 // isDeliverable reports whether a member can acquire the records now.
 func (s *offsetSpan) isDeliverable() bool { return s.state == Available && s.retryMs == 0 }
 
+// isFinishing reports whether the records wait for a write after which they are not delivered again. Their lock does not expire. That of
+// released records does: the share coordinator may have no memory for their write until the gaps are closed.
+func (s *offsetSpan) isFinishing() bool { return s.write != 0 && s.next != Available }
+
 // canJoin reports whether two adjacent spans can be merged into one. Acknowledged and Archived records can be in the
 // same span, because neither is delivered again.
 func (s *offsetSpan) canJoin(next *offsetSpan) bool {
@@ -298,7 +302,7 @@ func (p *Partition) Tick(nowMs int64, l Limits) *Write {
 // A record is not delayed after its first delivery: clients fetch ahead, so the application may never have seen it. A record that
 // kills its workers still waits from its second delivery on.
 func (p *Partition) Release(member string, nowMs int64, l Limits) *Write {
-	w := p.releaseMatching(nowMs, l, 1, func(s *offsetSpan) bool { return s.holder == member })
+	w := p.releaseMatching(nowMs, l, 1, func(s *offsetSpan) bool { return s.holder == member && s.write == 0 })
 	if w != nil {
 		w.Tally.Abandoned = w.countRecords()
 	}
@@ -311,7 +315,7 @@ func (p *Partition) releaseMatching(nowMs int64, l Limits, undelayed int16, whic
 	var dead []DeadLetters
 	spans := p.spans[:0]
 	for _, s := range p.spans {
-		if s.state == Acquired && s.write == 0 && which(&s) {
+		if s.state == Acquired && !s.isFinishing() && which(&s) {
 			s = s.unlocked(stateAfterRelease(s.deliveries, l))
 			if s.deliveries > undelayed {
 				s.retryMs = l.retryTime(s.deliveries, nowMs)
@@ -362,7 +366,7 @@ func (p *Partition) Deadline() (atMs int64) {
 		if s.state == Acquired {
 			endMs = s.lockMs
 		}
-		isRunning := endMs != 0 && s.write == 0
+		isRunning := endMs != 0 && !s.isFinishing()
 		if isRunning && (atMs == 0 || endMs < atMs) {
 			atMs = endMs
 		}

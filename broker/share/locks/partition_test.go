@@ -39,7 +39,7 @@ func ack(t *testing.T, p *Partition, member string, acks ...Acknowledgement) str
 	if err != nil {
 		return err.Error()
 	}
-	p.Stored(w, true)
+	p.Stored(w)
 	var b strings.Builder
 	fmt.Fprintf(&b, "start %d finished %d:", w.StartOffset, w.Finished)
 	for _, x := range w.Batches {
@@ -317,13 +317,10 @@ func (m *lockModel) acknowledge(member string) {
 	if err != nil {
 		return
 	}
-	fails := w != nil && r.IntN(5) == 0
 	before := m.p.StartOffset()
 	if w != nil {
-		m.p.Stored(w, !fails)
-		if !fails {
-			m.store(w)
-		}
+		m.p.Stored(w)
+		m.store(w)
 	}
 	for i := max(a.First, before); i <= a.Last; i++ {
 		x := &m.log[i]
@@ -331,17 +328,11 @@ func (m *lockModel) acknowledge(member string) {
 		case Renew:
 			x.lockMs = m.nowMs + m.limits.LockMs
 		case Accept:
-			if !fails {
-				x.state = Acknowledged
-			}
+			x.state = Acknowledged
 		case Free:
-			if !fails {
-				m.release(x)
-			}
+			m.release(x)
 		default:
-			if !fails {
-				x.state = Archived
-			}
+			x.state = Archived
 		}
 	}
 }
@@ -375,7 +366,7 @@ func TestOneRecordIsHeldForLong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.Stored(w, true)
+		p.Stored(w)
 		stored = Merge(stored, w.Batches, w.StartOffset)
 	}
 	if len(p.spans) > 2 || len(stored) > 2 {
@@ -398,7 +389,7 @@ func TestGivenUpRecordsAreDeadLetters(t *testing.T) {
 	if err != nil || !slices.Equal(w.Dead, []DeadLetters{{First: 3, Last: 3, Deliveries: 1, Rejected: true}}) {
 		t.Errorf("%+v, %v", w, err)
 	}
-	p.Stored(w, true)
+	p.Stored(w)
 	w = p.Tick(10, limits)
 	if !slices.Equal(w.Dead, []DeadLetters{{First: 0, Last: 0, Deliveries: 2}}) {
 		t.Errorf("%+v", w.Dead)
@@ -414,7 +405,7 @@ func TestDelayedRecordsAreInFlightUntilTheBackoffIsLowered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.Stored(w, true)
+		p.Stored(w)
 		if next, ok := p.Next(l); next != batch.Last+1 || ok != (i == 0) {
 			t.Fatalf("with %d delayed records the next one is %d, %v", batch.Last+1, next, ok)
 		}

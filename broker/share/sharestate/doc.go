@@ -7,7 +7,7 @@
 // its changes back.
 //
 // A request changes the state in memory first, and gets its response when its records and all earlier ones are replicated. If they
-// cannot be written, the state is reloaded from the log.
+// cannot be written, the change is reverted, or the state is reloaded from the log.
 //
 // Every request method calls its done function exactly once, now or later, from any goroutine and
 // with no lock of this package held. Methods may be called from any number of goroutines.

@@ -59,9 +59,10 @@ func (s *shard) deleteObsoleteRecords() actions {
 	nowMs, old := time.Now().UnixMilli(), s.next-snapshotEvery-2*int64(len(s.states))
 	for k, offset := range s.snapshots {
 		if state := s.states[k]; state != nil && offset < old {
+			before := s.states.save(k)
 			state.updates = 0
 			state.snapshotEpoch++
-			renewed = append(renewed, pendingWrite{state.snapshotRecord(k, nowMs), func(error) {}})
+			renewed = append(renewed, pendingWrite{state.snapshotRecord(k, nowMs), func(error) {}, before})
 		}
 	}
 	a := s.write(renewed...)

@@ -10,8 +10,8 @@ import (
 
 // shard is the [coordinator.Machine] that holds the share group states stored in one partition of __share_group_state.
 //
-// A request changes the states before its record is written. If the write fails, the states differ from the log, so the
-// partition is read again.
+// A request changes the states before its record is written. If the log rejects the record, the change is reverted. If the
+// write fails later, the partition is read again.
 type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *pendingWrite]
@@ -45,7 +45,22 @@ type (
 // completes when all earlier records are replicated.
 type pendingWrite struct {
 	record
-	done func(error)
+	done   func(error)
+	before savedState
+}
+
+// savedState is a copy of a state for [shard.Revert]. It shares the batches, which no change modifies in place.
+type savedState struct {
+	key    Key
+	state  state
+	exists bool
+}
+
+func (m stateTable) save(k Key) savedState {
+	if s := m[k]; s != nil {
+		return savedState{key: k, state: *s, exists: true}
+	}
+	return savedState{key: k}
 }
 
 // Size implements [coordinator.Write].
@@ -113,16 +128,16 @@ func (s *shard) handleRequest(e request) actions {
 			return actions{Replies: []func(){func() { e.done(err) }}}
 		}
 	}
-	before := s.states[e.key].countedBytes()
+	before := s.states.save(e.key)
 	r, err := e.f(s.states, time.Now().UnixMilli())
-	s.account.Add(batchesOwner, s.states[e.key].countedBytes()-before)
+	s.account.Add(batchesOwner, s.states[e.key].countedBytes()-before.state.countedBytes())
 	if r == nil && (err != nil || s.unwritten == 0) {
 		return actions{Replies: []func(){func() { e.done(err) }}}
 	}
 	if r == nil {
 		r = new(record) // wait for earlier writes, because the response may depend on them
 	}
-	return s.write(pendingWrite{*r, e.done})
+	return s.write(pendingWrite{*r, e.done, before})
 }
 
 func (s *shard) write(list ...pendingWrite) (a actions) {
@@ -140,7 +155,22 @@ func (s *shard) Written(c *pendingWrite, offset int64, err error) actions {
 		s.snapshots.observe(c.key, c.value, offset)
 		s.next = offset + 1
 	}
-	return actions{Replies: []func(){func() { c.done(err) }}, Reload: err != nil}
+	if err != nil {
+		code := coordinator.WriteCode(coordinator.CodeOf(err))
+		return actions{Replies: []func(){func() { c.done(code) }}, Reload: true}
+	}
+	return actions{Replies: []func(){func() { c.done(nil) }}}
+}
+
+// Revert implements [coordinator.Reverter].
+func (s *shard) Revert(c *pendingWrite) {
+	k, old := c.before.key, c.before.state
+	s.account.Add(batchesOwner, old.countedBytes()-s.states[k].countedBytes())
+	if c.before.exists {
+		s.states[k] = &old
+	} else {
+		delete(s.states, k)
+	}
 }
 
 // Unload implements [coordinator.Machine]. It has nothing to do, because requests wait only for writes.
@@ -151,7 +181,8 @@ func (s *shard) removeTopics(gone topicsDeleted) actions {
 	for k := range s.states {
 		if _, ok := gone[k.Topic]; ok {
 			s.account.Add(batchesOwner, -s.states[k].countedBytes())
-			removed = append(removed, pendingWrite{*s.states.remove(k), func(error) {}})
+			before := s.states.save(k)
+			removed = append(removed, pendingWrite{*s.states.remove(k), func(error) {}, before})
 		}
 	}
 	return s.write(removed...)

@@ -121,6 +121,7 @@ The scripts above show only some of these cases. Go tests cover each of them.
 | An offset is committed to an empty classic group | counts its retention from when the group became empty | counts from the commit |
 | librdkafka gets UNSTABLE_OFFSET_COMMIT while its assignment changes | sends offset -1, so it resets its position | sends -1000, so it asks again |
 | ShareFetch, ShareAcknowledge or DescribeQuorum has no leader to name | sends leader 0 in epoch 0 | sends -1 for both |
+| An acknowledgement in a share group cannot be stored | fails it, and delivers the record again | responds with an error, and stores it later |
 | EndTxn v5 commits a transaction that has timed out (KAFKA-20785) | INVALID_TXN_STATE | PRODUCER_FENCED |
 | InitProducerId is retried at a new coordinator (KAFKA-20357) | PRODUCER_FENCED | succeeds |
 | A request meets the markers of the last transaction, or InitProducerId an open one | CONCURRENT_TRANSACTIONS at once | waits up to 2 s for the markers |
