@@ -341,3 +341,25 @@ func TestOnlyListedCallersConnectToBrokers(t *testing.T) {
 		}
 	}
 }
+
+// A nil env.Network is the operating system's. The linter rejects the other ways around a node's environment, but sees no arguments.
+func TestNodePassesItsNetwork(t *testing.T) {
+	permitted := map[string]string{
+		"auth/tlsconf/host.go":        "HTTP is not simulated",
+		"internal/node/next_start.go": "the check reads the settings of dialers, and does not dial",
+		"internal/node/zookeeper.go":  "ZooKeeper is not simulated",
+	}
+	passesNil := regexp.MustCompile(`^[\w.]*\b(Dial|DialWith|Listen|ResolverOf|Resolve|IsRefused|[nN]ew\w*Dialer|AsNode\w*|Ask|HostName)\((ctx, )?nil\b`)
+	for _, s := range sources(t) {
+		isInNode := !s.isTest() && floorOf(s.pkg()) >= floorOf("internal/node")
+		if !isInNode || permitted[s.name] != "" {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if call, ok := n.(*ast.CallExpr); ok && passesNil.MatchString(types.ExprString(call)) {
+				t.Errorf("%s uses the operating system's network; pass Env.Network", positions.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+}
