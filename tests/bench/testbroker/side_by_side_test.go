@@ -1,4 +1,4 @@
-//go:build unix
+//go:build peers && unix
 
 // Package testbroker measures package brokertest beside franz-go's kfake, in one process. tests/README.md has the command.
 package testbroker

@@ -1,6 +1,6 @@
 //go:build long
 
-package apply_test
+package integration
 
 import (
 	"flag"

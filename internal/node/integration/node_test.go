@@ -1,4 +1,4 @@
-package node_test
+package integration
 
 import (
 	"context"
@@ -116,7 +116,7 @@ func TestAnInterruptedImportIsTakenUp(t *testing.T) {
 				if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte(meta), 0o644); err != nil {
 					t.Fatal(err)
 				}
-				apache := os.DirFS("../../metadata/kraftimport/testdata/3.9.2")
+				apache := os.DirFS("../../../metadata/kraftimport/testdata/3.9.2")
 				m, err := kraftimport.Read(apache)
 				if err != nil {
 					t.Fatal(err)
@@ -165,7 +165,7 @@ func TestOneOfSeveralApacheControllersDoesNotStartAlone(t *testing.T) {
 	for voters, reason := range map[string]string{`{"voterId":1},{"voterId":2},{"voterId":3}`: "kept by the nodes [1 2 3]", `{"voterId":1}`: ""} {
 		dir := t.TempDir() // the node that starts has metadata of its own there from then on
 		apache := filepath.Join(dir, kraftimport.DirName)
-		if err := os.CopyFS(apache, os.DirFS("../../metadata/kraftimport/testdata/3.9.2")); err != nil {
+		if err := os.CopyFS(apache, os.DirFS("../../../metadata/kraftimport/testdata/3.9.2")); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(apache, "quorum-state"), []byte(`{"currentVoters":[`+voters+`],"data_version":0}`), 0o644); err != nil {
@@ -189,7 +189,7 @@ func TestOneOfSeveralApacheControllersDoesNotStartAlone(t *testing.T) {
 // service could have called this program by mistake.
 func TestApacheDirectoryIsConvertedOnlyOnDemand(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.CopyFS(filepath.Join(dir, kraftimport.DirName), os.DirFS("../../metadata/kraftimport/testdata/3.9.2")); err != nil {
+	if err := os.CopyFS(filepath.Join(dir, kraftimport.DirName), os.DirFS("../../../metadata/kraftimport/testdata/3.9.2")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte("version=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\nnode.id=1\n"), 0o644); err != nil {
@@ -252,7 +252,7 @@ func TestApacheNodeWithALostDirectoryIsTakenOver(t *testing.T) {
 			}
 		}
 		write(meta, "NxnrPDUotbisBVdrVEpgMQ")
-		if err := os.CopyFS(filepath.Join(meta, kraftimport.DirName), os.DirFS("../../metadata/kraftimport/testdata/3.9.2-directories")); err != nil {
+		if err := os.CopyFS(filepath.Join(meta, kraftimport.DirName), os.DirFS("../../../metadata/kraftimport/testdata/3.9.2-directories")); err != nil {
 			t.Fatal(err)
 		}
 		for i, dir := range dirs {

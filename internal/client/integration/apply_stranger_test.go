@@ -1,4 +1,4 @@
-package apply_test
+package integration
 
 import (
 	"os"
@@ -49,7 +49,7 @@ func TestConfineRejectsEveryNameOutsideThePrefixes(t *testing.T) {
 	wantText(t, barnabas(t, b, 0, "export"), "found nothing to export")
 	confined(0, `{users: [{name: shop.a, password: {env: BILLING}}], quotas: [{user: CN=shop.b, limits: {request_percentage: 1}}],
 		acls: [{principal: "User:bank", operations: [Read], topics: ["shop.*"]}]}`)
-	barnabas(t, b, 2, "apply", "--confine", "-f", "testdata/all.yaml")
+	barnabas(t, b, 2, "apply", "--confine", "-f", "../apply/testdata/all.yaml")
 }
 
 func TestPasswordOutsideThePrefixesNeedsSetPassword(t *testing.T) {

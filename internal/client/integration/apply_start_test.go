@@ -1,4 +1,4 @@
-package apply_test
+package integration
 
 import (
 	"os"
@@ -13,8 +13,8 @@ import (
 func TestStartAppliesEachEntryOnce(t *testing.T) {
 	t.Setenv("BILLING", password)
 	more, auditLog := writeFile(t, ""), filepath.Join(t.TempDir(), "audit.log")
-	b := brokertest.Start(t, append(slices.Clone(secured), "barnabas.apply.files=testdata/all.yaml,"+more, "barnabas.audit.log.file="+auditLog)...)
-	barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--check")
+	b := brokertest.Start(t, append(slices.Clone(secured), "barnabas.apply.files=../apply/testdata/all.yaml,"+more, "barnabas.audit.log.file="+auditLog)...)
+	barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml", "--check")
 	wantText(t, barnabas(t, b, 0, asUser(b, "shop.billing", "topic", "list")...), "shop.orders")
 
 	// An administrator deletes and changes entries. A later start creates only the entry that is new.
@@ -33,7 +33,7 @@ func TestStartAppliesEachEntryOnce(t *testing.T) {
 	}
 
 	b.Reset()
-	barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--check")
+	barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml", "--check")
 	b.Stop()
 	if log, _ := os.ReadFile(auditLog); !strings.Contains(string(log), "user shop.billing") || strings.Contains(string(log), password) {
 		t.Errorf("audit log:\n%s", log)

@@ -1,4 +1,4 @@
-package apply_test
+package integration
 
 import (
 	"context"
@@ -97,13 +97,13 @@ func asUser(b *brokertest.Broker, user string, args ...string) []string {
 func TestExportAppliedToEmptyClusterExportsTheSame(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	empty := barnabas(t, b, 0, "export")
-	wantText(t, barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml"), "Nothing was changed")
-	barnabas(t, b, 4, "apply", "-f", "testdata/all.yaml", "--check", "-o", "json")
+	wantText(t, barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml"), "Nothing was changed")
+	barnabas(t, b, 4, "apply", "-f", "../apply/testdata/all.yaml", "--check", "-o", "json")
 	if got := barnabas(t, b, 0, "export"); got != empty {
 		t.Fatalf("a plan has created:\n%s", got)
 	}
-	barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--execute")
-	wantText(t, barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--execute"), "No changes")
+	barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml", "--execute")
+	wantText(t, barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml", "--execute"), "No changes")
 	wantText(t, barnabas(t, b, 0, asUser(b, "shop.billing", "topic", "list")...), "shop.orders")
 
 	dir := filepath.Join(t.TempDir(), "export")
@@ -116,7 +116,7 @@ func TestExportAppliedToEmptyClusterExportsTheSame(t *testing.T) {
 	if second := barnabas(t, b, 0, "export"); second != first {
 		t.Errorf("first export:\n%s\nsecond:\n%s", first, second)
 	}
-	barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--check")
+	barnabas(t, b, 0, "apply", "-f", "../apply/testdata/all.yaml", "--check")
 }
 
 func TestExportOfVersionsFromAWeakerLevelCanBeApplied(t *testing.T) {
@@ -202,8 +202,8 @@ func TestRecordsAreDeletedOnlyWithConfirmation(t *testing.T) {
 	if left := barnabas(t, b, 0, "topic", "list"); strings.Contains(left, "a.full") || !strings.Contains(left, "b.other") {
 		t.Errorf("topics after the prune:\n%s", left)
 	}
-	barnabas(t, b, 2, "apply", "--prune", "-f", "testdata/all.yaml")
-	barnabas(t, b, 2, "apply", "--prune", "--prefix", "", "-f", "testdata/all.yaml")
+	barnabas(t, b, 2, "apply", "--prune", "-f", "../apply/testdata/all.yaml")
+	barnabas(t, b, 2, "apply", "--prune", "--prefix", "", "-f", "../apply/testdata/all.yaml")
 	wantText(t, barnabas(t, b, 1, "apply", "--prune", "--prefix", "a.", "-f", t.TempDir()), "found no *.yaml file")
 	wantText(t, barnabas(t, b, 1, "apply", "--prune", "--prefix", "a.", "-f", "-"), "it is empty")
 }
@@ -290,7 +290,7 @@ acls: [{principal: "User:x", operations: [Read], topics: [shop.old]}, {principal
 quotas: [{user: shop.old, limits: {request_percentage: 1}}]`)
 	b := brokertest.Start(t, secured...)
 	confirmed, options := []string{"shop.orders", "shop.old:deny"}, apply.Options{Prune: apply.Prefixes{"shop."}}
-	all := read(t, "testdata/all.yaml")
+	all := read(t, "../apply/testdata/all.yaml")
 	forBrokers := *all
 	forBrokers.Levels, forBrokers.Schemas = nil, nil
 	for _, part := range []struct {

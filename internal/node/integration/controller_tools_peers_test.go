@@ -1,6 +1,6 @@
 //go:build peers
 
-package node_test
+package integration
 
 import (
 	"os/exec"

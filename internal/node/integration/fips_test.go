@@ -1,4 +1,4 @@
-package fips_test
+package integration
 
 import (
 	"bytes"
@@ -31,13 +31,6 @@ import (
 
 const stores = "../../../auth/tlsconf/testdata/"
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func errorOf[T any](_ T, err error) error { return err }
 
 func wantRejection(t *testing.T, name string, err error) {
@@ -50,7 +43,7 @@ func wantRejection(t *testing.T, name string, err error) {
 func TestOldStoresAreRejectedByName(t *testing.T) {
 	fipstest.Run(t, func() {
 		parse := func(file, password string) error {
-			return errorOf(tlsconf.ParseKeyStore(must(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))
+			return errorOf(tlsconf.ParseKeyStore(orPanic(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))
 		}
 		for file, name := range map[string]string{
 			"true.jks": "JKS", "trust.jks": "JKS", "legacy.p12": "SHA-1", "legacy2.p12": "SHA-1", "oldjava.p12": "SHA-1",
@@ -76,10 +69,10 @@ func TestWeakTLSIsRejectedByName(t *testing.T) {
 		encode := func(kind string, der []byte) auth.Secret {
 			return auth.NewSecret(string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
 		}
-		key, c := must(ecdsa.GenerateKey(elliptic.P224(), rand.Reader)), new(x509.Certificate)
+		key, c := orPanic(ecdsa.GenerateKey(elliptic.P224(), rand.Reader)), new(x509.Certificate)
 		wantRejection(t, "P-224", errorOf(tlsconf.NewClient(tlsconf.Options{KeystoreType: "PEM",
-			KeystoreKey:              encode("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key))),
-			KeystoreCertificateChain: encode("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))}, true)))
+			KeystoreKey:              encode("PRIVATE KEY", orPanic(x509.MarshalPKCS8PrivateKey(key))),
+			KeystoreCertificateChain: encode("CERTIFICATE", orPanic(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))}, true)))
 	})
 }
 
@@ -98,8 +91,8 @@ func TestWeakLoginsAreRejectedByName(t *testing.T) {
 			wantRejection(t, key, errorOf(brokertest.Open(key+"="+value)))
 		}
 		jaas := filepath.Join(t.TempDir(), "jaas.conf")
-		must(0, os.WriteFile(jaas, []byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="a" password="b"; };`), 0o600))
-		c := must(config.Load(config.Options{Overrides: []string{"zookeeper.connect=127.0.0.1:1", "log.dirs=" + t.TempDir()},
+		orPanic(0, os.WriteFile(jaas, []byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="a" password="b"; };`), 0o600))
+		c := orPanic(config.Load(config.Options{Overrides: []string{"zookeeper.connect=127.0.0.1:1", "log.dirs=" + t.TempDir()},
 			Environ: []string{"KAFKA_OPTS=-Djava.security.auth.login.config=" + jaas}}))
 		wantRejection(t, "DIGEST-MD5", errorOf(node.Open(t.Context(), node.Options{Config: c})))
 	})
@@ -107,33 +100,34 @@ func TestWeakLoginsAreRejectedByName(t *testing.T) {
 
 func TestSecureBrokerServes(t *testing.T) {
 	fipstest.Run(t, func() {
-		ca := must(tlsconf.NewDevCA("test", nil))
-		pair := must(ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Hosts: []string{"127.0.0.1"}, Server: true}))
+		ca := orPanic(tlsconf.NewDevCA("test", nil))
+		pair := orPanic(ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Hosts: []string{"127.0.0.1"}, Server: true}))
 		store := filepath.Join(t.TempDir(), "broker.p12")
-		must(0, os.WriteFile(store, must(pair.PKCS12("broker", "secret")), 0o600))
+		orPanic(0, os.WriteFile(store, orPanic(pair.PKCS12("broker", "secret")), 0o600))
 		b := brokertest.Start(t, "enable.fips=true", "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0",
 			"ssl.keystore.location="+store, "ssl.keystore.password=secret", "sasl.enabled.mechanisms=SCRAM-SHA-512",
 			"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 			"barnabas.scram.users=SCRAM-SHA-512=[name=alice,password=alice-secret]", "delegation.token.secret.key=fourteen bytes",
 			"barnabas.http.listeners=HTTP://127.0.0.1:0")
-		trust := must(tlsconf.NewClient(tlsconf.Options{TruststoreType: "PEM", TruststoreCertificates: auth.NewSecret(string(ca.Certificate()))}, true))
-		client := must(kgo.NewClient(kgo.SeedBrokers(b.Address("SASL_SSL")), kgo.DialTLSConfig(trust.Config()),
+		trust := orPanic(tlsconf.NewClient(tlsconf.Options{TruststoreType: "PEM", TruststoreCertificates: auth.NewSecret(string(ca.Certificate()))}, true))
+		client := orPanic(kgo.NewClient(kgo.SeedBrokers(b.Address("SASL_SSL")), kgo.DialTLSConfig(trust.Config()),
 			kgo.SASL(scramclient.New(auth.MechanismScramSHA512, scramclient.Login{User: "alice", Password: "alice-secret"}))))
 		defer client.Close()
-		must(kadm.NewClient(client).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{}))
+		orPanic(kadm.NewClient(client).CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{}))
 
 		alter := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 		alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob", Mechanism: 1,
 			Iterations: 4096, Salt: auth.NewScramSalt(), SaltedPassword: []byte("short")}}
-		if r := must(alter.RequestWith(t.Context(), client)).Results[0]; r.ErrorCode != kerr.UnacceptableCredential.Code ||
+		if r := orPanic(alter.RequestWith(t.Context(), client)).Results[0]; r.ErrorCode != kerr.UnacceptableCredential.Code ||
 			!strings.Contains(*r.ErrorMessage, "FIPS") {
 			t.Errorf("a short salted password: %+v", r)
 		}
 
 		// The registry computes an MD5 digest of each schema.
-		resp := must(http.Post("http://alice:alice-secret@"+b.Address("HTTP")+"/subjects/s/versions", "application/json", strings.NewReader(`{"schema":"\"int\""}`)))
+		resp := orPanic(http.Post("http://alice:alice-secret@"+b.Address("HTTP")+"/subjects/s/versions", "application/json",
+			strings.NewReader(`{"schema":"\"int\""}`)))
 		defer resp.Body.Close()
-		if body := must(io.ReadAll(resp.Body)); !bytes.Contains(body, []byte(`"id":1`)) {
+		if body := orPanic(io.ReadAll(resp.Body)); !bytes.Contains(body, []byte(`"id":1`)) {
 			t.Errorf("register a schema: %s", body)
 		}
 	})
