@@ -21,7 +21,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -49,7 +49,7 @@ type Options struct {
 // Create writes the archive and prints its name. It names the parts that it could not collect on stderr; they are no error.
 func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 	file, output := o.ConfigFile, o.Output
-	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true, Providers: strimzi.Providers()})
+	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true, Providers: secrets.Providers()})
 	if err != nil { // doctor.txt reports these errors in full
 		fmt.Fprintln(stderr, "barnabas debug: the configuration has errors, so the parts that depend on it are left out:", err)
 		c = nil

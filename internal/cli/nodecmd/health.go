@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/spf13/cobra"
 )
@@ -30,7 +30,7 @@ It asks /readyz of the administration port, and needs no login. If that port is 
 listener accepts a connection. The exit code is 1 if the node is not ready. This is the health check of the image.`,
 		Args: cli.ArgCount(0, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			options := config.Options{File: optionalArg(args), MapEnvironment: env, Environ: os.Environ(), SecureListeners: true, Providers: strimzi.Providers()}
+			options := config.Options{File: optionalArg(args), MapEnvironment: env, Environ: os.Environ(), SecureListeners: true, Providers: secrets.Providers()}
 			c, err := config.Load(options)
 			if err == nil {
 				err = checkReady(c.Broker().AdminListener, c.Broker().Listeners)

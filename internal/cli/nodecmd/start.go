@@ -13,7 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
@@ -62,7 +62,7 @@ func (f *configFlags) addImportTo(flags *pflag.FlagSet) {
 
 // options returns where the configuration comes from. args is empty or has the path of a server.properties.
 func (f *configFlags) options(args []string) config.Options {
-	return config.Options{File: optionalArg(args), Overrides: withApplyFiles(f.overrides, f.apply), MapEnvironment: f.env, Providers: strimzi.Providers()}
+	return config.Options{File: optionalArg(args), Overrides: withApplyFiles(f.overrides, f.apply), MapEnvironment: f.env, Providers: secrets.Providers()}
 }
 
 const applyUsage = "create, once, what this `FILE` or directory declares; may be repeated; sets barnabas.apply.files"

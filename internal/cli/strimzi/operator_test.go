@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -36,7 +37,7 @@ const (
 type operator struct {
 	t                    *testing.T
 	clusterCA, clientsCA *tlsconf.DevCA
-	account              Account
+	account              secrets.Account
 	secrets              sync.Map // by name; a value is a map[string][]byte
 	pods                 []*testPod
 }
@@ -58,7 +59,7 @@ func newOperator(t *testing.T, roles ...string) *operator {
 	o.secrets.Store("shop-trust-bundle", map[string][]byte{"cluster-ca.crt": o.clusterCA.Certificate(), "clients-ca.crt": o.clientsCA.Certificate()})
 	server := httptest.NewTLSServer(http.HandlerFunc(o.serveSecret))
 	t.Cleanup(server.Close)
-	o.account = Account{Dir: t.TempDir(), Server: server.Listener.Addr().String()}
+	o.account = secrets.Account{Dir: t.TempDir(), Server: server.Listener.Addr().String()}
 	writeFiles(t, o.account.Dir, map[string]string{"token": token, "namespace": "kafka",
 		"ca.crt": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))})
 	var voters []string
@@ -131,7 +132,7 @@ func (p *testPod) generate(voters []string) map[string]string {
 		"config.providers":                                    "strimzienv,strimzisecrets",
 		"config.providers.strimzienv.class":                   apache + "EnvVarConfigProvider",
 		"config.providers.strimzienv.param.allowlist.pattern": ".*",
-		"config.providers.strimzisecrets.class":               secretProviderClass,
+		"config.providers.strimzisecrets.class":               secrets.ProviderClass,
 
 		// These come from spec.kafka.config.
 		"min.insync.replicas": "1", "log.cleaner.min.cleanable.ratio": "0.5", "barnabas.admin.listener": "", "barnabas.durable": "off",

@@ -11,7 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools/storage"
-	"github.com/barnabas-broker/barnabas/internal/cli/kubernetes"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 )
@@ -27,7 +27,7 @@ const (
 type Pod struct {
 	Home    string // has the scripts, and the operator's files in custom-config
 	Environ []string
-	Account Account
+	Account secrets.Account
 
 	ReadyAddress   string // serves the readiness probe
 	StateAddress   string // serves the node's state to the operator
@@ -36,12 +36,8 @@ type Pod struct {
 
 // ThisPod returns the pod that has called a script.
 func ThisPod(script string) Pod {
-	return Pod{Home: filepath.Dir(script), Environ: os.Environ(), Account: thisAccount(),
+	return Pod{Home: filepath.Dir(script), Environ: os.Environ(), Account: secrets.ThisAccount(),
 		ReadyAddress: "127.0.0.1:8080", StateAddress: ":8443", MetricsAddress: ":9404"}
-}
-
-func thisAccount() Account {
-	return Account{Dir: kubernetes.AccountDir, Server: kubernetes.ServerAddress()}
 }
 
 func (p Pod) file(name string) string { return filepath.Join(p.Home, "custom-config", name) }
@@ -71,7 +67,7 @@ func (p Pod) prepare(stdout io.Writer) (*config.Config, error) {
 	if p.getenv("STRIMZI_JMX_ENABLED") == "true" {
 		return nil, errors.New("spec.kafka.jmxOptions asks for JMX, which Barnabas does not have: remove it, and use spec.kafka.metricsConfig")
 	}
-	c, err := config.Load(config.Options{File: p.file(settingsFile), Environ: p.nodeEnviron(), SecureListeners: true, Providers: p.Account.providers()})
+	c, err := config.Load(config.Options{File: p.file(settingsFile), Environ: p.nodeEnviron(), SecureListeners: true, Providers: p.Account.Providers()})
 	if problems, ok := errors.AsType[config.Problems](err); ok {
 		return nil, problems[0] // a plugin or a Secret is named by several settings
 	} else if err != nil {

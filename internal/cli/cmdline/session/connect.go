@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cli/strimzi"
+	"github.com/barnabas-broker/barnabas/internal/cli/strimzi/secrets"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -75,7 +75,7 @@ func (e *Env) PropertyFlags() (properties []config.Property, err error) {
 
 // interBrokerClientConfig returns the settings that the broker named by --as-node uses to connect to other brokers.
 func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
-	o := config.Options{File: e.AsNode, Environ: os.Environ(), ForClient: true, SecureListeners: true, Providers: strimzi.Providers()}
+	o := config.Options{File: e.AsNode, Environ: os.Environ(), ForClient: true, SecureListeners: true, Providers: secrets.Providers()}
 	if e.AsNode == "env" {
 		o.File, o.MapEnvironment = "", true
 	}

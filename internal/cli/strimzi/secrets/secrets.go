@@ -1,4 +1,6 @@
-package strimzi
+// Package secrets is Strimzi's config provider for the Secrets of Kubernetes. It is apart from package strimzi, so that code
+// that only reads a node's settings does not depend on the node.
+package secrets
 
 import (
 	"context"
@@ -10,10 +12,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-const (
-	secretProviderClass = "io.strimzi.kafka.KubernetesSecretConfigProvider"
-	secretTimeout       = 10 * time.Second
-)
+// ProviderClass names the provider in the operator's settings.
+const ProviderClass = "io.strimzi.kafka.KubernetesSecretConfigProvider"
+
+const secretTimeout = 10 * time.Second
 
 // Account is the service account of a pod.
 type Account struct {
@@ -21,11 +23,17 @@ type Account struct {
 	Server string // the address of the API server
 }
 
-// Providers returns the config provider for Secrets, with the account of this pod. With it, commands can read the operator's file.
-func Providers() map[string]config.Provider { return thisAccount().providers() }
+// ThisAccount returns the account of this pod.
+func ThisAccount() Account {
+	return Account{Dir: kubernetes.AccountDir, Server: kubernetes.ServerAddress()}
+}
 
-func (a Account) providers() map[string]config.Provider {
-	return map[string]config.Provider{secretProviderClass: a.openSecrets}
+// Providers returns the config provider for Secrets, with the account of this pod. With it, commands can read the operator's file.
+func Providers() map[string]config.Provider { return ThisAccount().Providers() }
+
+// Providers returns the config provider for the Secrets that the account may read.
+func (a Account) Providers() map[string]config.Provider {
+	return map[string]config.Provider{ProviderClass: a.openSecrets}
 }
 
 // openSecrets returns a function that resolves NAMESPACE/SECRET:KEY, or SECRET:KEY. It reads each Secret once, so a key and its
