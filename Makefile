@@ -26,10 +26,12 @@ cluster: build ## three brokers on this machine, until interrupted
 
 # Many tests wait more than they compute, so one more package runs than there are cores. make lint runs go vet.
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
-TEST     := -vet=off -count=1 -p $(PARALLEL)
+CACHED   := -vet=off -p $(PARALLEL)
+TEST     := $(CACHED) -count=1
 
-test: ## tier 1: the tests that need only Go, and no root
-	$(GO) test $(TEST) ./...
+# Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see.
+test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TEST_FLAGS=-count=1
+	$(GO) test $(CACHED) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies.
 ALONE := tests/faults/robustness

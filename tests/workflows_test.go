@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -92,6 +93,9 @@ func TestTierRunsOnlyItsTests(t *testing.T) {
 }
 
 func TestReleaseNotesComeFromChangelog(t *testing.T) {
+	if err := testkit.DependOn("../.github/release-notes.sh", "../CHANGELOG.md"); err != nil {
+		t.Fatal(err)
+	}
 	if out, err := inRoot(".github/release-notes.sh", "0.1.0"); err != nil || !strings.Contains(out, "\n- ") || strings.Contains(out, "\n## ") {
 		t.Errorf("the notes of 0.1.0: %v\n%s", err, out)
 	}

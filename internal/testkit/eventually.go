@@ -1,5 +1,6 @@
-// Package testkit has the one way in which tests and benchmarks wait for a condition. The packages below it have the other
-// tools that the tests of several packages share. It imports only the standard library, so every test can use it.
+// Package testkit has the one way in which tests and benchmarks wait for a condition, and [DependOn] for Go's test cache. The
+// packages below it have the other tools that the tests of several packages share. It imports only the standard library, so
+// every test can use it.
 package testkit
 
 import (

@@ -22,6 +22,7 @@ import (
 	_ "github.com/barnabas-broker/barnabas/brokertest/full"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fipstest"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,6 +42,9 @@ func wantRejection(t *testing.T, name string, err error) {
 }
 
 func TestOldStoresAreRejectedByName(t *testing.T) {
+	if err := testkit.DependOn(orPanic(filepath.Glob(stores + "*"))...); err != nil {
+		t.Fatal(err)
+	}
 	fipstest.Run(t, func() {
 		parse := func(file, password string) error {
 			return errorOf(tlsconf.ParseKeyStore(orPanic(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))

@@ -341,19 +341,3 @@ func (c *Cache) git(args ...string) (string, error) {
 	}
 	return strings.TrimSpace(string(out)), err
 }
-
-// Barnabas builds the broker and returns the program. Go's own build cache knows what is
-// up to date. BARNABAS_PROGRAM names one that is built already.
-func (c *Cache) Barnabas() (string, error) {
-	if program := os.Getenv("BARNABAS_PROGRAM"); program != "" {
-		return filepath.Abs(program)
-	}
-	out := filepath.Join(c.Root, "bin", "barnabas-tests") // not in the cache: other checkouts share that
-	cmd := exec.Command("go", "build", "-trimpath", "-o", out, "./cmd/barnabas")
-	cmd.Dir = c.Root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if msg, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build ./cmd/barnabas: %w\n%s", err, tail(msg, 4000))
-	}
-	return out, nil
-}
