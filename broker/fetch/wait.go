@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -154,6 +156,8 @@ func (f *fetch) availableBytes() int64 {
 		}
 		if l, err := hosted.Log(); err == nil {
 			sum = request.AddReadableBytes(sum, l, p.fetchOffset, f.upTo, int64(p.partitionMaxBytes))
+		} else if f.results[i].out.ErrorCode == protocol.None {
+			return log.EnoughBytes // the replica has closed since the read, perhaps before it had this waiter to wake
 		}
 	}
 	return sum

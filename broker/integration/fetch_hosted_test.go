@@ -7,6 +7,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -78,15 +80,15 @@ func TestFetchThatWaitsHearsOfTheDeletion(t *testing.T) {
 		w := fixture.Dial(t, b)
 		fetch := fixture.FetchOf("orders", 0, 1000)
 		fetch.MaxWaitMillis = 60_000
-		response := make(chan protocol.ErrorCode)
-		go func() {
-			response <- protocol.ErrorCode(w.Call(fetch).(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
-		}()
-		time.Sleep(20 * time.Millisecond) // it is to wait
+		reads := &inspect.Broker(b).Metrics.Fetches
+		before := reads.Load()
+		w.Send(fetch)
+		testkit.Eventually(t, "the fetch to read the partition", func() bool { return reads.Load() > before })
 		if _, err := admin.DeleteTopic(t.Context(), "orders"); err != nil {
 			t.Fatal(err)
 		}
-		if code := <-response; code != protocol.ErrUnknownTopicOrPartition {
+		response := w.ResponseTo(fetch, w.CorrelationID).(*kmsg.FetchResponse)
+		if code := protocol.ErrorCode(response.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrUnknownTopicOrPartition {
 			t.Fatalf("got %v", code)
 		}
 	}
