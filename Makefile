@@ -26,12 +26,12 @@ cluster: build ## three brokers on this machine, until interrupted
 
 # Many tests wait more than they compute, so one more package runs than there are cores. make lint runs go vet.
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
-CACHED   := -vet=off -p $(PARALLEL)
-TEST     := $(CACHED) -count=1
+TEST     := -vet=off -count=1 -p $(PARALLEL)
 
 # Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see.
+# After an edit, mostly tests with whole nodes run. They wait for more than half of their time, so two more packages run.
 test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TEST_FLAGS=-count=1
-	$(GO) test $(CACHED) $(TEST_FLAGS) ./...
+	$(GO) test -vet=off -p $$(($(PARALLEL) + 2)) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies.
 ALONE := tests/faults/robustness

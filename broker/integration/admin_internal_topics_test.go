@@ -40,6 +40,7 @@ func findCoordinators(t *testing.T, b *brokertest.Broker) (codes [3]protocol.Err
 // If a client connects to a new cluster before all brokers have joined, the offsets topic must not be created with only
 // one replica.
 func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
+	t.Parallel()
 	voters := []string{peers.HoldAddress(t)}
 	common := []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"}
 	start := func(id int) *brokertest.Broker {

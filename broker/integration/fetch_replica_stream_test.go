@@ -154,6 +154,7 @@ func TestStreamEndsWithItsPermission(t *testing.T) {
 
 // The follower sends nothing, so no request finds that the session has expired.
 func TestStreamEndsWithItsSession(t *testing.T) {
+	t.Parallel()
 	b, f := fixture.StartReplicated(t, fixture.SASLOptions("SASL_PLAINTEXT", "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=3000")...)
 	f.Authenticate("alice", "secret")
 	if code := askForStream(f, streamRequest(f)); code != protocol.None {

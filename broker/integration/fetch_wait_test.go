@@ -75,6 +75,7 @@ func TestAnUnfinishedFetchEndsWithItsConnection(t *testing.T) {
 
 // A longer wait would return records that were written after the client's ticket or token had expired.
 func TestFetchWaitsNoLongerThanItsSession(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t, fixture.SASLOptions("SASL_PLAINTEXT", "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=3000")...)
 	creator, w := fixture.Dial(t, b), fixture.Dial(t, b)
 	creator.Authenticate("alice", "secret")

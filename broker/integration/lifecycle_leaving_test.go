@@ -13,6 +13,7 @@ import (
 
 // With barnabas.shutdown.wait.ms a broker stops only when the others can do without it. If all are to stop, none waits.
 func TestStopWaitsUntilOthersAreBack(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "barnabas.shutdown.wait.ms=600000", "num.partitions=1")
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers[0].Address(), brokers[1].Address(), brokers[2].Address()), kgo.DefaultProduceTopic("orders"),
 		kgo.DisableIdempotentWrite(), kgo.RecordDeliveryTimeout(time.Minute)) // an idempotent producer would retry without end
@@ -56,6 +57,7 @@ func TestStopWaitsUntilOthersAreBack(t *testing.T) {
 
 // Both brokers have the other one in sync when they begin to stop.
 func TestOnlyOneOfTwoBrokersStopsAtTheSameMoment(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "barnabas.shutdown.wait.ms=600000", "min.insync.replicas=2")
 	fixture.CreateMoving(t, brokers[0], 1, 2, 3)
 	brokertest.AwaitMetadata(t, brokers...)

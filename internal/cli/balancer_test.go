@@ -16,6 +16,7 @@ import (
 )
 
 func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "6", "-r", "2")
@@ -73,6 +74,7 @@ func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
 }
 
 func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 4, "replica.fetch.max.bytes=1000")
 	o := newOperator(t, brokers[:3])
 	for _, topic := range []string{"stuck", "other"} {
@@ -186,6 +188,7 @@ func TestLoadIsWhatWasWrittenInTheLastHour(t *testing.T) {
 }
 
 func TestRateLimitsReassignments(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 2, "replica.fetch.max.bytes=1000")
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-r", "1", "-p", "1")
@@ -201,6 +204,7 @@ func TestRateLimitsReassignments(t *testing.T) {
 }
 
 func TestBalancerReplacesABrokerWhileAnotherIsCordoned(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 4)
 	o := newOperator(t, brokers[:3])
 	o.run(0, "topic", "create", "orders", "-p", "4", "-r", "2")

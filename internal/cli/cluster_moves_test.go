@@ -17,6 +17,7 @@ import (
 // An interrupted command is called again, and waits for what the first call began. A script that stops the
 // broker after "done" would otherwise take partitions offline that were not copied yet.
 func TestRepeatedMovesWaitForWhatIsUnderWay(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "single", "--assignment", "3")
@@ -60,6 +61,7 @@ func TestRepeatedMovesWaitForWhatIsUnderWay(t *testing.T) {
 // Two brokers are drained, one after the other. The first is empty by then, and must not get the replicas of the second or any
 // others until a command asks for that. All brokers remember this, also after a restart.
 func TestDrainedBrokersGetNothingNew(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "6", "-r", "1")
@@ -130,6 +132,7 @@ func TestDrainedBrokersGetNothingNew(t *testing.T) {
 
 // After a restart the preferred leaders are balanced, but the leaders are not.
 func TestLeaderCommandsActOnPresentLeaders(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "--assignment", "1:2:3,2:3:1,3:1:2")

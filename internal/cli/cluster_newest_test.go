@@ -13,6 +13,7 @@ import (
 // A busy broker gets changes of the metadata late. The commands see the changes all the same, even if
 // that broker is their bootstrap server.
 func TestNewestMetadata(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "cluster", "status", "--wait", "1m")

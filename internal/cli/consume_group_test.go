@@ -10,6 +10,7 @@ import (
 
 // A member of a group reads on when the broker that coordinates the group was gone for a while, with our command and with Kafka's.
 func TestConsumeGoesOnAfterItsCoordinatorWasGone(t *testing.T) {
+	t.Parallel()
 	b := brokertest.Start(t)
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "topic", "create", "orders")

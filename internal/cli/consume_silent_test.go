@@ -17,6 +17,7 @@ import (
 
 // A broker that responds late may have more records. --exit once took it for the end, printed nothing and exited with 0.
 func TestConsumeWaitsForALateResponse(t *testing.T) {
+	t.Parallel()
 	front, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -42,6 +42,7 @@ func withRecords(t *testing.T, texts ...string) (*brokertest.Broker, *kgo.Client
 
 // A leader that responds with errors for some seconds has not shown that the partition is at its end.
 func TestCopyWaitsForAPartitionWithErrors(t *testing.T) {
+	t.Parallel()
 	prod, _ := withRecords(t, "a", "b", "c")
 	prod.AddRule(brokertest.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR", Count: 12, Delay: 200 * time.Millisecond})
 	code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", brokertest.Start(t).Address(), "-o", "json")

@@ -86,6 +86,7 @@ func TestLongListOfDroppedRecordsEndsWithASum(t *testing.T) {
 }
 
 func TestCommandsAllowForABrokerThatIsDown(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "barnabas.remote.storage.url=file://"+t.TempDir(), "log.retention.check.interval.ms=3600000")
 	old := brokertest.Record{Value: []byte("old"), Timestamp: time.Now().Add(-20 * 24 * time.Hour)}
 	brokers[0].CreateTopics(brokertest.Topic{Name: "t", Replicas: 3, Records: []brokertest.Record{old}})

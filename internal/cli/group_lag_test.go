@@ -42,6 +42,7 @@ func lagMetrics(brokers ...*brokertest.Broker) func() string {
 }
 
 func TestLagInSecondsComesFromEachLeader(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 		"share.coordinator.state.topic.num.partitions=1")
 	o := newOperator(t, brokers)

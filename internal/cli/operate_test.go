@@ -75,6 +75,7 @@ func (o *operator) expect(text, in string) {
 
 // A rolling update asks before each restart.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "6")
@@ -119,6 +120,7 @@ func TestStatusNamesInternalTopicsWithTooFewReplicas(t *testing.T) {
 // The section "From one node to three" of docs/guides/cluster.md, with the file that it gives. Each node has an address of its
 // own on this machine.
 func TestFromOneNodeToThree(t *testing.T) {
+	t.Parallel()
 	document, err := os.ReadFile("../../docs/guides/cluster.md")
 	if err != nil {
 		t.Fatal(err)
@@ -167,6 +169,7 @@ func TestFromOneNodeToThree(t *testing.T) {
 
 // Replicas go where the operator wants them, with their records.
 func TestMoveReplicas(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "6", "-r", "2")
@@ -234,6 +237,7 @@ func TestMoveReplicas(t *testing.T) {
 
 // A broker that has been drained leaves for good, with its vote.
 func TestRemoveBroker(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "3", "-r", "2")
@@ -267,6 +271,7 @@ func TestRemoveBroker(t *testing.T) {
 
 // A node that was broker and controller becomes a controller. The broker is forgotten, and the controller votes on.
 func TestRemoveBrokerOfRunningController(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "cluster", "drain", "3", "-x", "-w", "1m")
@@ -299,6 +304,7 @@ func TestRemoveBrokerOfRunningController(t *testing.T) {
 
 // Two of three nodes are lost for good. The third has all records, and the cluster goes on with it.
 func TestRecoverCluster(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "min.insync.replicas=1")
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "-p", "3")
@@ -334,6 +340,7 @@ func TestRecoverCluster(t *testing.T) {
 // One bit of a retention changes in the metadata log of a stopped node. The node does not start. The command that it names
 // repairs it, and it keeps a partition that no other node has.
 func TestDamagedMetadataIsRepairedFromTheCluster(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "single", "--assignment", "1")
@@ -369,6 +376,7 @@ func TestDamagedMetadataIsRepairedFromTheCluster(t *testing.T) {
 
 // A broker is lost for good, and with it the only replica of a partition. The operator gives up its records.
 func TestGiveUpLostPartition(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "single", "--assignment", "2")
@@ -414,6 +422,7 @@ func TestMoveLogs(t *testing.T) {
 
 // A broker whose disk was replaced leads again, also after it was restarted once more.
 func TestReplacedDiskLeadsAgain(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "topic", "create", "orders", "--assignment", "2:1,2:3")

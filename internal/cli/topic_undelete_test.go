@@ -171,6 +171,7 @@ func TestTransactionsThatSpanADeletionEndAsAWhole(t *testing.T) {
 }
 
 func TestGroupsContinueAfterAnUndelete(t *testing.T) {
+	t.Parallel()
 	for _, version := range []string{"3", "4"} { // only version 4 has the topic id
 		brokers := brokertest.StartCluster(t, 3, keepsDeleted(t), "barnabas.offsets.max.record.version="+version)
 		o := newOperator(t, brokers)
@@ -372,6 +373,7 @@ func TestRegistryWaitsForItsDeletedTopic(t *testing.T) {
 }
 
 func TestUndeleteWithAbsentBrokers(t *testing.T) {
+	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, keepsDeleted(t), "min.insync.replicas=1")
 	o, absent := newOperator(t, brokers[:2]), brokers[2]
 	id := inspect.Broker(absent).NodeID
@@ -463,6 +465,7 @@ func awaitCollections(t *testing.T, b *brokertest.Broker) {
 }
 
 func TestObjectsOfADeletedTopicStayUntilItExpires(t *testing.T) {
+	t.Parallel()
 	store := t.TempDir()
 	b := startTiered(t, keepsDeleted(t), "barnabas.remote.storage.url=file://"+store, "barnabas.remote.storage.delete.delay.ms=1",
 		"barnabas.remote.storage.snapshot.interval.ms=100")
@@ -481,6 +484,7 @@ func TestObjectsOfADeletedTopicStayUntilItExpires(t *testing.T) {
 }
 
 func TestPurgeDeletesFilesAndObjectsAtOnce(t *testing.T) {
+	t.Parallel()
 	store := t.TempDir()
 	b := startTiered(t, keepsDeleted(t), "barnabas.remote.storage.url=file://"+store)
 	o := newOperator(t, []*brokertest.Broker{b})
@@ -538,6 +542,7 @@ func TestUndeleteBringsBackDeletedRecords(t *testing.T) {
 }
 
 func TestUndeleteIsRejectedWhileTheRetentionWouldDropTheRecords(t *testing.T) {
+	t.Parallel()
 	b := startTiered(t, "barnabas.remote.storage.url=file://"+t.TempDir())
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "topic", "create", "old", "-p", "1")

@@ -7,6 +7,7 @@ import (
 )
 
 func TestUndeleteBringsBackRecordsAfterTieringWasDisabled(t *testing.T) {
+	t.Parallel()
 	b := startTiered(t, "barnabas.remote.storage.url=file://"+t.TempDir())
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "topic", "create", "old", "-p", "1", "-c", "remote.log.delete.on.disable=true")

@@ -15,9 +15,15 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
 
-func TestApplyGuideRunsAsWritten(t *testing.T) { runOnFreePorts(t, parse(t, "apply.md", "")) }
+func TestApplyGuideRunsAsWritten(t *testing.T) {
+	t.Parallel()
+	runOnFreePorts(t, parse(t, "apply.md", ""))
+}
 
-func TestEncryptionPageRunsAsWritten(t *testing.T) { runOnFreePorts(t, parse(t, "encryption.md", "")) }
+func TestEncryptionPageRunsAsWritten(t *testing.T) {
+	t.Parallel()
+	runOnFreePorts(t, parse(t, "encryption.md", ""))
+}
 
 // The machines of the pages on clusters are directories with loopback addresses. These programs stand for what administrators
 // have there, and plan.sh runs the commands that `barnabas cluster plan` prints.
