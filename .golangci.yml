@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [peers, long]
+  build-tags: [peers, long, nodesim]
 
 linters:
   default: none

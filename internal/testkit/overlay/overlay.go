@@ -18,6 +18,12 @@ import (
 // add, by their paths. args are arguments of go test: build flags, then a package or its files.
 func BuildTests(t *testing.T, sources map[string]string, args ...string) string {
 	t.Helper()
+	return BuildTestsIn(t, nil, sources, args...)
+}
+
+// BuildTestsIn is [BuildTests] with further environment variables, each as NAME=VALUE.
+func BuildTestsIn(t *testing.T, environment []string, sources map[string]string, args ...string) string {
+	t.Helper()
 	dir := t.TempDir()
 	write := func(name string, content []byte) string {
 		path := filepath.Join(dir, name)
@@ -37,6 +43,7 @@ func BuildTests(t *testing.T, sources map[string]string, args ...string) string 
 	program := filepath.Join(dir, "overlay.test")
 	build := Command(t, "go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", config), "-o", program)
 	build.Args = append(build.Args, args...)
+	build.Env = append(os.Environ(), environment...)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build with the overlay: %v\n%s", err, out)
 	}
@@ -70,4 +77,14 @@ func Patch(t *testing.T, sources map[string]string, path, text, replacement stri
 		t.Fatalf("%s has %q %d times instead of once: adapt the patch to the code", path, text, n)
 	}
 	sources[path] = strings.Replace(source, text, replacement, 1)
+}
+
+// Plant is [Patch] for a planted bug. In the replacement, BUG is true if the variable PLANTED_BUG has the bug's number, which
+// counts from 1. The file's package must have the name of its folder.
+func Plant(t *testing.T, sources map[string]string, number int, path, text, replacement string) {
+	t.Helper()
+	Patch(t, sources, path, text, strings.ReplaceAll(replacement, "BUG", fmt.Sprintf("(plantedBug == %d)", number)))
+	dir := filepath.Dir(path)
+	sources[filepath.Join(dir, "planted_bug.go")] = "package " + filepath.Base(dir) +
+		`; import ("os"; "strconv"); var plantedBug, _ = strconv.Atoi(os.Getenv("PLANTED_BUG"))`
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/internal/testkit/memorystore"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -124,9 +125,9 @@ func (s *losses) settle() {
 
 // checkRestore checks that the store alone has the present state again, without deleted records and purged topics.
 func (s *losses) checkRestore() {
-	c, store := s.cluster, newMemoryStore()
+	c, store := s.cluster, memorystore.New()
 	for key, o := range s.store.objects {
-		store.objects[key] = o.body
+		store.Objects[key] = o.body
 	}
 	contents, err := tiering.Restorer{ObjectStore: store, OperatorKeys: c.operatorKeys}.Inspect(s.ctx)
 	if err != nil {
@@ -148,7 +149,7 @@ func (s *losses) checkRestore() {
 	if image.BucketOwnership().Generation > 1 {
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(store.objects)) {
+	for _, key := range slices.Sorted(maps.Keys(store.Objects)) {
 		if strings.HasPrefix(key, "v1/data/") && !strings.HasPrefix(key, fmt.Sprintf("v1/data/%x/", c.checker.topic[:])) {
 			s.world.fail("the object %s of a purged topic is left behind", key)
 		}

@@ -66,7 +66,7 @@ func (s *objectStore) Put(ctx context.Context, key string, body []byte) error {
 		if _, exists := s.objects[key]; exists {
 			w.fail("the key %s is written twice", key)
 		}
-		s.cluster.tiered.written.objects[key] = o.body
+		s.cluster.tiered.written.Objects[key] = o.body
 		if s.fails("keeps half") {
 			o.body = o.body[:len(body)/2]
 		}

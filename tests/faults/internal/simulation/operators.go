@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/internal/testkit/memorystore"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -34,7 +35,7 @@ type operators struct {
 	backups   []siteState
 	localSize int64 // local.retention.bytes
 
-	store     *memoryStore
+	store     *memorystore.Store
 	copies    map[int]int          // by record: the objects that have it
 	writers   map[string]siteState // by the result of snapshotOf: the records of the site that has written it
 	listLimit int                  // lists end after so many objects; 0 is no limit
@@ -52,7 +53,7 @@ const operatorMinutes = 90
 // RunOperators simulates the history of operators with a seed. trace, if not nil, gets a line for everything that happens.
 func RunOperators(seed uint64, trace func(line string)) (result Result) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 63)), trace: trace}
-	o := &operators{world: w, made: map[string]int{}, store: newMemoryStore(), copies: map[int]int{}, writers: map[string]siteState{},
+	o := &operators{world: w, made: map[string]int{}, store: memorystore.New(), copies: map[int]int{}, writers: map[string]siteState{},
 		localSize: w.rand.Int64N(3) * 1000, timestamp: epoch.UnixMilli()}
 	defer func() {
 		result = Result{Seed: seed, Digest: w.digest, Time: w.now, Faults: o.made, Committed: o.produced}
@@ -221,7 +222,7 @@ func (o *operators) restore(isDrill bool) {
 		return
 	}
 	source := o.writers[snapshotOf(contents.Image)]
-	before := maps.Clone(o.store.objects)
+	before := maps.Clone(o.store.Objects)
 	if isDrill {
 		contents, err = r.ForDrill(ctx, contents)
 	} else {
@@ -229,7 +230,7 @@ func (o *operators) restore(isDrill bool) {
 		o.displaceAllBut(nil)
 	}
 	o.must(err)
-	if isDrill && len(before) != len(o.store.objects) {
+	if isDrill && len(before) != len(o.store.Objects) {
 		o.world.fail("a drill has changed the store")
 	}
 	remote := contents.Image.RemoteLog(sitePartition)
@@ -247,7 +248,7 @@ func snapshotOf(image *metadata.Image) string {
 
 // checkLateBucket plans a restore from a copy of the bucket whose objects are some minutes older than its snapshots.
 func (o *operators) checkLateBucket(s *site) {
-	late := &memoryStore{maps.Clone(o.store.objects)}
+	late := &memorystore.Store{Objects: maps.Clone(o.store.Objects)}
 	ctx, r := context.Background(), o.restorer(late)
 	complete, err := r.Inspect(ctx)
 	if err != nil || len(complete.Missing) > 0 || complete.Incomplete != "" || len(o.sites) > 1 || s.ahead != 0 || complete.Time.After(s.clock()) {
@@ -256,9 +257,9 @@ func (o *operators) checkLateBucket(s *site) {
 	for range 3 {
 		o.passMinute(true)
 	}
-	for key, body := range o.store.objects {
+	for key, body := range o.store.Objects {
 		if !strings.HasPrefix(key, "v1/data/") {
-			late.objects[key] = body
+			late.Objects[key] = body
 		}
 	}
 	contents, err := r.Inspect(ctx)
@@ -269,10 +270,10 @@ func (o *operators) checkLateBucket(s *site) {
 }
 
 func (o *operators) remove(key string) {
-	for _, record := range recordsInObject(o.store.objects[key]) {
+	for _, record := range recordsInObject(o.store.Objects[key]) {
 		o.copies[record]--
 	}
-	delete(o.store.objects, key)
+	delete(o.store.Objects, key)
 }
 
 func (o *operators) noteLoss() {
@@ -282,7 +283,7 @@ func (o *operators) noteLoss() {
 }
 
 func (o *operators) loseObject() {
-	if listed := o.store.list("v1/data/"); len(listed) > 0 {
+	if listed := o.store.List("v1/data/"); len(listed) > 0 {
 		o.remove(listed[o.world.rand.IntN(len(listed))].Key)
 		o.noteLoss()
 	}
@@ -290,7 +291,7 @@ func (o *operators) loseObject() {
 
 // emptyStore is followed by the operator's command for one site. The others are stopped, because nothing distinguishes them any more.
 func (o *operators) emptyStore() {
-	for _, object := range o.store.list("") {
+	for _, object := range o.store.List("") {
 		o.remove(object.Key)
 	}
 	o.noteLoss()
@@ -373,7 +374,7 @@ func (s siteStore) Scan(ctx context.Context, prefix string, visit func(objectsto
 		return err
 	}
 	o := s.site.ops
-	listed := o.store.list(prefix)
+	listed := o.store.List(prefix)
 	// The limit counts deleted names too, and no claim is ever deleted.
 	if o.listLimit > 0 && prefix != "v1/owner/" {
 		listed = listed[:min(len(listed), o.listLimit)]
@@ -388,7 +389,7 @@ func (s siteStore) Delete(ctx context.Context, key string) error {
 	o := s.site.ops
 	o.world.logf("site %d deletes %s", s.site.number, key)
 	o.made["deleted object"]++
-	records := recordsInObject(o.store.objects[key])
+	records := recordsInObject(o.store.Objects[key])
 	o.remove(key)
 	for _, victim := range o.sites {
 		for _, record := range records {

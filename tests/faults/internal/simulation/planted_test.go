@@ -1,9 +1,7 @@
 package simulation
 
 import (
-	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
@@ -177,17 +175,11 @@ var plantedBugs = []plantedBug{
 		"if unstable := l.firstUnstable.Load(); !BUG && unstable >= 0 &&"},
 }
 
-// plantedSwitch is the rest of a file that each package with a bug gets. PLANTED_BUG counts the bugs from 1.
-const plantedSwitch = `; import ("os"; "strconv"); var plantedBug, _ = strconv.Atoi(os.Getenv("PLANTED_BUG"))`
-
 // plantBugs returns the source files with all bugs in place, by their paths.
 func plantBugs(t *testing.T) map[string]string {
 	sources := map[string]string{}
 	for i, bug := range plantedBugs {
-		path := filepath.Join("../../../..", bug.file)
-		overlay.Patch(t, sources, path, bug.old, strings.ReplaceAll(bug.new, "BUG", fmt.Sprintf("(plantedBug == %d)", i+1)))
-		dir := filepath.Dir(path)
-		sources[filepath.Join(dir, "planted_bug.go")] = "package " + filepath.Base(dir) + plantedSwitch
+		overlay.Plant(t, sources, i+1, filepath.Join("../../../..", bug.file), bug.old, bug.new)
 	}
 	return sources
 }

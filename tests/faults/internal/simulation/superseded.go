@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/internal/testkit/memorystore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -35,10 +36,10 @@ func (s *losses) uploadSuperseded() {
 	_, err = l.BecomeLeader(p.LeaderEpoch) // a manager uploads only in the epoch of its image
 	s.must(err)
 
-	store := newMemoryStore()
+	store := memorystore.New()
 	for key, o := range s.store.objects {
 		if !strings.HasPrefix(key, "v1/data/") {
-			store.objects[key] = o.body
+			store.Objects[key] = o.body
 		}
 	}
 	m := tiering.New(tiering.Options{NodeID: p.Leader, Store: store, Metadata: deposedLeader{}, OperatorKeys: c.operatorKeys, Logs: logs,
@@ -46,9 +47,9 @@ func (s *losses) uploadSuperseded() {
 	defer m.Close()
 	m.Apply(nil, image)
 	m.UploadOnce(s.ctx) // it uploads nothing while the cluster does not own the store
-	for _, o := range store.list("v1/data/") {
+	for _, o := range store.List("v1/data/") {
 		w.logf("an earlier leader has uploaded %s", o.Key)
-		s.store.objects[o.Key] = storedObject{body: store.objects[o.Key]}
+		s.store.objects[o.Key] = storedObject{body: store.Objects[o.Key]}
 		c.faults.made["superseded upload"]++
 	}
 }

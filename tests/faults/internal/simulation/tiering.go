@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/internal/testkit/memorystore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -24,7 +25,7 @@ type tiered struct {
 	store    *objectStore
 	ctx      context.Context // ends with the history
 	cancel   context.CancelFunc
-	written  *memoryStore // all that was ever put
+	written  *memorystore.Store // all that was ever put
 	deleted  map[string]bool
 	needed   map[string]bool // the keys of the objects in neededIn
 	neededIn *metadata.Image
@@ -45,7 +46,7 @@ func newTiered(c *Cluster) *tiered {
 		c.logConfig.Delete = false
 	}
 	t := &tiered{cluster: c, store: &objectStore{cluster: c, objects: map[string]storedObject{}, isFaulty: true}, deleted: map[string]bool{}}
-	t.written = newMemoryStore()
+	t.written = memorystore.New()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }

@@ -1,0 +1,170 @@
+//go:build nodesim
+
+package history
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// sessionTimeout is that of members and transactions. The defaults of 40 to 60 s would use up resumeTime after one dead member.
+const sessionTimeout = 15 * time.Second
+
+// startClient runs main in a new process on a host of its own.
+func (w *world) startClient(name string, main func(*process)) *process {
+	w.lastHost++
+	p := w.newProcess(name, hostAddress(0, 2+w.lastHost%250))
+	p.start(func() { main(p) })
+	return p
+}
+
+// clientOptions are those of a client of the site. Its retries, backoffs and the age of its metadata are franz-go's defaults.
+func (s *site) clientOptions(p *process, more ...kgo.Opt) []kgo.Opt {
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		return p.DialContext(ctx, network, address)
+	}
+	return append([]kgo.Opt{kgo.ClientID(p.name), kgo.SeedBrokers(s.addresses(s.world.clientPort())...), kgo.Dialer(dial), kgo.WithLogger(clientLog{p}),
+		kgo.ProducerBatchCompression(oneOf(kgo.NoCompression(), kgo.SnappyCompression())), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.TransactionTimeout(sessionTimeout),
+		kgo.AlwaysRetryEOF(), // it would take a kill during its first request for a missing login
+	}, more...)
+}
+
+func (s *site) newClient(p *process, more ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(s.clientOptions(p, more...)...)
+	s.world.must(err)
+	return c
+}
+
+// poll returns the next records. It prints errors and goes on, as most applications do.
+func (p *process) poll(c interface {
+	PollFetches(context.Context) kgo.Fetches
+}) []*kgo.Record {
+	fetches := c.PollFetches(context.Background())
+	if errs := fetches.Errors(); len(errs) > 0 {
+		p.world.note("%s polls: %v", p.name, errs)
+		time.Sleep(time.Second)
+	}
+	return fetches.Records()
+}
+
+// think is the pause between two steps of a client.
+func think() { time.Sleep(rand.N(time.Second)) }
+
+// application is a client that faults may kill or pause. It starts again when it ends.
+type application struct {
+	process *process
+	main    func(*process)
+	isTaken bool
+}
+
+func (w *world) startApplication(name string, main func(*process)) {
+	a := &application{main: func(p *process) {
+		for {
+			main(p)
+			think()
+		}
+	}}
+	a.process = w.startClient(name, a.main)
+	w.applications = append(w.applications, a)
+}
+
+func (a *application) disturb(d time.Duration) {
+	if a.isTaken {
+		return
+	}
+	a.isTaken = true
+	defer func() { a.isTaken = false }()
+	p, w := a.process, a.process.world
+	if oneIn(2) {
+		w.note("FAULT pause %s for %v", p.name, d)
+		p.pause(d)
+		return
+	}
+	w.note("FAULT kill %s for %v", p.name, d)
+	p.kill()
+	time.Sleep(d)
+	a.process = w.startClient(p.name, a.main)
+}
+
+// probe sends single requests to one broker, whatever the metadata says. It never retries.
+type probe struct {
+	process *process
+	broker  *machine
+	conn    net.Conn
+}
+
+func (m *machine) newProbe() *probe {
+	return &probe{process: m.site.world.newProcess("probe", hostAddress(0, 254)), broker: m}
+}
+
+// call sends a request in the version that it has. It returns nil if there is no response within three seconds.
+func (p *probe) call(req kmsg.Request) kmsg.Response {
+	const timeout = 3 * time.Second
+	if p.conn == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		conn, err := p.process.DialContext(ctx, "tcp", p.broker.address(p.process.world.clientPort()))
+		if err != nil {
+			return nil
+		}
+		p.conn = conn
+	}
+	p.conn.SetDeadline(time.Now().Add(timeout))
+	p.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("probe")).AppendRequest(nil, req, 1))
+	frame, err := readFrame(p.conn)
+	if err != nil {
+		p.conn.Close()
+		p.conn = nil
+		return nil
+	}
+	resp := req.ResponseKind()
+	header := protocol.AppendResponseHeader(nil, req.Key(), req.GetVersion(), 1)
+	p.process.world.must(resp.ReadFrom(frame[len(header):]))
+	return resp
+}
+
+func readFrame(r io.Reader) ([]byte, error) {
+	var size uint32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return nil, err
+	}
+	frame := make([]byte, size)
+	_, err := io.ReadFull(r, frame)
+	return frame, err
+}
+
+// produce writes a record to each partition, and returns the writes that were acknowledged, by their positions.
+func (p *probe) produce(t *topic, acks int16) map[position]*write {
+	asked := kmsg.ProduceRequestTopic{Topic: t.name}
+	var writes []*write
+	for partition := range t.world.Partitions {
+		next := t.newWrite(partition)
+		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Timestamp: time.Now().UnixMilli(), Value: next.value})
+		t.world.must(err)
+		writes = append(writes, next)
+		asked.Partitions = append(asked.Partitions, kmsg.ProduceRequestTopicPartition{Partition: partition, Records: batch})
+	}
+	resp, ok := p.call(&kmsg.ProduceRequest{Version: 7, Acks: acks, TimeoutMillis: 2000, Topics: []kmsg.ProduceRequestTopic{asked}}).(*kmsg.ProduceResponse)
+	if !ok {
+		return nil
+	}
+	acknowledged := map[position]*write{}
+	for _, result := range resp.Topics[0].Partitions {
+		if result.ErrorCode == 0 {
+			acknowledged[position{result.Partition, result.BaseOffset}] = writes[result.Partition]
+		}
+	}
+	return acknowledged
+}

@@ -1,0 +1,196 @@
+//go:build nodesim
+
+package history
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// harm says what a kind of fault may cost a producer with acks=1.
+type harm int
+
+const (
+	harmless         harm = iota // planned work, or a fault outside the cluster
+	harmsReplication             // the nodes work and reach their controller
+	harmsNodes
+)
+
+// fault is a kind of fault. Its function returns when the fault is over.
+type fault struct {
+	name   string
+	harm   harm
+	inject func(*site)
+}
+
+var faults = []fault{
+	{"partition", harmsNodes, (*site).partition},
+	{"deposed leader", harmsNodes, (*site).deposeLeader},
+	{"broken links", harmsNodes, (*site).breakLinks},
+	{"broken replication", harmsReplication, (*site).breakReplication},
+	{"kill", harmsNodes, func(s *site) { s.anyMachine().crash(outage()) }},
+	{"power cut", harmsNodes, func(s *site) { s.anyMachine().cutPower(outage()) }},
+	{"blackout", harmsNodes, (*site).blackOut},
+	{"pause", harmsNodes, func(s *site) { s.anyMachine().pause(outage()) }},
+	{"hanging disk", harmsNodes, func(s *site) { s.anyMachine().hangDisk(outage()) }},
+	{"slow disk", harmsNodes, func(s *site) { s.anyMachine().slowDisk(outage()) }},
+	{"full disk", harmsNodes, func(s *site) { s.anyMachine().fillDisk(outage()) }},
+	{"aimed at a request", harmsNodes, (*site).aimAtRequest},
+	{"aimed at a request", harmsNodes, (*site).aimAtRequest}, // twice, for its many targets
+	{"aimed at a step", harmsNodes, (*site).aimAtStep},
+	{"restart", harmless, func(s *site) { s.anyMachine().restart(outage()) }},
+	{"reassignment", harmless, (*site).reassign},
+	{"election", harmless, func(s *site) { s.tryCommand("cluster elect --execute") }},
+	{"links of clients", harmless, (*site).disturbClients},
+	{"application", harmless, (*site).disturbApplication},
+}
+
+// faultPeriod is the time of one fault.
+type faultPeriod struct {
+	harm         harm
+	began, ended time.Time // ended is zero while it lasts
+}
+
+// injectFaults runs one to three sequences of faults at once. Each history has only some kinds, so that those meet often.
+func (w *world) injectFaults(length time.Duration) {
+	kinds, sequences := someOf(oneOf(3, 6, 12), faults), oneOf(1, 2, 2, 3)
+	if w.has("acks-1") && oneIn(3) {
+		worst := oneOf(harmless, harmless, harmsReplication)
+		kinds, sequences = slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.harm > worst }), 1
+	}
+	end := time.Now().Add(length)
+	var running sync.WaitGroup
+	for range sequences {
+		running.Go(func() {
+			for time.Now().Before(end) {
+				time.Sleep(oneOf(time.Millisecond, rand.N(2*time.Second), rand.N(10*time.Second)))
+				f := oneOf(kinds...)
+				w.count("fault: " + f.name)
+				over := w.beginFault(f.harm)
+				f.inject(oneOf(w.east, oneOf(w.sites...)))
+				over()
+			}
+		})
+	}
+	running.Wait()
+	for _, s := range w.sites {
+		for _, m := range s.machines {
+			m.recoverFromFullDisk()
+		}
+	}
+	w.note("FAULTS END")
+	w.faultsEnded = time.Now()
+}
+
+func (w *world) beginFault(h harm) (over func()) {
+	period := &faultPeriod{harm: h, began: time.Now()}
+	w.faults = append(w.faults, period)
+	return func() { period.ended = time.Now() }
+}
+
+// worstHarm returns the highest harm of the faults between two times.
+func (w *world) worstHarm(from, to time.Time) (worst harm) {
+	for _, f := range w.faults {
+		if f.began.Before(to) && (f.ended.IsZero() || f.ended.After(from)) {
+			worst = max(worst, f.harm)
+		}
+	}
+	return worst
+}
+
+// outage returns a time below, around or above the timeouts between nodes.
+func outage() time.Duration {
+	return oneOf(rand.N(2*time.Second), between(2*time.Second, 12*time.Second), between(12*time.Second, 30*time.Second))
+}
+
+func (s *site) anyMachine() *machine { return oneOf(s.machines...) }
+
+// separate breaks the links between some machines and the other nodes of their site. Port 0 means all ports.
+func (s *site) separate(side []*machine, v verdict, port uint16, d time.Duration) {
+	s.world.note("FAULT separate %v: %v, port %d, for %v", side, v, port, d)
+	isInSide := func(host netip.Addr) bool {
+		return slices.ContainsFunc(side, func(m *machine) bool { return m.host == host })
+	}
+	s.world.network.holdRule(v, d, func(l *link) bool {
+		return l.isInsideSite() && (port == 0 || l.port == port) && isInSide(l.from) != isInSide(l.to)
+	})
+}
+
+// partition separates one or two nodes from the others, in one or two phases.
+func (s *site) partition() {
+	side := someOf(oneOf(1, 2), s.machines)
+	for range oneOf(1, 2) {
+		s.separate(side, oneOf(drop, reject), oneOf[uint16](0, 0, brokerPort, controllerPort), outage())
+	}
+}
+
+// deposeLeader separates one or two brokers until others have their roles. Clients still reach them.
+func (s *site) deposeLeader() {
+	side := someOf(oneOf(1, 2), s.brokers)
+	if oneIn(2) { // their ISRs shrink first
+		s.separate(side, oneOf(drop, reject), brokerPort, between(4*time.Second, 10*time.Second))
+	}
+	s.separate(side, oneOf(drop, reject), oneOf[uint16](0, 0, controllerPort), between(12*time.Second, 25*time.Second))
+}
+
+func (s *site) breakLinks() {
+	var routes []route
+	for range 1 + rand.N(2*len(s.machines)) {
+		routes = append(routes, route{s.anyMachine().host, s.anyMachine().host, oneOf[uint16](brokerPort, controllerPort)})
+	}
+	v, d := oneOf(delay, dropResponses, drop, reject), outage()
+	s.world.note("FAULT links %v: %v for %v", routes, v, d)
+	s.world.network.holdRule(v, d, func(l *link) bool { return slices.Contains(routes, l.route) })
+}
+
+func (s *site) breakReplication() {
+	m, v, d := oneOf(s.brokers...), oneOf(delay, drop, reject), outage()
+	s.world.note("FAULT followers of %s: %v for %v", m, v, d)
+	s.world.network.holdRule(v, d, func(l *link) bool { return l.isInsideSite() && l.to == m.host && l.port == brokerPort })
+}
+
+// disturbClients breaks the links to a broker from applications, commands and the other site.
+func (s *site) disturbClients() {
+	m, v, d := oneOf(s.brokers...), oneOf(delay, dropResponses, drop, reject), outage()
+	s.world.note("FAULT clients of %s: %v for %v", m, v, d)
+	s.world.network.holdRule(v, d, func(l *link) bool { return !l.isInsideSite() && l.to == m.host })
+}
+
+func (s *site) disturbApplication() {
+	if all := s.world.applications; len(all) > 0 {
+		oneOf(all...).disturb(outage())
+	}
+}
+
+// reassign gives a partition of each topic other replicas, or moves the logs of a broker to its other directory.
+func (s *site) reassign() {
+	if dirs := someOf(2, s.world.dataDirs()); len(dirs) == 2 && oneIn(2) {
+		s.tryCommand(fmt.Sprintf("cluster move-logs %d --from %s --to %s --execute", oneOf(s.brokers...).id, dirs[0], dirs[1]))
+		return
+	}
+	var partitions, assignments []string
+	for t := range s.image().Topics() {
+		var replicas []string
+		for _, m := range someOf(s.replicas(), s.brokers) {
+			replicas = append(replicas, fmt.Sprint(m.id))
+		}
+		if i := rand.N(len(t.Partitions)); !t.Partitions[i].IsReassigning() || !s.world.has("acks-1") { // a replaced move has no hand-over
+			partitions, assignments = append(partitions, fmt.Sprint(t.Name, ":", i)), append(assignments, strings.Join(replicas, ":"))
+		}
+	}
+	s.tryCommand(fmt.Sprintf("cluster reassign %s --assignment %s --execute", strings.Join(partitions, " "), strings.Join(assignments, ",")))
+}
+
+// blackOut ends all nodes at once.
+func (s *site) blackOut() {
+	var down sync.WaitGroup
+	for _, m := range s.machines {
+		down.Go(func() { m.cutPower(rand.N(5 * time.Second)) })
+	}
+	down.Wait()
+}

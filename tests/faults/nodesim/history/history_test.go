@@ -1,0 +1,48 @@
+//go:build nodesim
+
+package history
+
+import (
+	"flag"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seedFlag  = flag.Uint64("seed", 1, "the history")
+	traceFlag = flag.Int("log", 0, "how much to print; see traceLevel")
+	needsFlag = flag.String("needs", "", "skip the history unless it has this workload")
+	knownFlag = flag.Bool("known", false, "fail for known bugs too")
+)
+
+// TestHistory does not return: the processes of a history are never stopped, so it ends the program.
+func TestHistory(t *testing.T) {
+	time.Local = time.UTC
+	debug.SetMemoryLimit(4 << 30) // the nodes divide it among their pools
+	debug.SetGCPercent(-1)
+	runtime.GC()
+	runtime.GC() // empties each sync.Pool
+	cryptotest.SetGlobalRandom(t, *seedFlag)
+	synctest.Test(t, func(*testing.T) {
+		seedRuntime(*seedFlag)
+		w := newWorld(traceLevel(*traceFlag), *knownFlag)
+		if *needsFlag != "" && !w.has(*needsFlag) {
+			w.exit("")
+		}
+		go collectGarbage()
+		w.run()
+	})
+}
+
+// collectGarbage collects only while all goroutines are blocked. A collection empties pools and weak pointers, so its moment is
+// a part of the history.
+func collectGarbage() {
+	for range time.Tick(30 * time.Second) {
+		synctest.Wait()
+		runtime.GC()
+	}
+}

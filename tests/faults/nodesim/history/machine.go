@@ -1,0 +1,130 @@
+//go:build nodesim
+
+package history
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/node/extensions"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+)
+
+// machine is a host with a disk, on which a node runs.
+type machine struct {
+	site  *site
+	id    int32
+	host  netip.Addr
+	boots int
+	node  *nodeProcess // the last that was started
+
+	disk                             *crashfs.Disk
+	hangsUntil, slowUntil, fullUntil time.Time
+
+	isTaken bool // by a fault that ends or pauses the process
+}
+
+func (m *machine) String() string             { return fmt.Sprint(m.site.name, "-", m.id) }
+func (m *machine) rack() string               { return fmt.Sprint("zone-", m.id%3) }
+func (m *machine) address(port uint16) string { return netip.AddrPortFrom(m.host, port).String() }
+
+// nodeProcess is one run of the program. It implements node.Extensions and node.AdminPort, through which it sees its node.
+type nodeProcess struct {
+	*process
+	extensions.All
+	stop         context.CancelFunc // as SIGTERM
+	broker       *broker.Broker     // nil until it is open
+	monitored    health.Monitored   // nil until the node runs
+	hasFullDisks bool               // a write has failed
+}
+
+func (n *nodeProcess) Address() string              { return "" }
+func (n *nodeProcess) Close() error                 { return nil }
+func (n *nodeProcess) SetBroker(m health.Monitored) { n.monitored = m }
+
+func (n *nodeProcess) Services(host node.Host) []node.Service {
+	n.broker = host.Broker
+	return n.All.Services(host)
+}
+
+func (n *nodeProcess) OpenBucket(objectstore.Options, string, string) (objectstore.Store, error) {
+	return bucketClient{&n.world.bucket, n.process}, nil
+}
+
+func (n *nodeProcess) isReady() bool {
+	return n.state == running && n.monitored != nil && n.monitored.Ready()
+}
+
+// start runs the program. It may exit by itself only for a full disk, and then starts again, as under systemd.
+func (m *machine) start() {
+	w := m.site.world
+	w.note("START %s", m)
+	settings, err := config.Load(config.Options{Overrides: m.settings(), SecureListeners: true})
+	w.must(err)
+	ctx, stop := context.WithCancel(context.Background())
+	n := &nodeProcess{process: w.newProcess(m.String(), m.host), stop: stop}
+	m.node = n
+	options := node.Options{Config: settings, Extensions: n, MetricsPort: n,
+		Logger: slog.New(nodeLog{process: n.process, rates: map[string]*rate{}}),
+		Env:    env.Env{Network: n.process, FS: crashfs.WithFaults(m.disk, m.beforeDiskOperation), BootID: fmt.Sprint("boot-", m.boots)}}
+	n.start(func() {
+		err := node.Run(ctx, options)
+		swapProcess(0)
+		w.note("EXIT %s: %v", m, err)
+		m.kill()
+		if ctx.Err() != nil {
+			return
+		}
+		if !n.hasFullDisks {
+			w.fail("%s exits: %v", m, err)
+		}
+		time.Sleep(5 * time.Second)
+		if m.node == n && !m.isTaken {
+			m.start()
+		}
+	})
+}
+
+func (m *machine) kill() {
+	m.node.kill()
+	m.disk = m.disk.AfterKill()
+}
+
+func (m *machine) beforeDiskOperation(op crashfs.Op) error {
+	if !op.Changes {
+		return nil
+	}
+	w := m.site.world
+	if op.Kind != crashfs.Write {
+		w.observe(event{name: string(op.Kind), process: m.node.process})
+	}
+	if op.Kind == crashfs.Rename && strings.Contains(op.To, "/snapshots/") {
+		w.count("snapshots of Raft")
+	}
+	isSync := op.Kind == crashfs.Sync || op.Kind == crashfs.SyncDir || op.Kind == crashfs.SyncAll
+	switch {
+	case isSync && time.Now().Before(m.slowUntil):
+		time.Sleep(between(50*time.Millisecond, time.Second))
+	case isSync:
+		time.Sleep(between(200*time.Microsecond, 3*time.Millisecond))
+	case oneIn(8): // other goroutines run during a system call
+		time.Sleep(between(time.Microsecond, 200*time.Microsecond))
+	}
+	time.Sleep(time.Until(m.hangsUntil))
+	if op.Grows && time.Now().Before(m.fullUntil) {
+		m.node.hasFullDisks = true
+		return oneOf[error](syscall.ENOSPC, crashfs.Midway(syscall.ENOSPC))
+	}
+	return nil
+}

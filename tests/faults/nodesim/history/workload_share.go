@@ -1,0 +1,176 @@
+//go:build nodesim
+
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const deliveryLimit = 10
+
+// job is what the workers have done with a record.
+type job struct {
+	deliveries int
+	mayBeOver  bool      // a worker has accepted or rejected it, or has had one of its last deliveries
+	finished   time.Time // when the broker confirmed an acceptance or a rejection
+	isRejected bool      // the confirmation was of a rejection
+	hasLetter  bool
+}
+
+// queue is the model of a share group. It has the name of its topic.
+type queue struct {
+	*topic
+	jobs           map[*write]*job
+	hasDeadLetters bool
+}
+
+// runShareGroup: each job runs until it is finished, at most about as often as the limit says, and not after a confirmed end.
+// A rejected job gets its dead letter.
+func runShareGroup(w *world) {
+	q := &queue{topic: w.east.createTopic("jobs"), jobs: map[*write]*job{}, hasDeadLetters: oneIn(2)}
+	settings := "share.auto.offset.reset=earliest share.isolation.level=read_committed"
+	if q.hasDeadLetters {
+		w.east.createTopic("dlq.jobs", "errors.deadletterqueue.group.enable=true")
+		settings += " errors.deadletterqueue.topic.name=dlq.jobs errors.deadletterqueue.copy.record.enable=true"
+		w.startClient("reader-of-letters", q.readLetters)
+	}
+	w.east.command("config set group jobs " + settings)
+	w.east.awaitMetadata()
+	for i := range oneOf(1, 2) {
+		w.startApplication(fmt.Sprint("worker-", i+1), q.work)
+	}
+	w.await("the share group", all(q.startWriter(writer{isTransactional: oneIn(4)}).checkDone, q.checkJobs, q.checkStartOffsets))
+}
+
+func (q *queue) jobOf(of *write) *job {
+	if q.jobs[of] == nil {
+		q.jobs[of] = new(job)
+	}
+	return q.jobs[of]
+}
+
+func (q *queue) work(p *process) {
+	results := map[int32]error{} // of the acknowledgements, by partition
+	c := q.site.newClient(p, kgo.ShareGroup(q.name), kgo.ConsumeTopics(q.name), kgo.ShareAckCallback(func(_ *kgo.Client, all kgo.ShareAckResults) {
+		for _, r := range all {
+			results[r.Partition] = errors.Join(results[r.Partition], r.Err)
+		}
+	}))
+	for {
+		records := p.poll(c)
+		var verdicts []kgo.AckStatus
+		for _, r := range records {
+			verdicts = append(verdicts, q.run(p, r))
+		}
+		clear(results)
+		for i, r := range records {
+			r.Ack(verdicts[i])
+		}
+		flushAcks(c)
+		for i, r := range records {
+			err, isKnown := results[r.Partition]
+			q.world.note("%s: %v, delivery %d, verdict %v: %v", p.name, positionOf(r), r.DeliveryCount(), verdicts[i], err)
+			if isKnown && err == nil && verdicts[i] != kgo.AckRelease {
+				q.confirm(r, verdicts[i])
+			}
+		}
+	}
+}
+
+// flushAcks returns when each acknowledgement has its result.
+func flushAcks(c *kgo.Client) {
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		err := c.FlushAcks(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+	}
+}
+
+// run decides on a job. Some jobs always fail.
+func (q *queue) run(p *process, r *kgo.Record) kgo.AckStatus {
+	of := q.observe(r)
+	j := q.jobOf(of)
+	j.deliveries++
+	// A delivery is stored only with its result, so each new leader can repeat one.
+	if j.deliveries > 2*deliveryLimit || r.DeliveryCount() > deliveryLimit {
+		q.world.fail("%s gets the job %v as delivery %d, which is its run %d", p.name, positionOf(r), r.DeliveryCount(), j.deliveries)
+	}
+	verdict := kgo.AckAccept
+	switch {
+	case of.id%41 == 7, j.deliveries == 1 && oneIn(10):
+		verdict = kgo.AckRelease
+	case of.id%10 == 3:
+		verdict = kgo.AckReject
+	}
+	// A delivery whose response is lost counts too.
+	j.mayBeOver = j.mayBeOver || verdict != kgo.AckRelease || r.DeliveryCount() > deliveryLimit/2
+	return verdict
+}
+
+// confirm checks that no job ends twice. A delivery alone proves nothing, because its response can have been under way for long.
+func (q *queue) confirm(r *kgo.Record, verdict kgo.AckStatus) {
+	j := q.jobOf(q.writeOf(r))
+	if !j.finished.IsZero() {
+		q.world.fail("the job %v was finished after %v, and is finished again", positionOf(r), j.finished.Sub(q.world.began))
+	}
+	q.world.count("finished jobs")
+	j.finished, j.isRejected = time.Now(), verdict == kgo.AckReject
+}
+
+func (q *queue) readLetters(p *process) {
+	c := q.site.newClient(p, kgo.ConsumeTopics("dlq.jobs"))
+	for {
+		for _, r := range p.poll(c) {
+			var id int
+			if _, err := fmt.Sscan(string(r.Value), &id); err != nil {
+				q.world.fail("the dead letter %v has no copy of its job: %q", positionOf(r), r.Headers)
+			}
+			q.world.count("dead letters")
+			q.jobOf(q.writes[id]).hasLetter = true
+		}
+	}
+}
+
+func (q *queue) checkJobs() error {
+	for at, each := range q.log {
+		switch j := q.jobOf(each); {
+		case !j.mayBeOver:
+			return fmt.Errorf("the job %v is unfinished after %d runs", at, j.deliveries)
+		case q.hasDeadLetters && j.isRejected && !j.hasLetter:
+			return fmt.Errorf("the rejected job %v has no dead letter", at)
+		}
+	}
+	return nil
+}
+
+// checkStartOffsets returns nil if the cluster has no job left.
+func (q *queue) checkStartOffsets() error {
+	p := oneOf(q.site.brokers...).newProbe()
+	defer p.process.kill()
+	found, ok := p.call(&kmsg.FindCoordinatorRequest{CoordinatorKey: q.name}).(*kmsg.FindCoordinatorResponse)
+	if !ok || found.ErrorCode != 0 {
+		return errors.New("the share group has no coordinator")
+	}
+	p = q.site.machine(found.NodeID).newProbe()
+	defer p.process.kill()
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: q.name}}}
+	resp, ok := p.call(req).(*kmsg.DescribeShareGroupOffsetsResponse)
+	if !ok || len(resp.Groups[0].Topics) == 0 {
+		return fmt.Errorf("the offsets of the share group: %+v", resp)
+	}
+	for _, got := range resp.Groups[0].Topics[0].Partitions {
+		if got.ErrorCode != 0 || (got.StartOffset < q.end(got.Partition) && got.Lag != 0) {
+			return fmt.Errorf("the share group has jobs left: %+v", got)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+//go:build nodesim
+
+package history
+
+import (
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// maxPlainCopies bounds how often the retries of a producer that is not idempotent store one record.
+const maxPlainCopies = 30
+
+// runPlainWrites: no acknowledged record is lost. A retry may store it again, but not without a bound.
+func runPlainWrites(w *world) {
+	t := w.east.createTopic("plain")
+	t.maxCopies = maxPlainCopies
+	wr := t.startWriter(writer{options: []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5)}})
+	w.await("plain writes", all(wr.checkDone, t.startReader(kgo.FetchIsolationLevel(kgo.ReadUncommitted())).checkHasAll))
+	t.audit()
+}
+
+// runIdempotentWrites: each record is stored once, in the order in which it was sent.
+func runIdempotentWrites(w *world) {
+	t := w.east.createTopic("idempotent", oneOf("segment.bytes=3000", "segment.ms=15000"))
+	t.isOrdered = true
+	wr := t.startWriter(writer{options: []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.ProducerBatchMaxBytes(2000)}})
+	w.await("idempotent writes", all(wr.checkDone, t.startReader().checkHasAll))
+	t.audit()
+}
+
+// runFollowerFetching: a consumer at a follower gets what it would get at the leader.
+func runFollowerFetching(w *world) {
+	t := w.east.createTopic("near")
+	isTransactional := oneIn(2)
+	checks := []func() error{t.startWriter(writer{isTransactional: isTransactional}).checkDone}
+	isolation := kgo.ReadUncommitted()
+	if isTransactional {
+		isolation = kgo.ReadCommitted()
+	}
+	for _, m := range someOf(2, w.east.brokers) {
+		checks = append(checks, t.startReader(kgo.Rack(m.rack()), kgo.FetchIsolationLevel(isolation), kgo.WithHooks(followerReads{w.east})).checkHasAll)
+	}
+	w.await("follower fetching", all(checks...))
+	t.audit()
+}
+
+// followerReads implements kgo.HookFetchBatchRead.
+type followerReads struct{ site *site }
+
+func (f followerReads) OnFetchBatchRead(from kgo.BrokerMetadata, topic string, partition int32, _ kgo.FetchBatchMetrics) {
+	if f.site.image().Topic(topic).Partitions[partition].Leader != from.NodeID {
+		f.site.world.count("batches from followers")
+	}
+}
+
+// lease is how long a leader that was replaced may acknowledge records alone (decision 18).
+const lease = 5500 * time.Millisecond
+
+// leaderAck is a write that a broker has acknowledged with acks=1.
+type leaderAck struct {
+	write          *write
+	at             position
+	broker         *machine
+	sent, received time.Time
+	replacedFor    time.Duration // the least time for which another broker had led when it was sent, and still did at the response
+}
+
+// runLeaderAcks: a record of acks=1 is lost only with a node or its links, and never by a leader that was replaced long ago.
+// A record that a consumer has seen is not lost at all.
+func runLeaderAcks(w *world) {
+	t := w.east.createTopic("fast")
+	rd := t.startReader()
+	var acks []leaderAck
+	var writers sync.WaitGroup
+	for _, m := range w.east.brokers {
+		writers.Go(func() {
+			own := t.writeWithLeaderAcks(m)
+			acks = append(acks, own...)
+		})
+	}
+	writers.Wait()
+	wr := t.startWriter(writer{})
+	w.await("writes with acks=1", all(wr.checkDone, rd.checkHasAll))
+	t.audit()
+	for _, a := range acks {
+		if t.log[a.at] == a.write {
+			continue
+		}
+		const text = "%s has acknowledged write %d at %v after %v, and it is lost"
+		facts := []any{a.broker, a.write.id, a.at, a.received.Sub(w.began)}
+		// A fault has effects for a session timeout, and a record is at risk until a follower has it.
+		switch worst := w.worstHarm(a.sent.Add(-10*time.Second), a.received.Add(2*time.Second)); {
+		case a.replacedFor > lease:
+			w.fail(text+": another broker had led for %v", append(facts, a.replacedFor)...)
+		case worst == harmless:
+			w.fail(text+" without a fault", facts...)
+		case worst == harmsReplication:
+			w.failKnown("demotion", text, facts...)
+		}
+	}
+}
+
+func (t *topic) writeWithLeaderAcks(m *machine) (acks []leaderAck) {
+	epochs, epochBegan := map[int32]int32{}, map[int32]time.Time{}
+	replacedFor := func(partition int32) time.Duration {
+		state := t.site.image().Topic(t.name).Partitions[partition]
+		if state.Leader == m.id || state.LeaderEpoch != epochs[partition] || epochBegan[partition].IsZero() {
+			epochs[partition], epochBegan[partition] = state.LeaderEpoch, time.Now()
+		}
+		return time.Since(epochBegan[partition])
+	}
+	for p := m.newProbe(); t.world.hasFaults(); {
+		sent := time.Now()
+		for partition := range t.world.Partitions {
+			replacedFor(partition)
+		}
+		acknowledged := p.produce(t, 1)
+		for at, each := range acknowledged {
+			acks = append(acks, leaderAck{each, at, m, sent, time.Now(), replacedFor(at.partition) - time.Since(sent)})
+		}
+		if len(acknowledged) == 0 || oneIn(2) {
+			think()
+		}
+	}
+	return acks
+}

@@ -1,0 +1,29 @@
+//go:build long
+
+package nodesim
+
+import "testing"
+
+// historiesPerBug is the number of histories within which the simulation must find a bug.
+const historiesPerBug = 100
+
+// Each planted bug is found in a history that passes without it. Histories that lack the bug's workload count, but are not run.
+func TestPlantedBugsAreCaught(t *testing.T) {
+	sound := newSimulation(t, plantBugs(t))
+	for i, bug := range plantedBugs {
+		t.Run(bug.name, func(t *testing.T) {
+			t.Parallel()
+			broken := simulation{program: sound.program, bug: i + 1, flags: []string{"-needs=" + bug.workload}}
+			for seed := uint64(1); seed <= historiesPerBug; seed++ {
+				if violation := broken.run(t, seed).Violation; violation != "" && sound.run(t, seed).Violation == "" {
+					t.Logf("caught in history %d: %.300s", seed, violation)
+					return
+				}
+			}
+			if reason, isListed := survivors[bug.name]; isListed {
+				t.Skipf("it survives: %s", reason)
+			}
+			t.Errorf("not caught in %d histories", historiesPerBug)
+		})
+	}
+}

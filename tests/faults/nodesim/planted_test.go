@@ -1,0 +1,60 @@
+package nodesim
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
+)
+
+const repository = "../../.."
+
+// plantedBug is a change to the real code that breaks a promise; see [overlay.Plant].
+type plantedBug struct {
+	name     string
+	workload string // that shows it, or "" for any
+	file     string
+	old, new string
+}
+
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures)
+
+// survivors has the reason for each planted bug that the simulation does not catch.
+var survivors = map[string]string{}
+
+const (
+	confirmationFile = "replication/confirmation.go"
+	storageFile      = "broker/coordinator/internaltopic/storage.go"
+	markerAck        = "ack := replication.Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: "
+)
+
+// bugsOfProofs make a broker respond without a proof that it leads, or that a record is replicated.
+var bugsOfProofs = []plantedBug{
+	{"takes one witness for all", "offsets", confirmationFile, "if k.missing == 0 {", "if BUG || k.missing == 0 {"},
+	{"takes a recent confirmation for a proof", "offsets", confirmationFile, "if len(witnesses) == 0 {",
+		"if BUG && p.isRecentlyConfirmed(leaderEpoch) { k.isConfirmed.Store(true); continue }; if len(witnesses) == 0 {"},
+	{"forgets the eligible replicas", "offsets", confirmationFile, "mayAllBeEligible := ", "mayAllBeEligible := !BUG && "},
+	{"takes silence for a proof", "offsets", confirmationFile, "case r.witness != StoreWitness:",
+		"case BUG && r.witness != StoreWitness: k.noteEpochLocked(r.witness, k.leaderEpoch); case r.witness != StoreWitness:"},
+	{"ignores the confirmation in ListOffsets", "offsets", "broker/fetch/confirm.go", "if !c.Proves(", "if !BUG && !c.Proves("},
+	{"ignores the confirmation in OffsetFetch", "offsets", "broker/group/handle_groups.go", "case confirmation.Proves(", "case BUG, confirmation.Proves("},
+	{"confirms without a barrier of Raft", "offsets", "metadata/raftstore/leader_epochs.go", "if _, err := readBarrierCommand",
+		"if BUG { return s.Image().LeaderEpochs(partitions), nil }; if _, err := readBarrierCommand"},
+	{"does not replicate a marker", "", storageFile, markerAck + "true", markerAck + "!BUG"},
+	{"does not replicate a record of a coordinator", "", storageFile, "+ 1, Replicated: true", "+ 1, Replicated: !BUG"},
+	{"drops a marker without a leader", "", "broker/txn/markers.go", "done(protocol.ErrLeaderNotAvailable)",
+		"if BUG { done(nil); return }; done(protocol.ErrLeaderNotAvailable)"},
+}
+
+// plantBugs returns the source files with all bugs in place, by their paths.
+func plantBugs(t *testing.T) map[string]string {
+	sources := map[string]string{}
+	for i, bug := range plantedBugs {
+		overlay.Plant(t, sources, i+1, filepath.Join(repository, bug.file), bug.old, bug.new)
+	}
+	return sources
+}
+
+// The bugs are planted by text, and only in a long test. This test notices a change of that text at once.
+func TestPlantedBugsHaveTheirPlaces(t *testing.T) { plantBugs(t) }

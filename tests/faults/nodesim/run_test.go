@@ -1,0 +1,168 @@
+//go:build peers
+
+package nodesim
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/overlay"
+)
+
+var (
+	seedFlag    = flag.Uint64("seed", 0, "the history of TestReplay, or the first of a long test")
+	logFlag     = flag.Int("log", 1, "TestReplay prints 1: faults, commands and the logs of nodes; 2: also those of clients, and stacks; 3: also each write")
+	knownFlag   = flag.Bool("known", false, "fail for the known bugs of docs/internals/simulation.md too")
+	programFlag = flag.String("program", "", "file for the simulation's program; it is built only if the file does not exist")
+)
+
+// hangTime is the real time after which a history counts as a busy loop. A history takes seconds.
+const hangTime = 5 * time.Minute
+
+// result is the last line of a history's output.
+type result struct {
+	Violation string // "" if the history has passed
+	Simulated time.Duration
+	Digest    uint64
+	Counts    map[string]int
+
+	cpuTime time.Duration
+}
+
+// simulation says how to run histories.
+type simulation struct {
+	program string
+	bug     int // the planted bug that is on, or 0
+	flags   []string
+	output  io.Writer // may be nil
+}
+
+func newSimulation(t *testing.T, sources map[string]string) simulation {
+	if *programFlag == "" {
+		return simulation{program: build(t, sources)}
+	}
+	if _, err := os.Stat(*programFlag); err != nil {
+		if err := os.WriteFile(*programFlag, []byte(readFile(t, build(t, sources))), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return simulation{program: *programFlag}
+}
+
+// run runs one history. A panic or a busy loop is a violation. It is safe for concurrent use.
+func (s simulation) run(t *testing.T, seed uint64) (r result) {
+	var stdout, stderr bytes.Buffer
+	cmd := overlay.Command(t, s.program, append([]string{fmt.Sprint("-seed=", seed), fmt.Sprint("-known=", *knownFlag)}, s.flags...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &stdout, &stderr
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", fmt.Sprint("PLANTED_BUG=", s.bug)}
+	if s.output != nil {
+		cmd.Stdout = io.MultiWriter(&stdout, s.output)
+	}
+	if err := cmd.Start(); err != nil {
+		return result{Violation: err.Error()}
+	}
+	defer time.AfterFunc(hangTime, func() { cmd.Process.Signal(syscall.SIGQUIT) }).Stop()
+	if err := cmd.Wait(); err != nil {
+		return result{Violation: fmt.Sprintf("%v: %.4000s", err, &stderr)}
+	}
+	lines := bytes.TrimSpace(stdout.Bytes())
+	if err := json.Unmarshal(lines[bytes.LastIndexByte(lines, '\n')+1:], &r); err != nil {
+		return result{Violation: fmt.Sprintf("no result: %v", err)}
+	}
+	r.cpuTime = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return r
+}
+
+// runAll runs count histories on all cores. Each violation fails the test.
+func (s simulation) runAll(t *testing.T, first uint64, count int) []result {
+	results := make([]result, count)
+	var running errgroup.Group
+	running.SetLimit(runtime.GOMAXPROCS(0))
+	for i := range results {
+		running.Go(func() error {
+			seed := first + uint64(i)
+			results[i] = s.run(t, seed)
+			if violation := results[i].Violation; violation != "" {
+				t.Errorf("%s\n\tgo test -tags peers -v ./tests/faults/nodesim -run TestReplay -seed %d", violation, seed)
+			}
+			return nil
+		})
+	}
+	running.Wait()
+	return results
+}
+
+// checkReplay runs histories again, now with their logs. At most one in twenty may get another digest.
+func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
+	s.flags = []string{"-log=2"}
+	var differing []uint64
+	for i, again := range s.runAll(t, first, len(earlier)) {
+		if again.Digest != earlier[i].Digest {
+			differing = append(differing, first+uint64(i))
+		}
+	}
+	t.Logf("%d of %d histories repeat their digest; the others are %v", len(earlier)-len(differing), len(earlier), differing)
+	if len(differing) > (len(earlier)+19)/20 {
+		t.Error("too few histories repeat their digest")
+	}
+}
+
+// reached is what the histories of a run must have done between them, so that no check is idle.
+var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
+	"compacted records", "dead letters", "end offsets", "failbacks", "finished jobs", "interrupted commands", "power cuts", "repeated commands",
+	"revocations", "saved records", "snapshots of Raft", "undeletes", "uploads"}
+
+// sumUp logs what the histories have done, and returns its counts.
+func sumUp(t *testing.T, results []result) map[string]int {
+	var simulated, cpuTime time.Duration
+	counts := map[string]int{}
+	for _, r := range results {
+		simulated, cpuTime = simulated+r.Simulated, cpuTime+r.cpuTime
+		for what, count := range r.Counts {
+			counts[what] += count
+		}
+	}
+	t.Logf("%d histories, %.1f simulated hours, %.0f s of CPU time", len(results), simulated.Hours(), cpuTime.Seconds())
+	for _, what := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%8d %s", counts[what], what)
+	}
+	return counts
+}
+
+// TestSample runs the same seeds each time. Each change of the program gives them other histories.
+func TestSample(t *testing.T) {
+	const histories, replays = 80, 10
+	s := newSimulation(t, map[string]string{})
+	results := s.runAll(t, 1, histories)
+	s.checkReplay(t, 1, results[:replays])
+	counts := sumUp(t, results)
+	for _, what := range reached {
+		if counts[what] <= 0 {
+			t.Errorf("no history has %s", what)
+		}
+	}
+}
+
+// TestReplay prints the history of -seed.
+func TestReplay(t *testing.T) {
+	if *seedFlag == 0 {
+		t.Skip("it needs -seed")
+	}
+	s := newSimulation(t, map[string]string{})
+	s.flags, s.output = []string{fmt.Sprint("-log=", *logFlag)}, os.Stdout
+	if r := s.run(t, *seedFlag); r.Violation != "" {
+		t.Error(r.Violation)
+	}
+}
