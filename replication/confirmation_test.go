@@ -185,3 +185,15 @@ func TestLeadershipOutlastsAnEpochOnlyIfNoOtherLiesBetween(t *testing.T) {
 		}
 	}
 }
+
+// A failover may have made the topic writable at another leader, and producers give up a record at POLICY_VIOLATION.
+func TestLeaderOfMirrorWithoutLeaseLetsProducersRetry(t *testing.T) {
+	for hasLease, want := range map[bool]error{true: metadata.ErrMirrorTopic, false: protocol.ErrNotLeaderOrFollower} {
+		_, p := steppedLeader(t, Options{HasLease: func() bool { return hasLease }}, 1, 2)
+		role := *p.Role()
+		role.Mirror.State = metadata.MirrorDraining
+		if err := p.mayAppend(&role, -1, log.OriginClient); err != want {
+			t.Errorf("with a lease: %v: got %v, want %v", hasLease, err, want)
+		}
+	}
+}

@@ -283,6 +283,9 @@ func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) err
 
 func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendOrigin) error {
 	if err := role.checkWritable(origin); err != nil {
+		if !p.HasLease(role.LeaderEpoch) { // the topic may be writable at a successor, and the mirror's error is final
+			return protocol.ErrNotLeaderOrFollower
+		}
 		return err
 	}
 	if p.handsOver.Load() {
