@@ -29,6 +29,8 @@ func (d DeletedTopic) key() string { return fmt.Sprintf("%s %019d %s", d.Name, d
 // DeletedTopicsQuestion selects deleted topics by name. Without names it selects all.
 type DeletedTopicsQuestion struct {
 	Names []string `json:"names,omitempty"`
+	// MustBeCurrent makes the list fail if no controller confirms the broker's metadata.
+	MustBeCurrent bool `json:"mustBeCurrent,omitempty"`
 }
 
 // TopicUsers is what one broker knows of the present use of a topic.

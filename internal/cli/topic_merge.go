@@ -89,7 +89,7 @@ func (u *topicUndeletion) finishMerge(a *admin) error {
 func (u *topicUndeletion) checkSaved(a *admin) (isProven bool, _ error) {
 	ctx, cancel := a.stepContext()
 	defer cancel()
-	deleted, err := a.DeletedTopics(ctx, u.Name)
+	deleted, err := a.CurrentDeletedTopics(ctx, u.Name)
 	i := slices.IndexFunc(deleted, func(d adminapi.DeletedTopic) bool { return d.ID == u.merge.TakenID })
 	if err != nil || i < 0 {
 		return false, err

@@ -125,7 +125,7 @@ func findDeleted(ctx context.Context, a *admin, names []string, patterns []topic
 	if len(patterns) > 0 {
 		names = nil
 	}
-	deleted, err := a.DeletedTopics(ctx, names...)
+	deleted, err := a.CurrentDeletedTopics(ctx, names...)
 	byName := map[string][]adminapi.DeletedTopic{}
 	for _, d := range deleted {
 		byName[d.Name] = append(byName[d.Name], d)
@@ -215,8 +215,11 @@ func (u *topicUndeletion) choose(liveID string, isUndeleted bool) error {
 func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicUsers) (err error) {
 	ctx, cancel := a.stepContext()
 	defer cancel()
-	exists := len(live.Partitions) > 0
-	if err := u.choose(textIf(exists, ops.FormatTopicID(live.ID)), users.IsUndeleted); err != nil || u.Deleted.ID == "" {
+	liveID := ops.FormatTopicID(live.ID)
+	// Only the list of deleted topics is confirmed. The other facts can come from a broker that has missed the deletion.
+	isDeleted := slices.ContainsFunc(u.Others, func(d adminapi.DeletedTopic) bool { return d.ID == liveID })
+	exists := len(live.Partitions) > 0 && !isDeleted
+	if err := u.choose(textIf(exists, liveID), exists && users.IsUndeleted); err != nil || u.Deleted.ID == "" {
 		return err
 	}
 	if exists {

@@ -582,3 +582,18 @@ func TestUndeleteNeedsAlterAndSparesProtectedTopics(t *testing.T) {
 	o.expect("lacks Alter", o.run(1, "topic", "undelete", "mine", "-x"))
 	o.expect("lacks Alter", o.run(1, "topic", "delete", "--purge", "mine", "-x"))
 }
+
+// A broker that reaches no controller may have missed a deletion, so it must not report that nothing is left to do.
+func TestUndeleteAndPurgeRejectUnconfirmedMetadata(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3, keepsDeleted(t))
+	o := newOperator(t, brokers[:1])
+	o.run(0, "topic", "create", "orders", "-r", "3")
+	o.run(0, "topic", "delete", "orders", "-x")
+	o.run(0, "topic", "undelete", "orders", "-x")
+	brokers[1].Stop()
+	brokers[2].Stop()
+	o.expect("reaches no controller", o.run(1, "topic", "undelete", "orders", "-x"))
+	o.expect("reaches no controller", o.run(1, "topic", "delete", "--purge", "--if-exists", "orders", "-x"))
+	o.run(0, "topic", "list", "--deleted")
+}

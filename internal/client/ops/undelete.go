@@ -16,7 +16,15 @@ import (
 // DeletedTopics returns the topics that can be undeleted, by name and then by the time of their deletion. Without names it returns
 // all. The result is never nil.
 func DeletedTopics(ctx context.Context, broker kmsg.Requestor, names ...string) ([]adminapi.DeletedTopic, error) {
-	var question adminapi.DeletedTopicsQuestion
+	return listDeletedTopics(ctx, broker, adminapi.DeletedTopicsQuestion{}, names)
+}
+
+// CurrentDeletedTopics is [DeletedTopics] for a command that decides by the result. It fails at a broker whose metadata may be old.
+func (a *Admin) CurrentDeletedTopics(ctx context.Context, names ...string) ([]adminapi.DeletedTopic, error) {
+	return listDeletedTopics(ctx, a.target, adminapi.DeletedTopicsQuestion{MustBeCurrent: true}, names)
+}
+
+func listDeletedTopics(ctx context.Context, broker kmsg.Requestor, question adminapi.DeletedTopicsQuestion, names []string) ([]adminapi.DeletedTopic, error) {
 	if len(names) <= adminapi.MaxTopics {
 		question.Names = names
 	}

@@ -23,6 +23,17 @@ func (s *Service) freshImage(ctx context.Context) *metadata.Image {
 	return image
 }
 
+// confirmImage returns nil if the image has all that was committed before the call. Unlike catchUp, it does not believe a controller
+// that has been replaced.
+func (s *Service) confirmImage(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	if _, err := metadata.ReadLeaderEpochs(ctx, s.Store, nil); err != nil {
+		return protocol.Errorf(protocol.ErrRequestTimedOut, "Broker %d reaches no controller, so it may have missed a deletion. Try again.", s.NodeID)
+	}
+	return nil
+}
+
 // selectDeleted returns the deleted topics that a question asks for, by id.
 func selectDeleted(image *metadata.Image, in adminapi.DeletedTopicsQuestion) map[protocol.UUID]*metadata.DeletedTopic {
 	names, selected := slices.Sorted(slices.Values(in.Names)), map[protocol.UUID]*metadata.DeletedTopic{}
@@ -38,6 +49,11 @@ func selectDeleted(image *metadata.Image, in adminapi.DeletedTopicsQuestion) map
 func (s *Service) listDeleted(ctx context.Context, may adminapi.Filter, in adminapi.DeletedTopicsQuestion) (all []adminapi.DeletedTopic, _ error) {
 	if err := s.Store.Supports(metadata.Undelete); err != nil {
 		return nil, err
+	}
+	if in.MustBeCurrent {
+		if err := s.confirmImage(ctx); err != nil {
+			return nil, err
+		}
 	}
 	image := s.freshImage(ctx)
 	selected := selectDeleted(image, in)
