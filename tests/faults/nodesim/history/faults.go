@@ -3,6 +3,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -28,9 +29,11 @@ type fault struct {
 	inject func(*site)
 }
 
+var deposedLeader = fault{"deposed leader", harmsNodes, (*site).deposeLeader}
+
 var faults = []fault{
 	{"partition", harmsNodes, (*site).partition},
-	{"deposed leader", harmsNodes, (*site).deposeLeader},
+	deposedLeader,
 	{"broken links", harmsNodes, (*site).breakLinks},
 	{"broken replication", harmsReplication, (*site).breakReplication},
 	{"kill", harmsNodes, func(s *site) { s.anyMachine().crash(outage()) }},
@@ -59,7 +62,10 @@ type faultPeriod struct {
 // injectFaults runs one to three sequences of faults at once. Each history has only some kinds, so that those meet often.
 func (w *world) injectFaults(length time.Duration) {
 	kinds, sequences := someOf(oneOf(3, 6, 12), faults), oneOf(1, 2, 2, 3)
-	if w.has("acks-1") && oneIn(3) {
+	switch {
+	case w.DeposesLeaders:
+		kinds, sequences = append(someOf(2, faults), deposedLeader, deposedLeader, deposedLeader), 1
+	case w.has("acks-1") && oneIn(3):
 		worst := oneOf(harmless, harmless, harmsReplication)
 		kinds, sequences = slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.harm > worst }), 1
 	}
@@ -129,13 +135,31 @@ func (s *site) partition() {
 	}
 }
 
-// deposeLeader separates one or two brokers until others have their roles. Clients still reach them.
+// deposeLeader separates the leader of a partition until it has a successor. Clients still reach it.
 func (s *site) deposeLeader() {
-	side := someOf(oneOf(1, 2), s.brokers)
-	if oneIn(2) { // their ISRs shrink first
-		s.separate(side, oneOf(drop, reject), brokerPort, between(4*time.Second, 10*time.Second))
+	topics := slices.Collect(s.image().Topics())
+	if len(topics) == 0 {
+		return
 	}
-	s.separate(side, oneOf(drop, reject), oneOf[uint16](0, 0, controllerPort), between(12*time.Second, 25*time.Second))
+	state := oneOf(cmp.Or(s.image().Topic(probedTopic), oneOf(topics...)).Partitions...)
+	if state.Leader < 0 {
+		return
+	}
+	var followers []*machine
+	for _, id := range state.Replicas {
+		if id != state.Leader {
+			followers = append(followers, s.machine(id))
+		}
+	}
+	side := []*machine{s.machine(state.Leader)}
+	switch {
+	case oneIn(3): // it is alone
+	case s.minISR() == 1: // a follower still believes in it
+		side = append(side, someOf(1, followers)...)
+	default: // its successor is outside the ISR
+		s.separate(followers, oneOf(drop, reject), 0, between(10*time.Second, 13*time.Second))
+	}
+	s.separate(side, oneOf(drop, reject), 0, between(15*time.Second, 28*time.Second))
 }
 
 func (s *site) breakLinks() {

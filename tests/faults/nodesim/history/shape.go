@@ -25,6 +25,9 @@ type shape struct {
 	Durable    string
 
 	Racks, Streams, TwoDirs, Secret, Encrypted bool
+
+	// DeposesLeaders makes that the main fault. Among many others, a former leader rarely runs beside a successor that commits.
+	DeposesLeaders bool
 }
 
 func oneOf[T any](choices ...T) T { return choices[rand.N(len(choices))] }
@@ -60,6 +63,10 @@ func chooseShape() shape {
 		s.Workloads = append(s.Workloads, chosen.name)
 	}
 	s.Racks = s.has("follower-fetching") || oneIn(5)
+	s.DeposesLeaders = (s.has("offsets") || s.has("acks-1")) && oneIn(3)
+	if s.DeposesLeaders {
+		s.East, s.Replicas, s.MinISR = oneOf(three, layout{4, 1, 3}, layout{4, 1, 3}, layout{6, 3, 3}), 3, oneOf(1, 2)
+	}
 	return s
 }
 

@@ -22,13 +22,8 @@ func runMirror(w *world) {
 	east, west := w.east, w.west
 	g := east.createTopic("mirrored").newGroup(oneIn(2))
 	west.command("mirror create east mirrored --group mirrored --refresh 2s --execute --from "+east.bootstrap(), "exists")
-	g.work(between(5*time.Second, 15*time.Second), false)
-	w.await("the mirror's topic", func() error {
-		if west.image().Topic(g.name) == nil {
-			return errors.New("west lacks it")
-		}
-		return nil
-	})
+	g.work(between(5*time.Second, oneOf(15*time.Second, 70*time.Second)), false)
+	w.await("the copy", func() error { return g.checkCopied(west) })
 
 	w.note("FAULT the sites are separated")
 	reconnect := w.network.addRule(oneOf(drop, reject), func(l *link) bool { return !l.isInsideSite() && subnetOf(l.from) != 0 })
@@ -59,6 +54,24 @@ func runMirror(w *world) {
 	w.count("failbacks")
 	g.site = east
 	g.finish(false)
+}
+
+// checkCopied returns nil if the leaders of the other site have reached the known ends.
+func (t *topic) checkCopied(to *site) error {
+	copied := to.image().Topic(t.name)
+	if copied == nil {
+		return errors.New("the topic is missing")
+	}
+	for partition := range t.world.Partitions {
+		leader := copied.Partitions[partition].Leader
+		if leader < 0 {
+			return errors.New("a partition has no leader")
+		}
+		if _, err := to.machine(leader).newProbe().readAll(t.name, partition, t.end(partition)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // failOver moves the model to the other site, and returns the records that the failover has given up.

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+const probedTopic = "probed"
+
 // offsetProbes has the newest offsets that any broker has given or acknowledged.
 type offsetProbes struct {
 	*topic
@@ -19,7 +21,7 @@ type offsetProbes struct {
 
 // runOffsetProbes: no broker gives an end offset or a committed offset that was out of date before the request (decision 18).
 func runOffsetProbes(w *world) {
-	o := &offsetProbes{topic: w.east.createTopic("probed"), ends: make([]int64, w.Partitions), committed: -1, unknown: map[int64]bool{}}
+	o := &offsetProbes{topic: w.east.createTopic(probedTopic), ends: make([]int64, w.Partitions), committed: -1, unknown: map[int64]bool{}}
 	var probes sync.WaitGroup
 	for _, m := range w.east.brokers {
 		for _, step := range []func(*probe){o.write, o.listOffsets, o.fetchOffset} {
