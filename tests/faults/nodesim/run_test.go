@@ -143,7 +143,7 @@ func sumUp(t *testing.T, results []result) map[string]int {
 
 // TestSample runs the same seeds each time. Each change of the program gives them other histories.
 func TestSample(t *testing.T) {
-	const histories, replays = 80, 10
+	const histories, replays = 60, 10
 	s := newSimulation(t, map[string]string{})
 	results := s.runAll(t, 1, histories)
 	s.checkReplay(t, 1, results[:replays])

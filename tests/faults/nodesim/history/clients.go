@@ -163,6 +163,7 @@ func (p *probe) produce(t *topic, acks int16) map[position]*write {
 	acknowledged := map[position]*write{}
 	for _, result := range resp.Topics[0].Partitions {
 		if result.ErrorCode == 0 {
+			t.noteResponse(writes[result.Partition])
 			acknowledged[position{result.Partition, result.BaseOffset}] = writes[result.Partition]
 		}
 	}

@@ -48,7 +48,7 @@ func (m *machine) restart(d time.Duration) {
 // Beyond that it only kills the node.
 func (m *machine) cutPower(d time.Duration) {
 	s, w := m.site, m.site.world
-	isSurvivable := w.Durable == "on" || (s.minISR() >= 2 && !s.isFragile)
+	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced()) || (s.minISR() >= 2 && !s.isFragile)
 	if !isSurvivable {
 		m.crash(d)
 		return
@@ -69,6 +69,16 @@ func (m *machine) cutPower(d time.Duration) {
 			s.isFragile = false
 		}()
 	})
+}
+
+// mayHaveShownUnsynced reports whether a consumer may have a record that is not synced. barnabas.durable does not cover that one.
+func (s *site) mayHaveShownUnsynced() bool {
+	for _, read := range s.readEarly {
+		if time.Since(read) < 30*time.Second { // a disk hangs no longer
+			return true
+		}
+	}
+	return false
 }
 
 func (m *machine) hangDisk(d time.Duration) { m.disturbDisk("hangs", &m.hangsUntil, d) }

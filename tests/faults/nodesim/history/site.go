@@ -22,10 +22,12 @@ type site struct {
 	newest                    *metadata.Image
 	// isFragile is set from a power cut until all replicas are in sync again. A second cut could then lose records.
 	isFragile bool
+	// readEarly has the writes that a consumer has got and whose producer has no acknowledgement, with the time of the read.
+	readEarly map[*write]time.Time
 }
 
 func (w *world) startSite(name string, l layout) *site {
-	s := &site{world: w, name: name, newest: metadata.EmptyImage()}
+	s := &site{world: w, name: name, newest: metadata.EmptyImage(), readEarly: map[*write]time.Time{}}
 	w.sites = append(w.sites, s)
 	for id := 1; id <= l.Nodes; id++ {
 		disk := crashfs.New(crashfs.PerMount, w.dataDirs()...)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -37,6 +38,8 @@ type write struct {
 	key, value  []byte
 	transaction *transaction // may be nil
 	copies      int          // its positions in topic.log
+
+	isAcknowledged bool
 }
 
 // topic is the model of a topic: what clients have sent, and what the cluster has told any of them.
@@ -109,8 +112,22 @@ func (t *topic) place(at position, placed *write) {
 // observe checks a record that a reader of committed records has got.
 func (t *topic) observe(r *kgo.Record) *write {
 	read := t.writeOf(r)
+	if read.copies == 0 && !read.isAcknowledged {
+		t.site.readEarly[read] = time.Now()
+	}
 	t.place(positionOf(r), read)
 	return read
+}
+
+// acknowledge records that a producer has got the position of a write with acks=all.
+func (t *topic) acknowledge(at position, acknowledged *write) {
+	t.noteResponse(acknowledged)
+	t.place(at, acknowledged)
+}
+
+func (t *topic) noteResponse(to *write) {
+	to.isAcknowledged = true
+	delete(t.site.readEarly, to)
 }
 
 // end returns the offset behind the last known record of a partition.

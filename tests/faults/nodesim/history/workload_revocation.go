@@ -91,7 +91,11 @@ func (t *topic) admitGuest(name string) *guest {
 				time.Sleep(rand.N(4 * time.Second))
 				next := t.newWrite(rand.N(w.Partitions))
 				g.writes = append(g.writes, next)
-				c.Produce(context.Background(), t.recordOf(next), nil)
+				c.Produce(context.Background(), t.recordOf(next), func(r *kgo.Record, err error) {
+					if err == nil {
+						t.acknowledge(positionOf(r), next)
+					}
+				})
 			}
 		}()
 		for {

@@ -89,7 +89,7 @@ func (wr *writer) produce(p *process) {
 				wr.pending--
 				switch {
 				case err == nil:
-					t.place(positionOf(r), each)
+					t.acknowledge(positionOf(r), each)
 				case isUnknownTopic(err): // a broker with old metadata
 					failures++
 				default:
@@ -155,7 +155,7 @@ func (t *topic) writeTransaction(p *process, c *kgo.Client, writes []*write, beg
 	}
 	w.count("committed transactions")
 	for i, r := range records {
-		t.place(positionOf(r), writes[i])
+		t.acknowledge(positionOf(r), writes[i])
 	}
 	return true, nil
 }
