@@ -88,7 +88,8 @@ func build(t *testing.T, sources map[string]string) string {
 	for _, p := range scalePatches {
 		p.apply(t, sources, repository)
 	}
-	return overlay.BuildTestsIn(t, []string{"GOROOT=" + goRoot, "GOTOOLCHAIN=local", "CGO_ENABLED=0"}, sources, "-trimpath", "-tags=nodesim,invariants", "./history")
+	environment := []string{"GOROOT=" + goRoot, "GOTOOLCHAIN=local", "CGO_ENABLED=0"}
+	return overlay.BuildTestsIn(t, environment, sources, "-trimpath", "-tags=nodesim,invariants", "./history")
 }
 
 func goEnv(t *testing.T, name string) string {

@@ -149,7 +149,8 @@ func (t *topic) writeTransaction(p *process, c *kgo.Client, writes []*write, beg
 	txn.mayCommit = failure == nil && !(w.hasFaults() && oneIn(4))
 	isCommitted, err = end(context.Background(), kgo.TransactionEndTry(txn.mayCommit))
 	err = errors.Join(failure, err)
-	w.note("%s: %d writes from %d at %v, to commit: %v, committed: %v, %v", p.name, len(writes), writes[0].id, positionOf(records[0]), txn.mayCommit, isCommitted, err)
+	w.note("%s: %d writes from %d at %v, to commit: %v, committed: %v, %v",
+		p.name, len(writes), writes[0].id, positionOf(records[0]), txn.mayCommit, isCommitted, err)
 	if err != nil || !isCommitted {
 		return false, err
 	}
