@@ -29,10 +29,9 @@ PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 TEST     := -vet=off -count=1 -p $(PARALLEL)
 
 # Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see.
-# After an edit, mostly tests with whole nodes run. They wait for more than half of their time, so two more packages run.
 test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TEST_FLAGS=-count=1
 	@mkdir -p bin # a test that created it would change the root folder, and so discard the results of others
-	$(GO) test -vet=off -p $$(($(PARALLEL) + 2)) $(TEST_FLAGS) ./...
+	$(GO) test -vet=off -p $(PARALLEL) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies.
 ALONE := tests/faults/robustness
