@@ -150,6 +150,11 @@ func TestAPrincipalWithoutACLsIsDeniedByEveryAPIInEveryVersion(t *testing.T) {
 				hidden := sweepCall(t, b, sweep.Request(api.ApiKey, version, hiddenName))
 				missing := sweepCall(t, b, sweep.Request(api.ApiKey, version, missingName))
 				checkRejection(t, hidden, want(version))
+				sweep.EachNode(hidden, func(field string, id int32) {
+					if id != -1 && id != 1 {
+						t.Errorf("%s names node %d, which does not exist", field, id)
+					}
+				})
 				if after := store.Image().Version(); after != before {
 					t.Errorf("the metadata went from version %d to %d", before, after)
 				}
@@ -192,11 +197,6 @@ func checkRejection(t *testing.T, resp kmsg.Response, want protocol.ErrorCode) {
 			t.Errorf("%d parts of the response carry %v, want %v: %+v", count, code, want, resp)
 		}
 	}
-	sweep.EachNode(resp, func(field string, id int32) {
-		if id != -1 && id != 1 {
-			t.Errorf("%s names node %d, which does not exist", field, id)
-		}
-	})
 	if want != protocol.None && seen[want] == 0 {
 		t.Errorf("no part of the response carries %v: %+v", want, resp)
 	}
