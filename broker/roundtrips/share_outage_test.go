@@ -81,7 +81,8 @@ func TestJobRunsOnceWhileShareStateCannotBeWritten(t *testing.T) {
 					if got := w.take().Partitions; len(got) != 1 || got[0].AcknowledgementBatches[0].FirstOffset != job {
 						c.t.Errorf("want only job %d, got %+v", job, got)
 					}
-					if w.accept(job) == 0 || w.accept(job) == 0 {
+					first := w.accept(job)
+					if repeated := w.accept(job); first == 0 || repeated == 0 {
 						c.t.Error("an acknowledgement succeeds that is not stored")
 					}
 					time.Sleep(31 * time.Second)
