@@ -44,25 +44,36 @@ func planTopic(d *metadata.DeletedTopic, reports map[int32][]adminapi.KeptLog) a
 	return plan
 }
 
-// planPartition chooses the replicas whose logs a partition continues. remote is nil unless the partition has a remote log.
+// selectCandidates returns the logs among which the furthest one wins, and whether that has all committed records.
 //
-// A replica that was in sync or eligible at the deletion has all committed records, so it comes before any other. Among those,
-// the log that goes furthest wins, because one may have lost its end in a power cut. Only logs with that same end are in sync.
-// If all of them may have, the partition is complete only if none of those replicas is missing.
+// A replica that was in sync or eligible at the deletion has them all, so it comes before any other. But it may have lost its end in a
+// power cut that the controller did not know of yet. If that is true of each, the controller would have chosen among them and the last
+// known replicas, and among others that end in the same leader epoch. So does this function, and none of the former may be missing.
+func selectCandidates(p *metadata.Partition, kept []keptReplica) (_ []keptReplica, isComplete bool) {
+	among := func(brokers []int32) []keptReplica {
+		return slices.DeleteFunc(slices.Clone(kept), func(r keptReplica) bool { return !slices.Contains(brokers, r.broker) })
+	}
+	eligible := cmp.Or(p.Eligible, new(metadata.EligibleReplicas))
+	hadAll := among(slices.Concat(p.ISR, eligible.Leaders))
+	if len(hadAll) == 0 {
+		return among(p.Replicas), false
+	}
+	if slices.ContainsFunc(hadAll, func(r keptReplica) bool { return !r.MayBeShort }) {
+		return hadAll, true
+	}
+	needed := slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.ISR, eligible.Leaders, eligible.LastKnown))))
+	known := among(needed)
+	isOfOtherEpoch := func(r keptReplica) bool {
+		return !slices.ContainsFunc(known, func(k keptReplica) bool { return k.LastEpoch == r.LastEpoch })
+	}
+	return slices.DeleteFunc(among(p.Replicas), isOfOtherEpoch), len(known) == len(needed)
+}
+
+// planPartition chooses the replicas whose logs a partition continues: the candidates with the furthest end. remote is nil unless
+// the partition has a remote log.
 func planPartition(p *metadata.Partition, kept []keptReplica, remote *metadata.RemoteLog) adminapi.UndeletedPartition {
-	hadAll := func(r keptReplica) bool {
-		return p.InISR(r.broker) || (p.Eligible != nil && slices.Contains(p.Eligible.Leaders, r.broker))
-	}
 	plan := adminapi.UndeletedPartition{Brokers: []int32{}}
-	kept = slices.DeleteFunc(slices.Clone(kept), func(r keptReplica) bool { return !p.HasReplica(r.broker) })
-	plan.IsComplete = slices.ContainsFunc(kept, hadAll)
-	if plan.IsComplete {
-		kept = slices.DeleteFunc(kept, func(r keptReplica) bool { return !hadAll(r) })
-		hasEachReported := !slices.ContainsFunc(p.Replicas, func(id int32) bool {
-			return hadAll(keptReplica{broker: id}) && !slices.ContainsFunc(kept, func(r keptReplica) bool { return r.broker == id })
-		})
-		plan.IsComplete = hasEachReported || slices.ContainsFunc(kept, func(r keptReplica) bool { return !r.MayBeShort })
-	}
+	kept, plan.IsComplete = selectCandidates(p, kept)
 	// A log whose records have all expired has no last epoch, and its offset alone counts.
 	hasEpochs := !slices.ContainsFunc(kept, func(r keptReplica) bool { return r.LastEpoch < 0 && r.To > 0 })
 	compareEnds := func(a, b keptReplica) int {
