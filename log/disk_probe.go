@@ -107,6 +107,7 @@ func (d *dataDir) runProbe(ctx context.Context) {
 		if file != nil {
 			_, _ = file.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixMilli())), 0)
 			_ = file.Sync()
+			d.probeSpace(file)
 		}
 	}
 	ticker := time.NewTicker(probeInterval)
@@ -121,6 +122,23 @@ func (d *dataDir) runProbe(ctx context.Context) {
 			return
 		}
 		d.probe.time(d.manager.opts.Overdue, write)
+	}
+}
+
+// probeSpace finds out whether a disk has room again after a write has failed. Its free bytes prove nothing, for example under a quota,
+// and the next record for this disk may be far away.
+func (d *dataDir) probeSpace(file vfs.File) {
+	const stampBytes, trialBytes = 8, 64 << 10
+	if full := d.space.fullErr.Load(); full == nil || full.Err == nil {
+		return
+	}
+	_, err := file.WriteAt(make([]byte, trialBytes), stampBytes)
+	if err == nil {
+		err = file.Sync()
+	}
+	_ = file.Truncate(stampBytes)
+	if err == nil {
+		d.recheckSpaceIfFull()
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -27,6 +29,36 @@ func hangingManager(t *testing.T) (m *Manager, hang *sync.RWMutex) {
 		o.Dirs, o.FS, o.NoBackground = []string{"/a", "/b"}, fsys, false
 		o.Overdue, o.DelayWindow = 50*time.Millisecond, time.Minute
 	}), hang
+}
+
+func TestFullDiskRecoversWithoutAnAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isFull atomic.Bool
+		fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+			if op.Grows && isFull.Load() {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		m := testManager(t, "", func(o *ManagerOptions) {
+			o.Dirs, o.FS, o.NoBackground = []string{"/a"}, fsys, false
+			o.Overdue, o.DelayWindow = time.Second, time.Minute
+		})
+		l, err := m.Create(testPartition, protocol.UUID{1}, nil, "/a")
+		noError(t, err)
+		time.Sleep(2 * probeInterval)
+		isFull.Store(true)
+		if _, err := appendNumber(l); err == nil {
+			t.Fatal("a full disk takes a record")
+		}
+		for _, want := range []bool{true, false} {
+			isFull.Store(want)
+			time.Sleep(3 * probeInterval)
+			if full := m.Dirs()[0].Full; (full != nil) != want {
+				t.Errorf("the disk is full: %v, and the directory reports %v", want, full)
+			}
+		}
+	})
 }
 
 func TestAppendsDoNotPileUpBehindAHangingDisk(t *testing.T) {

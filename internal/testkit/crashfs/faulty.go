@@ -110,7 +110,7 @@ func (f *Faulty) Mkdir(name string, perm fs.FileMode) error {
 
 // MkdirAll is [Disk.MkdirAll].
 func (f *Faulty) MkdirAll(name string, perm fs.FileMode) error {
-	return f.run(Op{Kind: Mkdir, Path: name, Changes: true, Grows: true}, func() error { return f.disk.MkdirAll(name, perm) })
+	return f.run(Op{Kind: Mkdir, Path: name, Changes: true, Grows: !f.disk.exists(name)}, func() error { return f.disk.MkdirAll(name, perm) })
 }
 
 // Stat is [Disk.Stat].
