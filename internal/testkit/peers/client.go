@@ -53,6 +53,16 @@ type Transformer interface {
 	Transform(group, input, output string, count int, timeout time.Duration) error
 }
 
+// ApplicationHost is a [Client] that runs the applications of tests/compat/interop/adapters/PROTOCOL.md. It then takes no other call.
+type ApplicationHost interface {
+	// Start starts an application.
+	Start(kind, name, topic string) error
+	// ReadEvents calls note for each event, and returns when the process has ended. It may run beside the other methods.
+	ReadEvents(note func(name, event, text string))
+	// Kill ends the process.
+	Kill()
+}
+
 // lineClient is a process that speaks the line protocol of tests/compat/interop/adapters.
 type lineClient struct {
 	cmd *exec.Cmd
@@ -121,6 +131,24 @@ func (c *lineClient) Consume(group string, topics []string, count int, timeout t
 func (c *lineClient) Transform(group, input, output string, count int, timeout time.Duration) error {
 	_, err := c.call(timeout+time.Minute, fmt.Sprintf("transform %s %s %s %d %d\n", group, input, output, count, timeout.Milliseconds()))
 	return err
+}
+
+func (c *lineClient) Start(kind, name, topic string) error {
+	fmt.Fprintln(c.in, "start", kind, name, topic)
+	return c.in.Flush()
+}
+
+func (c *lineClient) ReadEvents(note func(name, event, text string)) {
+	for lines := bufio.NewScanner(c.out); lines.Scan(); {
+		if words := strings.SplitN(lines.Text(), " ", 3); len(words) == 3 {
+			note(words[0], words[1], words[2])
+		}
+	}
+}
+
+func (c *lineClient) Kill() {
+	c.cmd.Process.Kill()
+	c.Close()
 }
 
 // call sends one command and reads its response. A client that does not respond in time is

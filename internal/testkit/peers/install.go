@@ -76,7 +76,7 @@ func (c *Cache) JavaAdapter(version string) (classPath string, err error) {
 		sources = []string{"Adapter.java", "Producing.java"}
 	}
 	if major, _, _ := strings.Cut(version, "."); major >= "3" {
-		sources = append(sources, "Transforming.java")
+		sources = append(sources, "Transforming.java", "Application.java")
 	}
 	keys := version
 	args := []string{"-nowarn", "-Xlint:none", "-cp", filepath.Join(libs, "*"), "-d", "."}

@@ -38,6 +38,8 @@ type client interface {
 	produce(topic, codec string, records []record, options map[string]string) error
 	// consume calls put for each record and returns after count of them; group "" means none.
 	consume(group string, topics []string, count int, timeout time.Duration, options map[string]string, put func(record)) error
+	// applications returns those of the command start, by their kinds.
+	applications() map[string]func(application) error
 }
 
 // codecNames in the order of their numbers in a batch.
@@ -74,6 +76,10 @@ func main() {
 		words := strings.Fields(line)
 		if err != nil || len(words) == 0 || words[0] == "quit" {
 			return
+		}
+		if words[0] == "start" {
+			go application{name: words[2], topic: words[3], servers: strings.Split(bootstrap, ",")}.run(c.applications()[words[1]])
+			continue
 		}
 		if err := serve(c, words, in, out); err != nil {
 			fmt.Fprintf(out, "ERR %s\n", strings.ReplaceAll(err.Error(), "\n", " "))

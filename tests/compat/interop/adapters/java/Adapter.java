@@ -128,6 +128,10 @@ public class Adapter {
         System.setOut(System.err); // some log bindings write there
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = in.readLine(); line != null && !line.equals("quit"); line = in.readLine()) {
+            if (line.startsWith("start ")) {
+                call("Application", "start", new Class<?>[] {String.class}, line);
+                continue;
+            }
             try {
                 serve(line, in);
                 out.println("OK");

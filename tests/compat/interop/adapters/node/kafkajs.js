@@ -117,12 +117,58 @@ async function create(topic, partitions) {
   }
 }
 
+// Resolves at the offset end. KafkaJS restarts a consumer by itself after most errors.
+async function follow({ client, name, topic, report }, end) {
+  const consumer = client.consumer({ groupId: name });
+  await consumer.connect();
+  await consumer.subscribe({ topic, fromBeginning: end !== undefined });
+  await new Promise((resolve, reject) => {
+    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error));
+    consumer.run({
+      eachMessage: async ({ message }) => {
+        report('ok', message.offset);
+        if (Number(message.offset) + 1 === end) resolve();
+      },
+    }).catch(reject);
+  });
+  consumer.disconnect();
+}
+
+// KafkaJS cannot assign partitions.
+const applications = {
+  async write({ client, topic, report }) {
+    const producer = client.producer();
+    await producer.connect();
+    for (let number = 0; ; number++) {
+      await producer.send({ topic, messages: [{ value: String(number) }] }).then(() => report('ok', number), (e) => report('failed', e));
+      await new Promise((resolve) => { setTimeout(resolve, 200); });
+    }
+  },
+  subscribe: follow,
+  async scan(app) {
+    const admin = app.client.admin();
+    await admin.connect();
+    const [{ high }] = await admin.fetchTopicOffsets(app.topic);
+    await follow(app, Number(high));
+  },
+};
+
+function start(kind, name, topic) {
+  const report = (event, text = '') => process.stdout.write(`${name} ${event} ${String(text).replace(/\n/g, ' ')}\n`);
+  const client = new Kafka({ brokers: process.argv[2].split(','), logLevel: logLevel.WARN, logCreator: quiet });
+  applications[kind]({ client, name, topic, report }).then(() => report('end'), (e) => report('fatal', e));
+}
+
 async function main() {
   await zstd.init();
   const input = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
   const line = async () => (await input.next()).value;
   for (let command = await line(); command !== undefined && command !== 'quit'; command = await line()) {
     const w = command.split(' ');
+    if (w[0] === 'start') {
+      start(w[1], w[2], w[3]);
+      continue;
+    }
     try {
       if (w[0] === 'produce') {
         const records = [];

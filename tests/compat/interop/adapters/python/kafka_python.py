@@ -100,4 +100,33 @@ def create(topic, partitions):
         admin.close()
 
 
-lines.serve(produce, consume, create)
+def write(app):
+    producer = KafkaProducer(bootstrap_servers=app.servers)
+    app.write(lambda value: producer.send(app.topic, value).get())
+
+
+def follow(app, consumer, end=None):
+    for r in consumer:
+        app.report("ok", r.offset)
+        if r.offset + 1 == end:
+            return consumer.close()
+
+
+def subscribe(app):
+    follow(app, KafkaConsumer(app.topic, bootstrap_servers=app.servers, group_id=app.name))
+
+
+def assign(app):
+    consumer = KafkaConsumer(bootstrap_servers=app.servers, group_id=app.name)
+    consumer.assign([TopicPartition(app.topic, 0)])
+    follow(app, consumer)
+
+
+def scan(app):
+    consumer, partition = KafkaConsumer(bootstrap_servers=app.servers), TopicPartition(app.topic, 0)
+    consumer.assign([partition])
+    consumer.seek(partition, 0)
+    follow(app, consumer, consumer.end_offsets([partition])[partition])
+
+
+lines.serve(produce, consume, create, applications=[write, subscribe, assign, scan])

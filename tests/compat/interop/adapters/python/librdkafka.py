@@ -2,7 +2,7 @@
 import sys
 import time
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 import lines
@@ -93,4 +93,44 @@ def transform(group, source, target, count, timeout):
         consumer.close()
 
 
-lines.serve(produce, consume, create, transform)
+def write(app):
+    producer = Producer(bootstrap)
+
+    def send(value):
+        errors = []
+        producer.produce(app.topic, value, on_delivery=lambda error, _: errors.append(error))
+        producer.flush()
+        if errors[0]:
+            raise RuntimeError(errors[0])
+
+    app.write(send)
+
+
+def follow(app, begin, **more):
+    consumer = Consumer(dict(bootstrap, **{"group.id": app.name}, **more))
+    begin(consumer)
+    while True:
+        r = consumer.poll()
+        if not r.error():
+            app.report("ok", r.offset())
+        elif r.error().code() == KafkaError._PARTITION_EOF:
+            return
+        elif r.error().fatal():
+            raise RuntimeError(r.error())
+        else:
+            app.report("failed", r.error())
+
+
+def subscribe(app):
+    follow(app, lambda c: c.subscribe([app.topic]))
+
+
+def assign(app):
+    follow(app, lambda c: c.assign([TopicPartition(app.topic, 0)]))
+
+
+def scan(app):
+    follow(app, lambda c: c.assign([TopicPartition(app.topic, 0, OFFSET_BEGINNING)]), **{"enable.partition.eof": True, "enable.auto.commit": False})
+
+
+lines.serve(produce, consume, create, transform, applications=[write, subscribe, assign, scan])

@@ -1,6 +1,10 @@
 """The line protocol of the adapters (see PROTOCOL.md), for Python clients."""
 import binascii
+import itertools
+import os
 import sys
+import threading
+import time
 import traceback
 
 
@@ -34,12 +38,44 @@ def put(topic, partition, offset, timestamp, key, value, headers=()):
         ",".join("%s:%s" % (name, tohex(v)) for name, v in headers)))
 
 
-def serve(produce, consume, create, transform=None):
+class Application(object):
+    """One application of the command start."""
+
+    def __init__(self, name, topic):
+        self.name, self.topic, self.servers = name, topic, sys.argv[1].split(",")
+
+    def report(self, event, text=""):
+        os.write(1, (("%s %s %.300s" % (self.name, event, text)).replace("\n", " ") + "\n").encode())
+
+    def write(self, send):
+        """Calls send with each value. It raises an error if the write has failed."""
+        for number in itertools.count():
+            try:
+                send(b"%d" % number)
+                self.report("ok", number)
+            except Exception as e:
+                self.report("failed", repr(e))
+            time.sleep(0.2)
+
+    def run(self, main):
+        try:
+            main(self)
+            self.report("end")
+        except Exception as e:
+            traceback.print_exc()
+            self.report("fatal", repr(e))
+
+
+def serve(produce, consume, create, transform=None, applications=()):
     """Reads commands until the end of the input. The functions do the work."""
     while True:
         words = sys.stdin.readline().rstrip("\n").split(" ")
         if words[0] in ("", "quit"):
             return
+        if words[0] == "start":
+            main = next(f for f in applications if f.__name__ == words[1])
+            threading.Thread(target=Application(words[2], words[3]).run, args=[main], daemon=True).start()
+            continue
         try:
             if words[0] == "produce":
                 lines = [Line(sys.stdin.readline().rstrip("\n")) for _ in range(int(words[3]))]
