@@ -97,7 +97,7 @@ func (h *handlers) findCoordinator(r *network.Request, kind int8, key string) km
 		return fail(protocol.ErrCoordinatorNotAvailable, "")
 	}
 	partition := coordinator.PartitionOf(key, int32(len(topic.Partitions)))
-	p := topic.Partition(partition)
+	p := h.RoutingState(topic, partition)
 	broker, replica := image.Broker(p.Leader), h.Replicas.Get(name, partition)
 	if broker == nil || broker.Fenced || (replica != nil && replica.Err() != nil && p.Leader == h.NodeID) {
 		return fail(protocol.ErrCoordinatorNotAvailable, "")

@@ -168,7 +168,7 @@ func (l *endOffsetCache) fillHighWatermarks(b *Broker, ends map[protocol.TopicPa
 		left := len(partitions)
 		all.Add(1)
 		for _, tp := range partitions {
-			b.offsets.Search(brokerclient.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
+			b.offsets.Search(brokerclient.OffsetSearch{Partition: tp, Timestamp: log.TimestampLatest, IsForLag: true, Done: func(end int64, err error) {
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {

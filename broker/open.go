@@ -268,7 +268,6 @@ func (b *Broker) buildCoordinators() {
 	b.tenants.WatchGroups(b.groups.EachStored)
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{
 		EnsureTopic:   b.admin.EnsureTopic,
-		Absence:       b.Absence,
 		FormerOffsets: b.opts.FormerOffsets,
 	})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
@@ -319,6 +318,12 @@ func (b *Broker) replicationOptions() replication.Options {
 		ReadLeaderEpochs: func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error) {
 			return metadata.ReadLeaderEpochs(ctx, b.Metadata, partitions)
 		},
+		AllowsUncleanElection: func(topic string) bool {
+			return b.Config().TopicAllowsUncleanElection(b.Image().Config(metadata.TopicResource, topic))
+		},
+		// Apache Kafka's controllers respond for some seconds after they have lost their quorum.
+		IsStoreExact:        func() bool { return b.node.IsDirected() || b.Metadata.Supports(metadata.Demotions) == nil },
+		IsFenced:            b.node.IsFenced,
 		HasEligibleReplicas: func() bool { return b.Image().Feature(metadata.EligibleReplicasFeature) > 0 },
 		TakesConsumers:      takesConsumers,
 		HasLease:            b.node.HasLease,

@@ -124,11 +124,12 @@ Apache Kafka skips them.
 | %d | the principal of an Envelope | the issuer and the serial number of that user's certificate, for the audit log |
 | %d | the topics of OffsetForLeaderEpoch | the topic id, when a leader asks another replica to confirm its leader epoch |
 | %d | the partitions of ListOffsets | the state of producers, for a follower that begins after the remote segments |
+| %d | the partitions of ListOffsets, the groups of OffsetFetch | nothing; the client only shows a lag, and needs no proof of leadership |
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
 | %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
 `, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers,
-		protocol.TagStopRequest, protocol.TagCreateTopics, protocol.TagLeaderEpoch)
+		protocol.TagUnconfirmed, protocol.TagStopRequest, protocol.TagCreateTopics, protocol.TagLeaderEpoch)
 }
 
 func versionRange(low, high int16) string {

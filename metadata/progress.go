@@ -24,6 +24,8 @@ type Progress struct {
 	Unreachable []FailingPeer
 	// IsApplying is true while a broker creates, deletes or changes replicas. A large change can take long.
 	IsApplying bool
+	// FullDir is a data directory that rejects records for lack of space, or "". Only a broker reports it.
+	FullDir string
 }
 
 // FailingPeer is a node that has not responded for some time.
@@ -51,6 +53,7 @@ const (
 	CauseSlowDisk    Cause = 4 // writes to [Fault.Dir] are much slower than on other nodes
 	CausePaused      Cause = 5 // the process is paused much more than those of other nodes
 	CauseStale       Cause = 6 // the node's metadata stays behind
+	CauseFullDisk    Cause = 7 // [Fault.Dir] has no room for records
 )
 
 // Fault describes a node that runs but makes no progress. It is immutable.
@@ -82,6 +85,8 @@ func (f *Fault) Describe(now time.Time) string {
 		return fmt.Sprintf("has not reached the nodes %v for %d s", f.Peers, seconds)
 	case CauseSlowDisk:
 		return fmt.Sprintf("writes to %s much more slowly than the others", f.Dir)
+	case CauseFullDisk:
+		return "has no room for records in " + f.Dir
 	case CausePaused:
 		return "is paused much more than the others"
 	case CauseStale:

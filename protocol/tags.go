@@ -1,5 +1,7 @@
 package protocol
 
+import "github.com/twmb/franz-go/pkg/kmsg"
+
 // The tagged fields that Barnabas adds to Kafka's messages. Their numbers are far from those that Apache Kafka assigns, and
 // it skips them. docs/reference/protocol-support.md lists them.
 const (
@@ -15,8 +17,11 @@ const (
 	// TagProducers is in the partitions of ListOffsets. It is empty in a request, and has a producer snapshot in the response.
 	// Only our brokers host tiered partitions.
 	TagProducers = 10_000
+	// TagUnconfirmed is in the partitions of a ListOffsets request, or in all groups of an OffsetFetch request, and is empty. The
+	// client only shows a lag, so the broker need not prove that it leads.
+	TagUnconfirmed = 10_001
 	// TagWitness is in the topics of OffsetForLeaderEpoch, and has the topic id. With it, a leader asks for the leader epochs of
-	// another broker's replicas. The response has it too if its field LeaderEpoch has these.
+	// another broker's replicas. The response has it too if its field LeaderEpoch has these. EndOffset then has the leader, or -1.
 	TagWitness = 10_000
 	// TagLeaderEpoch is a tagged field in the topics of WriteTxnMarkers: the only leader epoch in which the marker may be written, as an
 	// int32. The coordinator does not wait for a replaced leader. If that broker leads again when it gets to the marker, a marker of
@@ -35,3 +40,9 @@ const (
 	// permissions than brokers have, and would be audited and charged to a quota a second time.
 	TagCreateTopics = 10_001
 )
+
+// HasTag reports whether a message has a tagged field that kmsg does not know.
+func HasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
+	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
+	return has
+}

@@ -13,6 +13,8 @@ type Acknowledgement struct {
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
+	// IsForLeaderAck is true for acks=1. Such a writer waits for replication only as long as a hand-over or a missing lease requires it.
+	IsForLeaderAck bool
 	// MinDurability is used instead of the topic's barnabas.durable if it is higher. It affects only the leader.
 	MinDurability log.Durability
 	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
@@ -75,6 +77,9 @@ func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 	if !p.committed.add(&a, done) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
+	}
+	if a.IsForLeaderAck && !p.LeadsIn(a.LeaderEpoch) { // the next epoch has begun since the append
+		p.releaseLeaderAcks()
 	}
 	// The high watermark may have reached the offset before the writer was added. Load the log again, because it may have
 	// been replaced since the append.

@@ -16,9 +16,10 @@ type commitList struct {
 }
 
 type commitWaiter struct {
-	offset int64
-	gaveUp *atomic.Bool // the writer's Acknowledgement.GaveUp; may be nil
-	done   func(error)
+	offset         int64
+	isForLeaderAck bool
+	gaveUp         *atomic.Bool // the writer's Acknowledgement.GaveUp; may be nil
+	done           func(error)
 }
 
 // beginEpoch starts a new leader epoch and returns the writers that were still waiting in the previous one.
@@ -50,7 +51,7 @@ func (c *commitList) add(a *Acknowledgement, done func(error)) bool {
 	if !c.hasEpochLocked(a.LeaderEpoch) {
 		return false
 	}
-	c.waiting = append(c.waiting, commitWaiter{offset: a.Offset, gaveUp: a.GaveUp, done: done})
+	c.waiting = append(c.waiting, commitWaiter{offset: a.Offset, isForLeaderAck: a.IsForLeaderAck, gaveUp: a.GaveUp, done: done})
 	c.count.Add(1)
 	return true
 }
@@ -79,12 +80,13 @@ func (c *commitList) completeUpTo(leaderEpoch int32, highWatermark int64) {
 	if c.count.Load() == 0 {
 		return
 	}
-	for _, w := range c.takeReached(leaderEpoch, highWatermark) {
+	for _, w := range c.take(leaderEpoch, func(w commitWaiter) bool { return w.offset <= highWatermark }) {
 		w.done(nil)
 	}
 }
 
-func (c *commitList) takeReached(leaderEpoch int32, highWatermark int64) (taken []commitWaiter) {
+// take removes the writers that are done. It calls isDone with mu held.
+func (c *commitList) take(leaderEpoch int32, isDone func(commitWaiter) bool) (taken []commitWaiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.hasEpochLocked(leaderEpoch) {
@@ -92,7 +94,7 @@ func (c *commitList) takeReached(leaderEpoch int32, highWatermark int64) (taken 
 	}
 	rest := c.waiting[:0]
 	for _, w := range c.waiting {
-		if w.offset <= highWatermark {
+		if isDone(w) {
 			taken = append(taken, w)
 		} else {
 			rest = append(rest, w)

@@ -1,7 +1,10 @@
 package replication
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,14 +18,19 @@ import (
 //
 // A leadership is confirmed if all its witnesses, or the metadata store, know no later leader epoch.
 //
-// Invariant: only a response to a request that was made after a Confirmation began counts for it.
+// Invariant: only a response to a request that was made after the moment of a Confirmation counts for it.
 
 // StoreWitness stands for the metadata store where the id of a witness is expected.
 const StoreWitness int32 = -1
 
-// Confirmation is the attempt to prove that leaderships of this broker had no successor when it began. It is safe for concurrent use.
+// ErrUnproven says that a leadership is neither confirmed nor refuted. Its code makes clients ask for the metadata, and try again.
+var ErrUnproven = fmt.Errorf("%w: neither the controller nor the in-sync replicas confirm that this broker leads", protocol.ErrLeaderNotAvailable)
+
+// Confirmation is one attempt to prove that leaderships of this broker had no successor at a moment, such as the arrival of a request.
+// It is safe for concurrent use.
 type Confirmation struct {
 	manager *Manager
+	moment  time.Time
 	began   time.Time
 	claims  []*claim // those that have witnesses
 	byOwner map[*Partition]*claim
@@ -53,15 +61,21 @@ type confirmations struct {
 	wake    map[int32]chan struct{} // of the goroutine that asks a witness
 	// awaitedSince has the time of the first request to a witness since its last response.
 	awaitedSince map[int32]time.Time
+	roundTrips   map[int32]roundTrip // the last one to each witness
 }
 
-// witnesses returns the other replicas that the controller could elect cleanly. Only a leader adds replicas to the ISR. But one that
+type roundTrip struct {
+	sent   time.Time
+	length time.Duration
+}
+
+// witnesses returns the other replicas that the controller could elect by itself. Only a leader adds replicas to the ISR. But one that
 // has left an ISR below the minimum may be eligible (KIP-966), and the leader does not learn which are.
-func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
+func (l *leader) witnesses(hasEligibleReplicas, allowsUnclean bool) (brokers []int32) {
 	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
 	for i := range l.followers {
 		id := l.followers[i].broker
-		if mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {
+		if allowsUnclean || mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {
 			brokers = append(brokers, id)
 		}
 	}
@@ -74,17 +88,23 @@ func (p *Partition) witnesses() (brokers []int32, leaderEpoch int32, leads bool)
 		return nil, role.LeaderEpoch, role.Leader == p.brokerID
 	}
 	hasEligibleReplicas := p.manager.opts.HasEligibleReplicas()
+	allowsUnclean := p.manager.opts.AllowsUncleanElection(p.Topic)
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	if p.leader == nil {
 		return nil, 0, false
 	}
-	return p.leader.witnesses(hasEligibleReplicas), p.Role().LeaderEpoch, true
+	return p.leader.witnesses(hasEligibleReplicas, allowsUnclean), p.Role().LeaderEpoch, true
 }
 
 // BeginConfirmation begins to confirm those of the partitions that this broker leads. Entries may be nil, or repeated.
 func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
-	c := &Confirmation{manager: m, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
+	return m.BeginConfirmationFor(m.opts.Now(), partitions...)
+}
+
+// BeginConfirmationFor is BeginConfirmation for a moment in the past. A partition that has been confirmed since needs no message.
+func (m *Manager) BeginConfirmationFor(moment time.Time, partitions ...*Partition) *Confirmation {
+	c := &Confirmation{manager: m, moment: moment, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
 	asked := map[int32][]*claim{}
 	for _, p := range partitions {
 		if p == nil || c.byOwner[p] != nil || p.isOutdated() {
@@ -96,6 +116,10 @@ func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 		}
 		k := &claim{confirmation: c, partition: p, leaderEpoch: leaderEpoch, missing: len(witnesses)}
 		c.byOwner[p] = k
+		if last := p.outcomeOf(leaderEpoch); last.isConfirmed && last.began.After(moment) {
+			k.isConfirmed.Store(true)
+			continue
+		}
 		if len(witnesses) == 0 {
 			k.recordOutcome(true)
 			continue
@@ -114,7 +138,7 @@ func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 	defer m.confirmations.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(asked)) {
 		m.enqueueClaimsLocked(id, asked[id]...)
-		if since, ok := m.confirmations.awaitedSince[id]; !ok || c.began.Sub(since) < slowWitness {
+		if !m.isStoreFasterLocked(id, c.began) {
 			continue
 		}
 		for _, k := range asked[id] {
@@ -124,33 +148,71 @@ func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 	return c
 }
 
+// askForSuccessor asks the other replicas who leads a partition whose role here is outdated; see [Partition.Successor]. Their responses
+// cannot confirm it. It takes no lock of the partition, because its disk may hang.
+func (m *Manager) askForSuccessor(p *Partition, role *Role) {
+	c := &Confirmation{manager: m, began: m.opts.Now(), done: make(chan struct{}), undecided: 1}
+	k := &claim{confirmation: c, partition: p, leaderEpoch: role.LeaderEpoch, missing: math.MaxInt, isAtStore: true}
+	m.confirmations.mu.Lock()
+	defer m.confirmations.mu.Unlock()
+	for _, id := range role.Replicas {
+		if id != m.opts.BrokerID {
+			m.enqueueClaimsLocked(id, k)
+		}
+	}
+}
+
+// isStoreFasterLocked reports whether the store will probably respond before a witness, because that is silent or far.
+func (m *Manager) isStoreFasterLocked(witness int32, now time.Time) bool {
+	if since, ok := m.confirmations.awaitedSince[witness]; ok && now.Sub(since) >= slowWitness {
+		return true
+	}
+	toStore := storeReadPause
+	if last := m.confirmations.roundTrips[StoreWitness]; now.Sub(last.sent) < roundTripLifetime { // else it is measured again
+		toStore += last.length
+	}
+	return m.confirmations.roundTrips[witness].length > toStore && m.opts.IsStoreExact()
+}
+
 // IsDone reports whether each leadership has been confirmed or refuted.
 func (c *Confirmation) IsDone() bool { return isSignaled(c.done) }
 
-// Proves reports whether the leadership of p in leaderEpoch has been confirmed. p may be nil.
-func (c *Confirmation) Proves(p *Partition, leaderEpoch int32) bool {
+// Check returns nil if what this broker has read as the leader in leaderEpoch, after the moment, was current at that moment. The
+// error is NOT_LEADER_OR_FOLLOWER if there is a sign of another leader, and else [ErrUnproven]. p may be nil.
+func (c *Confirmation) Check(p *Partition, leaderEpoch int32) error {
 	k := c.byOwner[p]
-	return k != nil && k.leaderEpoch == leaderEpoch && k.isConfirmed.Load()
-}
-
-// Refutes reports whether a witness or the store has contradicted the present leader epoch of p. p may be nil.
-func (c *Confirmation) Refutes(p *Partition) bool {
-	k := c.byOwner[p]
-	if k == nil || k.leaderEpoch != p.Role().LeaderEpoch {
-		return false
-	}
-	c.manager.confirmations.mu.Lock()
-	defer c.manager.confirmations.mu.Unlock()
-	return k.isDecided && !k.isConfirmed.Load()
-}
-
-// CheckEnd returns nil if the high watermark of p from now on includes all that was committed before the confirmation began. Its
-// errors are retriable. p may be nil.
-func (c *Confirmation) CheckEnd(p *Partition) error {
-	switch {
-	case p == nil || !c.Proves(p, p.Role().LeaderEpoch):
+	if k == nil {
 		return protocol.ErrNotLeaderOrFollower
-	case !p.IsCaughtUp():
+	}
+	isConfirmed := k.isConfirmed.Load()
+	switch {
+	case isConfirmed && k.leaderEpoch <= leaderEpoch+1: // no other broker has led between two successive epochs
+		return nil
+	case isConfirmed, p.hasSuccessor():
+		return protocol.ErrNotLeaderOrFollower
+	}
+	return ErrUnproven
+}
+
+// IsSettled reports whether no leadership is unproven, so that a further attempt would change nothing.
+func (c *Confirmation) IsSettled() bool {
+	return c.IsDone() && !c.hasUnproven()
+}
+
+func (c *Confirmation) hasUnproven() bool {
+	return slices.ContainsFunc(c.claims, func(k *claim) bool { return !k.isConfirmed.Load() && !k.partition.hasSuccessor() })
+}
+
+// CheckEnd returns nil if the high watermark of p from now on includes all that was committed before the moment. Its errors are
+// retriable. p may be nil.
+func (c *Confirmation) CheckEnd(p *Partition) error {
+	if p == nil || p.Role().Leader != p.brokerID {
+		return protocol.ErrNotLeaderOrFollower
+	}
+	if err := c.Check(p, p.Role().LeaderEpoch); err != nil {
+		return err
+	}
+	if !p.IsCaughtUp() {
 		return protocol.ErrOffsetNotAvailable
 	}
 	return nil
@@ -211,7 +273,11 @@ func (k *claim) recordOutcome(isConfirmed bool) {
 	k.isConfirmed.Store(isConfirmed)
 	p, began := k.partition, k.confirmation.began
 	if last := p.lastOutcome.Load(); last == nil || !last.began.After(began) {
-		p.lastOutcome.Store(&claimOutcome{leaderEpoch: k.leaderEpoch, began: began, isConfirmed: isConfirmed})
+		next := &claimOutcome{leaderEpoch: k.leaderEpoch, began: began, isConfirmed: isConfirmed}
+		if !isConfirmed {
+			next.refutedSince = cmp.Or(p.outcomeOf(k.leaderEpoch).refutedSince, p.manager.opts.Now())
+		}
+		p.lastOutcome.Store(next)
 	}
 	if !isConfirmed {
 		p.manager.confirmations.hasRefuted.Store(true)
@@ -224,6 +290,7 @@ type WitnessRequest struct {
 
 	manager *Manager
 	witness int32
+	sent    time.Time
 	claims  [][]*claim // for each of Leaderships
 }
 
@@ -239,7 +306,7 @@ func (m *Manager) AwaitedWitnesses() []int32 {
 func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 	m.confirmations.mu.Lock()
 	defer m.confirmations.mu.Unlock()
-	r, indexes := &WitnessRequest{manager: m, witness: witness}, map[metadata.Leadership]int{}
+	r, indexes := &WitnessRequest{manager: m, witness: witness, sent: m.opts.Now()}, map[metadata.Leadership]int{}
 	for _, k := range m.confirmations.pending[witness] {
 		if k.isDecided {
 			continue
@@ -259,7 +326,7 @@ func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 		return nil
 	}
 	if _, ok := m.confirmations.awaitedSince[witness]; !ok {
-		m.confirmations.awaitedSince[witness] = m.opts.Now()
+		m.confirmations.awaitedSince[witness] = r.sent
 	}
 	return r
 }
@@ -268,10 +335,11 @@ func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 	r.manager.confirmations.mu.Lock()
 	defer r.manager.confirmations.mu.Unlock()
+	now := r.manager.opts.Now()
 	if err == nil {
 		delete(r.manager.confirmations.awaitedSince, r.witness)
+		r.manager.confirmations.roundTrips[r.witness] = roundTrip{sent: r.sent, length: now.Sub(r.sent)}
 	}
-	now := r.manager.opts.Now()
 	for i, claims := range r.claims {
 		for _, k := range claims {
 			switch {
@@ -279,9 +347,20 @@ func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 				k.noteEpochLocked(r.witness, leaderEpochs[i])
 			case r.witness != StoreWitness:
 				k.askStoreLocked()
-			case now.Sub(k.confirmation.began) < confirmationTimeout: // the next controller may respond
+			case now.Sub(k.confirmation.began) < attemptTimeout: // the next controller may respond
 				r.manager.enqueueClaimsLocked(StoreWitness, k)
 			}
+		}
+	}
+}
+
+// noteLeaders takes the leader that a witness has for each of Leaderships. It comes before HandleResponse.
+func (r *WitnessRequest) noteLeaders(leaders []protocol.LeaderIDAndEpoch) {
+	for i, leader := range leaders {
+		p := r.claims[i][0].partition
+		known := cmp.Or(p.reportedLeader.Load(), new(protocol.LeaderIDAndEpoch))
+		if leader.LeaderEpoch > max(r.Leaderships[i].LeaderEpoch, known.LeaderEpoch) {
+			p.reportedLeader.Store(new(leader))
 		}
 	}
 }
@@ -289,9 +368,16 @@ func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 // WitnessedEpoch returns the leader epoch of this broker's replica of a partition, or metadata.NoLeaderEpoch. It takes no lock, so a
 // broker with a hanging disk is a witness too.
 func (m *Manager) WitnessedEpoch(l metadata.Leadership) int32 {
+	return m.witnessedLeader(l).LeaderEpoch
+}
+
+var unknownLeader = protocol.LeaderIDAndEpoch{LeaderID: noLeader, LeaderEpoch: metadata.NoLeaderEpoch}
+
+func (m *Manager) witnessedLeader(l metadata.Leadership) protocol.LeaderIDAndEpoch {
 	p := m.Get(l.Topic, l.Partition)
 	if p == nil || !l.IsOf(p.TopicID) {
-		return metadata.NoLeaderEpoch
+		return unknownLeader
 	}
-	return p.Role().LeaderEpoch
+	role := p.Role()
+	return protocol.LeaderIDAndEpoch{LeaderID: role.Leader, LeaderEpoch: role.LeaderEpoch}
 }

@@ -3,6 +3,8 @@ package replication
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,8 +17,15 @@ import (
 // This file has the goroutines, the timers and the messages of confirmation.go.
 
 const (
-	// confirmationTimeout limits the wait of a client.
-	confirmationTimeout = 2 * time.Second
+	// MaxProofWait limits the wait of a client. It outlasts a change of the controller, and a session of ZooKeeper. It ends before
+	// most clients give up on a request, after 30 s, so that they get the results of their other partitions.
+	MaxProofWait = 25 * time.Second
+	// attemptTimeout is the time after which the witnesses are asked again. A later response still counts.
+	attemptTimeout = time.Second
+	// metadataDelay is how much earlier than this broker a witness may learn of a leader epoch.
+	metadataDelay = time.Second
+	// roundTripLifetime is how long the measured round trip to the store counts.
+	roundTripLifetime = time.Minute
 	// witnessTimeout limits one request to a witness or the store. It is longer, because a login may come first.
 	witnessTimeout = 4 * time.Second
 	// slowWitness is the wait after which the store is asked too.
@@ -33,19 +42,34 @@ type WitnessConnection interface {
 	Close() error
 }
 
-// Confirm begins a confirmation, and waits for it.
+// Confirm begins a confirmation, and settles it.
 func (m *Manager) Confirm(ctx context.Context, partitions ...*Partition) *Confirmation {
-	c := m.BeginConfirmation(partitions...)
-	c.Wait(ctx)
-	return c
+	return m.BeginConfirmation(partitions...).Settle(ctx, nil)
 }
 
-// Wait returns when the confirmation is done or ctx ends, and at most after two seconds.
+// Settle makes attempts until no leadership is unproven, and returns the last one. It gives up when ctx ends, after [MaxProofWait],
+// or if mayGoOn, which may be nil, reports false between two attempts.
+func (c *Confirmation) Settle(ctx context.Context, mayGoOn func() bool) *Confirmation {
+	ctx, cancel := context.WithTimeout(ctx, MaxProofWait)
+	defer cancel()
+	for {
+		c.Wait(ctx)
+		if !c.hasUnproven() || ctx.Err() != nil || (mayGoOn != nil && !mayGoOn()) {
+			return c
+		}
+		if c.IsDone() { // the metadata will say who leads in the later epoch
+			_ = pace.Sleep(ctx, storeReadPause)
+		}
+		c = c.manager.BeginConfirmationFor(c.moment, slices.Collect(maps.Keys(c.byOwner))...)
+	}
+}
+
+// Wait returns when this attempt is done or ctx ends, and at most after a second.
 func (c *Confirmation) Wait(ctx context.Context) {
 	if c.IsDone() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmationTimeout)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	fallback := time.AfterFunc(slowWitness, c.AskStore)
 	defer fallback.Stop()
@@ -55,16 +79,13 @@ func (c *Confirmation) Wait(ctx context.Context) {
 	}
 }
 
-// Then calls f when Wait would return. It does not block; unless the confirmation is done, f runs in another goroutine.
-func (c *Confirmation) Then(ctx context.Context, f func()) {
-	if c.IsDone() {
-		f()
+// Then calls f with the result of Settle. It does not block; unless the confirmation is settled, f runs in another goroutine.
+func (c *Confirmation) Then(ctx context.Context, f func(*Confirmation)) {
+	if c.IsSettled() {
+		f(c)
 		return
 	}
-	go func() {
-		c.Wait(ctx)
-		f()
-	}()
+	go func() { f(c.Settle(ctx, nil)) }()
 }
 
 // wakeAskerLocked wakes the goroutine that asks a witness, and starts it if there is none.
@@ -102,7 +123,7 @@ func (a *asker) run(ctx context.Context, wake <-chan struct{}) {
 		if r == nil {
 			continue
 		}
-		epochs, err := a.ask(ctx, r.Leaderships)
+		epochs, err := a.ask(ctx, r)
 		r.HandleResponse(epochs, err)
 		if err != nil {
 			_ = pace.Sleep(ctx, witnessRetryPause)
@@ -112,7 +133,7 @@ func (a *asker) run(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-func (a *asker) ask(ctx context.Context, asked []metadata.Leadership) ([]int32, error) {
+func (a *asker) ask(ctx context.Context, r *WitnessRequest) ([]int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()
 	opts := &a.manager.opts
@@ -120,9 +141,9 @@ func (a *asker) ask(ctx context.Context, asked []metadata.Leadership) ([]int32, 
 	case opts.ReadLeaderEpochs == nil || opts.ConnectWitness == nil:
 		return nil, errors.ErrUnsupported
 	case a.witness == StoreWitness:
-		return opts.ReadLeaderEpochs(ctx, asked)
+		return opts.ReadLeaderEpochs(ctx, r.Leaderships)
 	case a.conn != nil:
-		if epochs, err := a.send(ctx, asked); err == nil {
+		if epochs, err := a.send(ctx, r); err == nil {
 			return epochs, nil
 		}
 		// The witness may have restarted, or closed the connection as idle.
@@ -132,16 +153,22 @@ func (a *asker) ask(ctx context.Context, asked []metadata.Leadership) ([]int32, 
 		return nil, err
 	}
 	a.conn = conn
-	return a.send(ctx, asked)
+	return a.send(ctx, r)
 }
 
-func (a *asker) send(ctx context.Context, asked []metadata.Leadership) ([]int32, error) {
-	resp, err := encodeWitnessRequest(a.manager.opts.BrokerID, asked).RequestWith(ctx, a.conn)
+func (a *asker) send(ctx context.Context, r *WitnessRequest) ([]int32, error) {
+	resp, err := encodeWitnessRequest(a.manager.opts.BrokerID, r.Leaderships).RequestWith(ctx, a.conn)
 	if err != nil {
 		a.disconnect()
 		return nil, err
 	}
-	return decodeWitnessResponse(asked, resp), nil
+	leaders := decodeWitnessResponse(r.Leaderships, resp)
+	r.noteLeaders(leaders)
+	epochs := make([]int32, len(leaders))
+	for i := range leaders {
+		epochs[i] = leaders[i].LeaderEpoch
+	}
+	return epochs, nil
 }
 
 func (a *asker) disconnect() {
@@ -168,29 +195,30 @@ func encodeWitnessRequest(self int32, asked []metadata.Leadership) *kmsg.OffsetF
 	return req
 }
 
-// decodeWitnessResponse returns a leader epoch for each of asked. Both kinds of brokers respond in the order of the request.
-func decodeWitnessResponse(asked []metadata.Leadership, resp *kmsg.OffsetForLeaderEpochResponse) []int32 {
-	epochs := make([]int32, 0, len(asked))
+// decodeWitnessResponse returns a leader epoch for each of asked, and from our brokers also its leader. Both kinds of brokers respond in
+// the order of the request.
+func decodeWitnessResponse(asked []metadata.Leadership, resp *kmsg.OffsetForLeaderEpochResponse) []protocol.LeaderIDAndEpoch {
+	leaders := make([]protocol.LeaderIDAndEpoch, 0, len(asked))
 	for _, t := range resp.Topics {
-		_, hasEpochs := witnessTag(&t.UnknownTags)
-		for _, p := range t.Partitions[:min(len(t.Partitions), len(asked)-len(epochs))] {
-			l, code, epoch := asked[len(epochs)], protocol.ErrorCode(p.ErrorCode), metadata.NoLeaderEpoch
+		_, hasLeaders := witnessTag(&t.UnknownTags)
+		for _, p := range t.Partitions[:min(len(t.Partitions), len(asked)-len(leaders))] {
+			l, code, leader := asked[len(leaders)], protocol.ErrorCode(p.ErrorCode), unknownLeader
 			switch {
 			case l.Topic != t.Topic || l.Partition != p.Partition:
-			case hasEpochs:
-				epoch = p.LeaderEpoch
+			case hasLeaders:
+				leader.LeaderID, leader.LeaderEpoch = int32(p.EndOffset), p.LeaderEpoch
 			case code == protocol.ErrUnknownLeaderEpoch:
-				epoch = l.LeaderEpoch
+				leader.LeaderEpoch = l.LeaderEpoch
 			case code == protocol.None, code == protocol.ErrFencedLeaderEpoch:
-				epoch = l.LeaderEpoch + 1
+				leader.LeaderEpoch = l.LeaderEpoch + 1
 			}
-			epochs = append(epochs, epoch)
+			leaders = append(leaders, leader)
 		}
 	}
-	for len(epochs) < len(asked) {
-		epochs = append(epochs, metadata.NoLeaderEpoch)
+	for len(leaders) < len(asked) {
+		leaders = append(leaders, unknownLeader)
 	}
-	return epochs
+	return leaders
 }
 
 func witnessTag(tags *kmsg.Tags) (topicID protocol.UUID, ok bool) {
@@ -213,8 +241,9 @@ func (m *Manager) RespondAsWitness(asked *kmsg.OffsetForLeaderEpochRequestTopic)
 	out.UnknownTags.Set(protocol.TagWitness, topicID[:])
 	for _, p := range asked.Partitions {
 		l := metadata.Leadership{TopicPartition: protocol.TopicPartition{Topic: asked.Topic, Partition: p.Partition}, TopicID: topicID}
+		leader := m.witnessedLeader(l)
 		out.Partitions = append(out.Partitions,
-			kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, LeaderEpoch: m.WitnessedEpoch(l), EndOffset: -1})
+			kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, LeaderEpoch: leader.LeaderEpoch, EndOffset: int64(leader.LeaderID)})
 	}
 	return out, true
 }

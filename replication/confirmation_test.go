@@ -56,8 +56,8 @@ func TestConfirmationNeedsAllWitnessesOrTheStore(t *testing.T) {
 			for _, r := range tt.responses {
 				m.NextWitnessRequest(r.from).HandleResponse([]int32{r.epoch}, r.err)
 			}
-			if c.IsDone() != tt.isDone || c.Proves(p, 5) != tt.isProven || c.Proves(p, 6) {
-				t.Errorf("done: %v, proven: %v", c.IsDone(), c.Proves(p, 5))
+			if c.IsDone() != tt.isDone || (c.Check(p, 5) == nil) != tt.isProven || c.Check(p, 3) == nil {
+				t.Errorf("done: %v, result: %v", c.IsDone(), c.Check(p, 5))
 			}
 		})
 	}
@@ -73,8 +73,90 @@ func TestLaterConfirmationsShareTheNextRequest(t *testing.T) {
 		t.Fatal("a response must count exactly for the confirmations from before its request")
 	}
 	m.NextWitnessRequest(2).HandleResponse([]int32{5}, nil)
-	if !second.Proves(p, 5) || !third.Proves(p, 5) {
+	if second.Check(p, 5) != nil || third.Check(p, 5) != nil {
 		t.Error("one entry of one request has not confirmed both")
+	}
+}
+
+func TestProofCountsOnlyForRequestsThatArrivedBeforeIt(t *testing.T) {
+	now := time.Now()
+	m, p := steppedLeader(t, Options{Now: func() time.Time { return now }}, 1, 2)
+	began := now
+	m.BeginConfirmation(p)
+	now = now.Add(time.Millisecond)
+	m.NextWitnessRequest(2).HandleResponse([]int32{5}, nil)
+	for arrived, want := range map[time.Time]error{began.Add(-1): nil, began: ErrUnproven, now: ErrUnproven} {
+		if got := m.BeginConfirmationFor(arrived, p).Check(p, 5); got != want {
+			t.Errorf("%v after the proof began: %v, want %v", arrived.Sub(began), got, want)
+		}
+	}
+}
+
+// The controller also begins epochs in which the leader stays, and a witness can learn of one first.
+func TestLaterEpochIsNoSuccessorAtFirst(t *testing.T) {
+	now := time.Now()
+	m, p := steppedLeader(t, Options{Now: func() time.Time { return now }}, 1, 2)
+	attempt := func() error {
+		c := m.BeginConfirmation(p)
+		m.NextWitnessRequest(2).HandleResponse([]int32{6}, nil)
+		return c.Check(p, 5)
+	}
+	if err := attempt(); err != ErrUnproven {
+		t.Errorf("at first: %v", err)
+	}
+	now = now.Add(metadataDelay)
+	if err := attempt(); err != protocol.ErrNotLeaderOrFollower {
+		t.Errorf("without new metadata: %v", err)
+	}
+	mustApply(t, m, command(1, 1, 6, 1, 1, 2))
+	if err := attempt(); err != nil {
+		t.Errorf("as the leader of that epoch: %v", err)
+	}
+}
+
+func TestOutdatedLeaderLearnsOfItsSuccessorAndGetsNoProof(t *testing.T) {
+	m, p := steppedLeader(t, Options{IsOutdated: func(string) bool { return true }, LeaseDuration: time.Hour}, 1, 2, 3)
+	m.RenewConfirmations()
+	m.NextWitnessRequest(2).HandleResponse([]int32{5}, nil)
+	m.NextWitnessRequest(3).HandleResponse([]int32{5}, nil)
+	if p.isRecentlyConfirmed(5) {
+		t.Error("it has a proof")
+	}
+	m.RenewConfirmations()
+	m.NextWitnessRequest(2).noteLeaders([]protocol.LeaderIDAndEpoch{{LeaderID: 3, LeaderEpoch: 6}})
+	if got := p.Successor(5); got == nil || got.LeaderID != 3 || p.Successor(6) != nil {
+		t.Errorf("its successor is %v", got)
+	}
+}
+
+func TestStoreIsAskedAtOnceIfItIsNearer(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		witness, store time.Duration
+		isExact        bool
+		wantRequests   int // of five confirmations
+	}{
+		{witness: 80 * ms, store: ms, isExact: true, wantRequests: 4},
+		{witness: 80 * ms, store: 70 * ms, isExact: true, wantRequests: 1},
+		{witness: 2 * ms, store: ms, isExact: true},
+		{witness: 80 * ms, store: ms},
+	} {
+		now, requests := time.Now(), 0
+		m, p := steppedLeader(t, Options{Now: func() time.Time { return now }, IsStoreExact: func() bool { return tt.isExact }}, 1, 2)
+		for range 5 {
+			m.BeginConfirmation(p)
+			toWitness, toStore := m.NextWitnessRequest(2), m.NextWitnessRequest(StoreWitness)
+			now = now.Add(tt.store)
+			if toStore != nil {
+				requests++
+				toStore.HandleResponse([]int32{5}, nil)
+			}
+			now = now.Add(tt.witness - tt.store)
+			toWitness.HandleResponse([]int32{5}, nil)
+		}
+		if requests != tt.wantRequests {
+			t.Errorf("%+v: %d requests to the store", tt, requests)
+		}
 	}
 }
 
@@ -97,18 +179,19 @@ func TestStoreIsAskedAtOnceWhileAWitnessIsSilent(t *testing.T) {
 
 func TestWitnessesAreTheReplicasThatCouldBeElected(t *testing.T) {
 	for _, tt := range []struct {
-		isr, proposed []int32
-		hasEligible   bool
-		want          []int32
+		isr, proposed              []int32
+		hasEligible, allowsUnclean bool
+		want                       []int32
 	}{
 		{isr: []int32{1, 2}, hasEligible: true, want: []int32{2}},
 		{isr: []int32{1, 2}, proposed: []int32{1, 2, 3}, want: []int32{2, 3}},
 		{isr: []int32{1, 2, 3}, proposed: []int32{1, 2}, want: []int32{2, 3}},
 		{isr: []int32{1}, hasEligible: true, want: []int32{2, 3}},
 		{isr: []int32{1}},
+		{isr: []int32{1, 2}, allowsUnclean: true, want: []int32{2, 3}},
 	} {
 		l := leader{self: 1, isr: tt.isr, proposed: tt.proposed, minInSync: 2, followers: []follower{{broker: 2}, {broker: 3}}}
-		if got := l.witnesses(tt.hasEligible); !slices.Equal(got, tt.want) {
+		if got := l.witnesses(tt.hasEligible, tt.allowsUnclean); !slices.Equal(got, tt.want) {
 			t.Errorf("%+v: %v", tt, got)
 		}
 	}
@@ -119,7 +202,7 @@ func TestFetchAndAcksOneFollowTheLease(t *testing.T) {
 	m, p := steppedLeader(t, Options{HasLease: func() bool { return hasLease }, LeaseDuration: time.Second, Now: func() time.Time { return now }}, 1, 2)
 	expect := func(when string, signalsEnd, acknowledges bool) {
 		t.Helper()
-		if end, alone := p.MaySignalEnd(p.Role(), 0), p.MayAcknowledgeAlone(p.Role().LeaderEpoch); end != signalsEnd || alone != acknowledges {
+		if end, alone := p.CheckFetchedEnd(p.Role(), 0) == nil, p.MayAcknowledgeAlone(p.Role().LeaderEpoch); end != signalsEnd || alone != acknowledges {
 			t.Errorf("%s: signals the end: %v, acknowledges alone: %v", when, end, alone)
 		}
 	}
@@ -157,7 +240,7 @@ func TestWitnessComparesTopicIDs(t *testing.T) {
 		out, _ := m.RespondAsWitness(&topic)
 		resp.Topics = append(resp.Topics, out)
 	}
-	if got := decodeWitnessResponse(asked, &resp); !slices.Equal(got, []int32{5, -1, -1}) {
+	if got := decodeWitnessResponse(asked, &resp); !slices.Equal(got, []protocol.LeaderIDAndEpoch{{LeaderID: 1, LeaderEpoch: 5}, unknownLeader, unknownLeader}) {
 		t.Errorf("leader epochs %v", got)
 	}
 }

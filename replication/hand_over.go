@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -17,6 +18,36 @@ func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 	// A hand-over or a new role that the second check misses finds the new offset.
 	raise(&p.acknowledgedEnd, a.Offset)
 	return !p.isHandedOver(a.LeaderEpoch) && p.LeadsIn(a.LeaderEpoch)
+}
+
+// releaseLeaderAcks acknowledges the writes with acks=1 that wait for a hand-over which the controller has given up.
+func (p *Partition) releaseLeaderAcks() {
+	epoch := p.Role().LeaderEpoch
+	if p.WaitingWriters() == 0 || !p.MayAcknowledgeAlone(epoch) {
+		return
+	}
+	released := p.committed.take(epoch, func(w commitWaiter) bool {
+		return w.isForLeaderAck && p.AcknowledgeUnreplicated(Acknowledgement{LeaderEpoch: epoch, Offset: w.offset})
+	})
+	for _, w := range released {
+		w.done(nil)
+	}
+}
+
+// HasSoleCopy reports whether this broker leads, and has acknowledged records that none of its followers is known to have. It is false
+// while the partition's lock is taken, because the holder may wait for a disk.
+func (p *Partition) HasSoleCopy() bool {
+	if !p.leaderMu.TryLock() {
+		return false
+	}
+	defer p.leaderMu.Unlock()
+	l := p.leader
+	if l == nil || len(l.followers) == 0 {
+		return false
+	}
+	end := min(p.acknowledgedEnd.Load(), l.logEnd)
+	isCommitted := len(l.isr) > 1 && l.highWatermark >= end
+	return !isCommitted && !slices.ContainsFunc(l.followers, func(f follower) bool { return max(f.provenOffset, 0) >= end })
 }
 
 func (p *Partition) isHandedOver(leaderEpoch int32) bool {
@@ -57,7 +88,8 @@ func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 			}
 			if p.leader != nil && p.LeadsIn(epoch) {
 				l := metadata.HandOverID{PartitionID: metadata.PartitionID{TopicID: id, Partition: p.Partition}, LeaderEpoch: epoch}
-				all = append(all, metadata.HandOver{HandOverID: l, Behind: p.leader.followersBehind(p.acknowledgedEnd.Load())})
+				end := max(p.acknowledgedEnd.Load(), p.epochStart.Load()) // an earlier leader may have acknowledged what this one began with
+				all = append(all, metadata.HandOver{HandOverID: l, Behind: p.leader.followersBehind(end)})
 			}
 			p.leaderMu.Unlock()
 		}
@@ -65,10 +97,9 @@ func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 	return all
 }
 
-// followersBehind returns the followers that lack uncommitted records below an offset, or from before this leader epoch. An earlier
-// leader may have acknowledged those.
+// followersBehind returns the followers that lack uncommitted records below an offset.
 func (l *leader) followersBehind(acknowledgedEnd int64) (behind []metadata.FollowerLag) {
-	goal := max(l.epochStart, min(acknowledgedEnd, l.logEnd))
+	goal := min(acknowledgedEnd, l.logEnd)
 	for i := range l.followers {
 		f := &l.followers[i]
 		if lag := goal - max(f.provenOffset, l.highWatermark); lag > 0 {

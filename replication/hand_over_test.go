@@ -40,7 +40,11 @@ func TestHandOverNamesFollowersThatLackAcknowledgedRecords(t *testing.T) {
 		t.Fatal("the hand-over outlasts its leader epoch")
 	}
 	begin(1)
-	wantBehind("[{2 2} {3 2}]") // all records of earlier epochs count
+	wantBehind("[{2 1} {3 1}]") // no other broker has led, so this one knows what was acknowledged
+
+	mustApply(t, m, command(1, 1, 3, 2, 1, 2, 3))
+	begin(3)
+	wantBehind("[{2 2} {3 2}]") // all records of earlier leaders count
 }
 
 func TestFormerLeaderSavesWhatItHasAcknowledged(t *testing.T) {

@@ -8,12 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AsksForProducers reports whether a follower needs [AttachProducers] for its response.
-func AsksForProducers(asked *kmsg.ListOffsetsRequestTopicPartition) (asks bool) {
-	asked.UnknownTags.Each(func(tag uint32, _ []byte) { asks = asks || tag == protocol.TagProducers })
-	return asks
-}
-
 // AttachProducers adds the producers that have no batch at or above the offset of a response.
 func AttachProducers(l *log.Log, response *kmsg.ListOffsetsResponseTopicPartition) error {
 	snapshot, err := l.ProducersBelow(response.Offset)

@@ -57,6 +57,12 @@ type Options struct {
 	ReadLeaderEpochs func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error)
 	// HasEligibleReplicas reports whether the controller elects eligible leader replicas (KIP-966). By default it does.
 	HasEligibleReplicas func() bool
+	// AllowsUncleanElection is unclean.leader.election.enable of a topic. By default it is off.
+	AllowsUncleanElection func(topic string) bool
+	// IsStoreExact reports whether ReadLeaderEpochs is as good a proof as all witnesses. By default it is not.
+	IsStoreExact func() bool
+	// IsFenced reports whether the cluster is known to go on without this broker. By default it does not.
+	IsFenced func() bool
 	// HasLease reports whether the cluster has recently counted this broker as alive. It is called for each request. By default it has.
 	HasLease func() bool
 	// LeaseDuration is how long a confirmation counts as recent.
@@ -116,6 +122,15 @@ func (o *Options) setDefaults() {
 	}
 	if o.HasEligibleReplicas == nil {
 		o.HasEligibleReplicas = func() bool { return true }
+	}
+	if o.AllowsUncleanElection == nil {
+		o.AllowsUncleanElection = func(string) bool { return false }
+	}
+	if o.IsStoreExact == nil {
+		o.IsStoreExact = func() bool { return false }
+	}
+	if o.IsFenced == nil {
+		o.IsFenced = func() bool { return false }
 	}
 	if o.HasLease == nil {
 		o.HasLease = func() bool { return true }
@@ -191,6 +206,7 @@ func NewManager(opts Options) *Manager {
 	})
 	opts.Logs.LimitRemovals(m.removalLimits)
 	m.confirmations.pending = map[int32][]*claim{}
+	m.confirmations.roundTrips = map[int32]roundTrip{}
 	m.confirmations.awaitedSince = map[int32]time.Time{}
 	m.confirmations.wake = map[int32]chan struct{}{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())

@@ -21,7 +21,7 @@ import (
 //   - Closed: the replica was stopped. This state is final; if the partition returns, it gets a new Partition.
 //
 // Invariant: a writer is acknowledged as replicated only by a high watermark of the leader epoch in which it waits. In a later
-// epoch the log may have been truncated, and the same offset may hold another record.
+// epoch the log may have been truncated, and the same offset may hold another record. Partition.WhenKept checks for that.
 //
 // Lock order: Partition.mu, then gate, leaderMu, then the log's own locks. waiters.mu, committed.mu and lowWatermark.mu are
 // leaf locks: no other lock is taken while one of them is held.
@@ -65,7 +65,8 @@ type Partition struct {
 	// epochStart is leader.epochStart of the first epoch of this leadership. It is set before the role that it belongs to.
 	epochStart atomic.Int64
 
-	lastOutcome atomic.Pointer[claimOutcome] // of the newest confirmation that was decided; may be nil
+	lastOutcome    atomic.Pointer[claimOutcome]              // of the newest confirmation that was decided; may be nil
+	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the last later one that a witness has reported; may be nil
 }
 
 // Traffic counts what clients and replicas wrote to a partition here and read from it. The counters only grow.

@@ -131,6 +131,7 @@ func (p *Partition) beginEpoch(role *Role) error {
 	}
 	if leads {
 		p.stepLeader(role.LeaderEpoch, event{kind: ticked}, 0) // advances the high watermark if this is the only in-sync replica
+		p.releaseLeaderAcks()
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func rejectInvalidCursor(r *network.Request, req *kmsg.DescribeTopicPartitionsRe
 
 func (h *Handlers) describedPartition(r *network.Request, image *metadata.Image,
 	topic *metadata.Topic, n int32) kmsg.DescribeTopicPartitionsResponseTopicPartition {
-	p := topic.Partitions[n]
+	p := h.RoutingState(topic, n)
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	out.Partition, out.LeaderID, out.LeaderEpoch = n, p.Leader, p.LeaderEpoch
 	out.Replicas, out.ISR = p.Replicas, p.ISR

@@ -233,7 +233,8 @@ func (h *Handlers) metadataTopic(r *network.Request, image *metadata.Image, topi
 	t := newMetadataTopic()
 	t.Topic, t.TopicID, t.IsInternal = &topic.Name, topic.GivenID(), metadata.IsInternal(topic.Name)
 	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(topic.Partitions))
-	for n, p := range topic.Partitions {
+	for n := range topic.Partitions {
+		p := h.RoutingState(topic, int32(n))
 		out := kmsg.NewMetadataResponseTopicPartition()
 		out.Partition, out.Leader, out.LeaderEpoch = int32(n), p.Leader, p.LeaderEpoch
 		out.Replicas, out.ISR = p.Replicas, p.ISR

@@ -2,15 +2,12 @@ package fetch
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -35,88 +32,62 @@ func (e *reportedEnds) add(p *replication.Partition, leaderEpoch int32) {
 	e.leaderEpochs = append(e.leaderEpochs, leaderEpoch)
 }
 
-// unproven returns the partitions whose results must be replaced with errUnconfirmed.
-func (e *reportedEnds) unproven(c *replication.Confirmation) map[protocol.TopicPartition]bool {
-	unproven := map[protocol.TopicPartition]bool{}
+// check returns the errors that must replace results.
+func (e *reportedEnds) check(c *replication.Confirmation) map[protocol.TopicPartition]error {
+	errs := map[protocol.TopicPartition]error{}
 	for i, p := range e.partitions {
-		if !c.Proves(p, e.leaderEpochs[i]) {
-			unproven[p.TopicPartition] = true
+		if err := c.Check(p, e.leaderEpochs[i]); err != nil {
+			errs[p.TopicPartition] = err
 		}
 	}
-	return unproven
+	return errs
 }
 
 // replyWhenConfirmed sends a response of ListOffsets. The next request of the connection starts during the wait, and shares a
 // confirmation: librdkafka sends one for each partition.
 func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsetsResponse, ends *reportedEnds) {
-	confirmation := h.Replicas.BeginConfirmation(ends.partitions...)
-	reply := func() {
-		unproven := ends.unproven(confirmation)
+	reply := func(c *replication.Confirmation) {
+		errs := ends.check(c)
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
-				if out := &t.Partitions[i]; unproven[protocol.TopicPartition{Topic: t.Topic, Partition: out.Partition}] {
-					setSearchError(out, errUnconfirmed)
+				out := &t.Partitions[i]
+				switch err := errs[protocol.TopicPartition{Topic: t.Topic, Partition: out.Partition}]; {
+				case err != nil && r.Version == 0:
+					setSearchError(out, errUnconfirmed) // the oldest clients retry no other error
+				case err != nil:
+					setSearchError(out, err)
 				}
 			}
 		}
 		r.Reply(resp)
 	}
+	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
 	// An exceeded quota must take effect before the next request starts.
-	mayDetach := !confirmation.IsDone() && request.ThrottleMs(r) == 0
+	mayDetach := !confirmation.IsSettled() && request.ThrottleMs(r) == 0
 	if !mayDetach || !h.detachedReplies.TryAcquire(1) {
-		request.AwaitConfirmation(r, confirmation)
-		reply()
+		reply(request.AwaitConfirmation(r.Context(), r, confirmation))
 		return
 	}
 	r.BeginWait(time.Now())
-	confirmation.Then(r.Context(), func() {
+	conn := request.ClientOf(r).Reading
+	conn.BeginHold()
+	go func() {
 		defer h.detachedReplies.Release(1)
-		reply()
-	})
+		defer conn.EndHold()
+		reply(confirmation.Settle(r.Context(), r.MayKeepWaiting))
+	}()
 }
 
 // confirmEpochEnds waits for a confirmation, and removes the results of OffsetForLeaderEpoch that lack it.
 func (h *Handlers) confirmEpochEnds(r *network.Request, resp *kmsg.OffsetForLeaderEpochResponse, ends *reportedEnds) {
-	confirmation := h.Replicas.BeginConfirmation(ends.partitions...)
-	request.AwaitConfirmation(r, confirmation)
-	unproven := ends.unproven(confirmation)
+	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
+	errs := ends.check(request.AwaitConfirmation(r.Context(), r, confirmation))
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
-			if out := &t.Partitions[i]; unproven[protocol.TopicPartition{Topic: t.Topic, Partition: out.Partition}] {
-				out.ErrorCode, out.LeaderEpoch, out.EndOffset = request.ErrorCode(errUnconfirmed), -1, -1
+			out := &t.Partitions[i]
+			if err := errs[protocol.TopicPartition{Topic: t.Topic, Partition: out.Partition}]; err != nil {
+				out.ErrorCode, out.LeaderEpoch, out.EndOffset = request.ErrorCode(err), -1, -1
 			}
 		}
 	}
-}
-
-// isBeyond reports whether a consumer's position may come from a later leader than that of the log l.
-func (p *fetchPartition) isBeyond(l *log.Log) bool {
-	return p.fetchOffset > l.LogEndOffset() || p.lastFetchedEpoch > l.LeaderEpoch()
-}
-
-// mayRejectOffset reports whether a consumer may learn that its position is beyond the end. If it has that position from the next
-// leader, it would then repeat or skip records. A request waits for one confirmation of all its partitions.
-func (f *fetch) mayRejectOffset(partition *replication.Partition) bool {
-	role := partition.Role()
-	if role.Leader != f.h.NodeID {
-		return partition.HasLease(role.LeaderEpoch)
-	}
-	if !partition.MaySignalEnd(role, math.MaxInt64) {
-		return false // the wait would be in vain, and would delay the other partitions
-	}
-	if f.confirmation == nil {
-		var beyondEnd []*replication.Partition
-		for i := range f.partitions {
-			asked := &f.partitions[i]
-			p := f.h.Replicas.Get(asked.name, asked.key.partition)
-			if p == nil || !f.h.Decide(f.r, acl.Read, acl.Topic(asked.name)).Allowed {
-				continue
-			}
-			if l, err := p.Log(); err == nil && asked.isBeyond(l) {
-				beyondEnd = append(beyondEnd, p)
-			}
-		}
-		f.confirmation = f.h.Replicas.Confirm(f.r.Context(), beyondEnd...)
-	}
-	return f.confirmation.Proves(partition, role.LeaderEpoch)
 }

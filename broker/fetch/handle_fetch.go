@@ -57,7 +57,9 @@ type fetch struct {
 
 	lentBytes int64 // memory that the regions of the last read hold; see lendBlock
 
-	confirmation *replication.Confirmation // nil unless an offset is beyond the end; see mayRejectOffset
+	confirmation *replication.Confirmation // nil unless an offset is beyond the end; see checkRejection
+	confirming   <-chan struct{}           // not nil if the last read has found that confirmation under way
+	lacksProof   bool                      // the last read has withheld a partition whose leader is unproven
 }
 
 // fetchBuffers is the memory of a fetch that grows with its partitions.
@@ -98,8 +100,9 @@ type fetchResult struct {
 
 	hasComeBack bool // the client would be redirected, had it not come back from the last redirection
 
-	isRemote bool            // the records are from the object store, so no wait would add to them
-	pending  <-chan struct{} // closed when such records have arrived; nil unless the read has to wait for them
+	isRemote  bool            // the records are from the object store, so no wait would add to them
+	pending   <-chan struct{} // closed when such records or a confirmation have arrived; nil unless the read has to wait for them
+	isBlocked bool            // the bytes in the log are no reason to read again
 }
 
 var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchBuffers)} }}
@@ -181,7 +184,7 @@ func (f *fetch) loadSettings() {
 	f.holdUntil, f.rack = f.r.Received.Add(earlyFollowerHold), ""
 	f.redirects = !f.replica && f.r.Version >= 11 && f.h.redirectsToFollowers()
 	if f.redirects {
-		f.rack = f.h.RackOf(f.r.Session, string(f.req.RackID))
+		f.rack = f.h.ReadRackOf(f.r, string(f.req.RackID))
 	}
 	f.hardLimit = f.r.Version <= 2
 	if f.replica {

@@ -164,7 +164,8 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 		upTo = log.UpToLastStable
 	}
 	isCaughtUp := upTo == log.UpToLogEnd || partition.IsCaughtUp() // before the high watermark is read
-	mayReportEnd := !r.ByFollower && (asked.Timestamp >= log.TimestampLatest || asked.Timestamp == log.TimestampMax)
+	needsProof := !r.ByFollower && !protocol.HasTag(&asked.UnknownTags, protocol.TagUnconfirmed)
+	mayReportEnd := needsProof && (asked.Timestamp >= log.TimestampLatest || asked.Timestamp == log.TimestampMax)
 	if r.Version == 0 {
 		if r.Rejects(protocol.TopicPartition{Topic: topic, Partition: asked.Partition}) {
 			return network.ErrRepeated
@@ -197,7 +198,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if asked.Timestamp == log.TimestampLatest {
 		out.LeaderEpoch = role.LeaderEpoch
 	}
-	if replication.AsksForProducers(asked) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
+	if protocol.HasTag(&asked.UnknownTags, protocol.TagProducers) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
 		return replication.AttachProducers(l, out)
 	}
 	return nil

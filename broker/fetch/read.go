@@ -28,6 +28,7 @@ func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
 	f.r.Scratch, f.starved, f.lentBytes = f.r.Scratch[:0], false, 0
+	f.confirming, f.lacksProof = nil, false
 	image := f.h.Image()
 	enough := len(f.partitions) == 0 && (f.session == nil || (f.full && !f.hasFollowerSession()))
 	left, got, found := f.maxBytes, int64(0), int64(0)
@@ -49,7 +50,7 @@ func (f *fetch) readAllPartitions() bool {
 		case errors.Is(err, log.ErrRemoteUnavailable):
 			// The error waits like an empty response. Consumers ask again at once, and the store needs time to come back.
 			f.failPartition(&f.partitions[i], res, err)
-			isPending = true
+			isPending, res.isBlocked = true, true
 		case errors.Is(err, errUnconfirmed):
 			// This error waits too. The confirmation may arrive before the last read.
 			f.failPartition(&f.partitions[i], res, err)
@@ -75,7 +76,7 @@ func (f *fetch) readAllPartitions() bool {
 	}
 	f.h.Metrics.Fetches.Add(found)
 	if isPending && got == 0 {
-		f.waitForStore()
+		f.waitForPending()
 	}
 	if f.starved {
 		f.noteNoConversionMemory()
@@ -125,8 +126,11 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.redirectToFollower(image, partition, l, p, res) {
 		return nil
 	}
-	if !f.replica && p.isBeyond(l) && !f.mayRejectOffset(partition) {
-		return errUnconfirmed
+	if !f.replica && p.isBeyond(l) {
+		if reason := f.checkRejection(partition, role, res); reason != nil {
+			res.isBlocked = true
+			return f.withhold(p, res, reason)
+		}
 	}
 	if res.out.DivergingEpoch, err = replication.DivergingEpoch(l, p.lastFetchedEpoch, p.fetchOffset); err != nil {
 		return err
@@ -164,8 +168,10 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	res.region = data.Region
 	res.out.RecordsSize = int(res.region.Size())
 	res.isAtEnd = res.out.RecordsSize == 0 && p.fetchOffset >= f.readLimit(l, &data)
-	if res.isAtEnd && !f.replica && !partition.MaySignalEnd(role, data.HighWatermark) {
-		return errUnconfirmed
+	if res.isAtEnd && !f.replica {
+		if reason := partition.CheckFetchedEnd(role, data.HighWatermark); reason != nil {
+			return f.withhold(p, res, reason)
+		}
 	}
 	if f.r.Version <= 3 && res.region.Size() > 0 {
 		return f.readDownConverted(l, p, res, data.NextOffset, most, minOneBatch)

@@ -15,7 +15,7 @@ func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most in
 	data, err := l.ReadForClient(p.fetchOffset, most, f.upTo, minOneBatch, f.r.Session.Principal.Name)
 	res.isRemote = data.IsRemote
 	if pending, ok := errors.AsType[*log.PendingError](err); ok {
-		res.pending, err = pending.Ready, nil
+		res.pending, res.isBlocked, err = pending.Ready, true, nil
 	}
 	return data, err
 }
@@ -35,18 +35,22 @@ func (f *fetch) lendBlock(res *fetchResult) bool {
 	return true
 }
 
-// waitForStore makes a fetch that has found nothing wait for its downloads. As with Apache Kafka, it waits
+// waitForPending makes a fetch that has found nothing wait for its downloads or its confirmation. As with Apache Kafka, it waits
 // remote.fetch.max.wait.ms even if the client has asked for less.
-func (f *fetch) waitForStore() {
+func (f *fetch) waitForPending() {
+	wait := f.h.Config().Broker().RemoteFetchMaxWait
+	if f.confirming != nil {
+		wait = rejectionWait
+	}
 	f.minBytes = max(f.minBytes, 1)
-	if least := f.r.Received.Add(f.h.Config().Broker().RemoteFetchMaxWait); f.waiter == nil && f.deadline.Before(least) {
+	if least := f.r.Received.Add(wait); f.waiter == nil && f.deadline.Before(least) {
 		f.deadline = least
 		f.late.Store(false)
 	}
 }
 
-// hasFinishedDownload reports whether a download has ended since the last read.
-func (f *fetch) hasFinishedDownload() bool {
+// hasPendingEnded reports whether a download or a confirmation has ended since the last read.
+func (f *fetch) hasPendingEnded() bool {
 	for i := range f.results {
 		select {
 		case <-f.results[i].pending:

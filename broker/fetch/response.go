@@ -52,6 +52,7 @@ func (f *fetch) reply() {
 	} else {
 		f.h.Metrics.BytesOut.Add(bytes)
 		f.noteReading()
+		f.noteWithheld()
 	}
 	if f.rack != "" {
 		f.noteRedirections()

@@ -89,7 +89,7 @@ func (f *fetch) park() bool {
 		f.notifyOfChanges()
 	}
 	f.armDeadlineAndClose(f.waiter)
-	if f.hasFinishedDownload() {
+	if f.hasPendingEnded() {
 		f.waiter.Fire()
 	}
 	return true
@@ -151,7 +151,7 @@ func (f *fetch) availableBytes() int64 {
 	var sum int64
 	for i := range f.partitions {
 		p, hosted := &f.partitions[i], f.results[i].source
-		if hosted == nil || f.results[i].pending != nil || (f.session != nil && f.results[i].isAtEnd) { // the feed counts what has come since
+		if hosted == nil || f.results[i].isBlocked || (f.session != nil && f.results[i].isAtEnd) { // the feed counts what has come since
 			continue
 		}
 		if l, err := hosted.Log(); err == nil {

@@ -18,12 +18,25 @@ type arrival struct {
 	connection uint64 // see RequestContext.Connection
 
 	conn *reading.Conn // of its last heartbeat or join, also for a member that was loaded; it may be nil
+	// heldMs is conn.Held at that request, and creditedMs is how much of the later holds has been added to the session.
+	heldMs, creditedMs int64
 }
 
 // useConn records the connection of a request that the group has accepted from the member.
 func (a *arrival) useConn(conn *reading.Conn) {
 	a.conn = conn
+	a.heldMs, a.creditedMs = conn.Held().Milliseconds(), 0
 	conn.SetMembership(reading.Joined)
+}
+
+// takeHeldMs returns by how much a session that has ended must be extended, because the broker has made its connection wait. The
+// extensions since the last heartbeat add up to at most limitMs.
+func (a *arrival) takeHeldMs(limitMs int32) int64 {
+	const stepMs = 100 // limits the ticks during a hold
+	steps := (a.conn.Held().Milliseconds() - a.heldMs + stepMs - 1) / stepMs
+	extensionMs := max(0, min(steps*stepMs, int64(limitMs))-a.creditedMs)
+	a.creditedMs += extensionMs
+	return extensionMs
 }
 
 // participant is what a change says of a member of any kind of group.

@@ -339,6 +339,9 @@ func (c *core) handleDeadlines(e tickEvent) {
 	}
 	var expired []*member
 	for _, m := range g.members {
+		if m.deadlineMs <= now {
+			m.deadlineMs += m.takeHeldMs(m.rebalanceTimeoutMs)
+		}
 		if at := m.sessionDeadline(); at != 0 && at <= now {
 			expired = append(expired, m)
 			c.reportTimeout(g, m, adminapi.MemberExpired, at)

@@ -223,8 +223,13 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	}
 	client := request.ClientOf(r)
 	usesLibrdkafka := isLibrdkafka(client.SoftwareName, client.SoftwareVersion)
-	h.groups.OffsetFetch(rc, req, h.confirmCoordinator(r, req), h.Lookup(r, acl.Describe),
+	proof := h.confirmCoordinator(r, req)
+	h.groups.OffsetFetch(rc, req, proof.filter, h.Lookup(r, acl.Describe),
 		func(resp *kmsg.OffsetFetchResponse) {
+			if proof.isMissing {
+				r.HangUp(replication.ErrUnproven)
+				return
+			}
 			if r.Version == 0 && h.opts.FormerOffsets != nil {
 				h.addFormerOffsets(req.Group, resp)
 			}
@@ -233,44 +238,6 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 			}
 			r.Reply(resp)
 		})
-}
-
-// confirmCoordinator waits for the proof that no other broker coordinates the groups of a request. It returns a filter that authorizes
-// Describe, and rejects a group without that proof.
-func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchRequest) GroupFilter {
-	groups := req.Groups
-	if r.Version < 8 {
-		groups = []kmsg.OffsetFetchRequestGroup{{Group: req.Group}}
-	}
-	var partitions []*replication.Partition
-	for i := range groups {
-		id := groups[i].Group
-		if n, ok := h.groups.PartitionFor(id); ok && h.Decide(r, acl.Describe, acl.Group(id)).Allowed {
-			partitions = append(partitions, h.Replicas.Get(OffsetsTopic, n))
-		}
-	}
-	confirmation := h.Replicas.BeginConfirmation(partitions...)
-	request.AwaitConfirmation(r, confirmation)
-	authorize := h.Filter(r, acl.Describe)
-	return func(id string) protocol.ErrorCode {
-		if code := authorize(id); code != protocol.None {
-			return code
-		}
-		// The coordinator's own epoch counts: it learns of an election after the replica.
-		p, code := h.groups.Partition(id)
-		if code != protocol.None {
-			return code
-		}
-		replica := h.Replicas.Get(OffsetsTopic, p.ID())
-		switch {
-		case confirmation.Proves(replica, p.LeaderEpoch()):
-			return protocol.None
-		case confirmation.Refutes(replica) || h.opts.Absence() != "":
-			return protocol.ErrNotCoordinator // the Java client looks for a successor only after this error
-		}
-		// This broker may still be the coordinator. librdkafka does not repeat an OffsetFetch after NOT_COORDINATOR.
-		return protocol.ErrCoordinatorLoadInProgress
-	}
 }
 
 func unknownTopicError(image *metadata.Image, id protocol.UUID) int {

@@ -12,8 +12,6 @@ import (
 type HandlerOptions struct {
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
-	// Absence returns why the cluster has probably gone on without this broker, or "".
-	Absence func() string
 	// FormerOffsets may be nil.
 	FormerOffsets FormerOffsets
 }

@@ -447,10 +447,15 @@ func (r *memberTable[U, S, M]) assignmentWaitMs(nowMs int64, interval time.Durat
 	return max(0, r.assignedMs+interval.Milliseconds()-nowMs)
 }
 
-// overdueMembers returns the members whose session is over, and those that did not give up units in time.
+// overdueMembers returns the members whose session is over, and those that did not give up units in time. It first extends the
+// sessions of members whose connection was held.
 func (r *memberTable[U, S, M]) overdueMembers(nowMs int64) (list []M) {
 	for _, id := range slices.Sorted(maps.Keys(r.members)) {
-		if m := r.members[id]; m.common().deadline() <= nowMs {
+		m := r.members[id]
+		if a := m.common(); a.deadlineMs <= nowMs {
+			a.deadlineMs += a.takeHeldMs(a.rebalanceTimeoutMs)
+		}
+		if m.common().deadline() <= nowMs {
 			list = append(list, m)
 		}
 	}

@@ -41,7 +41,7 @@ func (c *Coordinator) fetchSingleGroupOffsets(visitor *reading.Conn, req *kmsg.O
 	}
 	var out kmsg.OffsetFetchResponseGroup
 	c.fetchGroupOffsets(visitor, req, &asked, groups, topics, again, &out)
-	if out.ErrorCode != 0 && req.Version < 2 { // v0 and v1 have no top-level error code, so set it on each partition
+	if isErrorOfEachPartition(req.Version, protocol.ErrorCode(out.ErrorCode)) {
 		for i := range asked.Topics {
 			t := kmsg.OffsetFetchResponseGroupTopic{Topic: asked.Topics[i].Topic}
 			for _, p := range asked.Topics[i].Partitions {
@@ -49,9 +49,10 @@ func (c *Coordinator) fetchSingleGroupOffsets(visitor *reading.Conn, req *kmsg.O
 			}
 			out.Topics = append(out.Topics, t)
 		}
-		out.ErrorCode = 0
 	}
-	resp.ErrorCode = out.ErrorCode
+	if req.Version >= 2 {
+		resp.ErrorCode = out.ErrorCode
+	}
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(out.Topics))
 	for i := range out.Topics {
 		from, to := &out.Topics[i], &resp.Topics[i]
@@ -63,6 +64,15 @@ func (c *Coordinator) fetchSingleGroupOffsets(visitor *reading.Conn, req *kmsg.O
 			}
 		}
 	}
+}
+
+// isErrorOfEachPartition reports whether the error of a group is set on its partitions. v0 and v1 have no other place for it.
+//
+// Unlike Apache Kafka, v2 and v3 also repeat that the coordinator moves. aiokafka 0.15.0 reads only the partitions, and would reset its
+// position. Our coordinators move in more situations, such as a demotion.
+func isErrorOfEachPartition(version int16, code protocol.ErrorCode) bool {
+	isMoving := code == protocol.ErrNotCoordinator || code == protocol.ErrCoordinatorLoadInProgress
+	return (version < 2 && code != protocol.None) || (version < 4 && isMoving)
 }
 
 func (c *Coordinator) fetchGroupOffsets(visitor *reading.Conn, req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, groups GroupFilter,

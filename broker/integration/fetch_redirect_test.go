@@ -18,7 +18,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-const allAreNear = "barnabas.client.racks=127.0.0.0/8=near,::1=near"
+const (
+	allAreNear   = "barnabas.client.racks=127.0.0.0/8=near,::1=near"
+	allAreListed = "barnabas.client.racks.consumers=User:*"
+)
 
 func consumerFetch(version int16, offset int64) *kmsg.FetchRequest {
 	r := fixture.FetchRequest("replicated", offset)
@@ -31,7 +34,7 @@ func firstPartition(w *fixture.Wire, r *kmsg.FetchRequest) kmsg.FetchResponseTop
 }
 
 func TestNetworkGivesTheRackOfAConsumer(t *testing.T) {
-	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers)
+	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreListed)
 	f.Fetch(0)
 	w := fixture.Dial(t, b)
 	if got := firstPartition(w, consumerFetch(12, 0)); got.PreferredReadReplica != -1 {
@@ -49,11 +52,22 @@ func TestNetworkGivesTheRackOfAConsumer(t *testing.T) {
 	}
 }
 
+// A follower's end can miss an acknowledged write, and a client that sends a single fetch takes a redirection for an empty partition.
+func TestNetworkRedirectsOnlyListedConsumers(t *testing.T) {
+	for list, want := range map[string]int32{"": -1, "User:billing;ClientId:search-*": -1, "User:billing;User:ANONYMOUS": 2, "ClientId:*": 2} {
+		b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear, "barnabas.client.racks.consumers="+list)
+		f.Fetch(0)
+		if got := firstPartition(fixture.Dial(t, b), consumerFetch(12, 0)).PreferredReadReplica; got != want {
+			t.Errorf("with %q, the preferred replica is %d, want %d", list, got, want)
+		}
+	}
+}
+
 func TestLeaderServesAConsumerThatComesBack(t *testing.T) {
 	const partitions = 50
 	for name, epoch := range map[string]int32{"in a session": 0, "without one": -1} {
 		t.Run(name, func(t *testing.T) {
-			b, f := fixture.StartReplicatedPartitions(t, partitions, "broker.rack=far", readFromFollowers, allAreNear)
+			b, f := fixture.StartReplicatedPartitions(t, partitions, "broker.rack=far", readFromFollowers, allAreNear, allAreListed)
 			following, r := f.Request(0, 0), consumerFetch(12, 0)
 			following.MaxWaitMillis, r.SessionEpoch = 0, epoch
 			for n := int32(1); n < partitions; n++ {
@@ -83,7 +97,7 @@ func TestLeaderServesAConsumerThatComesBack(t *testing.T) {
 }
 
 func TestLeaderServesAConsumerThatConnectsForEachFetch(t *testing.T) {
-	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear)
+	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear, allAreListed)
 	f.Fetch(0)
 	for range 2 {
 		if got := firstPartition(fixture.Dial(t, b), consumerFetch(12, 0)); got.PreferredReadReplica != 2 {
@@ -99,7 +113,7 @@ func TestLeaderServesAConsumerThatConnectsForEachFetch(t *testing.T) {
 
 // startRackAware starts three brokers with three records in the topic "replicated". The leader is first in the result.
 func startRackAware(t *testing.T, options ...string) (brokers []*brokertest.Broker, leader int32) {
-	brokers = brokertest.StartCluster(t, 3, append(options, readFromFollowers, allAreNear)...)
+	brokers = brokertest.StartCluster(t, 3, append(options, readFromFollowers, allAreNear, allAreListed)...)
 	brokers[0].CreateTopics(brokertest.Topic{Name: "replicated", Partitions: 1})
 	leader = inspect.Store(brokers[0]).Image().Topic("replicated").Partitions[0].Leader
 	brokers = slices.Concat(brokers[leader-1:], brokers[:leader-1])
@@ -157,7 +171,7 @@ func TestNoticesSeeFetchesFromAFollower(t *testing.T) {
 
 // startWithUnreachableFollower starts a leader with three committed records. Its follower is in sync, and accepts no connection.
 func startWithUnreachableFollower(t *testing.T) *brokertest.Broker {
-	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear,
+	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear, allAreListed,
 		"replica.lag.time.max.ms=86400000", "broker.session.timeout.ms=86400000")
 	w, produce := fixture.Dial(t, b), fixture.ProduceRequestOf("replicated", fixture.OneRecord(t, "k", "v"))
 	produce.Acks = 1

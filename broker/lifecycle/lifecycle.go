@@ -194,8 +194,12 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	defer n.heartbeats.RUnlock()
 	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.wantsShutdown}
 	h.WantFence = n.IsWithdrawn.Load() && !n.IsDirected()
+	h.Progress = n.progress()
 	offline := map[string]protocol.UUID{}
 	for _, d := range n.opts.Logs.Dirs() {
+		if d.Full != nil && h.Progress != nil {
+			h.Progress.FullDir = d.Path
+		}
 		if d.Err != nil {
 			h.OfflineDirs = append(h.OfflineDirs, d.ID)
 			offline[d.Path] = d.ID
@@ -207,7 +211,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 		return isOffline && (n.IsDirected() || (known != nil && known.Directory(n.NodeID) == id))
 	})
 	h.RecoveredReplicas = n.Replicas.Recoveries()
-	h.Progress, h.Logs = n.progress(), n.unlistedLogs()
+	h.Logs = n.unlistedLogs()
 	h.CanHandOver, h.HandOvers = h.Progress != nil && !n.IsDirected(), n.Replicas.HandOvers(n.wantsShutdown)
 	change(&h)
 	sent, isDirected := time.Now(), n.IsDirected()

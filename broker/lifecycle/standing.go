@@ -73,6 +73,9 @@ func (s survey) decide() standing {
 // Absence returns why the cluster cannot count on this broker although it runs, or "".
 func (n *Node) Absence() string { return n.currentStanding().absence }
 
+// IsFenced reports whether the metadata of this broker or of another one says that the cluster goes on without it.
+func (n *Node) IsFenced() bool { return n.currentStanding().isFenced }
+
 func (n *Node) currentStanding() standing {
 	if n.opts.Clustered && !n.RoutingImage().IsAlive(n.NodeID) {
 		return standing{absence: "this broker is fenced", isFenced: true}

@@ -120,7 +120,9 @@ type Conn struct {
 	readFn       func(fd uintptr) bool
 	readN        int
 	readErr      error
-	partial      []byte // the beginning of a frame, while the connection waits without a buffer
+	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
+	arrivedAt    time.Time     // Invariant: all bytes in buf were read before
+	lastHold     time.Duration // see Request.Hold
 	readAt       time.Time
 	isHandling   bool      // the handler of the last request has not returned
 	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
@@ -257,6 +259,7 @@ func (c *Conn) readLoop() error {
 			return err
 		}
 		c.readAt = time.Now()
+		c.arrivedAt = c.readAt
 		for {
 			if !c.hasFrame() {
 				// The handler may have deferred requests in order to batch them. They point into the buffer, whose contents

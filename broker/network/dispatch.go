@@ -45,6 +45,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	r.ClientID = c.clientID
 	r.Body = frame[h.BodyPos:]
 	r.Outcome.RequestBytes = len(frame)
+	r.Arrived = c.arrivedAt
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {
 		r.Received = time.Now() // do not charge it for earlier requests from the same read

@@ -25,7 +25,8 @@ type Request struct {
 	Version       int16
 	CorrelationID int32
 	ClientID      string
-	Received      time.Time
+	Arrived       time.Time     // when its last byte had been read, at the latest
+	Received      time.Time     // like Arrived, but after a wait for earlier requests or for a quota
 	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
 	Exempt        bool          // set by the handler: the request does not count against the request-time quota
 	ByFollower    bool          // set by the handler: replication needs the response, so it reserves no memory; Exempt implies that

@@ -42,6 +42,8 @@ type produce struct {
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
 
+	unproven map[*replication.Partition]error // nil unless the request has waited; see produce.awaitProof
+
 	coordinatorResult chan verifyResult // nil unless the coordinator has been asked
 	schemaDeadline    time.Time         // when to stop waiting for the schema registry; zero until the first lookup
 }
@@ -74,7 +76,15 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		return
 	}
 	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)))
-	if c.lastDetached() == nil && c.joinRun(p) {
+	if p.req.Acks == 1 && !h.Replicas.HasLease() {
+		p.awaitProof()
+	}
+	if p.unproven != nil && r.Conn.IsAbandoned() { // the client repeats this request, and those behind it, on a new connection
+		p.release()
+		r.HangUp(replication.ErrUnproven)
+		return
+	}
+	if p.unproven == nil && c.lastDetached() == nil && c.joinRun(p) {
 		return
 	}
 	c.Flush()
@@ -98,6 +108,7 @@ func (p *produce) release() {
 	p.c = nil
 	p.r = nil
 	p.failed = false
+	p.unproven = nil
 	p.ended = false
 	p.schemaDeadline = time.Time{}
 	produces.Put(p)
@@ -283,6 +294,9 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		}
 		return protocol.ErrInvalidTopicException
 	}
+	if err := p.unproven[partition]; err != nil {
+		return err
+	}
 	if p.c.target.isAudited {
 		if err := p.h.AuditAccess(p.r, image, acl.Write, topic.Name); err != nil {
 			return err
@@ -348,8 +362,9 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 		LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1,
 		// If another broker may have taken over as leader without this broker knowing, acks=1 also waits for replication.
 		// Records that are on all in-sync replicas survive such a leader change.
-		Replicated: p.req.Acks == -1 || !partition.MayAcknowledgeAlone(info.LeaderEpoch),
-		Synced:     info.MustSync,
+		Replicated:     p.req.Acks == -1 || !partition.MayAcknowledgeAlone(info.LeaderEpoch),
+		Synced:         info.MustSync,
+		IsForLeaderAck: p.req.Acks == 1,
 	}
 	if !ack.Replicated {
 		ack.Replicated = !partition.AcknowledgeUnreplicated(ack)
@@ -378,7 +393,7 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	if errors.As(err, &shape) && shape.Err.Code == protocol.ErrCorruptMessage {
 		out.ErrorMessage = shape.Err.Message
 	}
-	if out.ErrorCode == protocol.ErrNotLeaderOrFollower && p.r.Version >= 10 {
+	if out.ErrorCode == protocol.ErrNotLeaderOrFollower && p.r.Version >= 10 && p.unproven == nil {
 		p.h.NameLeader(p.r, p.resp.Topics[len(p.resp.Topics)-1].Name, out.Index, &out.CurrentLeader, &p.resp.NodeEndpoints)
 	}
 }
@@ -438,6 +453,7 @@ func (p *produce) parkUntilAcked() {
 	// The next Produce request does not wait for this response, so an exceeded quota has to mute the connection now.
 	p.resp.ThrottleMs = request.ThrottleMs(p.r)
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
+	isIdempotent := p.isIdempotent()
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
 	p.left.Store(int32(len(p.waits)) + 1)
 	now := time.Now()
@@ -446,9 +462,31 @@ func (p *produce) parkUntilAcked() {
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp
-		w.partition.When(w.ack, func(err error) { p.onAck(w.index, err) })
+		w.partition.When(w.ack, func(err error) {
+			if err != nil && !isIdempotent && errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+				p.awaitSuccessor(&p.waits[i])
+				return
+			}
+			p.onAck(p.waits[i].index, err)
+		})
 	}
 	p.onAck(-1, nil)
+}
+
+// isIdempotent reports whether the first batch of the request has a producer id, so that a retry stores nothing twice.
+func (p *produce) isIdempotent() bool {
+	for t := range p.req.Topics {
+		if partitions := p.req.Topics[t].Partitions; len(partitions) > 0 {
+			h, err := protocol.ParseRecordBatch(partitions[0].Records)
+			return err == nil && h.ProducerID >= 0
+		}
+	}
+	return false
+}
+
+// awaitSuccessor acknowledges a partition whose leadership has ended, if the next leader commits its records.
+func (p *produce) awaitSuccessor(w *produceWait) {
+	w.partition.WhenKept(w.ack, func(err error) { p.onAck(w.index, err) })
 }
 
 // onAck is called once for each acknowledgement, and once more by produce.parkUntilAcked after it has registered all callbacks. The

@@ -55,6 +55,7 @@ type Conn struct {
 	membership    atomic.Int32
 	offsetFetches atomic.Int64
 	commits       atomic.Int64
+	holds         holds
 
 	mu         sync.Mutex
 	cursors    map[protocol.TopicPartition]*cursor // nil unless the connection is in a Table

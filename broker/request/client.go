@@ -30,6 +30,8 @@ type Client struct {
 	WaitingFetches atomic.Int32
 	// Redirections belongs to package fetch. It is empty until the client is first sent to another replica.
 	Redirections atomic.Value
+	// ProofWaits belongs to that package too. It is empty until a fetch first lacks a proof of leadership.
+	ProofWaits atomic.Value
 
 	// Name and version that the client software gives itself in ApiVersions (KIP-511); empty before that. Only the reading
 	// goroutine uses them.

@@ -77,6 +77,26 @@ func (c *Context) RoutingImage() *metadata.Image {
 	return c.Image()
 }
 
+// RoutingState returns the state of a partition for such a response. A leader that is cut off from the metadata names the successor
+// that a witness has reported. Otherwise it would reject the requests of clients, and send them back to itself.
+func (c *Context) RoutingState(topic *metadata.Topic, partition int32) *metadata.Partition {
+	state := topic.Partitions[partition]
+	if state.Leader != c.NodeID || len(state.Replicas) == 1 {
+		return state
+	}
+	replica := c.Replicas.Get(topic.Name, partition)
+	if replica == nil || !replica.IsOf(topic.ID) {
+		return state
+	}
+	successor := replica.Successor(state.LeaderEpoch)
+	if successor == nil || !state.HasReplica(successor.LeaderID) {
+		return state
+	}
+	next := *state
+	next.Leader, next.LeaderEpoch = successor.LeaderID, successor.LeaderEpoch
+	return &next
+}
+
 // GroupSettings returns the settings in force for a group.
 func (c *Context) GroupSettings(id string) config.GroupSettings {
 	return c.Config().GroupSettings(c.Image().Config(metadata.GroupResource, id))

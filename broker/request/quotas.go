@@ -7,7 +7,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -36,16 +35,6 @@ func (c *Client) UseTime(session *network.Session, clientID string, began time.T
 // ExemptFromQuota excludes a request from the request-time quota, as Apache does for requests between
 // brokers. Throttled replicas would fall out of sync. The handler calls it before it returns.
 func ExemptFromQuota(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
-
-// AwaitConfirmation waits for the confirmation of leaderships, outside the request-time quota. Only the reading goroutine may call it.
-func AwaitConfirmation(r *network.Request, c *replication.Confirmation) {
-	if c.IsDone() {
-		return
-	}
-	began := time.Now()
-	r.Await(func() { c.Wait(r.Context()) })
-	ClientOf(r).Waited += time.Since(began)
-}
 
 // Wait raises the throttle time of the request to at least d.
 func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }

@@ -12,3 +12,12 @@ func (c *Context) RackOf(session *network.Session, stated string) string {
 	}
 	return c.Config().Broker().ClientRacks.Of(session.Host)
 }
+
+// ReadRackOf returns the rack in which a consumer may be sent to a follower, or "". A follower's end can miss an acknowledged write.
+// A client has accepted that by its client.rack, and the operator for those of barnabas.client.racks.consumers.
+func (c *Context) ReadRackOf(r *network.Request, stated string) string {
+	if stated == "" && !c.Config().Broker().RackConsumers.Has(r.Session.Principal.Name, r.ClientID) {
+		return ""
+	}
+	return c.RackOf(r.Session, stated)
+}

@@ -34,12 +34,14 @@ func (c *cluster) otherThanController() int32 {
 	return 2
 }
 
-// silence delays all that a broker sends to other nodes beyond their timeouts. resume returns when the cluster has recovered.
-func (c *cluster) silence(broker int32) (resume func()) {
+// silence delays all that some brokers send to other nodes beyond their timeouts. resume returns when the cluster has recovered.
+func (c *cluster) silence(brokers ...int32) (resume func()) {
 	const pause = 40 * time.Second
 	delay := func(d time.Duration) {
 		for other := range c.nodes {
-			c.links.extra[broker][other].Store(int64(d))
+			for _, broker := range brokers {
+				c.links.extra[broker][other].Store(int64(d))
+			}
 		}
 	}
 	delay(pause)

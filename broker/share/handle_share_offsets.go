@@ -138,7 +138,7 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 		}
 		out.StartOffset, out.LeaderEpoch = a.summary.StartOffset, a.summary.LeaderEpoch
 		h.offsets.Search(brokerclient.OffsetSearch{Partition: protocol.TopicPartition{Topic: topic, Partition: key.Partition},
-			Timestamp: log.TimestampLatest, Done: func(end int64, err error) {
+			Timestamp: log.TimestampLatest, IsForLag: true, Done: func(end int64, err error) {
 				if err == nil && a.summary.Finished >= 0 {
 					out.Lag = max(0, end-a.summary.StartOffset-int64(a.summary.Finished))
 				}

@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -113,12 +114,14 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 func (h *Handlers) summarize(key sharestate.Key, done func(shareStateResult, error)) {
 	n, _ := h.states.PartitionFor(key)
 	replica := h.Replicas.Get(sharestate.Topic, n)
-	confirmation := h.Replicas.BeginConfirmation(replica)
-	confirmation.Then(h.Ctx, func() {
-		isProven := confirmation.Proves(replica, h.states.LeaderEpochOf(n))
+	h.Replicas.BeginConfirmation(replica).Then(h.Ctx, func(c *replication.Confirmation) {
+		unproven := c.Check(replica, h.states.LeaderEpochOf(n))
+		if errors.Is(unproven, protocol.ErrNotLeaderOrFollower) {
+			unproven = protocol.ErrNotCoordinator
+		}
 		h.states.Summarize(key, func(s sharestate.Summary, ok bool, err error) {
-			if err == nil && !isProven {
-				err = protocol.ErrNotCoordinator
+			if err == nil {
+				err = unproven
 			}
 			done(shareStateResult{summary: s, found: ok}, err)
 		})

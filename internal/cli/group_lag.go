@@ -28,7 +28,7 @@ func (a *admin) groupLags(ctx context.Context, groups []ops.Group) (lags []group
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
 		defer cancel()
 	}
-	offsets := ops.FetchOffsets(ctx, a.AsClient(), groups...)
+	offsets := ops.FetchOffsets(ctx, ops.ForLag(a.AsClient()), groups...)
 	_ = ops.ReadLag(ctx, a.AsClient(), offsets...)
 	ops.ReadLagSeconds(ctx, a.AsClient(), offsets...)
 	for _, g := range offsets {

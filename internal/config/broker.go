@@ -36,6 +36,7 @@ type Broker struct {
 	ConsoleOpenID          OpenID
 	TrustedProxies         []netip.Prefix // barnabas.http.trusted.proxies
 	ClientRacks            ClientRacks    // barnabas.client.racks
+	RackConsumers          RackConsumers  // barnabas.client.racks.consumers
 
 	Network     Network
 	Topics      Topics

@@ -2,12 +2,16 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
-const clientRacksKey = "barnabas.client.racks"
+const (
+	clientRacksKey   = "barnabas.client.racks"
+	rackConsumersKey = "barnabas.client.racks.consumers"
+)
 
 // ClientRacks maps networks to racks. It is immutable, and the zero value has no networks.
 type ClientRacks struct {
@@ -25,6 +29,9 @@ func (r ClientRacks) Of(address netip.Addr) string {
 	}
 	return ""
 }
+
+// Names returns the racks, sorted.
+func (r ClientRacks) Names() []string { return slices.Compact(slices.Sorted(maps.Values(r.racks))) }
 
 func parseClientRacks(entries []string) (ClientRacks, error) {
 	r := ClientRacks{racks: map[netip.Prefix]string{}}
@@ -50,6 +57,48 @@ func parseClientRacks(entries []string) (ClientRacks, error) {
 	slices.Sort(r.lengths)
 	r.lengths = slices.Compact(r.lengths)
 	return r, nil
+}
+
+// RackConsumers lists the consumers that read in the rack of their network. It is immutable, and the zero value lists none.
+type RackConsumers struct {
+	users, clientIDs []string // a final * matches any rest
+}
+
+// IsEmpty reports whether the list has no entry.
+func (c RackConsumers) IsEmpty() bool { return len(c.users)+len(c.clientIDs) == 0 }
+
+// Has reports whether a consumer is listed, by the name of its principal or by its client id.
+func (c RackConsumers) Has(user, clientID string) bool {
+	return isListedName(c.users, user) || isListedName(c.clientIDs, clientID)
+}
+
+func isListedName(entries []string, name string) bool {
+	return slices.ContainsFunc(entries, func(entry string) bool {
+		prefix, isPrefix := strings.CutSuffix(entry, "*")
+		return entry == name || (isPrefix && strings.HasPrefix(name, prefix))
+	})
+}
+
+// parseRackConsumers splits at semicolons, as for super.users, because the name of a certificate has commas.
+func parseRackConsumers(value string) (c RackConsumers, _ error) {
+	for entry := range strings.SplitSeq(value, ";") {
+		entry = strings.TrimSpace(entry)
+		kind, name, _ := strings.Cut(entry, ":")
+		switch {
+		case entry == "":
+		case strings.Contains(name, "User:"), strings.Contains(name, "ClientId:"):
+			return RackConsumers{}, fmt.Errorf("%q needs semicolons between its entries", entry)
+		case strings.Contains(strings.TrimSuffix(name, "*"), "*"):
+			return RackConsumers{}, fmt.Errorf("%q may have a * only at its end", entry)
+		case kind == "User" && name != "":
+			c.users = append(c.users, name)
+		case kind == "ClientId" && name != "":
+			c.clientIDs = append(c.clientIDs, name)
+		default:
+			return RackConsumers{}, fmt.Errorf("%q is neither User:NAME nor ClientId:ID", entry)
+		}
+	}
+	return c, nil
 }
 
 // RackAwareSelector is the replica.selector.class that sends consumers to a replica in their own rack (KIP-392).

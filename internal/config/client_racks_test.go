@@ -33,3 +33,22 @@ func TestBadClientRacksAreRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestRackConsumers(t *testing.T) {
+	listed, err := parseRackConsumers("User:CN=billing,O=shop; ClientId:search-*;")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for client, want := range map[[2]string]bool{
+		{"CN=billing,O=shop", ""}: true, {"alice", "search-7"}: true, {"CN=billing", "search"}: false, {"search-7", "CN=billing,O=shop"}: false,
+	} {
+		if listed.Has(client[0], client[1]) != want {
+			t.Errorf("%q is listed: %v", client, !want)
+		}
+	}
+	for _, bad := range []string{"alice", "*", "User:", "Group:readers", "User:a,User:b", "ClientId:*-reader"} {
+		if _, err := parseRackConsumers(bad); err == nil {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
+}

@@ -51,6 +51,9 @@ func checkDynamic(name, value string, perBroker bool) error {
 	if err == nil && k.Name == PrincipalGroupsKey {
 		_, err = acl.ParseGroups(value)
 	}
+	if err == nil && k.Name == rackConsumersKey {
+		_, err = parseRackConsumers(value)
+	}
 	if err == nil && k.Name == clientRacksKey {
 		_, err = parseClientRacks(SplitCSV(value))
 	}

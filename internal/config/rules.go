@@ -28,6 +28,9 @@ func (l *loader) crossCheckAndBuild(complete bool) {
 	if _, err := parseClientRacks(c.list(clientRacksKey)); err != nil {
 		l.failKey(clientRacksKey, "%v", err)
 	}
+	if _, err := parseRackConsumers(c.text(rackConsumersKey)); err != nil {
+		l.failKey(rackConsumersKey, "%v", err)
+	}
 	c.httpListener(metricsListenerKey, MetricsListener, l.failKey)
 	if size := c.int64Value("barnabas.audit.log.max.bytes"); size != -1 && size < 1<<20 {
 		l.failKey("barnabas.audit.log.max.bytes", "must be -1 or at least 1048576")

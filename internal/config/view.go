@@ -24,6 +24,7 @@ func (c *Config) buildTypedSettings(before *Broker) *Broker {
 	b.Metrics = c.httpListener(metricsListenerKey, MetricsListener, func(string, string, ...any) {})
 	b.TrustedProxies = c.trustedProxies(func(string, string, ...any) {})
 	b.ClientRacks, _ = parseClientRacks(c.list(clientRacksKey)) // the value has been checked
+	b.RackConsumers, _ = parseRackConsumers(c.text(rackConsumersKey))
 	b.SubjectTopics = c.subjectTopics(func(string, string, ...any) {})
 	b.Authorization.ProtectedTopics = ProtectedTopics(func(key string) string { v, _ := c.Value(key); return v })
 	if l := b.Listeners.InterBroker(); l != nil {

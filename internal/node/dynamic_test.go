@@ -21,7 +21,7 @@ var readAtUse = []string{
 	"transaction.partition.verification.enable", "replica.alter.log.dirs.io.max.bytes.per.second",
 	"barnabas.replica.stream.compression.enable",
 	"leader.replication.throttled.rate", "follower.replication.throttled.rate", "barnabas.reassignment.bytes.per.second", "barnabas.catch.up.gently",
-	"barnabas.demote.slow.brokers", "barnabas.client.racks",
+	"barnabas.demote.slow.brokers", "barnabas.client.racks", "barnabas.client.racks.consumers",
 	"barnabas.balance", "barnabas.balance.replace.after.ms", // by balance.Balancer, at each step
 	"unclean.leader.election.enable", "barnabas.drained.brokers", tenant.RulesKey, metadata.UndeleteWindowKey, // by the controller, in the metadata
 	"remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
@@ -60,7 +60,7 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 	read := func() string {
 		c := s.broker.Config()
 		stored := s.store.Image().Config(metadata.BrokerResource, "")
-		return fmt.Sprint(c.Broker().Tiering, c.Broker().CruiseControl, c.Broker().ClientRacks, c.GroupSettings(nil)) +
+		return fmt.Sprint(c.Broker().Tiering, c.Broker().CruiseControl, c.Broker().ClientRacks, c.Broker().RackConsumers, c.GroupSettings(nil)) +
 			fmt.Sprintf("%s %+v %+v %+v %+v %d %t",
 				stored["barnabas.drained.brokers"]+stored[metadata.UsedScramSeedsKey]+stored[tenant.RulesKey]+stored[metadata.UndeleteWindowKey], c.Broker().Network,
 				c.Broker().Replication, c.Broker().Transaction, c.Broker().ShareState, c.TopicMinInsyncReplicas(nil), c.TopicDownConversion(nil))
@@ -70,7 +70,7 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 		"log.cleanup.policy": "compact", "log.message.timestamp.type": "LogAppendTime",
 		"log.retention.bytes": "1000000", "log.retention.ms": "1000000", "log.flush.interval.ms": "1000", "log.roll.ms": "1000000", "log.roll.jitter.ms": "1000",
 		"max.connections.per.ip.overrides": "127.0.0.1:5", "errors.deadletterqueue.topic.name.prefix": "dead.",
-		"barnabas.drained.brokers": "7", "barnabas.durable": "on", "barnabas.client.racks": "10.1.0.0/16=a",
+		"barnabas.drained.brokers": "7", "barnabas.durable": "on", "barnabas.client.racks": "10.1.0.0/16=a", "barnabas.client.racks.consumers": "User:a",
 		"log.local.retention.bytes": "1000", "log.local.retention.ms": "1000", "log.remote.copy.lag.bytes": "1000",
 		metadata.UsedScramSeedsKey: "v1", tenant.RulesKey: "shop. max.topics=1", "metric.reporters": config.CruiseControlReporter,
 	}

@@ -35,6 +35,8 @@ func (n *Node) newWatch() *health.Watch {
 		Budget:           parts.Budget,
 		DirectoryOutages: parts.Security.DirectoryOutages,
 		OfflineReplicas:  n.countOfflineReplicas,
+		SoleCopies:       n.listSoleCopies,
+		Config:           n.broker.Config,
 		Certificates:     n.ownCertificates,
 		Positions:        n.groupPositions,
 		GivenUp:          parts.Shares.RecentlyGivenUp,
@@ -59,6 +61,15 @@ func (n *Node) internalFactors() map[string]int16 {
 		metadata.TransactionStateTopic: c.Transaction.StateLogReplicationFactor,
 		metadata.ShareStateTopic:       c.ShareState.ReplicationFactor,
 	}
+}
+
+func (n *Node) listSoleCopies() (names []string) {
+	for p := range n.broker.Replicas.All() {
+		if p.HasSoleCopy() {
+			names = append(names, p.String())
+		}
+	}
+	return names
 }
 
 func (n *Node) countOfflineReplicas() (offline int) {

@@ -16,7 +16,7 @@ import (
 //
 //  1. The response to a heartbeat names the leadership.
 //  2. The leader acknowledges only replicated records from then on. Its heartbeats say which followers lack the earlier ones.
-//  3. The controller elects a replica that lacks none. If the followers copy nothing, see Controller.planMove.
+//  3. The controller elects a replica that lacks none. If the followers copy nothing, the leader stays; Controller.planMove has the exceptions.
 //
 // Invariant: a hand-over ends only with its leader epoch, so a late heartbeat is still true. If the leader is to stay after all, it
 // gets a new epoch. A new controller learns of the hand-overs from the heartbeats.
@@ -54,6 +54,13 @@ func (s *session) ensureHandOver(l metadata.HandOverID) *handOver {
 		s.handOvers[l] = &handOver{}
 	}
 	return s.handOvers[l]
+}
+
+func (s *session) keep(id metadata.PartitionID) {
+	if s.kept == nil {
+		s.kept = map[metadata.PartitionID]bool{}
+	}
+	s.kept[id] = true
 }
 
 // noteHandOvers stores the hand-overs of a heartbeat, and forgets those whose leader epoch has ended.
@@ -131,6 +138,9 @@ func (b *partitionChange) bestSuccessor(qualifies func(int32) bool) int32 {
 // moveRoles returns the records that take roles from the sender of a heartbeat, and the leaderships that it must hand over first.
 func (c *Controller) moveRoles(m *metadata.Image, b *metadata.Broker, v progress.Verdict) (records []metadata.Record, awaited []metadata.HandOverID) {
 	s := c.sessionOf(b)
+	if v.Demotion == nil {
+		s.kept = nil
+	}
 	isSettled := v.Demotion == nil && len(s.handOvers) == 0
 	if isSettled && (!s.canHandOver || s.settledVersion == m.Version()) {
 		return nil, nil
@@ -164,13 +174,14 @@ func (c *Controller) moveRoles(m *metadata.Image, b *metadata.Broker, v progress
 
 // move is a change of the leader that waits for a hand-over.
 type move struct {
-	record   *metadata.PartitionChangeRecord // may be nil
-	patience time.Duration                   // how long the hand-over may make no progress
-	isForced bool                            // after that time the move is made, although it loses records; otherwise it is given up
+	record        *metadata.PartitionChangeRecord // may be nil
+	patience      time.Duration                   // how long the hand-over may make no progress
+	isForced      bool                            // after that time the move is made, although it loses records; otherwise it is given up
+	isForDemotion bool                            // if it is given up, it is not tried again; see session.kept
 }
 
-// planMove returns the move that the leader of a partition is due for. Only a verdict forces one, because the leader's fault stops
-// the writes with acks=all. A slow leader still serves its followers, so they get more time.
+// planMove returns the move that the leader of a partition is due for. One is forced only if the leader cannot serve the partition:
+// its disk hangs, or it gets no metadata. A slow leader still serves its followers, so they get more time.
 func (c *Controller) planMove(m *metadata.Image, t *metadata.Topic, number int32, v progress.Verdict) move {
 	leader := t.Partitions[number].Leader
 	if v.IsFenced {
@@ -178,22 +189,27 @@ func (c *Controller) planMove(m *metadata.Image, t *metadata.Topic, number int32
 	}
 	change := c.newPartitionChange(m, t, number)
 	change.isHandedOver = true
+	planned := move{patience: handOverPatience}
 	if v.Demotion != nil {
-		planned := move{record: c.withdraw(change, leader, v.Demotion), patience: handOverPatience, isForced: true}
+		planned.record = c.withdraw(change, leader, v.Demotion)
+	}
+	if planned.record != nil {
+		planned.isForDemotion = true
+		// Coordinators acknowledge only replicated records.
+		planned.isForced = v.Demotion.Cause == metadata.CauseStalledDisk || metadata.IsInternal(t.Name)
 		if v.Demotion.IsSlow() {
 			planned.patience = c.limits.Window()
 		}
-		if planned.record != nil {
-			return planned
+	} else {
+		if h := change.handOver(); h != nil && h.isForPreferred {
+			change.rule = electPreferred
 		}
+		planned.record = change.build()
 	}
-	if h := change.handOver(); h != nil && h.isForPreferred {
-		change.rule = electPreferred
-	}
-	planned := move{record: change.build(), patience: handOverPatience}
-	if slices.Contains(change.partition.Removing, leader) {
+	if !planned.isForced && slices.Contains(change.partition.Removing, leader) {
 		// A follower that copies nothing leaves the ISR, which ends the wait. Each new leader epoch would put that off.
 		planned.patience = math.MaxInt64
+		planned.isForDemotion = false
 	}
 	return planned
 }
@@ -202,6 +218,13 @@ func (c *Controller) planMove(m *metadata.Image, t *metadata.Topic, number int32
 func (c *Controller) stepHandOver(s *session, b *partitionChange, planned move) (_ *metadata.PartitionChangeRecord, waits bool) {
 	if !s.canHandOver {
 		return planned.record, false
+	}
+	id := b.leadership().PartitionID
+	if !planned.isForDemotion || planned.isForced {
+		delete(s.kept, id)
+	}
+	if s.kept[id] && b.handOver() == nil {
+		return nil, false
 	}
 	if b.changesLeader(planned.record) {
 		h, now := b.beginHandOver(), c.opts.Now()
@@ -213,6 +236,8 @@ func (c *Controller) stepHandOver(s *session, b *partitionChange, planned move) 
 			return planned.record, false
 		case !isStuck:
 			return nil, true
+		case planned.isForDemotion && h.hasBegun:
+			s.keep(id)
 		}
 	} else if planned.record != nil {
 		return planned.record, false

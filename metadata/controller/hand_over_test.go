@@ -53,6 +53,16 @@ func TestHandOver(t *testing.T) {
 			}
 			w.wantLeaderAfter(3, 3)
 		},
+		"a working leader keeps the records that no follower can get, until its disk hangs": func(w *demotionWorld) {
+			w.lag(5, 5)
+			w.inject(1, metadata.CauseUnreachable)
+			w.wantLeaderAfter(60, 1)
+			if epoch := w.image.Topic("t").Partitions[0].LeaderEpoch; epoch != w.begun[1][0].LeaderEpoch+1 {
+				w.t.Fatalf("the leader epoch is %d; exactly one new epoch must end the hand-over", epoch)
+			}
+			w.inject(1, metadata.CauseStalledDisk)
+			w.wantLeaderAfter(10, 2)
+		},
 		"a leader that gets no responses is replaced": func(w *demotionWorld) {
 			w.inject(1, metadata.CauseStalledDisk)
 			for range 3 {

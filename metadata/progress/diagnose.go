@@ -33,6 +33,9 @@ func (l Limits) Diagnose(self Node, peers []Node, now time.Time) *metadata.Fault
 	if l.isStale(self, peers) {
 		return &metadata.Fault{Cause: metadata.CauseStale, SinceMs: since(self.Behind)}
 	}
+	if self.FullDir != "" && slices.ContainsFunc(peers, func(peer Node) bool { return peer.FullDir == "" }) {
+		return &metadata.Fault{Cause: metadata.CauseFullDisk, Dir: self.FullDir, SinceMs: since(0)}
+	}
 	if c := l.connectivityOf(self, peers); l.isToBlame(self, c, peers) {
 		if len(c.unreached) > 0 {
 			return &metadata.Fault{Cause: metadata.CauseIsolated, Peers: c.unreached, SinceMs: since(c.longest)}

@@ -187,3 +187,13 @@ func TestFaultBeginsBeforeItsReport(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestFullDiskIsAFaultWhileAPeerHasRoom(t *testing.T) {
+	full := reporting(metadata.Progress{FullDir: "/data"})
+	if fault := limits.Diagnose(full, []Node{full, healthy}, start); fault == nil || fault.Cause != metadata.CauseFullDisk || fault.Dir != "/data" {
+		t.Errorf("beside a peer with room: %+v", fault)
+	}
+	if fault := limits.Diagnose(full, []Node{full, full}, start); fault != nil {
+		t.Errorf("while all are full: %+v", fault)
+	}
+}

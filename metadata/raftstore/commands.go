@@ -24,7 +24,9 @@ type command[In, Out any] struct {
 	// isClientChange is true for a command that a client asks for. A stale broker rejects it. Clients expect to see the change on any
 	// broker right after the response, so that waits, for a limited time, until every live broker has applied it.
 	isClientChange bool
-	decide         func(c *decider, m *image, version int64, in In) (records, Out, error)
+	// isRepeatable is true if a second run does no harm. The command then goes to the next leader as soon as there is one.
+	isRepeatable bool
+	decide       func(c *decider, m *image, version int64, in In) (records, Out, error)
 	// isForStaleNode is set for a command that must work also on a node that gets no metadata. It is sent to the leader that the
 	// voters name, if Raft knows none or an older one. The function reports whether a result is returned without its image.
 	isForStaleNode func(Out) bool
@@ -109,7 +111,7 @@ var (
 		decide: func(c *decider, m *image, version int64, in metadata.BrokerRegistration) (records, int64, error) {
 			return c.RegisterBroker(m, in, version)
 		}}
-	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, isClientChange: false,
+	heartbeatCommand = &command[metadata.BrokerHeartbeat, metadata.BrokerHeartbeatResult]{number: 11, isClientChange: false, isRepeatable: true,
 		decide: func(c *decider, m *image, _ int64, in metadata.BrokerHeartbeat) (records, metadata.BrokerHeartbeatResult, error) {
 			return c.Heartbeat(m, in)
 		},
@@ -120,7 +122,7 @@ var (
 			r, err := c.UnregisterBroker(m, in.ID)
 			return r, noResult{}, err
 		}}
-	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{number: 13, isClientChange: false,
+	allocateProducerIDsCommand = &command[allocateIDs, metadata.ProducerIDBlock]{number: 13, isClientChange: false, isRepeatable: true,
 		decide: func(c *decider, m *image, _ int64, in allocateIDs) (records, metadata.ProducerIDBlock, error) {
 			return c.AllocateProducerIDs(m, in.Broker, in.Epoch)
 		}}

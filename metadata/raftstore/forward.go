@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -17,6 +18,8 @@ const (
 	leaderRetryInterval = 20 * time.Millisecond
 	// commandTimeout limits the duration of every command, even if the caller sets no deadline.
 	commandTimeout = 30 * time.Second
+	// lateResponseWait is how long a leader that was replaced gets to report the result of a command that cannot be repeated.
+	lateResponseWait = 3 * time.Second
 	// urgentWait is how long an urgent result waits for its image.
 	urgentWait = 250 * time.Millisecond
 )
@@ -58,7 +61,7 @@ func (s *Store) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// sendToLeader sends the command to the current leader. ErrNotController means that the command was not applied.
+// sendToLeader sends the command to the current leader. ErrNotController means that the command was not applied, or may be repeated.
 func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (out Out, err error) {
 	address, id := s.raft.LeaderWithID()
 	if c.isForStaleNode != nil {
@@ -81,8 +84,11 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	if len(body) > maxCommandBytes {
 		return out, errTooLarge
 	}
-	reply, err := s.links.call(ctx, address, c.number, body)
-	if errors.Is(err, errNotSent) {
+	call, cancel := s.untilReplaced(ctx, id, c.isRepeatable)
+	defer cancel()
+	reply, err := s.links.call(call, address, c.number, body)
+	isForSuccessor := err != nil && c.isRepeatable && call.Err() != nil
+	if errors.Is(err, errNotSent) || isForSuccessor {
 		s.opts.Logger.Debug("cannot reach the controller", "controller", id, "err", err)
 		return out, protocol.ErrNotController
 	}
@@ -108,6 +114,30 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 		return out, err
 	}
 	return result, reply.Err
+}
+
+// untilReplaced returns the context for a call to a leader. It ends when another node has been elected: a leader that hangs closes no
+// connection. A call that takes the usual time starts no goroutine.
+func (s *Store) untilReplaced(ctx context.Context, leader raft.ServerID, isRepeatable bool) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	term, interval := s.raft.CurrentTerm(), s.opts.HeartbeatTimeout/10
+	isReplaced := func() bool {
+		_, now := s.raft.LeaderWithID()
+		return now != "" && now != leader && s.raft.CurrentTerm() > term
+	}
+	watch := time.AfterFunc(interval, func() {
+		defer cancel()
+		for !isReplaced() && ctx.Err() == nil {
+			_ = pace.Sleep(ctx, interval)
+		}
+		if !isRepeatable {
+			_ = pace.Sleep(ctx, lateResponseWait)
+		}
+	})
+	return ctx, func() {
+		watch.Stop()
+		cancel()
+	}
 }
 
 // leaderInput is the input of a command whose decision needs responses from other nodes. The leader gets them before the command

@@ -19,7 +19,7 @@ func (b *readBarrier) completeOnLeader(ctx context.Context, s *Store) (done func
 	return func() {}
 }
 
-var readBarrierCommand = &command[readBarrier, noResult]{number: 36,
+var readBarrierCommand = &command[readBarrier, noResult]{number: 36, isRepeatable: true,
 	decide: func(_ *decider, _ *image, _ int64, in readBarrier) (records, noResult, error) {
 		if !in.HasCommitted {
 			return nil, noResult{}, protocol.ErrNotController // the caller tries again until its deadline

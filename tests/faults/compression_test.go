@@ -23,6 +23,7 @@ func inOwnRack(n *cluster.Node, options *peers.BrokerOptions) error {
 	options.Config[compressionKey] = "true"
 	options.Config["replica.selector.class"] = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 	options.Config["barnabas.client.racks"] = "0.0.0.0/0=zone2"
+	options.Config["barnabas.client.racks.consumers"] = "User:*"
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 type OffsetSearch struct {
 	Partition protocol.TopicPartition
 	Timestamp int64 // in milliseconds, or one of the special timestamps of ListOffsets
+	IsForLag  bool  // the leader need not prove that it leads
 	Done      func(int64, error)
 }
 
@@ -27,7 +28,9 @@ type OffsetSearcher struct {
 func NewOffsetSearcher(p *Pool) *OffsetSearcher {
 	s := &OffsetSearcher{p: p}
 	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, OnResponse: s.completeSearches,
-		Together: func(taken []OffsetSearch, next *OffsetSearch) bool { return taken[0].Timestamp == next.Timestamp }})
+		Together: func(taken []OffsetSearch, next *OffsetSearch) bool {
+			return taken[0].Timestamp == next.Timestamp && taken[0].IsForLag == next.IsForLag
+		}})
 	return s
 }
 
@@ -45,12 +48,11 @@ func (o *OffsetSearcher) Search(s OffsetSearch) {
 		s.Done(0, protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	if s.Timestamp == log.TimestampEarliest {
+	if s.Timestamp == log.TimestampEarliest || (s.IsForLag && p.IsCaughtUp()) {
 		o.searchLog(p, s)
 		return
 	}
-	confirmation := o.p.Replicas.BeginConfirmation(p)
-	confirmation.Then(o.p.Ctx, func() {
+	o.p.Replicas.BeginConfirmation(p).Then(o.p.Ctx, func(confirmation *replication.Confirmation) {
 		if err := confirmation.CheckEnd(p); err != nil {
 			s.Done(0, err)
 			return
@@ -103,6 +105,9 @@ func offsetsRequest(searches []OffsetSearch) kmsg.Request {
 		}
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = s.Partition.Partition, s.Timestamp, -1
+		if s.IsForLag {
+			p.UnknownTags.Set(protocol.TagUnconfirmed, nil)
+		}
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
 	}
 	return req

@@ -45,6 +45,8 @@ const (
 	KindMetadataBudget  Kind = "metadata-budget"
 	KindOpenZnodes      Kind = "znodes"
 	KindPlacement       Kind = "placement"
+	KindSoleCopy        Kind = "sole-copy"
+	KindClientRacks     Kind = "client-racks"
 	KindFounder         Kind = "founder"
 )
 
@@ -121,6 +123,9 @@ var table = []Row{
 	{Kind: KindFault, Severity: Critical, IsAboutAvailability: true,
 		Meaning: "A node runs, but makes no progress: its disk hangs or is slow, it is paused, or it is cut off.",
 		Guide:   "guides/operations.md#half-broken-nodes"},
+	{Kind: KindSoleCopy, Severity: Critical, IsAboutAvailability: true, NamesBroker: true, BeginsAfter: electionTime,
+		Meaning: "A demoted broker keeps partitions, because no follower has all their acknowledged records.",
+		Guide:   "reference/cluster-rules.md#hand-over"},
 	{Kind: KindForeign, Severity: Critical,
 		Meaning: "A peer has the metadata of another cluster.",
 		Guide:   "guides/troubleshooting.md#two-clusters"},
@@ -210,6 +215,9 @@ var table = []Row{
 		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
 	{Kind: KindPlacement, Severity: Notice, LogAfter: restartTime,
 		Meaning: "The loss of one rack or machine would stop writes."},
+	{Kind: KindClientRacks, Severity: Notice, LogAfter: restartTime,
+		Meaning: "`barnabas.client.racks` names a rack that no broker has, or another setting keeps its consumers at the leaders.",
+		Guide:   "guides/zones.md#read-in-the-same-zone"},
 	{Kind: KindFounder, Severity: Notice,
 		Meaning: "The configuration of a voter names no other voter, so it could begin a second cluster."},
 

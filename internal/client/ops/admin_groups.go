@@ -95,7 +95,7 @@ func (a *Admin) DescribeGroup(ctx context.Context, name string) (d GroupDescript
 
 // GroupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
 func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, totals LagTotals, err error) {
-	offsets := FetchOffsets(ctx, a.AsClient(), *g)[0]
+	offsets := FetchOffsets(ctx, ForLag(a.AsClient()), *g)[0]
 	if offsets.Err != nil {
 		return nil, totals, offsets.Err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -150,6 +151,28 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 	return all
 }
 
+// ForLag returns a client for offsets that are only shown as a lag. Brokers give them without a proof that they lead: at once, also
+// during a lost quorum. A broker that was replaced without knowing it gives old ones.
+func ForLag(client Client) Client { return lagClient{client} }
+
+type lagClient struct{ Client }
+
+func (c lagClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard {
+	switch req := req.(type) {
+	case *kmsg.OffsetFetchRequest:
+		for i := range req.Groups {
+			req.Groups[i].UnknownTags.Set(protocol.TagUnconfirmed, nil)
+		}
+	case *kmsg.ListOffsetsRequest:
+		for _, t := range req.Topics {
+			for i := range t.Partitions {
+				t.Partitions[i].UnknownTags.Set(protocol.TagUnconfirmed, nil)
+			}
+		}
+	}
+	return c.Client.RequestSharded(ctx, req)
+}
+
 // offsetsByGroup collects the responses of the coordinators, by group id.
 type offsetsByGroup map[string]*GroupOffsets
 
@@ -252,7 +275,7 @@ func ReadLag(ctx context.Context, client Client, groups ...*GroupOffsets) error 
 	}
 	names := slices.Collect(maps.Keys(wanted))
 	starts := ListOffsets(ctx, client, names, EarliestOffset)
-	ends := ListOffsets(ctx, client, names, LatestOffset)
+	ends := ListOffsets(ctx, ForLag(client), names, LatestOffset)
 	for _, g := range groups {
 		for i := range g.Positions {
 			p := &g.Positions[i]

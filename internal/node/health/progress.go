@@ -39,6 +39,23 @@ func (w *Watch) checkDemotions(now time.Time) (found []incident.Incident) {
 	return found
 }
 
+// checkSoleCopies finds the partitions that a demotion leaves with this broker.
+func (w *Watch) checkSoleCopies() []incident.Incident {
+	if w.SoleCopies == nil || !w.Store.Image().IsDemoted(w.NodeID) {
+		return nil
+	}
+	names := w.SoleCopies()
+	if len(names) == 0 {
+		return nil
+	}
+	return []incident.Incident{{Kind: incident.KindSoleCopy,
+		Headline: fmt.Sprintf("Broker %d is demoted, but keeps %s, because no follower has all records that it has acknowledged with acks=1",
+			w.NodeID, incident.Count(len(names), "partition", "partitions")),
+		Detail: "the first is " + slices.Min(names),
+		Advice: "repair the broker's fault, and nothing is lost. To force the move and give up those records, stop this broker, " +
+			"and follow the advice for partitions that then have no leader"}}
+}
+
 // faultFinding describes the fault of a node. role is "Broker" or "Controller", and effect is empty or begins with a full stop.
 func faultFinding(role string, id int32, fault *metadata.Fault, now time.Time, effect string) incident.Incident {
 	return incident.Incident{Kind: incident.KindFault, Key: incident.FaultKey(id, role == "Controller"),
@@ -54,6 +71,7 @@ func faultAdvice(role string, cause metadata.Cause) string {
 	return map[metadata.Cause]string{
 		metadata.CauseStalledDisk: "check that disk, and the kernel's log on the node's machine",
 		metadata.CauseSlowDisk:    "check the load on that disk, and the limits of its volume",
+		metadata.CauseFullDisk:    "make room on that disk",
 		metadata.CausePaused:      "check the CPU limit, the swapping and the steal time of the node's machine",
 		metadata.CauseUnreachable: "check the firewall in front of the node's " + listener + ", its advertised address and its certificate",
 		metadata.CauseIsolated:    "check the node's routes and firewall, and its login at the " + listener + " of the others",

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -40,6 +41,10 @@ type Sources struct {
 	Clients *activity.Table
 	// OfflineReplicas returns how many replicas of this broker have no usable log.
 	OfflineReplicas func() int
+	// SoleCopies returns the names of the partitions whose acknowledged records only this broker has.
+	SoleCopies func() []string
+	// Config returns the effective settings of this broker.
+	Config func() *config.Config
 	// SavedTails returns the directories with committed records that this broker has given up. It may be nil.
 	SavedTails func() []string
 	// LosesMuchTime reports whether this broker is slow, unless its peers are too. It may be nil, and any goroutine may call it.

@@ -175,6 +175,8 @@ func (c *copier) step(l localLog, source sourceLog, a *kmsg.FetchResponseTopicPa
 	case a.DivergingEpoch.EndOffset >= 0:
 		return diverged(false, "the source has lost records: its leader epoch %d ends at offset %d, and the copy at %d",
 			a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset, l.LogEndOffset())
+	case a.HighWatermark < 0: // the broker cannot prove where the partition ends, and may have a successor
+		return protocol.ErrNotLeaderOrFollower
 	}
 	c.sourceStart, c.sourceEnd = a.LogStartOffset, a.HighWatermark
 	batches := a.RecordBatches

@@ -259,7 +259,7 @@ func TestTieredSourceIsCopiedWhole(t *testing.T) {
 
 // A source that knows the mirror's rack redirects its first fetch. That response has no records, although the log has some.
 func TestRedirectionIsNoGap(t *testing.T) {
-	source := startSite(t, "broker.rack=far", "barnabas.client.racks=127.0.0.0/8=near,::1=near",
+	source := startSite(t, "broker.rack=far", "barnabas.client.racks=127.0.0.0/8=near,::1=near", "barnabas.client.racks.consumers=User:*",
 		"replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
 	store, target := inspect.Store(source.Broker), startSite(t)
 	epoch := must(store.RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.UUID{2}, PreviousEpoch: -1, Rack: "near",

@@ -41,6 +41,7 @@ func testRacksByNetwork(t *testing.T, fault syscall.Signal) {
 		o.Config["broker.rack"] = fmt.Sprint("zone", n.ID)
 		o.Config["replica.selector.class"] = config.RackAwareSelector
 		o.Config["barnabas.client.racks"] = "127.0.0.0/8=zone2"
+		o.Config["barnabas.client.racks.consumers"] = "User:*"
 		o.Config["barnabas.admin.listener"] = n.SpareAddress(0)
 		return nil
 	}})

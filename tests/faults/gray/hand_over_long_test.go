@@ -4,12 +4,15 @@ package gray
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
 
@@ -18,6 +21,8 @@ func TestHandOver(t *testing.T) {
 	runCases(t, *cellsFlag, []testCase{
 		{name: "one-way-link", run: linkBreaks(false)},
 		{name: "two-way-link", run: linkBreaks(true)},
+		{name: "no-follower", run: leaderKeepsSoleCopy},
+		{name: "forced-move", run: operatorForcesMove},
 		{name: "stale-broker", options: cluster.Options{Disks: 2, Configure: separateMetadata.Configure}, run: staleBrokerHandsOver},
 		{name: "stop-beside-broken-link", run: stopBesideBrokenLink},
 		{name: "operator", options: cluster.Options{Config: map[string]string{"auto.leader.rebalance.enable": "false"}}, run: operatorMovesLeaders},
@@ -53,6 +58,38 @@ func linkBreaks(isTwoWay bool) func(*scene) {
 		s.expectRecovery(sick.ClearFirewall)
 		producer.verify(false)
 	}
+}
+
+// cutOffFollowers returns when a broker that no other reaches has reported the partitions that it keeps. The others have moved.
+func (s *scene) cutOffFollowers() (*cluster.Node, *acksOneProducer) {
+	s.startWriter()
+	producer := s.startAcksOne()
+	sick := s.otherBroker()
+	began, _ := s.inject(brokerPortIn, sick)
+	s.expectWrites(began, session)
+	s.expectIncident(sick, "is demoted, but keeps 2 partitions")
+	return sick, producer
+}
+
+func leaderKeepsSoleCopy(s *scene) {
+	sick, producer := s.cutOffFollowers()
+	testkit.Eventually(s, "an ISR of the leader alone", func() bool {
+		states, _ := sick.DescribeTopic(s.Context(), acksOneTopic)
+		return slices.ContainsFunc(states, func(p kmsg.MetadataResponseTopicPartition) bool { return slices.Equal(p.ISR, []int32{sick.ID}) })
+	}, testkit.Within(time.Minute), testkit.Every(time.Second))
+	s.expectRecovery(sick.ClearFirewall)
+	producer.verify(false)
+}
+
+// The operator follows the advice of the incident, and gives up the records.
+func operatorForcesMove(s *scene) {
+	sick, _ := s.cutOffFollowers()
+	s.must(s.c.StopNodes(sick))
+	for partition := range int32(6) {
+		s.appendRound(s.brokersBut(sick), protocol.TopicPartition{Topic: acksOneTopic, Partition: partition})
+	}
+	s.must(sick.ClearFirewall())
+	s.expectRecovery(sick.Start)
 }
 
 // Only the disk of the metadata hangs, and the first follower of a partition cannot copy.

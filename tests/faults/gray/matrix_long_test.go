@@ -16,7 +16,7 @@ var (
 	pauses = fault{name: "pauses", incident: "is paused", start: func(_ *cluster.Cluster, n *cluster.Node) (func() error, error) {
 		return n.PauseRepeatedly(), nil
 	}}
-	brokerPortIn = fault{name: "broker-port-in", incident: "has not been reached", needsBroker: true, stopsFollowers: true,
+	brokerPortIn = fault{name: "broker-port-in", incident: "has not been reached", needsBroker: true,
 		start: drop((*cluster.Node).DropIncoming, cluster.BrokerListener)}
 	forgottenConnections = fault{name: "forgotten-connections", start: func(_ *cluster.Cluster, n *cluster.Node) (func() error, error) {
 		return n.ClearFirewall, n.ForgetConnections()

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os/exec"
 	"slices"
@@ -59,6 +60,7 @@ func TestReplacedLeader(t *testing.T) {
 	runCases(t, *cellsFlag, []testCase{
 		{name: "paused", options: combined, run: pausedLeaderResumes},
 		{name: "without-controllers", options: combined, run: behind((*cluster.Node).DropControllers)},
+		{name: "names-successor", options: combined, run: cutOffLeaderNamesSuccessor},
 		{name: "isolated", options: combined, run: behind((*cluster.Node).DropNodes)},
 		{name: "isolated-coordinator", options: combined, run: isolatedCoordinatorSendsClientsAway},
 		{name: "rejecting-firewall", options: combined, run: behind((*cluster.Node).RejectNodes)},
@@ -293,7 +295,7 @@ func pausedLeaderResumes(s *scene) {
 	l.checkReturn()
 }
 
-// The coordinator has no proof for a while, and no successor. librdkafka must get errors that it retries.
+// The coordinator has no proof for a while, and no successor. librdkafka must wait for it.
 func consumerWaitsForProof(s *scene) {
 	l := s.startLeader()
 	s.c.ControllerNodes()[0].Kill()
@@ -314,17 +316,39 @@ func consumerWaitsForProof(s *scene) {
 	all.ask(s.Errorf)
 }
 
-// The Java client repeats OffsetFetch at the same broker until it gets NOT_COORDINATOR.
+// The Java client repeats OffsetFetch at the same broker until it gets NOT_COORDINATOR, or loses its connection.
 func isolatedCoordinatorSendsClientsAway(s *scene) {
 	l := s.startLeader()
 	s.must(l.node.DropNodes())
+	all := questions{}
 	for _, query := range offsets.CommittedQueries(l.group, payments) {
-		s.atOneOf([]*cluster.Node{l.node}, "NOT_COORDINATOR for "+query.Name, func(conn *peers.Conn) error {
-			if _, err := query.Ask(conn); !errors.Is(err, protocol.ErrNotCoordinator) {
-				return errors.Join(errors.New("the response is another one"), err)
-			}
-			return nil
-		})
+		all[query.Name] = func() error {
+			return connected(l.node, func(conn *peers.Conn) error {
+				if _, err := query.Ask(conn); !errors.Is(err, io.EOF) {
+					return errors.Join(errors.New("the connection stays open"), err)
+				}
+				return nil
+			})
+		}
+	}
+	all.ask(s.Errorf)
+	s.must(l.node.ClearFirewall())
+}
+
+// A client may know no other broker, and some give up after a few rejections.
+func cutOffLeaderNamesSuccessor(s *scene) {
+	l := s.startLeader()
+	s.must(l.node.DropControllers())
+	l.advance(s.brokersBut(l.node)...)
+	l.exactQuestions().ask(s.Logf)
+	states, err := l.node.DescribeTopic(s.Context(), payments.Topic)
+	s.must(err)
+	found := kmsg.NewPtrFindCoordinatorResponse()
+	s.must(l.node.Call(s.Context(), &kmsg.FindCoordinatorRequest{CoordinatorKey: l.group}, found))
+	for _, id := range []int32{states[0].Leader, found.NodeID} {
+		if id < 0 || id == l.node.ID {
+			s.Errorf("broker %d names the leader %d and the coordinator %d", l.node.ID, states[0].Leader, found.NodeID)
+		}
 	}
 	s.must(l.node.ClearFirewall())
 }

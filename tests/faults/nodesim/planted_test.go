@@ -22,7 +22,6 @@ var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
-	"sets the timer of record locks only once":              "no worker keeps its session and its jobs for good",
 	"applies only the first change that a disk has held up": "the reason is not known; a later change may repair the roles",
 }
 
@@ -40,8 +39,8 @@ var bugsOfProofs = []plantedBug{
 	{"forgets the eligible replicas", "offsets", confirmationFile, "mayAllBeEligible := ", "mayAllBeEligible := !BUG && "},
 	{"takes silence for a proof", "offsets", confirmationFile, "case r.witness != StoreWitness:",
 		"case BUG && r.witness != StoreWitness: k.noteEpochLocked(r.witness, k.leaderEpoch); case r.witness != StoreWitness:"},
-	{"ignores the confirmation in ListOffsets", "offsets", "broker/fetch/confirm.go", "if !c.Proves(", "if !BUG && !c.Proves("},
-	{"ignores the confirmation in OffsetFetch", "offsets", "broker/group/handle_groups.go", "case confirmation.Proves(", "case BUG, confirmation.Proves("},
+	{"ignores the confirmation in ListOffsets", "offsets", "broker/fetch/confirm.go", "leaderEpochs[i]); err", "leaderEpochs[i]); !BUG && err"},
+	{"ignores the confirmation in OffsetFetch", "offsets", "broker/group/confirm.go", "if err == nil {", "if BUG || err == nil {"},
 	{"confirms without a barrier of Raft", "offsets", "metadata/raftstore/leader_epochs.go", "if _, err := readBarrierCommand",
 		"if BUG { return s.Image().LeaderEpochs(partitions), nil }; if _, err := readBarrierCommand"},
 	{"does not replicate a marker", "", storageFile, markerAck + "true", markerAck + "!BUG"},

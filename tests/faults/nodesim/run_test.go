@@ -24,7 +24,6 @@ import (
 var (
 	seedFlag    = flag.Uint64("seed", 0, "the history of TestReplay, or the first of a long test")
 	logFlag     = flag.Int("log", 1, "TestReplay prints 1: faults, commands and the logs of nodes; 2: also those of clients, and stacks; 3: also each write")
-	knownFlag   = flag.Bool("known", false, "fail for the known bugs of docs/internals/simulation.md too")
 	programFlag = flag.String("program", "", "file for the simulation's program; it is built only if the file does not exist")
 )
 
@@ -64,7 +63,7 @@ func newSimulation(t *testing.T, sources map[string]string) simulation {
 // run runs one history. A panic or a busy loop is a violation. It is safe for concurrent use.
 func (s simulation) run(t *testing.T, seed uint64) (r result) {
 	var stdout, stderr bytes.Buffer
-	cmd := overlay.Command(t, s.program, append([]string{fmt.Sprint("-seed=", seed), fmt.Sprint("-known=", *knownFlag)}, s.flags...)...)
+	cmd := overlay.Command(t, s.program, append([]string{fmt.Sprint("-seed=", seed)}, s.flags...)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &stdout, &stderr
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", fmt.Sprint("PLANTED_BUG=", s.bug)}
 	if s.output != nil {
@@ -121,7 +120,7 @@ func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
 
 // reached is what the histories of a run must have done between them, so that no check is idle.
 var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
-	"compacted records", "dead letters", "end offsets", "failbacks", "finished jobs", "interrupted commands", "power cuts", "repeated commands",
+	"compacted records", "dead letters", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands", "power cuts", "repeated commands",
 	"revocations", "saved records", "snapshots of Raft", "undeletes", "uploads"}
 
 // sumUp logs what the histories have done, and returns its counts.

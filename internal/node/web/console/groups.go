@@ -124,7 +124,7 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
 	}
 	client := v.newOpsClient()
-	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
+	offsets := ops.FetchOffsets(v.cluster.ctx, ops.ForLag(client), groups...)
 	for i, g := range offsets {
 		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool {
 			return (o.Committed < 0 && o.Err == nil) || (topic != "" && o.Topic != topic)
@@ -258,7 +258,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	if err != nil {
 		return nil, groupError(err, acl.Describe, id)
 	}
-	offsets := ops.FetchOffsets(v.cluster.ctx, client, *g)[0]
+	offsets := ops.FetchOffsets(v.cluster.ctx, client, *g)[0] // not ops.ForLag, because a reset begins with these
 	if offsets.Err != nil {
 		return nil, groupError(offsets.Err, acl.Describe, id)
 	}

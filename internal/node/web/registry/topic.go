@@ -225,6 +225,9 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	if result.ErrorCode == 0 && result.PreferredReadReplica >= 0 { // the leader serves the next fetch
 		return t.Read(ctx, from)
 	}
+	if result.ErrorCode == 0 && result.HighWatermark < 0 { // the leader cannot prove where the partition ends
+		return nil, 0, protocol.ErrLeaderNotAvailable
+	}
 	return result.RecordBatches, result.HighWatermark, errorForCode(result.ErrorCode)
 }
 

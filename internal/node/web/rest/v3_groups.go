@@ -116,7 +116,7 @@ func (q query) lags() (list []partitionLag, err error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets := ops.FetchOffsets(q.ctx, q.admin.AsClient(), *g)[0]
+	offsets := ops.FetchOffsets(q.ctx, ops.ForLag(q.admin.AsClient()), *g)[0]
 	if offsets.Err != nil {
 		return nil, offsets.Err
 	}

@@ -127,7 +127,7 @@ func (c *connection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) 
 		if l, _, err = p.Leader(asked.CurrentLeaderEpoch); err == nil {
 			result.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.LogStartOffset(),
 				log.TimestampEarliestLocal: l.LocalStartOffset()}[asked.Timestamp]
-			if replication.AsksForProducers(asked) {
+			if protocol.HasTag(&asked.UnknownTags, protocol.TagProducers) {
 				err = replication.AttachProducers(l, &result)
 			}
 		}

@@ -35,7 +35,7 @@ var plantedBugs = []plantedBug{
 
 	// Confirmations of leaderships.
 	{"confirmation: ignores a later epoch", "replication/confirmation.go", "case leaderEpoch > k.leaderEpoch:", "case !BUG && leaderEpoch > k.leaderEpoch:"},
-	{"confirmation: trusts the high watermark of a new leader", "replication/confirmation.go", "case !p.IsCaughtUp():", "case !BUG && !p.IsCaughtUp():"},
+	{"confirmation: trusts the high watermark of a new leader", "replication/confirmation.go", "if !p.IsCaughtUp() {", "if !BUG && !p.IsCaughtUp() {"},
 
 	// Replica streams.
 	{"stream: counts what it has sent as copied", "replication/stream_read.go", "		sub.next.Store(data.NextOffset)\n",

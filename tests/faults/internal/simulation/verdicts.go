@@ -56,17 +56,15 @@ func (g *gray) checkVerdicts(before, after *metadata.Image) {
 	}
 }
 
-// checkNothingIsSaved checks that no broker has given up records of acks=1, unless a fault has cut it off from all its followers.
+// checkNothingIsSaved checks that no broker has given up records of acks=1, unless its disk has hung.
 func (g *gray) checkNothingIsSaved() {
-	cutsOff := func(f *grayFault) bool {
-		return f.cause == metadata.CauseUnreachable || f.cause == metadata.CauseStalledDisk
-	}
-	if !g.isAlone || slices.ContainsFunc(g.faults, cutsOff) {
+	hangs := func(f *grayFault) bool { return f.cause == metadata.CauseStalledDisk }
+	if !g.isAlone || slices.ContainsFunc(g.faults, hangs) {
 		return
 	}
 	for _, b := range g.cluster.brokers {
 		if b.up && len(b.logs.SavedTails()) > 0 {
-			g.cluster.world.fail("broker %d has truncated acknowledged records, although its followers reached it: %v", b.id, b.logs.SavedTails())
+			g.cluster.world.fail("broker %d has truncated acknowledged records, although its disk worked: %v", b.id, b.logs.SavedTails())
 		}
 	}
 }
@@ -144,6 +142,11 @@ func (g *gray) checkLeadershipsMoved() {
 	}
 	for n := range int32(partitions) {
 		p := g.cluster.checker.partition(n)
+		if replica := f.victims[0].replicas.Get(topicName, n); f.cause == metadata.CauseUnreachable && replica != nil {
+			if replica.HasSoleCopy() || !replica.IsCaughtUp() {
+				continue // a move could lose acknowledged records
+			}
+		}
 		if p != nil && p.Leader == victim && slices.ContainsFunc(p.ISR, func(id int32) bool { return id != victim && !m.IsDemoted(id) }) {
 			w.fail("broker %d leads partition %d with the ISR %v after %v of a gray failure of cause %d", victim, n, p.ISR, w.now-f.since, f.cause)
 		}

@@ -22,9 +22,10 @@ const (
 	uploadEvent = "upload"
 )
 
-// requestTargets are the requests whose response promises that something is stored.
+// requestTargets are the requests whose response promises that something is stored. A marker has three shares, because
+// no client would repeat it.
 var requestTargets = []string{"Produce", "OffsetCommit", "SyncGroup", "InitProducerID", "AddPartitionsToTxn", "TxnOffsetCommit", "EndTxn",
-	"WriteTxnMarkers", "ShareAcknowledge", "WriteShareGroupState"}
+	"WriteTxnMarkers", "WriteTxnMarkers", "WriteTxnMarkers", "ShareAcknowledge", "WriteShareGroupState"}
 
 var stepTargets = []string{logEvent, uploadEvent, string(crashfs.Rename), string(crashfs.Remove), string(crashfs.Create), string(crashfs.Truncate),
 	string(crashfs.Sync), string(crashfs.SyncDir)}

@@ -16,7 +16,6 @@ var (
 	seedFlag  = flag.Uint64("seed", 1, "the history")
 	traceFlag = flag.Int("log", 0, "how much to print; see traceLevel")
 	needsFlag = flag.String("needs", "", "skip the history unless it has this workload")
-	knownFlag = flag.Bool("known", false, "fail for known bugs too")
 )
 
 // TestHistory does not return: the processes of a history are never stopped, so it ends the program.
@@ -29,7 +28,7 @@ func TestHistory(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, *seedFlag)
 	synctest.Test(t, func(*testing.T) {
 		seedRuntime(*seedFlag)
-		w := newWorld(traceLevel(*traceFlag), *knownFlag)
+		w := newWorld(traceLevel(*traceFlag))
 		if *needsFlag != "" && !w.has(*needsFlag) {
 			w.exit("")
 		}

@@ -43,10 +43,11 @@ func (m *machine) address(port uint16) string { return netip.AddrPortFrom(m.host
 type nodeProcess struct {
 	*process
 	extensions.All
-	stop         context.CancelFunc // as SIGTERM
-	broker       *broker.Broker     // nil until it is open
-	monitored    health.Monitored   // nil until the node runs
-	hasFullDisks bool               // a write has failed
+	stop           context.CancelFunc // as SIGTERM
+	broker         *broker.Broker     // nil until it is open
+	monitored      health.Monitored   // nil until the node runs
+	hasFullDisks   bool               // a write has failed
+	diskOperations int                // under way
 }
 
 func (n *nodeProcess) Address() string              { return "" }
@@ -105,7 +106,9 @@ func (m *machine) beforeDiskOperation(op crashfs.Op) error {
 	if !op.Changes {
 		return nil
 	}
-	w := m.site.world
+	w, n := m.site.world, m.node
+	n.diskOperations++
+	defer func() { n.diskOperations-- }()
 	if op.Kind != crashfs.Write {
 		w.observe(event{name: string(op.Kind), process: m.node.process})
 	}

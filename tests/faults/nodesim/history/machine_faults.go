@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // take runs a fault of the process, unless another has the machine. It then starts the node, if that has ended.
@@ -48,7 +50,7 @@ func (m *machine) restart(d time.Duration) {
 // Beyond that it only kills the node.
 func (m *machine) cutPower(d time.Duration) {
 	s, w := m.site, m.site.world
-	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced()) || (s.minISR() >= 2 && !s.isFragile)
+	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced() && !m.showsUnsynced()) || (s.minISR() >= 2 && !s.isFragile)
 	if !isSurvivable {
 		m.crash(d)
 		return
@@ -75,6 +77,19 @@ func (m *machine) cutPower(d time.Duration) {
 func (s *site) mayHaveShownUnsynced() bool {
 	for _, read := range s.readEarly {
 		if time.Since(read) < 30*time.Second { // a disk hangs no longer
+			return true
+		}
+	}
+	return false
+}
+
+// showsUnsynced reports whether such a record may be on its way to a consumer: it is readable, and its sync is under way.
+func (m *machine) showsUnsynced() bool {
+	if m.node.broker == nil || m.node.diskOperations == 0 {
+		return false
+	}
+	for p := range m.node.broker.Replicas.All() {
+		if l, err := p.Log(); err == nil && len(p.Role().ISR) == 1 && !metadata.IsInternal(p.Topic) && l.HighWatermark() > l.DurableOffset() {
 			return true
 		}
 	}

@@ -43,6 +43,7 @@ func (w *world) runCommand(bootstrap, line string, writes int) (string, error) {
 		close(ended)
 	})
 	if err := <-ended; err != nil {
+		p.failedCommand = line
 		w.note("failed: barnabas %s: %v", line, err)
 		return output.String(), err
 	}
@@ -76,5 +77,19 @@ func (s *site) command(line string, final ...string) (output string) {
 		s.world.count("repeated commands")
 		s.tryCommand(line)
 	}
+	s.world.awaitAbandonedRequests(line)
 	return output
+}
+
+// awaitAbandonedRequests waits until no broker has a request of a run of a command that has failed. Such a request can still take effect,
+// and would undo the operator's next steps, which follow within milliseconds here.
+func (w *world) awaitAbandonedRequests(line string) {
+	w.await("the requests of barnabas "+line, func() error {
+		for _, l := range w.network.links {
+			if strings.HasPrefix(l.client.owner.failedCommand, line) && l.server.err == nil {
+				return fmt.Errorf("%s still has its connection", l.server.owner.name)
+			}
+		}
+		return nil
+	})
 }

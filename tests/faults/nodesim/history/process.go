@@ -37,8 +37,9 @@ type process struct {
 	host  netip.Addr
 	state processState
 
-	writes     rate
-	afterWrite func() // may be nil
+	writes        rate
+	failedCommand string // the command line of an operator's process that has failed
+	afterWrite    func() // may be nil
 }
 
 func (w *world) newProcess(name string, host netip.Addr) *process {

@@ -82,20 +82,11 @@ func (s *site) checkInSync() error {
 
 // awaitHealth waits until no node has an incident, and the operator's command agrees.
 func (s *site) awaitHealth() {
-	w, began := s.world, time.Now()
-	check := all(s.checkInSync, s.checkNoIncident, func() error {
+	w := s.world
+	w.awaitFor(healTime, "the health of "+s.name, all(s.checkInSync, s.checkNoIncident, func() error {
 		_, err := w.runCommand(s.bootstrap(), "cluster status --wait 10s", 0)
 		return err
-	})
-	w.awaitFor(healTime, "the health of "+s.name, func() error {
-		err := check()
-		staysFull := err != nil && strings.Contains(err.Error(), "is full, and records") && time.Since(began) > resumeTime
-		if staysFull {
-			w.failKnown("quiet-full-disk", "%v", err)
-			return nil
-		}
-		return err
-	})
+	}))
 }
 
 func (s *site) checkNoIncident() error {

@@ -143,6 +143,7 @@ func (t *topic) end(partition int32) (end int64) {
 // audit checks that each replica has all known records, in their order, and transactions as a whole.
 func (t *topic) audit() {
 	t.readReplicas(func(m *machine, partition int32, records []*kgo.Record) {
+		t.checkMarkers(m, records)
 		has, last := map[position]bool{}, -1
 		for _, r := range records {
 			id := t.observe(r).id
@@ -160,6 +161,18 @@ func (t *topic) audit() {
 	for _, each := range t.writes {
 		if txn := each.transaction; txn != nil && each.copies != txn.writes[0].copies {
 			t.world.fail("%s has only one of the writes %d and %d of a transaction", t.name, each.id, txn.writes[0].id)
+		}
+	}
+}
+
+// checkMarkers checks that an offset lies between two transactions of a producer. Without its marker, the first would end as the
+// second does, which shows only if that one aborts.
+func (t *topic) checkMarkers(m *machine, records []*kgo.Record) {
+	for i := 1; i < len(records); i++ {
+		first, next := records[i-1], records[i]
+		isAdjacent := first.ProducerID == next.ProducerID && first.Offset+1 == next.Offset
+		if isAdjacent && t.writeOf(first).transaction != t.writeOf(next).transaction {
+			t.world.fail("%s has lost the marker behind %s %v", m, t.name, positionOf(first))
 		}
 	}
 }

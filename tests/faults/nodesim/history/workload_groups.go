@@ -59,6 +59,7 @@ type member struct {
 	next    map[int32]kgo.EpochOffset // what it has to commit
 	floor   map[int32]int64           // group.committed when it got its last partitions
 	began   map[int32]int64           // the offset at which it began each partition
+	beganAs map[int32]string          // its member id then
 	breaks  int                       // connections that have ended
 }
 
@@ -67,7 +68,7 @@ func (m *member) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { m.breaks++ }
 
 // consume is a member until goesOn returns false. It then leaves the group.
 func (g *group) consume(p *process, goesOn func() bool) {
-	m := &member{group: g, process: p, next: map[int32]kgo.EpochOffset{}, began: map[int32]int64{}}
+	m := &member{group: g, process: p, next: map[int32]kgo.EpochOffset{}, began: map[int32]int64{}, beganAs: map[int32]string{}}
 	forget := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 		for _, partition := range lost[g.name] {
 			delete(m.next, partition)
@@ -94,7 +95,7 @@ func (g *group) consume(p *process, goesOn func() bool) {
 }
 
 // checkStart checks the offsets at which the member begins its new partitions.
-func (m *member) checkStart(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+func (m *member) checkStart(_ context.Context, c *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	for _, t := range resp.Groups[0].Topics {
 		for _, got := range t.Partitions {
 			if got.ErrorCode != 0 {
@@ -107,6 +108,7 @@ func (m *member) checkStart(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetF
 				m.world.fail("%s begins at %v, although the group had committed %d", m.process.name, at, m.floor[at.partition])
 			}
 			m.began[at.partition] = at.offset
+			m.beganAs[at.partition], _ = c.GroupMetadata()
 		}
 	}
 	return nil
@@ -121,7 +123,7 @@ func (m *member) commit(c *kgo.Client) {
 		wasDoubtful[partition], m.doubtful[at] = m.doubtful[at], true
 	}
 	offsets := map[string]map[int32]kgo.EpochOffset{m.name: asked}
-	c.CommitOffsetsSync(context.Background(), offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
+	c.CommitOffsetsSync(context.Background(), offsets, func(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
 		if err != nil || len(resp.Topics) == 0 {
 			return
 		}
@@ -132,7 +134,10 @@ func (m *member) commit(c *kgo.Client) {
 			if got.ErrorCode != 0 {
 				continue
 			}
-			if at.offset < before[at.partition] && !m.doubtful[position{at.partition, m.began[at.partition]}] {
+			// franz-go can keep its partitions when it joins under a new id, and a classic group does not know who owns which.
+			hasRejoined := req.MemberID != m.beganAs[at.partition]
+			m.doubtful[at] = m.doubtful[at] || hasRejoined
+			if at.offset < before[at.partition] && !hasRejoined && !m.doubtful[position{at.partition, m.began[at.partition]}] {
 				m.world.fail("%s commits %v, although the group had committed %d", m.process.name, at, before[at.partition])
 			}
 			m.committed[at.partition] = at.offset

@@ -44,6 +44,7 @@ func runMirror(w *world) {
 		}
 		return err
 	})
+	w.awaitAbandonedRequests(reverse)
 	g.checkSaved(lost)
 	g.work(rand.N(5*time.Second), false)
 	if output := east.command("mirror promote west --still 1s --execute"); strings.Contains(output, "it is in use here") {

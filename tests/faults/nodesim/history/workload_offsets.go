@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -16,12 +17,21 @@ type offsetProbes struct {
 	*topic
 	ends      []int64
 	committed int64
-	unknown   map[int64]bool // commits without a result, which may take effect at any time
+	unknown   map[int64]bool      // commits without a result, which may take effect at any time
+	served    map[leadership]bool // those that have given an end offset
+}
+
+// leadership is one leader epoch of a partition, in one run of a broker.
+type leadership struct {
+	node             *nodeProcess
+	partition, epoch int32
 }
 
 // runOffsetProbes: no broker gives an end offset or a committed offset that was out of date before the request (decision 18).
+// No leader denies its role while no later epoch exists.
 func runOffsetProbes(w *world) {
-	o := &offsetProbes{topic: w.east.createTopic(probedTopic), ends: make([]int64, w.Partitions), committed: -1, unknown: map[int64]bool{}}
+	o := &offsetProbes{topic: w.east.createTopic(probedTopic), ends: make([]int64, w.Partitions), committed: -1, unknown: map[int64]bool{},
+		served: map[leadership]bool{}}
 	var probes sync.WaitGroup
 	for _, m := range w.east.brokers {
 		for _, step := range []func(*probe){o.write, o.listOffsets, o.fetchOffset} {
@@ -50,20 +60,33 @@ func (o *offsetProbes) listOffsets(p *probe) {
 	for partition := range o.world.Partitions {
 		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: partition, CurrentLeaderEpoch: -1, Timestamp: -1})
 	}
-	before := slices.Clone(o.ends)
+	before, node := slices.Clone(o.ends), p.broker.node
 	resp, ok := p.call(&kmsg.ListOffsetsRequest{Version: 5, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{asked}}).(*kmsg.ListOffsetsResponse)
 	if !ok {
 		return
 	}
 	for _, got := range resp.Topics[0].Partitions {
+		if got.ErrorCode == kerr.NotLeaderForPartition.Code {
+			o.checkDenial(p.broker, got.Partition)
+		}
 		if got.ErrorCode != 0 {
 			continue
 		}
+		o.served[leadership{node, got.Partition, got.LeaderEpoch}] = true
 		if got.Offset < before[got.Partition] {
 			o.world.fail("%s gives the end offset %d of %s-%d after %d", p.broker, got.Offset, o.name, got.Partition, before[got.Partition])
 		}
 		o.world.count("end offsets")
 		o.ends[got.Partition] = max(o.ends[got.Partition], got.Offset)
+	}
+}
+
+// checkDenial allows the denial of a broker that stops, or whose disk may hold up a change of its roles.
+func (o *offsetProbes) checkDenial(m *machine, partition int32) {
+	epoch := o.site.image().Topic(o.name).Partitions[partition].LeaderEpoch
+	hasSoundDisk := m.hangsUntil.IsZero() && m.slowUntil.IsZero() && m.fullUntil.IsZero()
+	if o.served[leadership{m.node, partition, epoch}] && hasSoundDisk && !m.isTaken && !m.node.broker.IsStale() {
+		o.world.fail("%s denies that it leads %s-%d, and the leader epoch is still %d", m, o.name, partition, epoch)
 	}
 }
 

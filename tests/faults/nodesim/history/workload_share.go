@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -45,6 +46,9 @@ func runShareGroup(w *world) {
 	for i := range oneOf(1, 2) {
 		w.startApplication(fmt.Sprint("worker-", i+1), q.work)
 	}
+	if oneIn(2) {
+		go q.hoard()
+	}
 	w.await("the share group", all(q.startWriter(writer{isTransactional: oneIn(4)}).checkDone, q.checkJobs, q.checkStartOffsets))
 }
 
@@ -80,6 +84,24 @@ func (q *queue) work(p *process) {
 				q.confirm(r, verdicts[i])
 			}
 		}
+	}
+}
+
+// hoard is a series of workers that hang with their first jobs, and keep their sessions. Only the end of the locks frees those jobs.
+func (q *queue) hoard() {
+	asked := kmsg.ShareFetchRequestTopic{TopicID: q.site.image().Topic(q.name).ID}
+	for partition := range q.world.Partitions {
+		asked.Partitions = append(asked.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: partition})
+	}
+	for n := 0; q.world.hasFaults(); n++ {
+		req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &q.name, MemberID: new(fmt.Sprintf("hoarder%014dA", n)), MaxWaitMillis: 2000,
+			MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1, BatchSize: 1, Topics: []kmsg.ShareFetchRequestTopic{asked}}
+		resp, ok := oneOf(q.site.brokers...).newProbe().call(req).(*kmsg.ShareFetchResponse)
+		hasJobs := func(p kmsg.ShareFetchResponseTopicPartition) bool { return len(p.AcquiredRecords) > 0 }
+		if ok && len(resp.Topics) > 0 && slices.ContainsFunc(resp.Topics[0].Partitions, hasJobs) {
+			q.world.count("hoarded jobs")
+		}
+		time.Sleep(between(2*time.Second, 8*time.Second))
 	}
 }
 

@@ -55,8 +55,9 @@ func (f followerReads) OnFetchBatchRead(from kgo.BrokerMetadata, topic string, p
 	}
 }
 
-// lease is how long a leader that was replaced may acknowledge records alone (decision 18).
-const lease = 5500 * time.Millisecond
+// lease is how long a leader that was replaced may acknowledge records alone (decision 18). An active controller that is cut off
+// with it accepts heartbeats for another second.
+const lease = 5500*time.Millisecond + time.Second
 
 // leaderAck is a write that a broker has acknowledged with acks=1.
 type leaderAck struct {
@@ -67,7 +68,7 @@ type leaderAck struct {
 	replacedFor    time.Duration // the least time for which another broker had led when it was sent, and still did at the response
 }
 
-// runLeaderAcks: a record of acks=1 is lost only with a node or its links, and never by a leader that was replaced long ago.
+// runLeaderAcks: a record of acks=1 is lost only with a node or its link to the controller, and never by a leader that was replaced long ago.
 // A record that a consumer has seen is not lost at all.
 func runLeaderAcks(w *world) {
 	t := w.east.createTopic("fast")
@@ -97,7 +98,7 @@ func runLeaderAcks(w *world) {
 		case worst == harmless:
 			w.fail(text+" without a fault", facts...)
 		case worst == harmsReplication:
-			w.failKnown("demotion", text, facts...)
+			w.fail(text+", although it worked and reached the controller", facts...)
 		}
 	}
 }

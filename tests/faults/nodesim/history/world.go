@@ -46,7 +46,6 @@ var workloads = []workload{
 type world struct {
 	shape
 	traceLevel traceLevel
-	failsKnown bool // a known bug is a violation
 	began      time.Time
 
 	network      network
@@ -64,8 +63,8 @@ type world struct {
 	counts      map[string]int
 }
 
-func newWorld(level traceLevel, failsKnown bool) *world {
-	return &world{shape: chooseShape(), traceLevel: level, failsKnown: failsKnown, began: time.Now(), counts: map[string]int{},
+func newWorld(level traceLevel) *world {
+	return &world{shape: chooseShape(), traceLevel: level, began: time.Now(), counts: map[string]int{},
 		events: map[string]time.Time{}, bucket: bucket{objects: memorystore.New()}, network: network{listeners: map[netip.AddrPort]*listener{}}}
 }
 
@@ -145,14 +144,6 @@ func (w *world) must(err error) {
 
 // fail ends the history with a violation.
 func (w *world) fail(format string, args ...any) { w.exit(fmt.Sprintf(format, args...)) }
-
-// failKnown reports a violation that docs/internals/simulation.md lists under the name. Its fix replaces the call by fail.
-func (w *world) failKnown(name, format string, args ...any) {
-	if w.failsKnown {
-		w.fail(name+": "+format, args...)
-	}
-	w.count("known bug: " + name)
-}
 
 // exit prints the result as the last line, and ends the program.
 func (w *world) exit(violation string) {

@@ -1,0 +1,6 @@
+// Package differential compares what real applications get during a fault, on Barnabas and on Apache Kafka.
+//
+// The rule: what Barnabas adds to Kafka may make a client wait. It never gives it a loss, a wrong result or a fatal error that the
+// same situation does not give it on Apache Kafka. A situation is a fault in which Barnabas acts otherwise on purpose, and
+// docs/reference/differences.md has a row for each. A cell is one application of one client in one situation.
+package differential
