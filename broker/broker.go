@@ -378,8 +378,12 @@ func (b *Broker) ReplicasBehind() int {
 }
 
 // mustCatchUp reports whether a broker with these two successive registrations, which may be nil, can have been dropped from its ISRs.
+// A broker with a full disk stays ready, because the repair can be a rolling update that adds a broker.
 func mustCatchUp(before, now *metadata.Broker) bool {
-	return before == nil || now == nil || now.Fenced || now.Demotion != nil || now.Epoch != before.Epoch
+	if before == nil || now == nil || now.Fenced || now.Epoch != before.Epoch {
+		return true
+	}
+	return now.Demotion != nil && now.Demotion.Cause != metadata.CauseFullDisk
 }
 
 // countOutOfSyncReplicas counts replicas of a broker that are not in sync and have a leader to copy from.

@@ -300,11 +300,8 @@ func (b *Broker) replicationOptions() replication.Options {
 		BrokerEpoch: b.node.Epoch,
 		IsEligible:  b.node.MayBeInSync,
 		IsAlive:     func(id int32) bool { return b.Image().IsAlive(id) },
-		IsDemoted: func(id int32) bool {
-			broker := b.Image().Broker(id)
-			return broker != nil && broker.Demotion.DelaysFollowing()
-		},
-		IsOutdated: func(topic string) bool { return b.IsStale() || b.updates.isOutdated(topic, name) },
+		IsDemoted:   func(id int32) bool { return b.Image().Broker(id).DelaysFollowing() },
+		IsOutdated:  func(topic string) bool { return b.IsStale() || b.updates.isOutdated(topic, name) },
 		IsInSync: func(tp protocol.TopicPartition, id int32) bool {
 			p := b.Image().Partition(tp)
 			return p != nil && p.InISR(id)

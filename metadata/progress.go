@@ -69,8 +69,15 @@ func (f *Fault) IsSlow() bool {
 	return f != nil && (f.Cause == CauseSlowDisk || f.Cause == CausePaused)
 }
 
-// DelaysFollowing reports whether writers would wait for the node as a follower. The receiver may be nil.
-func (f *Fault) DelaysFollowing() bool { return f != nil && f.Cause != CauseUnreachable }
+// DelaysFollowing reports whether the broker is demoted for a fault that would make writers wait for it as a follower. A full disk
+// is none if the broker has others: it stays in sync on those, and the leaders remove its other replicas as usual. b may be nil.
+func (b *Broker) DelaysFollowing() bool {
+	if b == nil || b.Demotion == nil {
+		return false
+	}
+	hasOtherDisks := b.Demotion.Cause == CauseFullDisk && len(b.LogDirs) > 1
+	return b.Demotion.Cause != CauseUnreachable && !hasOtherDisks
+}
 
 // Describe returns the fault as the rest of a sentence that begins with the node, such as "has not finished a write to /data for
 // 14 s".

@@ -104,6 +104,11 @@ func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 
 // BeginConfirmationFor is BeginConfirmation for a moment in the past. A partition that has been confirmed since needs no message.
 func (m *Manager) BeginConfirmationFor(moment time.Time, partitions ...*Partition) *Confirmation {
+	return m.beginConfirmation(moment, partitions, len(partitions) <= maxUrgentPartitions)
+}
+
+// beginConfirmation takes the nearer proof if isUrgent. Otherwise it spares the store while the witnesses respond.
+func (m *Manager) beginConfirmation(moment time.Time, partitions []*Partition, isUrgent bool) *Confirmation {
 	c := &Confirmation{manager: m, moment: moment, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
 	asked := map[int32][]*claim{}
 	for _, p := range partitions {
@@ -138,7 +143,7 @@ func (m *Manager) BeginConfirmationFor(moment time.Time, partitions ...*Partitio
 	defer m.confirmations.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(asked)) {
 		m.enqueueClaimsLocked(id, asked[id]...)
-		if !m.isStoreFasterLocked(id, c.began) {
+		if !m.isStoreFasterLocked(id, c.began, isUrgent) {
 			continue
 		}
 		for _, k := range asked[id] {
@@ -163,7 +168,7 @@ func (m *Manager) askForSuccessor(p *Partition, role *Role) {
 }
 
 // isStoreFasterLocked reports whether the store will probably respond before a witness, because that is silent or far.
-func (m *Manager) isStoreFasterLocked(witness int32, now time.Time) bool {
+func (m *Manager) isStoreFasterLocked(witness int32, now time.Time, isUrgent bool) bool {
 	if since, ok := m.confirmations.awaitedSince[witness]; ok && now.Sub(since) >= slowWitness {
 		return true
 	}
@@ -171,7 +176,7 @@ func (m *Manager) isStoreFasterLocked(witness int32, now time.Time) bool {
 	if last := m.confirmations.roundTrips[StoreWitness]; now.Sub(last.sent) < roundTripLifetime { // else it is measured again
 		toStore += last.length
 	}
-	return m.confirmations.roundTrips[witness].length > toStore && m.opts.IsStoreExact()
+	return isUrgent && m.confirmations.roundTrips[witness].length > toStore && m.opts.IsStoreExact()
 }
 
 // IsDone reports whether each leadership has been confirmed or refuted.

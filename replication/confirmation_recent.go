@@ -111,5 +111,5 @@ func (m *Manager) RenewConfirmations() *Confirmation {
 			p.Wake()
 		}
 	}
-	return m.BeginConfirmation(led...)
+	return m.beginConfirmation(m.opts.Now(), led, false)
 }

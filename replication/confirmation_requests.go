@@ -20,10 +20,14 @@ const (
 	// MaxProofWait limits the wait of a client. It outlasts a change of the controller, and a session of ZooKeeper. It ends before
 	// most clients give up on a request, after 30 s, so that they get the results of their other partitions.
 	MaxProofWait = 25 * time.Second
+	// detachedWait limits Then, whose goroutine belongs to no connection. It outlasts an election of the controller.
+	detachedWait = 4 * time.Second
 	// attemptTimeout is the time after which the witnesses are asked again. A later response still counts.
 	attemptTimeout = time.Second
 	// metadataDelay is how much earlier than this broker a witness may learn of a leader epoch.
 	metadataDelay = time.Second
+	// maxUrgentPartitions is the size up to which a confirmation goes to a nearer store. ZooKeeper has a znode for each partition.
+	maxUrgentPartitions = 128
 	// roundTripLifetime is how long the measured round trip to the store counts.
 	roundTripLifetime = time.Minute
 	// witnessTimeout limits one request to a witness or the store. It is longer, because a login may come first.
@@ -79,13 +83,17 @@ func (c *Confirmation) Wait(ctx context.Context) {
 	}
 }
 
-// Then calls f with the result of Settle. It does not block; unless the confirmation is settled, f runs in another goroutine.
+// Then calls f with the result of a short Settle. It does not block; unless the confirmation is settled, f runs in another goroutine.
 func (c *Confirmation) Then(ctx context.Context, f func(*Confirmation)) {
 	if c.IsSettled() {
 		f(c)
 		return
 	}
-	go func() { f(c.Settle(ctx, nil)) }()
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, detachedWait)
+		defer cancel()
+		f(c.Settle(ctx, nil))
+	}()
 }
 
 // wakeAskerLocked wakes the goroutine that asks a witness, and starts it if there is none.

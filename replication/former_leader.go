@@ -3,6 +3,7 @@ package replication
 import (
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -11,17 +12,16 @@ import (
 //
 // Invariant: a leader epoch and an offset name one record, and a follower raises its high watermark only over records of its leader.
 
-const (
-	// successorWait limits that wait. The former leader may not reach its successor.
-	successorWait = 3 * time.Second
-	// successorCheckInterval is how often it looks at its log.
-	successorCheckInterval = 25 * time.Millisecond
-)
+// successorWait limits that wait. The former leader may not reach its successor.
+const successorWait = 3 * time.Second
+
+// successorChecks are the pauses between two looks at the log. They add up to successorWait after a dozen.
+var successorChecks = pace.Backoff{First: 10 * time.Millisecond, Max: 400 * time.Millisecond}
 
 // WhenKept is for a writer to which [Partition.When] has reported the end of the leadership. It calls done with nil if a later leader
 // commits the records soon, and else with NOT_LEADER_OR_FOLLOWER. It does not block.
 func (p *Partition) WhenKept(a Acknowledgement, done func(error)) {
-	deadline := time.Now().Add(successorWait)
+	deadline, checks := time.Now().Add(successorWait), 0
 	var check func()
 	check = func() {
 		switch isKept, isCommitted := p.fateOf(a); {
@@ -30,7 +30,8 @@ func (p *Partition) WhenKept(a Acknowledgement, done func(error)) {
 		case isCommitted:
 			done(nil)
 		default:
-			time.AfterFunc(successorCheckInterval, check)
+			checks++
+			time.AfterFunc(successorChecks.After(checks), check)
 		}
 	}
 	go check()

@@ -17,8 +17,8 @@ import (
 // errUnconfirmed makes clients of all versions look for the leader, and try again.
 var errUnconfirmed = fmt.Errorf("%w: this broker cannot prove where the partition ends", protocol.ErrNotLeaderOrFollower)
 
-// maxDetachedReplies bounds the requests of all connections that wait for a confirmation in a goroutine of their own. Further ones
-// hold up their connections.
+// maxDetachedReplies bounds the ListOffsets requests of all connections that wait for a confirmation in a goroutine of their own. Further
+// ones hold up their connections.
 const maxDetachedReplies = 512
 
 // reportedEnds has the leaderships on which the results of one response depend.
@@ -65,7 +65,7 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 	// An exceeded quota must take effect before the next request starts.
 	mayDetach := !confirmation.IsSettled() && request.ThrottleMs(r) == 0
 	if !mayDetach || !h.detachedReplies.TryAcquire(1) {
-		reply(request.AwaitConfirmation(r.Context(), r, confirmation))
+		reply(request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{}))
 		return
 	}
 	r.BeginWait(time.Now())
@@ -81,7 +81,7 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 // confirmEpochEnds waits for a confirmation, and removes the results of OffsetForLeaderEpoch that lack it.
 func (h *Handlers) confirmEpochEnds(r *network.Request, resp *kmsg.OffsetForLeaderEpochResponse, ends *reportedEnds) {
 	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
-	errs := ends.check(request.AwaitConfirmation(r.Context(), r, confirmation))
+	errs := ends.check(request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{}))
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			out := &t.Partitions[i]

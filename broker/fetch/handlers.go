@@ -33,13 +33,14 @@ type Handlers struct {
 	hurryUntil atomic.Int64 // Unix time in ns until which followers' fetches wait at most hurriedWait
 
 	detachedReplies *semaphore.Weighted // see maxDetachedReplies
-
+	rejectionProofs *semaphore.Weighted // see maxRejectionProofs
 }
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
 	sessions := newSessionCache(opts.SessionSlots, mempool.FetchSessions.Bytes())
-	return &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies)}
+	return &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies),
+		rejectionProofs: semaphore.NewWeighted(maxRejectionProofs)}
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted

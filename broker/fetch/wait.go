@@ -89,6 +89,9 @@ func (f *fetch) park() bool {
 		f.notifyOfChanges()
 	}
 	f.armDeadlineAndClose(f.waiter)
+	if f.confirming != nil {
+		f.proofWaits().waiter.Store(f.waiter)
+	}
 	if f.hasPendingEnded() {
 		f.waiter.Fire()
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -23,6 +24,9 @@ const searchInterval = 5 * time.Second
 // rejectionWait is the least time that a fetch without records waits for the proof that an offset is out of range.
 const rejectionWait = 2 * time.Second
 
+// maxRejectionProofs bounds those proofs that are under way. Each connection has one, but it can outlive its connection by seconds.
+const maxRejectionProofs = 1024
+
 // proofWaits is the state of one connection whose fetches have lacked a proof.
 type proofWaits struct {
 	mu sync.Mutex
@@ -30,6 +34,14 @@ type proofWaits struct {
 	withheldSince time.Time
 	// rejection outlives a request that has ended early, because other partitions had records. It may be nil.
 	rejection *rejectionProof
+
+	waiter atomic.Pointer[replication.Waiter] // of the last fetch that has waited for that proof
+}
+
+func (w *proofWaits) wake() {
+	if waiter := w.waiter.Swap(nil); waiter != nil {
+		waiter.Fire()
+	}
 }
 
 // rejectionProof is a confirmation that has begun after a client had positions beyond the end.
@@ -130,13 +142,18 @@ func (f *fetch) confirmPositions() {
 		next := &rejectionProof{positions: positions, done: make(chan struct{})}
 		w.rejection = next
 		first := f.h.Replicas.BeginConfirmationFor(f.r.Arrived, partitions...)
-		first.Then(f.r.Context(), func(c *replication.Confirmation) {
-			next.confirmation = c
+		next.confirmation = first
+		if first.IsSettled() || !f.h.rejectionProofs.TryAcquire(1) { // the next fetch tries again
 			close(next.done)
-			for _, p := range partitions {
-				p.Wake()
-			}
-		})
+		} else {
+			slots := f.h.rejectionProofs
+			first.Then(f.r.Context(), func(c *replication.Confirmation) {
+				defer slots.Release(1)
+				next.confirmation = c
+				close(next.done)
+				w.wake()
+			})
+		}
 	}
 	if w.rejection.positions != positions || !w.rejection.isDone() {
 		f.confirming = w.rejection.done

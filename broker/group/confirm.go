@@ -47,7 +47,7 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 	if !confirmation.IsDone() && r.Conn.HasNextRequest() {
 		h.confirmAllGroups(r)
 	}
-	proof.confirmation = request.AwaitConfirmation(r.Context(), r, confirmation)
+	proof.confirmation = request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{})
 	return proof
 }
 

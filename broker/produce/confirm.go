@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -12,7 +13,7 @@ import (
 // awaitProof is for acks=1 at a broker without a lease. If it reaches neither the controller nor a partition's followers, it could not
 // acknowledge the records, and would store each retry again. So the request waits before the append, up to its timeout. The partitions
 // that have no proof then are put into p.unproven.
-func (p *produce) awaitProof() {
+func (p *produce) awaitProof(memory network.WorkMemory) {
 	doubtful := p.partitionsWithoutProof()
 	if len(doubtful) == 0 {
 		return
@@ -21,7 +22,7 @@ func (p *produce) awaitProof() {
 	ctx, cancel := context.WithDeadline(p.r.Context(), p.r.Arrived.Add(time.Duration(p.req.TimeoutMs)*time.Millisecond))
 	defer cancel()
 	if ctx.Err() == nil {
-		request.AwaitConfirmation(ctx, p.r, p.h.Replicas.BeginConfirmation(doubtful...))
+		request.AwaitConfirmation(ctx, p.r, p.h.Replicas.BeginConfirmation(doubtful...), memory)
 	}
 	p.unproven = map[*replication.Partition]error{}
 	for _, partition := range doubtful {

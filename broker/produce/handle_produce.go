@@ -77,7 +77,7 @@ func (c *Connection) HandleProduce(r *network.Request) {
 	}
 	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)))
 	if p.req.Acks == 1 && !h.Replicas.HasLease() {
-		p.awaitProof()
+		p.awaitProof(memory)
 	}
 	if p.unproven != nil && r.Conn.IsAbandoned() { // the client repeats this request, and those behind it, on a new connection
 		p.release()

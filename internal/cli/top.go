@@ -144,6 +144,8 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	var starts kadm.ListedOffsets
 	if len(state.Partitions) > 0 {
 		read("Records", func(ctx context.Context) (err error) {
+			ctx, cancel := context.WithTimeout(ctx, 3*ops.BrokerTimeout) // a leader may wait for its proof
+			defer cancel()
 			var listing sync.WaitGroup
 			defer listing.Wait()
 			listing.Go(func() { starts, _ = a.ListStartOffsets(ctx) }) // it fails at the same brokers

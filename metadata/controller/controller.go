@@ -92,11 +92,9 @@ type session struct {
 	isBehind       bool // the last heartbeat had an older version
 
 	// See hand_over.go.
-	canHandOver bool
-	handOvers   map[metadata.HandOverID]*handOver
-	// kept has the partitions that stay with this demoted broker, because no follower can get their records. Each further attempt would
-	// delay the writers, and its leader epoch would keep the ISR from shrinking. An entry ends when the ISR has no successor left.
-	kept           map[metadata.PartitionID]bool
+	canHandOver    bool
+	handOvers      map[metadata.HandOverID]*handOver
+	kept           map[metadata.PartitionID]keptPartition
 	lastCopied     time.Time // when a heartbeat last showed progress of a hand-over
 	settledVersion int64     // a version of the metadata in which the broker had no role to give up
 }

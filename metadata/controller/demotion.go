@@ -170,7 +170,7 @@ func (c *Controller) withdraw(change *partitionChange, broker int32, fault *meta
 	if fault.IsSlow() {
 		needed = max(needed, 2)
 	}
-	if fault.DelaysFollowing() && healthy >= needed {
+	if change.image.Broker(broker).DelaysFollowing() && healthy >= needed {
 		change.isr = without(change.isr, []int32{broker})
 	} else if leader != broker {
 		return nil

@@ -226,13 +226,13 @@ func (b *partitionChange) setEligible(r *metadata.PartitionChangeRecord) {
 
 // eligibleAfter returns the lists for the next state of the partition.
 //
-// A mirror has none. Its leader can remove committed records, and waits only for the ISR to follow.
+// A mirror has none; see mayLoseCommitted.
 func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadata.EligibleReplicas) {
 	if b.isUnclean || !keepsEligibleReplicas(b.image) {
 		return lists
 	}
 	minimum := leaderMinISR(b.image, b.topic, next)
-	if b.image.Topic(b.topic).IsMirror() || minimum < 2 {
+	if mayLoseCommitted(b.image.Topic(b.topic).Mirror) || minimum < 2 {
 		return lists
 	}
 	isBelow := len(next.ISR) < minimum
@@ -252,6 +252,12 @@ func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadat
 		}
 	}
 	return lists
+}
+
+// mayLoseCommitted reports whether the leader of a mirror can remove committed records, for which it waits only for the ISR. That of
+// a draining topic cannot, and it may have the only copy of its records. m may be nil.
+func mayLoseCommitted(m *metadata.TopicMirror) bool {
+	return m != nil && m.State != metadata.MirrorWritable && m.State != metadata.MirrorDraining
 }
 
 // hasWorkingLog reports whether nothing is known against the log of a replica, whether or not its broker runs.

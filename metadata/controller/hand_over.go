@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/progress"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -56,11 +57,19 @@ func (s *session) ensureHandOver(l metadata.HandOverID) *handOver {
 	return s.handOvers[l]
 }
 
-func (s *session) keep(id metadata.PartitionID) {
+// keptPartition stays with a demoted broker, because no follower could get its records. Each further attempt delays the writers, and its
+// leader epoch puts off the shrinking of the ISR. So the pauses between attempts double, until one outlasts replica.lag.time.max.ms.
+type keptPartition struct {
+	attempts int
+	until    time.Time
+}
+
+func (s *session) keep(id metadata.PartitionID, now time.Time) {
 	if s.kept == nil {
-		s.kept = map[metadata.PartitionID]bool{}
+		s.kept = map[metadata.PartitionID]keptPartition{}
 	}
-	s.kept[id] = true
+	attempts := s.kept[id].attempts + 1
+	s.kept[id] = keptPartition{attempts: attempts, until: now.Add(pace.Backoff{First: time.Minute, Max: time.Hour}.After(attempts))}
 }
 
 // noteHandOvers stores the hand-overs of a heartbeat, and forgets those whose leader epoch has ended.
@@ -177,7 +186,7 @@ type move struct {
 	record        *metadata.PartitionChangeRecord // may be nil
 	patience      time.Duration                   // how long the hand-over may make no progress
 	isForced      bool                            // after that time the move is made, although it loses records; otherwise it is given up
-	isForDemotion bool                            // if it is given up, it is not tried again; see session.kept
+	isForDemotion bool                            // if it is given up, the next attempt waits; see keptPartition
 }
 
 // planMove returns the move that the leader of a partition is due for. One is forced only if the leader cannot serve the partition:
@@ -206,10 +215,9 @@ func (c *Controller) planMove(m *metadata.Image, t *metadata.Topic, number int32
 		}
 		planned.record = change.build()
 	}
-	if !planned.isForced && slices.Contains(change.partition.Removing, leader) {
+	if !planned.isForDemotion && slices.Contains(change.partition.Removing, leader) {
 		// A follower that copies nothing leaves the ISR, which ends the wait. Each new leader epoch would put that off.
 		planned.patience = math.MaxInt64
-		planned.isForDemotion = false
 	}
 	return planned
 }
@@ -223,7 +231,7 @@ func (c *Controller) stepHandOver(s *session, b *partitionChange, planned move) 
 	if !planned.isForDemotion || planned.isForced {
 		delete(s.kept, id)
 	}
-	if s.kept[id] && b.handOver() == nil {
+	if c.opts.Now().Before(s.kept[id].until) && b.handOver() == nil {
 		return nil, false
 	}
 	if b.changesLeader(planned.record) {
@@ -237,7 +245,7 @@ func (c *Controller) stepHandOver(s *session, b *partitionChange, planned move) 
 		case !isStuck:
 			return nil, true
 		case planned.isForDemotion && h.hasBegun:
-			s.keep(id)
+			s.keep(id, now)
 		}
 	} else if planned.record != nil {
 		return planned.record, false

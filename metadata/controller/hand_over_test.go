@@ -63,6 +63,13 @@ func TestHandOver(t *testing.T) {
 			w.inject(1, metadata.CauseStalledDisk)
 			w.wantLeaderAfter(10, 2)
 		},
+		"a kept partition moves when its followers have caught up": func(w *demotionWorld) {
+			w.lag(5, 5)
+			w.inject(1, metadata.CauseUnreachable)
+			w.wantLeaderAfter(20, 1)
+			w.lag(5, 0)
+			w.wantLeaderAfter(60, 3)
+		},
 		"a leader that gets no responses is replaced": func(w *demotionWorld) {
 			w.inject(1, metadata.CauseStalledDisk)
 			for range 3 {

@@ -334,7 +334,7 @@ func (d *mirrorDecision) enter(state metadata.MirrorState, t *metadata.Topic, ne
 	records := []metadata.Record{&metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: next}}
 	for n, p := range t.Partitions {
 		records = append(records, &metadata.LeaderEpochRecord{TopicID: t.ID, Partition: int32(n), LeaderEpoch: p.LeaderEpoch + raise})
-		if p.Eligible != nil {
+		if p.Eligible != nil && mayLoseCommitted(&next) {
 			records = append(records, clearEligibleRecord(t, n))
 		}
 	}

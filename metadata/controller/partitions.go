@@ -112,7 +112,7 @@ func (c *Controller) checkISRChange(m *metadata.Image, t *metadata.Topic, leader
 		// The leader may have proposed this follower before it learned that the follower was demoted, or its replica had failed.
 		joining := m.Broker(member.Broker)
 		hasFailed := c.hasFailed(member.Broker, protocol.TopicPartition{Topic: t.Name, Partition: change.Partition})
-		isSpared := joining.Demotion.DelaysFollowing() && !isBelowMinISR(m, t.Name, p)
+		isSpared := joining.DelaysFollowing() && !isBelowMinISR(m, t.Name, p)
 		if hasFailed || isSpared || !joining.HasDirectory(p.Directory(member.Broker)) {
 			return protocol.ErrIneligibleReplica
 		}

@@ -40,6 +40,7 @@ func configureForBill(kind peers.Kind, n *cluster.Node, config map[string]string
 	case peers.Barnabas:
 		config["replica.selector.class"] = selector
 		config["barnabas.client.racks"] = "127.1.0.0/16=zone1,127.2.0.0/16=zone2,127.3.0.0/16=zone3"
+		config["barnabas.client.racks.consumers"] = "User:*"
 		config["barnabas.admin.listener"] = metricsAddress(n)
 	case tunedApache:
 		config["replica.selector.class"] = selector

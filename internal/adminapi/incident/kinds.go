@@ -121,7 +121,7 @@ var table = []Row{
 		Meaning: "The node reaches no active controller, or no ZooKeeper. Its metadata and ACLs may be old.",
 		Guide:   "guides/operations.md#recover-from-a-lost-quorum"},
 	{Kind: KindFault, Severity: Critical, IsAboutAvailability: true,
-		Meaning: "A node runs, but makes no progress: its disk hangs or is slow, it is paused, or it is cut off.",
+		Meaning: "A node runs, but makes no progress: its disk hangs, is slow or is full, it is paused, or it is cut off.",
 		Guide:   "guides/operations.md#half-broken-nodes"},
 	{Kind: KindSoleCopy, Severity: Critical, IsAboutAvailability: true, NamesBroker: true, BeginsAfter: electionTime,
 		Meaning: "A demoted broker keeps partitions, because no follower has all their acknowledged records.",

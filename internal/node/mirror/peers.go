@@ -32,7 +32,9 @@ func (s *Service) listLocalOffsets(ctx context.Context, image *metadata.Image,
 	for tp := range partitions {
 		hosted = append(hosted, s.Replicas.Get(tp.Topic, tp.Partition))
 	}
-	confirmation := s.Replicas.Confirm(ctx, hosted...)
+	brief, cancel := context.WithTimeout(ctx, requestTimeout/4) // as for the other leaders
+	defer cancel()
+	confirmation := s.Replicas.Confirm(brief, hosted...)
 	for tp := range partitions {
 		if p := image.Partition(tp); p.Leader != s.NodeID {
 			putNested(remote, p.Leader, tp, p.LeaderEpoch)

@@ -135,8 +135,8 @@ func TestApacheBrokerCannotJoinAClosedCluster(t *testing.T) {
 
 // A consumer can have an offset from the next leader, and metadata from the broker that has lost its session.
 func TestBrokerWithoutSessionResetsNoConsumer(t *testing.T) {
-	c := startCluster(t, nil, peers.Barnabas)
-	c.CreateTopic("orders", []int32{1})
+	c := startCluster(t, nil, peers.Barnabas, peers.Barnabas)
+	c.CreateTopic("orders", []int32{1, 2})
 	waitForCode := func(want protocol.ErrorCode) {
 		t.Helper()
 		testkit.Eventually(t, want.Error(), func() bool {
@@ -151,7 +151,8 @@ func TestBrokerWithoutSessionResetsNoConsumer(t *testing.T) {
 	}
 	waitForCode(protocol.ErrOffsetOutOfRange)
 	c.Cluster.KillZooKeeper()
-	waitForCode(protocol.ErrNotLeaderOrFollower)
+	c.Brokers[2].Kill() // it is the witness
+	waitForCode(protocol.None)
 	if err := c.Cluster.StartZooKeeper(); err != nil {
 		t.Fatal(err)
 	}

@@ -164,7 +164,7 @@ func (b *broker) isEligible(id int32, epoch int64) bool {
 // isDemoted is replication.Options.IsDemoted.
 func (b *broker) isDemoted(id int32) bool {
 	other := b.image().Broker(id)
-	return other != nil && other.Demotion.DelaysFollowing()
+	return other.DelaysFollowing()
 }
 
 // register is Broker.register, and what Start does after it.
