@@ -32,11 +32,12 @@ const (
 func (o outcome) harms(apache outcome) (all []string) {
 	hasEnded := apache.Error != "" || apache.IsStalled
 	isWrong := apache.Lost+apache.Skipped > 0 // an error is better than that
+	isOnlyOursFatal := o.IsFatal && !apache.IsFatal && !apache.IsStalled
 	for harm, isWorse := range map[string]bool{
 		lost:     o.Lost > 0 && apache.Lost == 0,
 		skipped:  o.Skipped > 0 && apache.Skipped == 0,
 		repeated: o.Repeated > 0 && apache.Repeated == 0 && !hasEnded && !isWrong,
-		failed:   o.Error != "" && !hasEnded && !isWrong,
+		failed:   o.Error != "" && (!hasEnded || isOnlyOursFatal) && !isWrong,
 		stalled:  o.IsStalled && !hasEnded,
 	} {
 		if isWorse {
@@ -89,6 +90,7 @@ func TestJudgement(t *testing.T) {
 		"a loss and a retry":   {ours: judgeWrites([]int64{0, 1}, []int64{1, 1}), want: []string{lost, repeated}},
 		"an error":             {ours: outcome{Error: "timeout"}, want: []string{failed}},
 		"an error for a loss":  {ours: outcome{Error: "timeout"}, apache: outcome{Lost: 1}},
+		"a fatal error":        {ours: outcome{Error: "timeout", IsFatal: true}, apache: outcome{Error: "timeout"}, want: []string{failed}},
 		"a stall":              {ours: outcome{IsStalled: true}, want: []string{stalled}},
 	} {
 		if got := tt.ours.harms(tt.apache); !slices.Equal(got, tt.want) {
