@@ -136,6 +136,13 @@ func TestEligibleReplicas(t *testing.T) {
 			w.propose(false, 2, 1)
 			w.want("2 [2 1] [] []")
 		},
+		"a draining topic keeps its eligible replicas": func(w *eligibleWorld) {
+			d := mirrorDecision{topicMaker: topicMaker{c: w.c, m: w.image}}
+			w.apply(d.enter(metadata.MirrorDraining, w.image.Topic("t"), metadata.TopicMirror{Partitions: make([]metadata.PartitionMirror, 1)}, 1))
+			w.want("1 [1] [2] []")
+			w.start(1, unclean, 40)
+			w.want("-1 [2] [] [1]")
+		},
 		"the leader is back first": func(w *eligibleWorld) {
 			w.start(1, unclean, 40)
 			w.want("-1 [2] [] [1]")
