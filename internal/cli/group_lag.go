@@ -29,7 +29,7 @@ func (a *admin) groupLags(ctx context.Context, groups []ops.Group) (lags []group
 		defer cancel()
 	}
 	offsets := ops.FetchOffsets(ctx, ops.ForLag(a.AsClient()), groups...)
-	_ = ops.ReadLag(ctx, a.AsClient(), offsets...)
+	_ = ops.ReadLag(ctx, ops.ForLag(a.AsClient()), offsets...)
 	ops.ReadLagSeconds(ctx, a.AsClient(), offsets...)
 	for _, g := range offsets {
 		totals := g.Totals()

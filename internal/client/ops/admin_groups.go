@@ -101,7 +101,7 @@ func (a *Admin) GroupOffsets(ctx context.Context, g *Group) (all []GroupOffset, 
 	}
 	owners := g.Owners()
 	offsets.Include(slices.Collect(maps.Keys(owners)))
-	if err := ReadLag(ctx, a.AsClient(), offsets); err != nil {
+	if err := ReadLag(ctx, ForLag(a.AsClient()), offsets); err != nil {
 		return nil, totals, wrapError(err, "cannot list the end offsets of the partitions of group %s", g.ID)
 	}
 	ReadLagSeconds(ctx, a.AsClient(), offsets)

@@ -275,7 +275,7 @@ func ReadLag(ctx context.Context, client Client, groups ...*GroupOffsets) error 
 	}
 	names := slices.Collect(maps.Keys(wanted))
 	starts := ListOffsets(ctx, client, names, EarliestOffset)
-	ends := ListOffsets(ctx, ForLag(client), names, LatestOffset)
+	ends := ListOffsets(ctx, client, names, LatestOffset)
 	for _, g := range groups {
 		for i := range g.Positions {
 			p := &g.Positions[i]

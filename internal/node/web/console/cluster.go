@@ -319,9 +319,9 @@ const (
 
 // offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
 // atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
-// Only the last case yields an error. The offsets are only shown, so no page waits for a proof of leadership.
+// Only the last case yields an error. If isOnlyShown, the leaders need no proof; see [ops.ForLag].
 func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic string, partition int32) bool,
-	at int64) (map[protocol.TopicPartition]int64, error) {
+	at int64, isOnlyShown bool) (map[protocol.TopicPartition]int64, error) {
 	var names []protocol.TopicPartition
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		for _, p := range topics[name].partitions {
@@ -330,7 +330,11 @@ func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic st
 			}
 		}
 	}
-	listed := ops.ListOffsets(c.ctx, ops.ForLag(&opsClient{cluster: c, topics: topics}), names, at)
+	var client ops.Client = &opsClient{cluster: c, topics: topics}
+	if isOnlyShown {
+		client = ops.ForLag(client)
+	}
+	listed := ops.ListOffsets(c.ctx, client, names, at)
 	found := map[protocol.TopicPartition]int64{}
 	var first error
 	for _, name := range names {

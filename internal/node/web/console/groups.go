@@ -136,7 +136,7 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 		topics = slices.Compact(topics)
 		rows[i].Topics, rows[i].MoreTopics = topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
 	}
-	_ = ops.ReadLag(v.cluster.ctx, client, offsets...) // the page shows which figures are not known
+	_ = ops.ReadLag(v.cluster.ctx, ops.ForLag(client), offsets...) // the page shows which figures are not known
 	ops.ReadLagSeconds(v.cluster.ctx, client, offsets...)
 	for i, g := range offsets {
 		rows[i].Lag = g.Totals()

@@ -128,7 +128,7 @@ func (v *pageRequest) readRecord(f func(r *search.Record)) error {
 	}
 	found := false
 	wanted := records.Range{Topic: t.name, Partition: int32(partition), Start: offset, End: offset + 1}
-	ends, err := v.offsets(map[string]*topicMetadata{t.name: t}, func(_ string, p int32) bool { return p == wanted.Partition }, atEnd)
+	ends, err := v.offsets(map[string]*topicMetadata{t.name: t}, func(_ string, p int32) bool { return p == wanted.Partition }, atEnd, false)
 	if end, isKnown := ends[protocol.TopicPartition{Topic: t.name, Partition: wanted.Partition}]; err == nil && (!isKnown || offset < end) {
 		_, err = v.newReader(t, search.Query{}).read(wanted, func(r *search.Record) error {
 			found = true

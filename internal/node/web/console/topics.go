@@ -331,11 +331,11 @@ func (v *pageRequest) addTopicSettings(p *topicPage) (err error) {
 
 func (v *pageRequest) addOffsets(p *topicPage, t *topicMetadata) error {
 	asked := map[string]*topicMetadata{t.name: t}
-	start, err := v.offsets(asked, allPartitions, atStart)
+	start, err := v.offsets(asked, allPartitions, atStart, true)
 	if err != nil {
 		return err
 	}
-	end, err := v.offsets(asked, allPartitions, atEnd)
+	end, err := v.offsets(asked, allPartitions, atEnd, true)
 	for i := range p.Partitions {
 		row := &p.Partitions[i]
 		key := protocol.TopicPartition{Topic: t.name, Partition: row.Partition}

@@ -120,7 +120,7 @@ func (q query) lags() (list []partitionLag, err error) {
 	if offsets.Err != nil {
 		return nil, offsets.Err
 	}
-	if err := ops.ReadLag(q.ctx, q.admin.AsClient(), offsets); err != nil {
+	if err := ops.ReadLag(q.ctx, ops.ForLag(q.admin.AsClient()), offsets); err != nil {
 		return nil, err
 	}
 	owners := g.Owners()
