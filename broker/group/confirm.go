@@ -31,9 +31,7 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 		groups = []kmsg.OffsetFetchRequestGroup{{Group: req.Group}}
 	}
 	proof := &coordinatorProof{h: h, authorize: h.Filter(r, acl.Describe)}
-	if !slices.ContainsFunc(groups, func(g kmsg.OffsetFetchRequestGroup) bool {
-		return !protocol.HasTag(&g.UnknownTags, protocol.TagUnconfirmed)
-	}) {
+	if !slices.ContainsFunc(groups, needsProof) {
 		return proof
 	}
 	var partitions []*replication.Partition
@@ -49,6 +47,10 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 	}
 	proof.confirmation = request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{})
 	return proof
+}
+
+func needsProof(g kmsg.OffsetFetchRequestGroup) bool {
+	return !protocol.HasTag(&g.UnknownTags, protocol.TagUnconfirmed)
 }
 
 // confirmAllGroups begins a confirmation for the requests that have arrived with r. A monitor sends one for each group.
