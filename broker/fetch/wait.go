@@ -111,25 +111,26 @@ const largeWait = 200 * time.Millisecond
 
 // startTimer starts the timer that ends the wait. It is called with mu held.
 func (f *fetch) startTimer(waiter *replication.Waiter) {
-	at := f.deadline
+	end := f.deadline
 	switch {
 	case f.held.Load():
-		at = f.holdUntil
+		end = f.holdUntil
 	case f.hasFollowerSession() && time.Now().UnixNano() < f.h.hurryUntil.Load():
-		at = f.r.Received.Add(hurriedWait)
+		end = f.r.Received.Add(hurriedWait)
 	}
+	at := end
 	if f.memory.IsReserved() {
 		if next := time.Now().Add(largeWait); next.Before(at) {
 			at = next
 		}
 	}
-	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.onTimerFired(waiter) })
+	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.onTimerFired(waiter, end) })
 }
 
-// onTimerFired runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until its
-// deadline if there is enough memory for other requests.
-func (f *fetch) onTimerFired(waiter *replication.Waiter) {
-	if !f.held.Load() && f.memory.IsReserved() && time.Now().Before(f.deadline) && f.memory.HasRoomToWait() {
+// onTimerFired runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until
+// end if there is enough memory for other requests.
+func (f *fetch) onTimerFired(waiter *replication.Waiter, end time.Time) {
+	if !f.held.Load() && f.memory.IsReserved() && time.Now().Before(end) && f.memory.HasRoomToWait() {
 		go f.restartTimerIfWaiting(waiter)
 		return
 	}
