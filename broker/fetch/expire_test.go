@@ -34,7 +34,7 @@ func TestALargeFetchMayLookWhileItsTimerFires(t *testing.T) {
 	f := new(fetch)
 	over := make(chan struct{})
 	go func() {
-		f.onTimerFired(replication.Wait(nil, log.UpToHighWatermark, 1, func() {}))
+		f.onTimerFired(replication.Wait(nil, log.UpToHighWatermark, 1, func() {}), f.deadline)
 		close(over)
 	}()
 	f.mu.Lock()
