@@ -122,6 +122,14 @@ func (w *eligibleWorld) want(state string) {
 	}
 }
 
+func drainAndCutPower(w *eligibleWorld) {
+	d := mirrorDecision{topicMaker: topicMaker{c: w.c, m: w.image}}
+	w.apply(d.enter(metadata.MirrorDraining, w.image.Topic("t"), metadata.TopicMirror{Partitions: make([]metadata.PartitionMirror, 1)}, 1))
+	w.want("1 [1] [2] []")
+	w.start(1, unclean, 40)
+	w.want("-1 [2] [] [1]")
+}
+
 func TestEligibleReplicas(t *testing.T) {
 	// Each history begins when broker 3 and then broker 2 have left the ISR.
 	for name, history := range map[string]func(w *eligibleWorld){
@@ -136,13 +144,7 @@ func TestEligibleReplicas(t *testing.T) {
 			w.propose(false, 2, 1)
 			w.want("2 [2 1] [] []")
 		},
-		"a draining topic keeps its eligible replicas": func(w *eligibleWorld) {
-			d := mirrorDecision{topicMaker: topicMaker{c: w.c, m: w.image}}
-			w.apply(d.enter(metadata.MirrorDraining, w.image.Topic("t"), metadata.TopicMirror{Partitions: make([]metadata.PartitionMirror, 1)}, 1))
-			w.want("1 [1] [2] []")
-			w.start(1, unclean, 40)
-			w.want("-1 [2] [] [1]")
-		},
+		"a draining topic keeps its eligible replicas": drainAndCutPower,
 		"the leader is back first": func(w *eligibleWorld) {
 			w.start(1, unclean, 40)
 			w.want("-1 [2] [] [1]")
