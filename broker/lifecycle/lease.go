@@ -69,6 +69,13 @@ func (l *lease) mayRestart(now time.Time, duration time.Duration) bool {
 	return !l.isYoungerThan(duration, now) && age(l.accepted, now) < duration
 }
 
+// wasAcceptedAfter reports whether the controller has accepted a heartbeat that was sent after t.
+func (l *lease) wasAcceptedAfter(t time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.accepted.After(t)
+}
+
 // restart begins a lease at the last heartbeat. The caller has proven that the broker's roles are current.
 func (l *lease) restart() {
 	l.mu.Lock()

@@ -34,8 +34,9 @@ const (
 
 // standing is a verdict on this broker's place in the cluster. The zero value is that of a broker that may be ready.
 type standing struct {
-	absence  string // why the broker is not ready
-	isFenced bool   // it is known, and not only possible, that the cluster goes on without this broker
+	absence  string    // why the broker is not ready
+	isFenced bool      // it is known, and not only possible, that the cluster goes on without this broker
+	began    time.Time // of the survey; zero if the verdict is from the image
 }
 
 // survey is what a broker that is cut off has learned. The first four fields count the other live brokers of its image.
@@ -73,8 +74,12 @@ func (s survey) decide() standing {
 // Absence returns why the cluster cannot count on this broker although it runs, or "".
 func (n *Node) Absence() string { return n.currentStanding().absence }
 
-// IsFenced reports whether the metadata of this broker or of another one says that the cluster goes on without it.
-func (n *Node) IsFenced() bool { return n.currentStanding().isFenced }
+// IsFenced reports whether the metadata of this broker or of another one says that the cluster goes on without it. What another
+// broker has said ends with the next heartbeat that the controller accepts.
+func (n *Node) IsFenced() bool {
+	s := n.currentStanding()
+	return s.isFenced && (s.began.IsZero() || !n.lease.wasAcceptedAfter(s.began))
+}
 
 func (n *Node) currentStanding() standing {
 	if n.opts.Clustered && !n.RoutingImage().IsAlive(n.NodeID) {
@@ -107,7 +112,9 @@ func (n *Node) watchStanding(ctx context.Context) {
 			first = time.Now()
 		}
 		if time.Since(first) >= n.Config().Broker().Metadata.BrokerSessionTimeout && time.Since(surveyed) >= surveyPause {
+			began := time.Now()
 			verdict := n.survey(ctx).decide()
+			verdict.began = began
 			if ctx.Err() != nil {
 				return
 			}
@@ -127,7 +134,7 @@ func (n *Node) isStillFenced(ctx context.Context) bool {
 
 func (n *Node) setVerdictOfSurvey(verdict standing) {
 	before := n.verdictOfSurvey.Swap(&verdict)
-	if verdict.absence != "" && (before == nil || *before != verdict) {
+	if verdict.absence != "" && (before == nil || before.absence != verdict.absence) {
 		n.Logger.Warn("this broker is not ready", "reason", verdict.absence)
 	}
 }

@@ -184,6 +184,24 @@ func TestReconnectedBrokerIsNotReadyWhileOthersDoNotListIt(t *testing.T) {
 	})
 }
 
+// The broker is cut off again before watchStanding has seen its return. It may lead again, and must not deny that.
+func TestAcceptedHeartbeatOutdatesTheSurvey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, store := nodeAmong(t, []peer{fencing}, nil)
+		store.isCutOff.Store(true)
+		go n.watchStanding(t.Context())
+		time.Sleep(time.Minute + standingInterval/2)
+		n.lease.noteHeartbeat(time.Now(), time.Now(), false, time.Second)
+		if n.IsFenced() {
+			t.Error("the survey outlasts the heartbeat")
+		}
+		time.Sleep(time.Minute)
+		if !n.IsFenced() {
+			t.Error("a later survey does not count")
+		}
+	})
+}
+
 // If the lookups took too long, the loss of the quorum would leave no broker ready.
 func TestLargeClusterWithSlowDNSStaysReadyWithoutAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
