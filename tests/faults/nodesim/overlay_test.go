@@ -33,6 +33,9 @@ var runtimePatches = []patch{
 	{"hash/maphash/maphash_runtime.go", "var m map[T]struct{}", "if simHasAddress(abi.TypeFor[T]()) { return s }; $0"},
 	{"hash/maphash/maphash_runtime.go", "\nconst purego = false",
 		"//go:linkname simHasAddress internal/runtime/maps.simHasAddress\nfunc simHasAddress(*abi.Type) bool; const purego = false"},
+	// A select starts its timers in the order of their addresses, which would decide the random number that each gets.
+	{"runtime/select.go", "\tblockTimerChan(c)", ""},
+	{"runtime/select.go", "nextp = &gp.waiting", "for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } }; $0"},
 	// A table whose keys have one hash cannot be split.
 	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 8192"},
 
