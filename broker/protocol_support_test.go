@@ -128,8 +128,9 @@ Apache Kafka skips them.
 | %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
 | %d | AlterPartition, in a closed cluster on ZooKeeper | topics that a broker asks the controller to create, and the results |
 | %d | the topics of WriteTxnMarkers | the leader epoch in which the marker may be written |
+| %d | the partitions of InitializeShareGroupState | nothing; a state of the same epoch stays as it is |
 `, protocol.TagPasswordRule, protocol.TagListener, protocol.TagCertificate, protocol.TagWitness, protocol.TagProducers,
-		protocol.TagUnconfirmed, protocol.TagStopRequest, protocol.TagCreateTopics, protocol.TagLeaderEpoch)
+		protocol.TagUnconfirmed, protocol.TagStopRequest, protocol.TagCreateTopics, protocol.TagLeaderEpoch, protocol.TagOncePerEpoch)
 }
 
 func versionRange(low, high int16) string {

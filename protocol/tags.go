@@ -29,6 +29,9 @@ const (
 	TagLeaderEpoch = 10_000
 	// TagTopicID follows TagLeaderEpoch. A newer topic of the same name rejects the marker, so that the coordinator keeps it for an undelete.
 	TagTopicID = 10_001
+	// TagOncePerEpoch is in the partitions of InitializeShareGroupState, and is empty. A state that has the request's epoch stays as it is:
+	// the request may be late, or come from a replaced group coordinator.
+	TagOncePerEpoch = 10_000
 	// TagStopRequest marks an AlterPartition request without partitions as the question whether its broker may stop. In the
 	// response it holds the reason to wait, and is empty if the broker may stop.
 	//

@@ -76,7 +76,7 @@ func (p *SharedPartition) key() topicPartition { return topicPartition{p.TopicID
 
 // ShareStates stores how far share groups have processed their partitions.
 type ShareStates interface {
-	// Initialize creates states, or resets those that exist. It calls done exactly once, within a bounded time, with
+	// Initialize creates states, or resets those of a lower epoch. It calls done exactly once, within a bounded time, with
 	// an error or nil for each partition.
 	Initialize(groupID string, epoch int32, partitions []SharedPartition, done func([]error))
 	// Delete removes states. It calls done as Initialize does.

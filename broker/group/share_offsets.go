@@ -39,13 +39,12 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 			return
 		}
 	}
-	var records []record
 	if sg == nil {
 		sg = c.createShareGroup(e.groupID)
-	} else {
-		sg.epoch++ // fences partition leaders that still hold the old states in memory, and late calls of an earlier change
-		records = sg.groupRecords()
 	}
+	// The next epoch fences partition leaders that still hold the old states in memory, and late calls of an earlier change. A new group
+	// needs it too, because an earlier coordinator may have left states of the first epoch.
+	sg.epoch++
 	sg.incomplete = true
 	abandon := func() { e.done(protocol.ErrNotCoordinator, nil) }
 	finish := func(c *core, errs []error) {
@@ -66,7 +65,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 		c.removeShareStates(sg, e.partitions, abandon, finish)
 		return
 	}
-	c.startShareStateChange(sg, records,
+	c.startShareStateChange(sg, sg.groupRecords(),
 		&shareStateChange{partitions: e.partitions, abandon: abandon, finish: func(c *core, sg *shareGroup, w *shareStateChange, errs []error) {
 			for i := range w.partitions {
 				if p := &w.partitions[i]; errs[i] == nil && !c.deleted.has(p.TopicID) {

@@ -73,7 +73,8 @@ func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 		resp.Topics[i].TopicID, resp.Topics[i].Partitions = t.TopicID, out
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
-			call := shareStateCall{api: r.Key, epoch: p.StateEpoch, startOffset: p.StartOffset}
+			call := shareStateCall{api: r.Key, epoch: p.StateEpoch, startOffset: p.StartOffset,
+				keepsState: protocol.HasTag(&p.UnknownTags, protocol.TagOncePerEpoch)}
 			s.do(call, t.TopicID, p.Partition, func(_ shareStateResult, err error) {
 				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 			})

@@ -17,6 +17,7 @@ type shareStateCall struct {
 	key         sharestate.Key
 	epoch       int32 // the state epoch for Initialize, the leader epoch for Read
 	startOffset int64 // for Initialize
+	keepsState  bool  // for Initialize; see protocol.TagOncePerEpoch
 	update      sharestate.Update
 	done        func(shareStateResult, error)
 
@@ -95,7 +96,11 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 	done := func(err error) { call.done(shareStateResult{}, err) }
 	switch call.api {
 	case protocol.KeyInitializeShareGroupState:
-		h.states.Initialize(call.key, call.epoch, call.startOffset, func(err error) {
+		initialize := h.states.Initialize
+		if call.keepsState {
+			initialize = h.states.InitializeOnce
+		}
+		initialize(call.key, call.epoch, call.startOffset, func(err error) {
 			h.shared.invalidate(call.key)
 			done(err)
 		})
@@ -148,8 +153,12 @@ func shareStateRequest(calls []shareStateCall) kmsg.Request {
 		req := kmsg.NewPtrInitializeShareGroupStateRequest()
 		req.GroupID = group
 		for _, c := range calls {
+			p := kmsg.InitializeShareGroupStateRequestTopicPartition{Partition: c.key.Partition, StateEpoch: c.epoch, StartOffset: c.startOffset}
+			if c.keepsState {
+				p.UnknownTags.Set(protocol.TagOncePerEpoch, nil)
+			}
 			req.Topics = append(req.Topics, kmsg.InitializeShareGroupStateRequestTopic{TopicID: c.key.Topic,
-				Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{{Partition: c.key.Partition, StateEpoch: c.epoch, StartOffset: c.startOffset}}})
+				Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{p}})
 		}
 		return req
 	case protocol.KeyReadShareGroupState:

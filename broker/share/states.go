@@ -45,7 +45,7 @@ func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.
 		err := s.h.opts.EnsureTopic(ctx, sharestate.Topic)
 		s.forEachPartition(partitions, func(p *group.SharedPartition, done func(error)) {
 			call := shareStateCall{api: protocol.KeyInitializeShareGroupState, key: sharestate.Key{Group: groupID, Topic: p.TopicID, Partition: p.Partition},
-				epoch: epoch, startOffset: p.StartOffset, done: func(_ shareStateResult, err error) { done(err) }}
+				epoch: epoch, startOffset: p.StartOffset, keepsState: true, done: func(_ shareStateResult, err error) { done(err) }}
 			switch {
 			case err != nil:
 				done(err)

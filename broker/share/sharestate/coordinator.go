@@ -84,6 +84,16 @@ func (c *Coordinator) Initialize(k Key, epoch int32, startOffset int64, done fun
 	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
 }
 
+// InitializeOnce is like Initialize, but keeps a state that has this epoch, whatever its start offset has become.
+func (c *Coordinator) InitializeOnce(k Key, epoch int32, startOffset int64, done func(error)) {
+	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) {
+		if s := m[k]; s != nil && s.epoch == epoch {
+			return nil, nil
+		}
+		return m.initialize(k, epoch, startOffset, nowMs)
+	}, done)
+}
+
 // Read passes the state of k to done. The caller is the leader of the partition that the group consumes, and leaderEpoch is
 // its leader epoch. After that, leaders with an older epoch are rejected.
 func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, error)) {
