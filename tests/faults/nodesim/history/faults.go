@@ -199,15 +199,20 @@ func (s *site) reassign() {
 	}
 	var partitions, assignments []string
 	for t := range s.image().Topics() {
-		var replicas []string
-		for _, m := range someOf(s.replicas(), s.brokers) {
-			replicas = append(replicas, fmt.Sprint(m.id))
-		}
 		if i := rand.N(len(t.Partitions)); !t.Partitions[i].IsReassigning() || !s.world.has("acks-1") { // a replaced move has no hand-over
-			partitions, assignments = append(partitions, fmt.Sprint(t.Name, ":", i)), append(assignments, strings.Join(replicas, ":"))
+			partitions, assignments = append(partitions, fmt.Sprint(t.Name, ":", i)), append(assignments, s.drawAssignment())
 		}
 	}
 	s.tryCommand(fmt.Sprintf("cluster reassign %s --assignment %s --execute", strings.Join(partitions, " "), strings.Join(assignments, ",")))
+}
+
+// drawAssignment returns random replicas for one partition, as `cluster reassign` takes them.
+func (s *site) drawAssignment() string {
+	var replicas []string
+	for _, m := range someOf(s.replicas(), s.brokers) {
+		replicas = append(replicas, fmt.Sprint(m.id))
+	}
+	return strings.Join(replicas, ":")
 }
 
 // blackOut ends all nodes at once.

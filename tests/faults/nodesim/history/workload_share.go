@@ -20,6 +20,7 @@ type job struct {
 	deliveries int
 	mayBeOver  bool      // a worker has accepted or rejected it, or has had one of its last deliveries
 	finished   time.Time // when the broker confirmed an acceptance or a rejection
+	finishedIn int32     // the delivery count at that time
 	isRejected bool      // the confirmation was of a rejection
 	hasLetter  bool
 }
@@ -141,11 +142,14 @@ func (q *queue) run(p *process, r *kgo.Record) kgo.AckStatus {
 // confirm checks that no job ends twice. A delivery alone proves nothing, because its response can have been under way for long.
 func (q *queue) confirm(r *kgo.Record, verdict kgo.AckStatus) {
 	j := q.jobOf(q.writeOf(r))
+	if r.DeliveryCount() < j.finishedIn {
+		return // its lock had ended; like Apache Kafka, the broker ignores an acknowledgement below the start offset
+	}
 	if !j.finished.IsZero() {
 		q.world.fail("the job %v was finished after %v, and is finished again", positionOf(r), j.finished.Sub(q.world.began))
 	}
 	q.world.count("finished jobs")
-	j.finished, j.isRejected = time.Now(), verdict == kgo.AckReject
+	j.finished, j.finishedIn, j.isRejected = time.Now(), r.DeliveryCount(), verdict == kgo.AckReject
 }
 
 func (q *queue) readLetters(p *process) {

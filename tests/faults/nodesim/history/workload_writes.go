@@ -3,6 +3,8 @@
 package history
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -41,6 +43,9 @@ func runFollowerFetching(w *world) {
 	}
 	for _, m := range someOf(2, w.east.brokers) {
 		checks = append(checks, t.startReader(kgo.Rack(m.rack()), kgo.FetchIsolationLevel(isolation), kgo.WithHooks(followerReads{w.east})).checkHasAll)
+	}
+	for time.Sleep(10 * time.Second); w.hasFaults(); time.Sleep(15 * time.Second) { // followers lose the replicas that consumers read
+		w.east.tryCommand(fmt.Sprintf("cluster reassign near:%d --assignment %s --execute", rand.N(w.Partitions), w.east.drawAssignment()))
 	}
 	w.await("follower fetching", all(checks...))
 	t.audit()
