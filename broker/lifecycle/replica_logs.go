@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"math"
+
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -39,6 +41,10 @@ func (n *Node) replicaLogs() []metadata.ReplicaLog {
 			continue
 		}
 		logs = append(logs, describeLog(l))
+	}
+	// A log that is left out counts as gone, and a shorter one could then lead. So these count as the longest until the next start.
+	for tp, id := range n.opts.Logs.UnloadedLogs() {
+		logs = append(logs, metadata.ReplicaLog{TopicID: id, Partition: tp.Partition, End: metadata.LogEnd{LeaderEpoch: math.MaxInt32}})
 	}
 	return logs
 }
