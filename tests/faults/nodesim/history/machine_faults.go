@@ -50,7 +50,8 @@ func (m *machine) restart(d time.Duration) {
 // Beyond that it only kills the node.
 func (m *machine) cutPower(d time.Duration) {
 	s, w := m.site, m.site.world
-	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced() && !m.showsUnsynced()) || (s.minISR() >= 2 && !s.isFragile)
+	hasTwoCopies := s.minISR() >= 2 && w.east.replicas() >= 2 // a mirror takes the replication factor of its source
+	isSurvivable := (w.Durable == "on" && !s.mayHaveShownUnsynced() && !m.showsUnsynced()) || (hasTwoCopies && !s.isFragile)
 	if !isSurvivable {
 		m.crash(d)
 		return

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -45,6 +46,7 @@ type group struct {
 	committed map[int32]int64 // the last commit that was acknowledged
 	// doubtful are the commits of which a request got no response. It may take effect after a later commit.
 	doubtful map[position]bool
+	rewinds  []position // commits of a member with a new id that moved the group back; no later commit need follow
 }
 
 func (t *topic) newGroup(hasServerAssignor bool) *group {
@@ -140,6 +142,9 @@ func (m *member) commit(c *kgo.Client) {
 			if at.offset < before[at.partition] && !hasRejoined && !m.doubtful[position{at.partition, m.began[at.partition]}] {
 				m.world.fail("%s commits %v, although the group had committed %d", m.process.name, at, before[at.partition])
 			}
+			if at.offset < before[at.partition] && hasRejoined {
+				m.rewinds = append(m.rewinds, at)
+			}
 			m.committed[at.partition] = at.offset
 			delete(m.next, at.partition)
 		}
@@ -155,7 +160,7 @@ func (g *group) checkHasAll() error {
 	}
 	offsets, err := g.fetchOffsets(g.site)
 	for partition, offset := range offsets {
-		if end := g.end(int32(partition)); offset < end {
+		if end := g.end(int32(partition)); offset < end && !slices.Contains(g.rewinds, position{int32(partition), offset}) {
 			return fmt.Errorf("the group %s has committed %d of %d in partition %d", g.name, offset, end, partition)
 		}
 	}

@@ -47,7 +47,12 @@ func runMirror(w *world) {
 	w.awaitAbandonedRequests(reverse)
 	g.checkSaved(lost)
 	g.work(rand.N(5*time.Second), false)
-	if output := east.command("mirror promote west --still 1s --execute"); strings.Contains(output, "it is in use here") {
+	const promote, uncopied = "mirror promote west --still 1s --execute", "no offset of the source is known"
+	output := east.command(promote, uncopied)
+	if strings.Contains(output, uncopied) && len(g.committed) == 0 { // the failover came before any offset, and the group has not worked since
+		output = east.command(promote + " --accept mirrored")
+	}
+	if strings.Contains(output, "it is in use here") {
 		clear(g.committed) // east still has a member that could not leave, so the group keeps its old offsets
 	}
 	east.command("mirror delete west", "does not exist")
