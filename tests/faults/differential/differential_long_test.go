@@ -137,7 +137,7 @@ func (sit situation) allows(name, harm string, o outcome) bool {
 	case sit.lacksProof:
 		return harm == failed && o.Waited >= shortestTimeout
 	case sit.isDemotion:
-		return (harm == failed && !o.IsFatal) || (harm == repeated && strings.HasPrefix(name, "kafkajs.subscribe."))
+		return (harm == failed && !o.IsFatal) || (harm == repeated && strings.Contains(name, ".subscribe."))
 	case sit.rejectsGroups:
 		return harm == failed && strings.Contains(o.Error, "max size")
 	}

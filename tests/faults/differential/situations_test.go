@@ -23,7 +23,7 @@ type situation struct {
 	env      []string
 	// lacksProof allows a timeout: the leader cannot prove where a partition ends, and Apache Kafka does not try.
 	lacksProof bool
-	// isDemotion allows what each change of a leader costs, because Apache Kafka leaves the roles with the broken broker. KafkaJS
+	// isDemotion allows what each change of a leader costs, because Apache Kafka leaves the roles with the broken broker. A member
 	// gets its uncommitted records again, and a call that is under way can fail. No error may be fatal.
 	isDemotion bool
 	// rejectsGroups allows an error of an application that needs a new group.
