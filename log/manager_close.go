@@ -6,13 +6,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
-	"github.com/barnabas-broker/barnabas/log/internal/vfs"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Close flushes and closes all logs and writes the clean shutdown markers. If ctx ends first, the next start recovers
@@ -111,21 +108,6 @@ func (m *Manager) hasBrokenLog(d *dataDir) bool {
 		}
 	}
 	return false
-}
-
-// UnloadedLogs returns the topic ids of the logs that could not be loaded for lack of disk space or of file descriptors. Their records
-// are still there. No stop counts as clean until a start has loaded them.
-func (m *Manager) UnloadedLogs() map[protocol.TopicPartition]protocol.UUID {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	ids := map[protocol.TopicPartition]protocol.UUID{}
-	for tp, failure := range m.broken {
-		isShortage := vfs.IsDiskFull(failure.Err) || errors.Is(failure.Err, syscall.EMFILE) || errors.Is(failure.Err, syscall.ENFILE)
-		if isShortage && failure.log != nil && !failure.log.IsFuture() {
-			ids[tp] = failure.log.TopicID()
-		}
-	}
-	return ids
 }
 
 // needsNoShutdownWrite reports whether a shutdown has nothing to write for the log. Every change of batches loads the producers.

@@ -345,6 +345,21 @@ func (l *Log) closeUnloaded() {
 	}
 }
 
+// UnloadedLogs returns the topic ids of the logs that could not be loaded for lack of disk space or another resource. Their records
+// are still there. No stop counts as clean until a start has loaded them.
+func (m *Manager) UnloadedLogs() map[protocol.TopicPartition]protocol.UUID {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ids := map[protocol.TopicPartition]protocol.UUID{}
+	for tp, failure := range m.broken {
+		isShortage := vfs.IsDiskFull(failure.Err) || vfs.IsDescriptorOrMemoryShortage(failure.Err)
+		if isShortage && failure.log != nil && !failure.log.IsFuture() {
+			ids[tp] = failure.log.TopicID()
+		}
+	}
+	return ids
+}
+
 // handleLoadFailure handles a log that could not be loaded. It takes the log out of service or, after a disk error, the whole data
 // directory.
 func (r *dirLoad) handleLoadFailure(l *Log, err error) {
