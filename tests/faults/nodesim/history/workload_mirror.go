@@ -49,7 +49,10 @@ func runMirror(w *world) {
 	g.work(rand.N(5*time.Second), false)
 	const promote, uncopied = "mirror promote west --still 1s --execute", "no offset of the source is known"
 	output := east.command(promote, uncopied)
-	if strings.Contains(output, uncopied) && len(g.committed) == 0 { // the failover came before any offset, and the group has not worked since
+	if strings.Contains(output, uncopied) { // the failover came before any offset was copied
+		if len(g.committed) > 0 {
+			w.fail("the group has committed at the source since the failover: %s", output)
+		}
 		output = east.command(promote + " --accept mirrored")
 	}
 	if strings.Contains(output, "it is in use here") {

@@ -143,7 +143,7 @@ func (q *queue) run(p *process, r *kgo.Record) kgo.AckStatus {
 func (q *queue) confirm(r *kgo.Record, verdict kgo.AckStatus) {
 	j := q.jobOf(q.writeOf(r))
 	if r.DeliveryCount() < j.finishedIn {
-		return // its lock had ended; like Apache Kafka, the broker ignores an acknowledgement below the start offset
+		return // its lock had ended; the broker ignores an acknowledgement below the start offset
 	}
 	if !j.finished.IsZero() {
 		q.world.fail("the job %v was finished after %v, and is finished again", positionOf(r), j.finished.Sub(q.world.began))

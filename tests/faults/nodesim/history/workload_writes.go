@@ -44,8 +44,10 @@ func runFollowerFetching(w *world) {
 	for _, m := range someOf(2, w.east.brokers) {
 		checks = append(checks, t.startReader(kgo.Rack(m.rack()), kgo.FetchIsolationLevel(isolation), kgo.WithHooks(followerReads{w.east})).checkHasAll)
 	}
-	for time.Sleep(10 * time.Second); w.hasFaults(); time.Sleep(15 * time.Second) { // followers lose the replicas that consumers read
+	time.Sleep(10 * time.Second)
+	for w.hasFaults() { // followers lose the replicas that consumers read
 		w.east.tryCommand(fmt.Sprintf("cluster reassign near:%d --assignment %s --execute", rand.N(w.Partitions), w.east.drawAssignment()))
+		time.Sleep(15 * time.Second)
 	}
 	w.await("follower fetching", all(checks...))
 	t.audit()
