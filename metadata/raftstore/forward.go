@@ -55,9 +55,9 @@ func (c *command[In, Out]) run(ctx context.Context, s *Store, in In) (Out, error
 }
 
 // CatchUp returns when this node's image contains everything that was committed before the call. A node that has just
-// started may have an old state on its disk.
+// started may have an old state on its disk, and a leader may have been replaced without knowing it.
 func (s *Store) CatchUp(ctx context.Context) error {
-	_, err := alterQuotasCommand.run(ctx, s, alterQuotas{}) // changes nothing
+	_, err := readBarrierCommand.run(ctx, s, readBarrier{})
 	return err
 }
 

@@ -29,7 +29,7 @@ var readBarrierCommand = &command[readBarrier, noResult]{number: 36, isRepeatabl
 
 // ReadLeaderEpochs implements metadata.LeaderEpochReader.
 func (s *Store) ReadLeaderEpochs(ctx context.Context, partitions []metadata.Leadership) ([]int32, error) {
-	if _, err := readBarrierCommand.run(ctx, s, readBarrier{}); err != nil {
+	if err := s.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return s.Image().LeaderEpochs(partitions), nil

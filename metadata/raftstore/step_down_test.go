@@ -71,6 +71,22 @@ func TestStaleNodeForwardsNoChangeOfAClient(t *testing.T) {
 	}
 }
 
+// A leader that is cut off keeps its role for a moment, in which a successor may commit.
+func TestCatchUpDoesNotBelieveALeaderWithoutAMajority(t *testing.T) {
+	leader, others := leaderOf(t, openCluster(t))
+	if err := leader.CatchUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range others {
+		stopNode(s)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if leader.CatchUp(ctx) == nil {
+		t.Error("the leader takes its metadata for the newest")
+	}
+}
+
 func TestCheckupFailsWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	stores, _ := openObservedCluster(t)

@@ -23,12 +23,11 @@ func (s *Service) freshImage(ctx context.Context) *metadata.Image {
 	return image
 }
 
-// confirmImage returns nil if the image has all that was committed before the call. Unlike catchUp, it does not believe a controller
-// that has been replaced.
+// confirmImage returns nil if the image has all that was committed before the call.
 func (s *Service) confirmImage(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	if _, err := metadata.ReadLeaderEpochs(ctx, s.Store, nil); err != nil {
+	if err := s.Store.CatchUp(ctx); err != nil {
 		return protocol.Errorf(protocol.ErrRequestTimedOut, "Broker %d reaches no controller, so it may have missed a deletion. Try again.", s.NodeID)
 	}
 	return nil
