@@ -85,10 +85,12 @@ type Monitor struct {
 
 	mu           sync.Mutex // a leaf lock; never held during a request
 	peers        map[int32]peerState
-	ownClock     reading // from the last round that asked all brokers
-	running      bool    // Run has begun, so the image has this broker's registration and all earlier ones
-	informed     bool    // the wait that Report.Waiting describes is over
-	reconfigured bool    // a dynamic setting of brokers has changed since the last round began
+	described    *config.Config
+	own          Settings // of described
+	ownClock     reading  // from the last round that asked all brokers
+	running      bool     // Run has begun, so the image has this broker's registration and all earlier ones
+	informed     bool     // the wait that Report.Waiting describes is over
+	reconfigured bool     // a dynamic setting of brokers has changed since the last round began
 }
 
 // New returns a monitor that has heard from no other broker.
@@ -245,6 +247,14 @@ func (m *Monitor) update(change func()) {
 	}
 }
 
+// ownSettingsLocked describes each configuration only once, because that costs more than the rest of a comparison.
+func (m *Monitor) ownSettingsLocked() Settings {
+	if c := m.opts.Config(); c != m.described {
+		m.described, m.own = c, Of(c)
+	}
+	return m.own
+}
+
 func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	// With ZooKeeper a broker that is down has no registration, and only its replicas show that it belongs to the cluster.
 	replicas := sync.OnceValue(func() map[int32]int { return countReplicas(image) })
@@ -259,7 +269,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 			}
 		}
 	}
-	own := Of(m.opts.Config())
+	own := m.ownSettingsLocked()
 	brokers := map[int32]Settings{m.opts.NodeID: own}
 	for id, p := range m.peers {
 		if p.settings != nil {
