@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -63,6 +64,8 @@ type member struct {
 	began   map[int32]int64           // the offset at which it began each partition
 	beganAs map[int32]string          // its member id then
 	breaks  int                       // connections that have ended
+
+	lacksTopic bool // the coordinator has not known the topic's id
 }
 
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
@@ -70,6 +73,13 @@ func (m *member) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { m.breaks++ }
 
 // consume is a member until goesOn returns false. It then leaves the group.
 func (g *group) consume(p *process, goesOn func() bool) {
+	for !g.consumeWithOneClient(p, goesOn) {
+		g.world.count("restarts for an unknown topic id")
+	}
+}
+
+// consumeWithOneClient returns false if the coordinator has not known a new topic for three seconds. franz-go then gives up its partitions.
+func (g *group) consumeWithOneClient(p *process, goesOn func() bool) bool {
 	m := &member{group: g, process: p, next: map[int32]kgo.EpochOffset{}, began: map[int32]int64{}, beganAs: map[int32]string{}}
 	forget := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 		for _, partition := range lost[g.name] {
@@ -80,7 +90,7 @@ func (g *group) consume(p *process, goesOn func() bool) {
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { m.floor = maps.Clone(g.committed) }),
 		kgo.OnOffsetsFetched(m.checkStart), kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget), kgo.WithHooks(m)}, g.options...)...)
 	defer c.Close()
-	for goesOn() {
+	for !m.lacksTopic && goesOn() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		for _, r := range c.PollFetches(ctx).Records() {
 			g.observe(r)
@@ -94,12 +104,14 @@ func (g *group) consume(p *process, goesOn func() bool) {
 		}
 		c.AllowRebalance()
 	}
+	return !m.lacksTopic
 }
 
 // checkStart checks the offsets at which the member begins its new partitions.
 func (m *member) checkStart(_ context.Context, c *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	for _, t := range resp.Groups[0].Topics {
 		for _, got := range t.Partitions {
+			m.lacksTopic = m.lacksTopic || got.ErrorCode == kerr.UnknownTopicID.Code
 			if got.ErrorCode != 0 {
 				continue
 			}

@@ -90,7 +90,8 @@ func (wr *writer) produce(p *process) {
 				switch {
 				case err == nil:
 					t.acknowledge(positionOf(r), each)
-				case isUnknownTopic(err): // a broker with old metadata
+				// franz-go gives up only on a topic that a broker with old metadata does not know, but it reports its last error.
+				case isUnknownTopic(err), errors.Is(err, kerr.LeaderNotAvailable):
 					failures++
 				default:
 					t.world.fail("write %d to %s fails: %v", each.id, t.name, err)
