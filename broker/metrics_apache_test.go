@@ -23,7 +23,7 @@ var exporterNames = strings.NewReplacer("raft-metrics", "raftmetrics", "raft-cha
 func checkApacheMetrics(t *testing.T, scrape *prom.Samples) []byte {
 	exists := map[string]bool{"barnabas_broker_ready": true} // the listener adds this one
 	for _, f := range scrape.Families() {
-		exists[f.GetName()] = true
+		exists[f.Name] = true
 	}
 	var rows strings.Builder
 	var all, missing int

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -177,11 +177,18 @@ const metricsDocument = "../docs/reference/metrics.md"
 
 func TestDocumentMetricsListsThemAll(t *testing.T) {
 	var process prom.Samples
-	process.Runtime()
+	prom.WriteRuntime(process.Writer())
 	node := metricsOf(t)
 	broker.WriteZooKeeperMetrics(node.Writer(), metadata.ZooKeeperStatus{})
-	if _, err := (prometheus.Gatherers{node, &process}).Gather(); err != nil {
-		t.Errorf("a scrape would leave out series: %v", err)
+	isBegun := map[string]bool{}
+	for _, f := range slices.Concat(node.Families(), process.Families()) {
+		if isBegun[f.Name] {
+			t.Errorf("a scrape would leave out the second family %s", f.Name)
+		}
+		isBegun[f.Name] = true
+	}
+	if _, err := promlint.New(bytes.NewReader(node.Bytes())).Lint(); err != nil { // its advice on names does not apply to Kafka's
+		t.Errorf("Prometheus cannot parse a scrape: %v", err)
 	}
 	want := append(metricsMarkdown(node, &process), checkApacheMetrics(t, node)...)
 	if flag.Lookup("update").Value.String() == "true" {
@@ -245,7 +252,7 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), s
 
 | path | response |
 |---|---|
-| ` + "`/metrics`" + ` | metrics in Prometheus' text or Protobuf format, with gzip if the request accepts it; 503 above 4 scrapes at once, or 2 per address |
+| ` + "`/metrics`" + ` | metrics in Prometheus' text format, with gzip if the request accepts it; 503 above 4 scrapes at once, or 2 per address |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
 | ` + "`/acls/unused`" + ` | the ACLs that have decided nothing since the broker started, in JSON: what ` + "`barnabas acl lint --admin`" + ` reads |
 | ` + "`/livez`" + ` | 200 as soon as the process is up, also while logs are being recovered |
@@ -276,14 +283,13 @@ Those by topic count from when this broker got to know the partition.
 		b.WriteString("| metric | type | meaning | Kafka's bean |\n|---|---|---|---|\n")
 		for _, w := range writers {
 			for _, f := range w.Families() {
-				kind, help := strings.ToLower(f.GetType().String()), strings.ReplaceAll(f.GetHelp(), "|", `\|`)
-				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.GetName(), kind, help, beanOf(f.GetName()))
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Name, f.Type, strings.ReplaceAll(f.Help, "|", `\|`), beanOf(f.Name))
 			}
 		}
 	}
 	var port prom.Samples
-	port.Gauge("barnabas_info", "The program's version.")
-	port.Gauge("barnabas_broker_ready", "1 while clients are served.")
+	port.Writer().Gauge("barnabas_info", "The program's version.")
+	port.Writer().Gauge("barnabas_broker_ready", "1 while clients are served.")
 	table(&port, node)
 	b.WriteString("\nAPIs that have not been called since the start are left out of the metrics by API. " +
 		"What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")

@@ -1,9 +1,11 @@
 package exposition
 
 // Writer takes the samples of one scrape. It is not safe for concurrent use.
+//
+// Any call can wait for a slow scraper, so the caller must hold no lock. It begins each family once, and writes each series once.
 type Writer struct{ Sink }
 
-// Sink stores the samples of a Writer.
+// Sink encodes the samples of a Writer. It neither keeps nor modifies the labels.
 type Sink interface {
 	// Gauge begins a family of values that go up and down. If a value is passed, it is written as a sample without labels.
 	Gauge(name, help string, value ...int64)
@@ -25,4 +27,6 @@ type Sink interface {
 	Buckets(bounds []float64, counts []int64, sum float64, labels ...string)
 	// Total writes one summary without quantiles: the number of observations and their sum.
 	Total(count int64, sum float64, labels ...string)
+	// Err returns why the scraper gets no more samples, or nil. A caller with much work left can then stop.
+	Err() error
 }

@@ -82,16 +82,20 @@ func TestScrapeIsCompressedOnRequest(t *testing.T) {
 	}
 }
 
-func TestFormatIsNegotiated(t *testing.T) {
-	for accept, want := range map[string]expfmt.FormatType{
-		"": expfmt.TypeTextPlain,
-		"application/openmetrics-text;version=1.0.0":    expfmt.TypeTextPlain,
-		string(expfmt.NewFormat(expfmt.TypeProtoDelim)): expfmt.TypeProtoDelim,
-	} {
+func TestAcceptsGzip(t *testing.T) {
+	for value, want := range map[string]bool{"": false, "zstd": false, "gzip;q=0": false, "br, GZIP": true, "gzip; q=0.5, br": true} {
+		if got := acceptsGzip(http.Header{"Accept-Encoding": {value}}); got != want {
+			t.Errorf("%q: %t", value, got)
+		}
+	}
+}
+
+func TestEveryScraperGetsTheTextFormat(t *testing.T) {
+	for _, accept := range []string{"", "application/openmetrics-text;version=1.0.0", string(expfmt.NewFormat(expfmt.TypeProtoDelim))} {
 		resp := scrape(handlerWithValue(7), http.Header{"Accept": {accept}})
 		format := expfmt.ResponseFormat(resp.Header())
 		err := expfmt.NewDecoder(resp.Body, format).Decode(new(dto.MetricFamily))
-		if err != nil || format.FormatType() != want {
+		if err != nil || format.FormatType() != expfmt.TypeTextPlain {
 			t.Errorf("Accept %q: format %q, %v", accept, format, err)
 		}
 	}

@@ -3,10 +3,12 @@ package prom
 import (
 	"runtime"
 	"runtime/metrics"
+
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
-// Runtime writes the metrics of the Go runtime that the library's collector lacks, or has under other names.
-func (w *Samples) Runtime() {
+// WriteRuntime writes the metrics of the Go runtime that the library's collector lacks, or has under other names.
+func WriteRuntime(w *exposition.Writer) {
 	w.Gauge("go_gc_heap_goal_bytes", "Heap size target of the current garbage collection cycle.")
 	w.Float(runtimeValue("/gc/heap/goal:bytes"))
 	w.Counter("go_gc_cycles_total", "Garbage collections completed.")

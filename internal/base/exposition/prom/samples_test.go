@@ -3,11 +3,14 @@ package prom
 import (
 	"math"
 	"runtime"
+	"strconv"
+	"strings"
 	"testing"
 )
 
 func TestSamplesAreInPrometheusTextFormat(t *testing.T) {
-	var w Samples
+	var s Samples
+	w := s.Writer()
 	w.Gauge("a", "help with \\ and\nnewline")
 	w.Int(-3)
 	w.Float(math.Inf(-1), "label", "quote \" backslash \\ newline \n bad \xff")
@@ -38,18 +41,43 @@ h_count{api="Fetch"} 3
 s_sum 1.5
 s_count 2
 `
-	if got := string(w.Bytes()); got != want {
+	if got := string(s.Bytes()); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 
 func TestRuntimeMetricsAllHaveValues(t *testing.T) {
 	runtime.GC()
-	var w Samples
-	w.Runtime()
-	for _, f := range w.Families() {
-		if m := f.Metric[0]; m.GetGauge().GetValue()+m.GetCounter().GetValue() <= 0 {
-			t.Errorf("%s has no value", f.GetName())
+	var s Samples
+	WriteRuntime(s.Writer())
+	if text := string(s.Bytes()); strings.Contains(text, " 0\n") || strings.Count(text, "\ngo_") != len(s.Families()) {
+		t.Errorf("a value is missing in\n%s", text)
+	}
+}
+
+func TestLargeFamilyHasNoDuplicatesAndBoundedMemory(t *testing.T) {
+	var s Samples
+	w := s.Writer()
+	w.Gauge("a", "x")
+	for i := range maxRemembered {
+		for _, suffix := range []string{"", "\xff", "\uFFFD"} {
+			w.Int(1, "group", strconv.Itoa(i)+suffix)
 		}
+	}
+	if e := s.scrapes[0]; len(e.seen) > maxRemembered || cap(e.text) > 2*flushBytes {
+		t.Errorf("the encoder holds %d series and %d bytes", len(e.seen), cap(e.text))
+	}
+	seen, valid := map[string]bool{}, 0
+	for line := range strings.Lines(string(s.Bytes())) {
+		if seen[line] {
+			t.Fatalf("%q occurs twice", line)
+		}
+		seen[line] = true
+		if line[0] == 'a' && !strings.Contains(line, "\uFFFD") {
+			valid++
+		}
+	}
+	if valid != maxRemembered {
+		t.Errorf("%d series with valid names", valid)
 	}
 }
