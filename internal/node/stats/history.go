@@ -98,6 +98,24 @@ func (h *history) seriesLimitAndOwner(k seriesKey) (*limit.FairShare[string], st
 	return &h.topics, k.topic
 }
 
+// newLagFilter returns a function that reports whether a series of Lag exists, or has room after those that it has admitted. It
+// does not change the history.
+func (h *history) newLagFilter() (admit func(seriesKey) bool) {
+	room := limit.FairShare[string]{Max: lagSeries}
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for k := range h.series {
+		if k.figure == statsapi.Lag && k.topic != "" {
+			room.Add(k.group, 1)
+		}
+	}
+	return func(k seriesKey) bool {
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		return h.series[k] != nil || (len(k.group) <= maxNameBytes && room.Take(k.group))
+	}
+}
+
 // add adds a sample to the history. A series without a reading in the sample gets the value zero.
 func (h *history) add(sample []reading) {
 	h.mu.Lock()
@@ -114,7 +132,8 @@ func (h *history) add(sample []reading) {
 	}
 	var rest [figures]int64
 	for _, r := range sample {
-		if !h.putLocked(r) {
+		isRest := r.seriesKey == seriesKey{figure: statsapi.Lag}
+		if isRest || !h.putLocked(r) {
 			rest[r.figure] += max(0, r.value)
 		}
 	}

@@ -181,12 +181,7 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 	if lacksCoordinator || r.opts.IsLoadingGroups() {
 		sample = append(sample, reading{seriesKey{figure: groupGaps}, -1})
 	}
-	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag, seconds int64) {
-		if lag != 0 {
-			sample = append(sample, reading{seriesKey{figure: statsapi.Lag, partition: tp.Partition, group: group, topic: tp.Topic}, lag},
-				reading{seriesKey{figure: lagSeconds, partition: tp.Partition, group: group, topic: tp.Topic}, seconds})
-		}
-	})
+	sample = r.appendLagReadings(sample)
 	live := int64(0)
 	for _, b := range image.Brokers() {
 		if image.IsAlive(b.ID) {
@@ -201,4 +196,18 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 		}
 	}
 	return append(sample, reading{seriesKey{figure: statsapi.DiskUsed}, fullest})
+}
+
+// appendLagReadings appends the lags that the history has room for, and the sum of the others.
+func (r *Recorder) appendLagReadings(sample []reading) []reading {
+	admit, rest := r.history.newLagFilter(), reading{seriesKey: seriesKey{figure: statsapi.Lag}}
+	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag, seconds int64) {
+		key := seriesKey{figure: statsapi.Lag, partition: tp.Partition, group: group, topic: tp.Topic}
+		if lag == 0 || !admit(key) {
+			rest.value += max(0, lag)
+			return
+		}
+		sample = append(sample, reading{key, lag}, reading{seriesKey{figure: lagSeconds, partition: tp.Partition, group: group, topic: tp.Topic}, seconds})
+	})
+	return append(sample, rest)
 }

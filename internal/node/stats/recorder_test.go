@@ -150,3 +150,22 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	runtime.KeepAlive(sample)
 }
+
+func TestSampleHasOnlyLagsWithRoom(t *testing.T) {
+	const offsets = 1 << 15
+	r := New(Options{Lags: func(each func(string, protocol.TopicPartition, int64, int64)) {
+		for p := range int32(offsets) {
+			each("wide", protocol.TopicPartition{Topic: "t", Partition: p}, 1, 1)
+		}
+		each("small", protocol.TopicPartition{Topic: "t"}, 7, 1)
+	}})
+	for range 2 {
+		sample := r.appendLagReadings(nil)
+		r.history.add(sample)
+		total := ask(r.history, statsapi.Question{Totals: true}, everything).Curves[statsapi.Lag][0]
+		small := ask(r.history, statsapi.Question{Group: "small"}, everything).Curves[statsapi.Lag][0]
+		if len(sample) > 2*len(r.history.series) || total < offsets*999/1000 || total > offsets+7 || small != 7 {
+			t.Errorf("%d readings for %d series; lag %d in total, and %d in the small group", len(sample), len(r.history.series), total, small)
+		}
+	}
+}
