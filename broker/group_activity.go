@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -12,35 +13,50 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ObserveGroups returns the lag of every group that this broker coordinates, of whatever kind, with its consumers and what the
+// ObserveGroups yields the lag of every group that this broker coordinates, of whatever kind, with its consumers and what the
 // leaders have seen of them. It includes partitions that have a consumer but no committed offset. It may wait for other brokers.
+// The lags of a share group are adjacent. The caller must not keep a lag.
 //
 // The node must call it regularly, because it also removes old observations.
-func (b *Broker) ObserveGroups() []Lag {
+func (b *Broker) ObserveGroups() iter.Seq[*Lag] {
 	image := b.Image()
 	b.Readings.Sweep(time.Now(), func(tp protocol.TopicPartition) bool {
 		p := image.Partition(tp)
 		return p != nil && slices.Contains(p.Replicas, b.NodeID)
 	})
-	readers := b.groups.Readers()
-	lags := b.lagsOf(b.groups.CommittedOffsets())
-	for i := range lags {
-		l := &lags[i]
-		key := group.ReaderKey{Group: l.Group, Topic: l.Topic, Partition: l.Partition}
-		l.Reader = readers[key]
+	walk := b.newLagWalk()
+	return walk.inBatches(walk.positionsWithReaders, walk.readEnds, walk.addRecords, walk.addBacklogs)
+}
+
+// positionsWithReaders yields each partition in which a group of any kind has an offset or a consumer.
+func (w *lagWalk) positionsWithReaders(yield func(Lag) bool) {
+	others := w.b.groups.OtherReaders()
+	withReader := func(l Lag, member group.Reader) Lag {
+		l.Reader = member
+		if member.Members == 0 {
+			l.Reader = others[l.Key()]
+		}
+		delete(others, l.Key())
 		if !l.IsShared {
 			l.first.Reader = l.Reader.Key
 		}
-		delete(readers, key)
+		return l
 	}
-	for key, r := range readers {
-		if tp := (protocol.TopicPartition{Topic: key.Topic, Partition: key.Partition}); image.Partition(tp) != nil {
-			lags = append(lags, Lag{CommittedOffset: group.CommittedOffset{Group: key.Group, Topic: key.Topic, Partition: key.Partition, Offset: -1},
-				Records: -1, Reader: r, first: adminapi.LogOffset{TopicPartition: tp, Offset: -1, Reader: r.Key}})
+	for _, p := range w.shares {
+		if !yield(withReader(newSharedLag(p), group.Reader{})) {
+			return
 		}
 	}
-	b.addBacklogs(lags)
-	return lags
+	for o := range w.b.groups.ReadOffsets() {
+		if !yield(withReader(newLag(o.CommittedOffset), o.Reader)) {
+			return
+		}
+	}
+	for key := range others {
+		if !yield(withReader(newLag(key.WithoutOffset()), group.Reader{})) {
+			return
+		}
+	}
 }
 
 // describeGroupActivity serves [adminapi.DescribeGroupActivity].
@@ -63,7 +79,7 @@ func (b *Broker) describeGroupActivity(_ context.Context, may adminapi.Filter, i
 			backlogs[o] = adminapi.Backlog{}
 		}
 	}
-	b.backlogs.Fill(backlogs)
+	b.backlogs.Fill(new(backlog.Waits), backlogs)
 	for o, found := range backlogs {
 		p := adminapi.PartitionActivity{TopicPartition: o.TopicPartition}
 		if found.Fetches.IsSeen && !found.Fetches.IsHidden {

@@ -1,16 +1,21 @@
 package broker_test
 
 import (
-	"context"
+	"bytes"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,27 +24,7 @@ import (
 // A scrape with the committed offsets of 1,000 groups in 100 partitions each. Prometheus scrapes every 15 s to every
 // minute, so 150 ms of CPU time are at most one hundredth of a core.
 func BenchmarkScrapeOfConsumerLag(b *testing.B) {
-	broker := brokertest.Start(b, "offsets.topic.num.partitions=5")
-	cl, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()))
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
-	adm := kadm.NewClient(cl)
-	if _, err := adm.CreateTopic(ctx, 100, 1, nil, "orders"); err != nil {
-		b.Fatal(err)
-	}
-	offsets := kadm.Offsets{}
-	for p := range int32(100) {
-		offsets.Add(kadm.Offset{Topic: "orders", Partition: p, At: 0, LeaderEpoch: -1})
-	}
-	for group := range 1000 {
-		if err := adm.CommitAllOffsets(ctx, fmt.Sprintf("billing-%d", group), offsets); err != nil {
-			b.Fatal(err)
-		}
-	}
+	broker, _ := startWithOffsets(b, 1000, 100)
 	size, began := 0, cpuTime(b)
 	for b.Loop() {
 		var out prom.Samples
@@ -48,6 +33,89 @@ func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 	}
 	b.ReportMetric((cpuTime(b)-began)/1e6/float64(b.N), "cpu-ms/op")
 	b.ReportMetric(float64(size)/1e6, "MB")
+}
+
+// startWithOffsets starts a broker whose groups have committed offset 0 in each partition. The function commit does that for a group.
+func startWithOffsets(tb testing.TB, groups int, partitions int32) (_ *brokertest.Broker, commit func(group int)) {
+	b := brokertest.Start(tb, "offsets.topic.num.partitions=1")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(cl.Close)
+	adm := kadm.NewClient(cl)
+	if _, err := adm.CreateTopic(tb.Context(), partitions, 1, nil, "orders"); err != nil {
+		tb.Fatal(err)
+	}
+	offsets := kadm.Offsets{}
+	for p := range partitions {
+		offsets.Add(kadm.Offset{Topic: "orders", Partition: p, At: 0, LeaderEpoch: -1})
+	}
+	commit = func(group int) {
+		if err := adm.CommitAllOffsets(tb.Context(), fmt.Sprintf("billing-%d", group), offsets); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	for group := range groups {
+		commit(group)
+	}
+	return b, commit
+}
+
+// scraper passes each part of a response to a function.
+type scraper struct {
+	http.ResponseWriter
+	read func([]byte)
+}
+
+func (s scraper) Write(b []byte) (int, error) {
+	s.read(b)
+	return len(b), nil
+}
+
+// Each observer gets all offsets. While it stalls, it holds little memory, and groups can commit.
+func TestObserversHoldNeitherAllOffsetsNorALock(t *testing.T) {
+	const groups, partitions, offsets, maxHeldBytes = 500, 100, 500 * 100, 8 << 20
+	started, commit := startWithOffsets(t, groups, partitions)
+	b := inspect.Broker(started)
+	liveHeap := func() int64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	check := func(name string, want int, observe func(got func())) {
+		count, before := 0, liveHeap()
+		observe(func() {
+			count++
+			if count%offsets != offsets*4/5 {
+				return
+			}
+			commit(0)
+			if held := liveHeap() - before; held > maxHeldBytes {
+				t.Errorf("%s holds %d KiB", name, held>>10)
+			}
+		})
+		if count != want {
+			t.Errorf("%s gets %d figures, want %d", name, count, want)
+		}
+	}
+	check("a scrape", 3*offsets, func(got func()) {
+		h := prom.NewHandler(func(w *exposition.Writer, _ *http.Request) { b.WriteMetrics(w, true) })
+		h.ServeHTTP(scraper{httptest.NewRecorder(), func(text []byte) {
+			for range bytes.Count(text, []byte(`{consumergroup="billing-`)) {
+				got()
+			}
+		}}, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	})
+	check("the console", offsets, func(got func()) {
+		b.EachLag(func(string, protocol.TopicPartition, int64, int64) { got() })
+	})
+	check("the watch", offsets, func(got func()) {
+		for range b.ObserveGroups() {
+			got()
+		}
+	})
 }
 
 // Each partition with a committed offset has a lag, which comes from the high watermark of its leader. This also holds if

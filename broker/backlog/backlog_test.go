@@ -110,7 +110,7 @@ func TestHangingDiskLeavesTheBacklogUnknown(t *testing.T) {
 		reads, repaired := make(chan struct{}, 100), make(chan struct{})
 		state := func() adminapi.BacklogState {
 			backlogs := map[adminapi.LogOffset]adminapi.Backlog{{}: {}}
-			f.fill(backlogs, metadata.EmptyImage(), func(ctx context.Context, _ adminapi.LogOffset) adminapi.Backlog {
+			f.fill(new(WaitBudget), backlogs, metadata.EmptyImage(), func(ctx context.Context, _ adminapi.LogOffset) adminapi.Backlog {
 				reads <- struct{}{}
 				<-repaired
 				<-ctx.Done() // the disk is still slow
@@ -127,6 +127,36 @@ func TestHangingDiskLeavesTheBacklogUnknown(t *testing.T) {
 		synctest.Wait()
 		if got := state(); got != adminapi.BacklogReadable {
 			t.Errorf("state %d after the repair", got)
+		}
+	})
+}
+
+func TestSlowBrokersDelayManyRoundsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var waits WaitBudget
+		var taken [3]int
+		began := time.Now()
+		for range 100 {
+			responses, sent := make(chan int32, 3), map[int32]int{}
+			for broker, delay := range map[int32]time.Duration{0: time.Millisecond, 1: 700 * time.Millisecond, 2: time.Hour} {
+				if waits.Left(broker) > 0 {
+					sent[broker]++
+					time.AfterFunc(delay, func() { responses <- broker })
+				}
+			}
+			Await(t.Context(), &waits, sent, responses, func(broker int32) int32 {
+				taken[broker]++
+				return broker
+			})
+		}
+		if taken != [3]int{100, 4, 0} || time.Since(began) > 2*timeout {
+			t.Errorf("responses %v after %v", taken, time.Since(began))
+		}
+		for broker := range int32(10) { // another broker hangs in each round
+			Await(t.Context(), &waits, map[int32]int{broker: 1}, nil, func(broker int32) int32 { return broker })
+		}
+		if time.Since(began) != maxTotalWait {
+			t.Errorf("waited %v", time.Since(began))
 		}
 	})
 }

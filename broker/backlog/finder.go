@@ -3,6 +3,7 @@ package backlog
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,8 +18,8 @@ import (
 )
 
 const (
-	// timeout is how long one call reads the disk, and waits for other brokers. The next call finds its results in the cache, and
-	// so gets further.
+	// timeout is how long the calls with one WaitBudget read the disk, and wait for another broker. Later calls find their results
+	// in the cache, and so get further.
 	timeout = 3 * time.Second
 	// maxPending limits the requests that wait for one leader. They would pile up behind a leader that never responds.
 	maxPending = 800
@@ -61,19 +62,22 @@ func New(peers *brokerclient.Pool, shares ShareGroups) *Finder {
 // Close ends idle connections.
 func (f *Finder) Close() { f.remote.Close() }
 
+// Waits is shared by the calls of [Finder.Fill] for one scrape or sample, which then wait about as long as a single call.
+type Waits struct{ leaders, followers WaitBudget }
+
 // Fill stores the backlog of each key of the map. It stays unknown if the leader does not respond in time, or lacks the method.
 // A disk that hangs counts as such a leader: it must block neither a scrape nor the stop of the node.
-func (f *Finder) Fill(backlogs map[adminapi.LogOffset]adminapi.Backlog) {
-	f.fill(backlogs, f.peers.Image(), f.findLocal)
+func (f *Finder) Fill(waits *Waits, backlogs map[adminapi.LogOffset]adminapi.Backlog) {
+	f.fill(&waits.leaders, backlogs, f.peers.Image(), f.findLocal)
 	if f.peers.Config().Broker().Replication.IsRackAware() {
-		f.addFollowerFetches(backlogs, f.peers.Image())
+		f.addFollowerFetches(&waits.followers, backlogs, f.peers.Image())
 	}
 }
 
 // localSearch is [Finder.findLocal].
 type localSearch func(context.Context, adminapi.LogOffset) adminapi.Backlog
 
-func (f *Finder) fill(backlogs map[adminapi.LogOffset]adminapi.Backlog, image *metadata.Image, find localSearch) {
+func (f *Finder) fill(waits *WaitBudget, backlogs map[adminapi.LogOffset]adminapi.Backlog, image *metadata.Image, find localSearch) {
 	questions := map[int32][]adminapi.LogOffset{}
 	for o := range backlogs {
 		leader := f.peers.NodeID
@@ -82,48 +86,44 @@ func (f *Finder) fill(backlogs map[adminapi.LogOffset]adminapi.Backlog, image *m
 		}
 		questions[leader] = append(questions[leader], o)
 	}
-	f.ask(questions, find, func(o adminapi.LogOffset, b adminapi.Backlog) { backlogs[o] = b })
+	f.ask(waits, questions, find, func(o adminapi.LogOffset, b adminapi.Backlog) { backlogs[o] = b })
 }
 
 // ask sends each broker its questions, and passes the results that arrive in time to take. It modifies the map.
-func (f *Finder) ask(questions map[int32][]adminapi.LogOffset, find localSearch, take func(adminapi.LogOffset, adminapi.Backlog)) {
-	ctx, cancel := context.WithTimeout(f.peers.Ctx, timeout)
-	defer cancel()
+func (f *Finder) ask(waits *WaitBudget, questions map[int32][]adminapi.LogOffset, find localSearch, take func(adminapi.LogOffset, adminapi.Backlog)) {
+	maps.DeleteFunc(questions, func(broker int32, _ []adminapi.LogOffset) bool { return waits.Left(broker) <= 0 })
 	calls := 0
 	for _, all := range questions {
 		calls += 1 + len(all)/adminapi.MaxLogOffsets
 	}
 	local := questions[f.peers.NodeID]
 	delete(questions, f.peers.NodeID)
-	done, sent := make(chan *call, calls), 0
+	done, sent := make(chan *call, calls), map[int32]int{}
 	for leader, all := range questions {
 		for offsets := range slices.Chunk(all, adminapi.MaxLogOffsets) {
 			if f.addPending(leader, 1) {
 				f.remote.Add(leader, &call{leader: leader, offsets: offsets, done: done})
-				sent++
+				sent[leader]++
 			}
 		}
 	}
 	if len(local) > 0 && f.addPending(f.peers.NodeID, localWeight) {
+		// The search stops reading the disk early, so that its results arrive while the caller still waits.
+		ctx, cancel := context.WithTimeout(f.peers.Ctx, waits.Left(f.peers.NodeID)-timeout/3)
+		defer cancel()
 		go f.serveLocally(ctx, &call{leader: f.peers.NodeID, offsets: local, done: done}, find)
-		sent++
+		sent[f.peers.NodeID]++
 	}
-	for sent > 0 && (ctx.Err() == nil || len(done) > 0) {
-		select {
-		case c := <-done:
-			sent--
-			for i, b := range c.backlogs {
-				take(c.offsets[i], b)
-			}
-		case <-ctx.Done():
+	Await(f.peers.Ctx, waits, sent, done, func(c *call) int32 {
+		for i, b := range c.backlogs {
+			take(c.offsets[i], b)
 		}
-	}
+		return c.leader
+	})
 }
 
-// serveLocally stops reading the disk early, so that its results arrive while the caller still waits.
 func (f *Finder) serveLocally(ctx context.Context, c *call, find localSearch) {
-	ctx, cancel := context.WithTimeout(ctx, timeout*2/3)
-	defer cancel()
+	c.backlogs = make([]adminapi.Backlog, 0, len(c.offsets))
 	for _, o := range c.offsets {
 		c.backlogs = append(c.backlogs, find(ctx, o))
 	}

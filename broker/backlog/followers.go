@@ -11,7 +11,7 @@ import (
 const AfterAll = math.MaxInt64
 
 // addFollowerFetches adds what readers have fetched from followers (KIP-392), unless the leader knows that they lack nothing.
-func (f *Finder) addFollowerFetches(backlogs map[adminapi.LogOffset]adminapi.Backlog, image *metadata.Image) {
+func (f *Finder) addFollowerFetches(waits *WaitBudget, backlogs map[adminapi.LogOffset]adminapi.Backlog, image *metadata.Image) {
 	questions, missing := map[int32][]adminapi.LogOffset{}, map[adminapi.LogOffset]int{}
 	for o, b := range backlogs {
 		p := image.Partition(o.TopicPartition)
@@ -26,7 +26,7 @@ func (f *Finder) addFollowerFetches(backlogs map[adminapi.LogOffset]adminapi.Bac
 			}
 		}
 	}
-	f.ask(questions, f.findLocal, func(o adminapi.LogOffset, found adminapi.Backlog) {
+	f.ask(waits, questions, f.findLocal, func(o adminapi.LogOffset, found adminapi.Backlog) {
 		b := backlogs[o]
 		b.Fetches = mergeFetches(b.Fetches, found.Fetches, o.Offset)
 		backlogs[o] = b

@@ -1,9 +1,13 @@
 package group
 
 import (
+	"iter"
+	"maps"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Stats are the coordinator's counters since its start, and its current gauges. They are plain numbers; the broker gives
@@ -144,27 +148,60 @@ type CommittedOffset struct {
 	IsMirrored   bool // a mirror has copied it
 }
 
-// CommittedOffsets returns the committed offsets of all groups that this broker coordinates. The offsets of a group are
-// adjacent in the result. Groups that are being loaded are left out.
-func (c *Coordinator) CommittedOffsets() []CommittedOffset {
-	var all []CommittedOffset
-	for _, p := range c.Partitions() {
-		_ = p.Inspect(func(s *shard) {
-			more := 0
-			for _, g := range s.core.groups {
-				more += len(g.offsets)
-			}
-			all = slices.Grow(all, more)
-			for id, g := range s.core.groups {
-				for tp, o := range g.offsets {
-					if o.topicGone {
-						continue
+// CommittedOffsets yields the committed offsets of all groups that this broker coordinates. The offsets of a group are
+// adjacent. Groups that are being loaded are left out. No lock is held while the caller runs.
+func (c *Coordinator) CommittedOffsets() iter.Seq[CommittedOffset] {
+	return walkGroups(c, func(all []CommittedOffset, g *group) []CommittedOffset {
+		all = slices.Grow(all, len(g.offsets))
+		g.eachCommitted(func(o CommittedOffset) { all = append(all, o) })
+		return all
+	})
+}
+
+func (g *group) eachCommitted(each func(CommittedOffset)) {
+	for tp, o := range g.offsets {
+		if !o.topicGone {
+			each(CommittedOffset{Group: g.id, Topic: tp.topic, Partition: tp.partition, Offset: o.offset,
+				Subscribed: g.subscribedKnown && g.isSubscribedTo(tp.topic), IsMirrored: o.expireTimestampMs == mirroredExpiry})
+		}
+	}
+}
+
+// itemsPerLock is the number of items after which walkGroups releases the lock. It never splits a group.
+const itemsPerLock = 256
+
+// walkGroups yields the items of each group once, except for share groups. It calls appendItems under the group's lock, and yields
+// without it. The order is random, so that a caller that runs out of time does not always miss the same groups.
+func walkGroups[T any](c *Coordinator, appendItems func([]T, *group) []T) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		var items []T
+		partitions := c.Partitions()
+		for _, i := range rand.Perm(len(partitions)) {
+			p := partitions[i]
+			var ids []string
+			code := p.Inspect(func(s *shard) {
+				ids = slices.AppendSeq(make([]string, 0, len(s.core.groups)), maps.Keys(s.core.groups))
+			})
+			// If the topic has gained partitions, a group can have an old copy that no request reaches.
+			ids = slices.DeleteFunc(ids, func(id string) bool {
+				current, _ := c.Partition(id)
+				return current != p
+			})
+			for len(ids) > 0 && code == protocol.None {
+				items = items[:0]
+				code = p.Inspect(func(s *shard) {
+					for ; len(ids) > 0 && len(items) < itemsPerLock; ids = ids[1:] {
+						if g := s.core.groups[ids[0]]; g != nil {
+							items = appendItems(items, g)
+						}
 					}
-					all = append(all, CommittedOffset{Group: id, Topic: tp.topic, Partition: tp.partition, Offset: o.offset,
-						Subscribed: g.subscribedKnown && g.isSubscribedTo(tp.topic), IsMirrored: o.expireTimestampMs == mirroredExpiry})
+				})
+				for _, item := range items {
+					if !yield(item) {
+						return
+					}
 				}
 			}
-		})
+		}
 	}
-	return all
 }

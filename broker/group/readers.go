@@ -1,6 +1,7 @@
 package group
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -41,13 +42,51 @@ type ReaderKey struct {
 // Readers has an entry for each partition with a known consumer. Its partitions need not exist.
 type Readers map[ReaderKey]Reader
 
-// Readers returns the readers in the groups of every kind that this broker coordinates.
-func (c *Coordinator) Readers() Readers {
+// Key returns the group and the partition of the offset.
+func (o *CommittedOffset) Key() ReaderKey { return ReaderKey{o.Group, o.Topic, o.Partition} }
+
+// ReadOffset is a committed offset with the member that is assigned its partition, if there is one.
+type ReadOffset struct {
+	CommittedOffset
+	Reader Reader
+}
+
+// ReadOffsets is like [Coordinator.CommittedOffsets], but adds the members. An offset that is not valid is included only if it has a
+// member, as -1.
+func (c *Coordinator) ReadOffsets() iter.Seq[ReadOffset] {
+	readers := Readers{}
+	return walkGroups(c, func(all []ReadOffset, g *group) []ReadOffset {
+		readers.addCommitted(g)
+		all = slices.Grow(all, len(g.offsets))
+		g.eachCommitted(func(o CommittedOffset) {
+			if o.Offset >= 0 {
+				all = append(all, ReadOffset{o, readers[o.Key()]})
+				delete(readers, o.Key())
+			}
+		})
+		for key, r := range readers {
+			all = append(all, ReadOffset{key.WithoutOffset(), r})
+		}
+		if len(readers) > 0 {
+			readers = Readers{} // a map does not shrink, and a loop visits all its slots
+		}
+		return all
+	})
+}
+
+// WithoutOffset returns the partition of the group with the offset -1.
+func (k ReaderKey) WithoutOffset() CommittedOffset {
+	return CommittedOffset{Group: k.Group, Topic: k.Topic, Partition: k.Partition, Offset: -1}
+}
+
+// OtherReaders returns the readers that [Coordinator.ReadOffsets] leaves out: members before their first commit, members of share
+// groups, and visitors.
+func (c *Coordinator) OtherReaders() Readers {
 	all, room := Readers{}, maxUncommitted
 	for _, p := range c.Partitions() {
 		_ = p.Inspect(func(s *shard) {
 			for _, g := range s.core.groups {
-				room -= all.addGroup(g, min(room, maxUncommittedOfGroup))
+				room -= all.addUncommitted(g, min(room, maxUncommittedOfGroup))
 			}
 			for _, sg := range s.core.shares {
 				all.addShareGroup(sg)
@@ -79,7 +118,8 @@ func (c *Coordinator) Members(groupID string) (Members, error) {
 			found.Readers.addShareGroup(sg)
 		} else if g := core.groups[groupID]; g != nil {
 			members = g.participants()
-			found.Readers.addGroup(g, maxUncommittedOfGroup)
+			found.Readers.addCommitted(g)
+			found.Readers.addUncommitted(g, maxUncommittedOfGroup)
 		}
 	})
 	if code != protocol.None {
@@ -124,22 +164,34 @@ func (r Readers) add(groupID string, p partitionKey, m participant, roster uint6
 	r[key] = reader
 }
 
-// addGroup adds at most room partitions without a committed offset, and returns their number.
-func (r Readers) addGroup(g *group, room int) (uncommitted int) {
-	var roster uint64
-	for _, m := range g.participants() {
-		roster += 1 + m.connection
-	}
+// addCommitted adds the partitions with a committed offset.
+func (r Readers) addCommitted(g *group) {
+	roster := g.roster()
 	g.eachAssigned(func(p partitionKey, m participant) {
-		if _, ok := g.offsets[p]; !ok {
-			if uncommitted == room {
-				return
-			}
-			uncommitted++
+		if _, ok := g.offsets[p]; ok {
+			r.add(g.id, p, m, roster)
 		}
-		r.add(g.id, p, m, roster)
 	})
-	return uncommitted
+}
+
+// addUncommitted adds at most room partitions without a committed offset, and returns their number.
+func (r Readers) addUncommitted(g *group, room int) (count int) {
+	roster := g.roster()
+	g.eachAssigned(func(p partitionKey, m participant) {
+		if _, ok := g.offsets[p]; !ok && count < room {
+			count++
+			r.add(g.id, p, m, roster)
+		}
+	})
+	return count
+}
+
+// roster returns [Reader].Roster.
+func (g *group) roster() (sum uint64) {
+	for _, m := range g.participants() {
+		sum += 1 + m.connection
+	}
+	return sum
 }
 
 func (g *group) eachAssigned(each func(partitionKey, participant)) {

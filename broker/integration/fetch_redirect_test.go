@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -164,8 +165,11 @@ func TestNoticesSeeFetchesFromAFollower(t *testing.T) {
 	w := fixture.Dial(t, coordinator)
 	testkit.Eventually(t, "the coordinator to see the fetches of startRackAware", func() bool {
 		w.Call(commit)
-		lags := inspect.Broker(coordinator).ObserveGroups()
-		return len(lags) == 1 && lags[0].Backlog.Fetches.Next == 3 && !lags[0].Backlog.Fetches.IsHidden
+		var fetches []adminapi.Fetches
+		for l := range inspect.Broker(coordinator).ObserveGroups() {
+			fetches = append(fetches, l.Backlog.Fetches)
+		}
+		return len(fetches) == 1 && fetches[0].Next == 3 && !fetches[0].IsHidden
 	})
 }
 

@@ -103,28 +103,25 @@ func (n *Node) ownCertificates() (all []health.Certificate) {
 }
 
 // groupPositions implements [health.Sources].Positions.
-func (n *Node) groupPositions() (all []health.Position) {
-	lags := n.broker.ObserveGroups()
-	all = make([]health.Position, 0, len(lags))
-	for i := range lags {
-		l := &lags[i]
-		key := group.ReaderKey{Group: l.Group, Topic: l.Topic, Partition: l.Partition}
-		p := health.Position{ReaderKey: key, Offset: l.Offset, Lag: l.Records, Backlog: l.Backlog, Reader: l.Reader, IsShared: l.IsShared}
+func (n *Node) groupPositions(yield func(health.Position) bool) {
+	for l := range n.broker.ObserveGroups() {
+		p := health.Position{ReaderKey: l.Key(), Offset: l.Offset, Lag: l.Records, Backlog: l.Backlog, Reader: l.Reader, IsShared: l.IsShared}
 		p.IsSubscribed = l.Subscribed || p.Reader.Members > 0
 		if l.IsShared && l.Records > 0 {
 			p.Reader.PollInterval = n.broker.GroupSettings(l.Group).ShareRecordLockDuration
 		}
-		if p.IsSubscribed || !l.IsMirrored { // the commits of a mirror do not make a group active
-			all = append(all, p)
+		isActive := p.IsSubscribed || !l.IsMirrored // the commits of a mirror do not make a group active
+		if isActive && !yield(p) {
+			return
 		}
 	}
-	return all
 }
 
 // readersOf implements [stats.Options].Readers.
 func (n *Node) readersOf(topic string) (groups []string) {
-	for _, o := range n.broker.Parts().Groups.CommittedOffsets() {
-		if o.Topic == topic {
+	for o := range n.broker.Parts().Groups.CommittedOffsets() {
+		isListed := len(groups) > 0 && groups[len(groups)-1] == o.Group
+		if o.Topic == topic && !isListed {
 			groups = append(groups, o.Group)
 		}
 	}

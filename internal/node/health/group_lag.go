@@ -52,7 +52,7 @@ func (w *Watch) checkStalledGroups(now time.Time) []incident.Incident {
 
 func (w *Watch) sampleGroups(now time.Time) {
 	g := &w.readers.progress
-	g.observe(now, w.Positions())
+	g.observe(now, w.Positions)
 	found := slices.Concat(
 		g.report(incident.KindStuck, g.isStuck, func(p *progress) int64 { return int64(p.waited + p.absent + p.loop.span) }, describeStuck),
 		g.report(incident.KindUncommitted, g.commitsNothing, func(p *progress) int64 { return int64(p.waited) }, describeUncommitted),

@@ -1,6 +1,9 @@
 package health
 
 import (
+	"hash/maphash"
+	"iter"
+	"maps"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -81,41 +84,96 @@ type progress struct {
 
 // groupProgress judges groups by samples of their positions. It reads no clock. The zero value has seen nothing.
 type groupProgress struct {
-	sampled   time.Time
-	interval  time.Duration // until the next sample
+	sampled  time.Time
+	interval time.Duration // until the next sample
+	sample   uint8         // counts the samples, and wraps around
+
+	// A position of interest is in one of these maps.
 	positions map[group.ReaderKey]*progress
+	quiet     map[uint64]quietProgress // by the hash of the key
+	seed      maphash.Seed
 }
 
 func (g *groupProgress) isDue(now time.Time) bool { return now.Sub(g.sampled) >= g.interval }
 
 // observe takes a sample. Time does not count while a position is not known, or this process is paused: the consumer could not
 // read or commit then.
-func (g *groupProgress) observe(now time.Time, positions []Position) {
-	step, before := min(now.Sub(g.sampled), 2*g.interval), g.positions
+func (g *groupProgress) observe(now time.Time, positions iter.Seq[Position]) {
+	s := sampling{groupProgress: g, step: min(now.Sub(g.sampled), 2*g.interval), before: g.positions,
+		renews: map[string]bool{}, readers: map[group.Reader]*group.Reader{}}
 	g.sampled, g.positions = now, map[group.ReaderKey]*progress{}
-	g.interval = min(max(time.Duration(len(positions))*time.Millisecond, minSampleInterval), maxSampleInterval)
-	// A worker with a long job takes none from its other partitions, so a renewal counts for the whole group.
-	renews := map[string]bool{}
+	g.sample++
+	if len(g.quiet) == 0 {
+		g.quiet, g.seed = map[uint64]quietProgress{}, maphash.MakeSeed()
+	}
+	count := 0
+	var shared []Position // of one group
+	for at := range positions {
+		count++
+		if len(shared) > 0 && (!at.IsShared || at.Group != shared[0].Group) {
+			s.addShareGroup(shared)
+			shared = shared[:0]
+		}
+		if at.IsShared {
+			shared = append(shared, at)
+		} else {
+			s.add(&at)
+		}
+	}
+	s.addShareGroup(shared)
+	maps.DeleteFunc(g.quiet, func(_ uint64, q quietProgress) bool { return q.sample != g.sample })
+	g.interval = min(max(time.Duration(count)*time.Millisecond, minSampleInterval), maxSampleInterval)
+}
+
+// sampling is the state of one call of [groupProgress.observe].
+type sampling struct {
+	*groupProgress
+	step    time.Duration
+	before  map[group.ReaderKey]*progress
+	renews  map[string]bool                // the groups that have renewed a lock
+	readers map[group.Reader]*group.Reader // one copy of each
+}
+
+// addShareGroup counts a renewal for the whole group, because a worker with a long job takes none from its other partitions.
+func (s *sampling) addShareGroup(positions []Position) {
 	for i := range positions {
-		if at := &positions[i]; at.Backlog.RenewedMs != 0 && before[at.ReaderKey] != nil {
-			renews[at.Group] = renews[at.Group] || at.Backlog.RenewedMs != before[at.ReaderKey].Backlog.RenewedMs
+		if at := &positions[i]; at.Backlog.RenewedMs != 0 && s.before[at.ReaderKey] != nil {
+			s.renews[at.Group] = s.renews[at.Group] || at.Backlog.RenewedMs != s.before[at.ReaderKey].Backlog.RenewedMs
 		}
 	}
 	for i := range positions {
-		at := &positions[i]
-		p, isOfInterest := before[at.ReaderKey], at.IsSubscribed || at.Reader.Key != 0 || at.percent() >= riskPercent
-		switch {
-		case p != nil:
-			p.advance(at, step, renews[at.Group])
-		case isOfInterest:
-			p = &progress{Position: *at, wait: wait{holder: at.Reader}, lowestPercent: at.percent()}
-			p.advanceSkip(at, -1, 0)
-		default:
-			continue
+		s.add(&positions[i])
+	}
+}
+
+func (s *sampling) add(at *Position) {
+	hash := maphash.Comparable(s.seed, at.ReaderKey)
+	short, wasQuiet := s.quiet[hash]
+	stored, isOfInterest := s.before[at.ReaderKey], at.IsSubscribed || at.Reader.Key != 0 || at.percent() >= riskPercent
+	var p progress
+	switch {
+	case stored != nil:
+		p = *stored
+		p.advance(at, s.step, s.renews[at.Group])
+	case wasQuiet:
+		p = short.expand(at.ReaderKey)
+		p.advance(at, s.step, s.renews[at.Group])
+	case isOfInterest:
+		p = progress{Position: *at, wait: wait{holder: at.Reader}, lowestPercent: at.percent()}
+		p.advanceSkip(at, -1, 0)
+	}
+	switch {
+	case !isOfInterest && p.waited+p.risky+p.skipFor <= 0:
+	case p.isQuiet():
+		if s.readers[p.Reader] == nil {
+			s.readers[p.Reader] = new(p.Reader)
 		}
-		if isOfInterest || p.waited+p.risky+p.skipFor > 0 {
-			g.positions[at.ReaderKey] = p
-		}
+		s.quiet[hash] = p.shorten(s.readers[p.Reader], s.sample)
+	case stored != nil:
+		*stored = p
+		s.positions[at.ReaderKey] = stored
+	default:
+		s.positions[at.ReaderKey] = new(p)
 	}
 }
 

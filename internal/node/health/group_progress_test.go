@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,7 +102,7 @@ func TestIncidentsOfLaggingGroups(t *testing.T) { //nolint:funlen // A table of 
 		{"stuck near retention", "5m, 1h gone left, 2m gone old", "retention.ms"},
 	} {
 		var p Position
-		w, now := New(Sources{Positions: func() []Position { return []Position{p} }}), time.Unix(0, 0)
+		w, now := New(Sources{Positions: func(yield func(Position) bool) { yield(p) }}), time.Unix(0, 0)
 		got := "never"
 		offset, conn = 0, new(reading.Conn)
 		for phase := range strings.SplitSeq(tt.phases, ",") {
@@ -132,7 +134,7 @@ func TestEachStuckGroupHasOneIncident(t *testing.T) {
 		positions = append(positions, oneRecordLeft(fmt.Sprint(i/2)))
 		positions[i].Partition = i % 2
 	}
-	w, now := New(Sources{Positions: func() []Position { return positions }}), time.Unix(0, 0)
+	w, now := New(Sources{Positions: slices.Values(positions)}), time.Unix(0, 0)
 	w.checkStalledGroups(now.Add(-time.Hour))
 	if found := w.checkStalledGroups(now); len(found) > 0 {
 		t.Errorf("after a pause of the process: %+v", found)
@@ -146,5 +148,73 @@ func TestEachStuckGroupHasOneIncident(t *testing.T) {
 	}
 	if found := w.checkStalledGroups(now); len(keys) != maxLaggingGroups || !strings.Contains(found[0].Text(), "2 partitions") {
 		t.Errorf("%d keys: %+v", len(keys), found)
+	}
+}
+
+func TestHealthyPositionsHaveTheShortForm(t *testing.T) {
+	moving, caughtUp, abandoned := oneRecordLeft("moving"), oneRecordLeft("caught up"), oneRecordLeft("abandoned")
+	caughtUp.Backlog.State = adminapi.BacklogEmpty
+	abandoned.IsSubscribed, abandoned.Reader, abandoned.Backlog.TimePercent = false, group.Reader{}, 100
+	var g groupProgress
+	for i := range int64(5) {
+		moving.Offset = i
+		g.observe(time.Unix(10*i, 0), slices.Values([]Position{moving, caughtUp, abandoned}))
+		if len(g.positions) != 0 || len(g.quiet) != 3 {
+			t.Fatalf("sample %d: %d long forms, %d short ones", i, len(g.positions), len(g.quiet))
+		}
+	}
+	g.observe(time.Unix(50, 0), slices.Values([]Position{moving}))
+	if len(g.positions) != 1 || len(g.quiet) != 0 {
+		t.Errorf("with one group that waits: %d long forms, %d short ones", len(g.positions), len(g.quiet))
+	}
+}
+
+func TestShortFormChangesNoVerdict(t *testing.T) {
+	seed := rand.Uint64()
+	random, g := rand.New(rand.NewPCG(seed, 0)), groupProgress{interval: maxSampleInterval}
+	member, visitor := oneRecordLeft("g").Reader, group.Reader{Client: reading.NewClient("v", "h"), Conn: new(reading.Conn)}
+	leaver := member
+	leaver.Conn = new(reading.Conn)
+	leaver.Conn.SetMembership(reading.Left)
+	at := oneRecordLeft("g")
+	changes := []func(){
+		func() { at.Offset = random.Int64N(4) - 1 },
+		func() { at.IsSubscribed = !at.IsSubscribed },
+		func() { at.Reader = []group.Reader{{}, member, visitor, leaver}[random.IntN(4)] },
+		func() { at.Backlog.State = min(adminapi.BacklogState(random.IntN(8)), adminapi.BacklogReadable) },
+		func() { at.Backlog.SizePercent = int8(70 + random.IntN(30)) },
+		func() { at.Backlog.Fetches.Next = random.Int64N(4) },
+		func() { at.Backlog.Fetches.AdvancedMs++ },
+		func() { at.Backlog.Fetches.StartedMs = random.Int64N(3) },
+	}
+	verdict := func(p *progress) [10]any {
+		return [...]any{g.isStuck(p), g.commitsNothing(p), g.isAtRisk(p), p.waited, p.still, p.held, p.lingered, p.risky, p.holder, p.loop.starts}
+	}
+	var long, short progress
+	for i := range 50_000 {
+		changes[random.IntN(len(changes))]()
+		long.advance(&at, g.interval, false)
+		short.advance(&at, g.interval, false)
+		if short.isQuiet() {
+			short = short.shorten(new(short.Reader), 0).expand(at.ReaderKey)
+		}
+		if verdict(&long) != verdict(&short) {
+			t.Fatalf("seed %d, sample %d: %v, want %v", seed, i, verdict(&short), verdict(&long))
+		}
+	}
+}
+
+func TestRenewalCountsForItsWholeGroup(t *testing.T) {
+	positions := []Position{oneRecordLeft("renews"), oneRecordLeft("renews"), oneRecordLeft("blocks")}
+	for i := range positions {
+		positions[i].IsShared, positions[i].Partition = true, int32(i)
+	}
+	w := New(Sources{Positions: slices.Values(positions)})
+	for i := range int64(40) {
+		positions[1].Backlog.RenewedMs = i
+		w.sampleGroups(time.Unix(10*i, 0))
+	}
+	if found := *w.readers.found.Load(); len(found) != 1 || found[0].Subject.Group != "blocks" {
+		t.Errorf("%+v", found)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 	"strings"
@@ -53,8 +54,9 @@ type Sources struct {
 	Stall func() *metadata.Fault
 	// IsWithdrawn reports whether this broker stays out of the cluster because of such a write. It may be nil.
 	IsWithdrawn func() bool
-	// Positions returns the positions of the groups that this broker coordinates. It may wait for other brokers, and any goroutine may call it.
-	Positions func() []Position
+	// Positions yields the positions of the groups that this broker coordinates. It may wait for other brokers, and any goroutine may call it.
+	// The positions of a share group are adjacent.
+	Positions iter.Seq[Position]
 	// GivenUp returns the records that share groups have recently given up, the latest first. It may be nil, and any goroutine may call it.
 	GivenUp func() []share.GivenUp
 	// DeadLetters returns the share groups whose dead letters cannot be written now. It may be nil, and any goroutine may call it.

@@ -168,7 +168,7 @@ func (s *step) readSourceLogs(ctx context.Context, v *view, source mirrorapi.Sit
 // offsets are left out, because each round and each promotion makes them equal to the source's.
 func (s *step) readOwnOffsets() groupOffsets {
 	own := groupOffsets{}
-	for _, o := range s.Groups.CommittedOffsets() {
+	for o := range s.Groups.CommittedOffsets() {
 		if !o.IsMirrored && s.image.Topic(o.Topic).BelongsTo(s.name) && mirrorapi.Matches(s.report.Groups, o.Group) {
 			putNested(own, o.Group, protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.Offset)
 		}

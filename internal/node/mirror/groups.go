@@ -194,7 +194,7 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 // mirror has copied, and those that a client has committed.
 func (l *link) presentOffsets(image *metadata.Image, v *view, only map[string]map[int32]int64) (copied, own map[string][]group.MirroredOffset) {
 	copied, own = map[string][]group.MirroredOffset{}, map[string][]group.MirroredOffset{}
-	for _, o := range l.Groups.CommittedOffsets() {
+	for o := range l.Groups.CommittedOffsets() {
 		t := image.Topic(o.Topic)
 		isWanted := l.takesOffsets(t, v) && (only == nil || only[o.Topic] != nil)
 		if !isWanted || !t.IsMirror() {
@@ -558,7 +558,7 @@ func (l *link) lowerOffsets(image *metadata.Image, ends map[string]map[int32]int
 	l.committing.Lock()
 	defer l.committing.Unlock()
 	limits, count := map[string][]group.MirroredOffset{}, 0
-	for _, o := range l.Groups.CommittedOffsets() {
+	for o := range l.Groups.CommittedOffsets() {
 		end, ok := ends[o.Topic][o.Partition]
 		if !ok || o.Offset <= end {
 			continue
@@ -633,7 +633,7 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 		}
 		putNested(filled, g.Name, topic, count)
 	}
-	for _, o := range l.Groups.CommittedOffsets() {
+	for o := range l.Groups.CommittedOffsets() {
 		if end, ok := ends[o.Topic][o.Partition]; ok {
 			g := groups[o.Group]
 			g.Name, g.InUse = o.Group, g.InUse || !o.IsMirrored
