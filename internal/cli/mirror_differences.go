@@ -18,7 +18,7 @@ func isUnaccepted(d mirrorapi.Difference) bool { return d.Remedy != "" }
 func writeDifferences(w io.Writer, r mirrorapi.Report) {
 	for rest := r.Differences; len(rest) > 0; {
 		d, count := rest[0], 1
-		for count < len(rest) && d.Setting == "" && rest[count].Kind == d.Kind && rest[count].Topic == d.Topic && rest[count].Group == d.Group {
+		for count < len(rest) && d.Setting == "" && rest[count].Kind == d.Kind && rest[count].Topic == d.Topic && rest[count].Name() == d.Name() {
 			count++
 		}
 		rest = rest[count:]

@@ -15,9 +15,9 @@ const (
 	// mirrorEpochLead is how far a leader epoch is raised above the source's, so that few elections there need a change
 	// here.
 	mirrorEpochLead = 10
-	// mirrorEpochMargin is added when a topic stops being a mirror. The source may have had elections that this cluster
+	// MirrorEpochMargin is added when a topic stops being a mirror. The source may have had elections that this cluster
 	// has not seen.
-	mirrorEpochMargin = 1000
+	MirrorEpochMargin = 1000
 	// maxSourceEpoch leaves room for the elections of this cluster.
 	maxSourceEpoch = 1 << 30
 )
@@ -245,7 +245,7 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 			return d.enter(state, t, next, 1), nil
 		}
 		d.beginSwitch(&next, t, change, op == metadata.PromoteTopics)
-		return d.enter(state, t, next, mirrorEpochMargin), nil
+		return d.enter(state, t, next, MirrorEpochMargin), nil
 	case metadata.OpenTopics:
 		next.Reason = ""
 		for n, end := range change.Values {
@@ -308,7 +308,7 @@ func (d *mirrorDecision) beginSwitch(next *metadata.TopicMirror, t *metadata.Top
 		}
 		p.End, p.Loss = change.Values[n], loss
 		// A failover that follows an unfinished promotion keeps its epoch.
-		p.OwnEpoch = cmp.Or(p.OwnEpoch, t.Partitions[n].LeaderEpoch+mirrorEpochMargin)
+		p.OwnEpoch = cmp.Or(p.OwnEpoch, t.Partitions[n].LeaderEpoch+MirrorEpochMargin)
 	}
 }
 

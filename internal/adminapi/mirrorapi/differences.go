@@ -48,6 +48,7 @@ const (
 	OtherSetting      DifferenceKind = "other-setting"
 	DeletingSetting   DifferenceKind = "deleting-setting" // the value here deletes records that the source keeps
 	DeletedHere       DifferenceKind = "deleted-here"     // only the source has the topic, and it can be undeleted here
+	AbsentReplica     DifferenceKind = "absent-replica"   // a broker here may have missed the truncation of a failback
 )
 
 // Difference is one thing in which two sites differ.
@@ -70,14 +71,20 @@ type Difference struct {
 	ValueHere     string `json:"valueHere,omitempty"`
 	ValueAtSource string `json:"valueAtSource,omitempty"`
 
+	// Broker is set for AbsentReplica.
+	Broker int32 `json:"broker,omitempty"`
+
 	// Remedy is set if the command is rejected because of the difference. It says how to remove the difference.
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// Name returns the group or the topic by which an operator accepts the difference.
+// Name returns the group, the broker or the topic by which an operator accepts the difference.
 func (d Difference) Name() string {
-	if d.Kind == OtherOffset {
+	switch d.Kind {
+	case OtherOffset:
 		return d.Group
+	case AbsentReplica:
+		return fmt.Sprint("broker:", d.Broker)
 	}
 	return d.Topic
 }
@@ -93,6 +100,8 @@ func (d Difference) Text() string {
 		return values + ", so this cluster deletes records that the source keeps"
 	case DeletedHere:
 		return "the topic " + d.Topic + " is deleted here, and its records cannot be undeleted once it is copied"
+	case AbsentReplica:
+		return fmt.Sprintf("broker %d is down or cut off, and may still serve records of %s that a failback has given up", d.Broker, d.Topic)
 	case TopicOnlyAtSource:
 		return "only the source has the topic " + d.Topic
 	case TopicOnlyHere:
@@ -116,7 +125,7 @@ func (d Difference) Text() string {
 }
 
 func (d Difference) key() string {
-	return fmt.Sprintf("%s\x00%s\x00%s\x00%010d", d.Topic, d.Kind, d.Group+d.Setting, d.Partition)
+	return fmt.Sprintf("%s\x00%s\x00%s\x00%010d", d.Topic, d.Kind, d.Name()+d.Setting, d.Partition)
 }
 
 // inOrder sorts differences, and removes those that several brokers have reported.

@@ -66,6 +66,8 @@ func promotionPolicy(s situation, d mirrorapi.Difference) (isShown bool, remedy 
 		return t.IsOpened() && !isPromoted, undoRemedy
 	case mirrorapi.OtherOffset:
 		return !isPromoted, "stop its members here, and use `barnabas group delete`"
+	case mirrorapi.AbsentReplica:
+		return true, "wait until it is back, unless you are sure that it does not run"
 	}
 	return false, ""
 }
@@ -74,7 +76,7 @@ func promotionPolicy(s situation, d mirrorapi.Difference) (isShown bool, remedy 
 func failoverPolicy(s situation, d mirrorapi.Difference) (isShown bool, remedy string) {
 	t := s.topics[d.Topic]
 	switch d.Kind {
-	case mirrorapi.TopicOnlyAtSource:
+	case mirrorapi.TopicOnlyAtSource, mirrorapi.AbsentReplica:
 		return true, ""
 	case mirrorapi.OtherTopic:
 		return t.State != metadata.MirrorFailed, "" // the plan has the reason of a failed topic

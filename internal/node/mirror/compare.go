@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -100,8 +101,25 @@ func (s *Service) compareSites(ctx context.Context, in mirrorapi.Comparison) ([]
 	if err != nil {
 		return nil, err
 	}
-	st.report.Differences = mirrorapi.Compare(source, here)
+	st.report.Differences = append(mirrorapi.Compare(source, here), st.absentReplicas()...)
 	return mirrorapi.Split(st.report), nil
+}
+
+// absentReplicas returns the brokers that may have missed a failback of the partitions that this broker leads. One that is only cut
+// off still serves its old records, at offsets that now have others. A consumer with its metadata would skip those.
+func (s *step) absentReplicas() (all []mirrorapi.Difference) {
+	for _, t := range topicsOf(s.image, s.name) {
+		for _, n := range s.ledPartitions(t) {
+			p := t.Partition(n)
+			isAfterFailback := t.Mirror.State == metadata.Mirroring && p.LeaderEpoch >= controller.MirrorEpochMargin // one of the sites has switched
+			for _, id := range p.Replicas {
+				if isAfterFailback && !s.image.IsAlive(id) {
+					all = append(all, mirrorapi.Difference{Kind: mirrorapi.AbsentReplica, Topic: t.Name, Partition: n, Broker: id})
+				}
+			}
+		}
+	}
+	return all
 }
 
 // readOwnLogs adds the partitions that this broker leads.

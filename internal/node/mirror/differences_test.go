@@ -66,6 +66,20 @@ func TestFailbackKeepsOlderRecordsAndRetention(t *testing.T) {
 	}
 }
 
+func TestPromotionAfterAFailbackNeedsEachReplica(t *testing.T) {
+	t.Parallel()
+	brokers := brokertest.StartCluster(t, 3, "offsets.topic.num.partitions=1")
+	east, west := &site{Broker: brokers[0], t: t}, startSite(t)
+	east.run("topic create orders --partitions 1 --replication-factor 3")
+	west.run(createLine(east, "*"))
+	west.run("mirror failover m -x")
+	west.write("new")
+	brokers[2].Stop()
+	east.run(createLine(west, "* --reverse --save-to "+t.TempDir()))
+	east.rejects("mirror promote m --still 0s --accept orders -x", "--accept broker:3")
+	east.run("mirror promote m --still 0s --accept broker:3 -x")
+}
+
 func TestFailbackShowsAndSavesBothEnds(t *testing.T) {
 	east, west := startOutage(t)
 	west.deleteRecords(2) // the retentions are equal, so this deletion follows
