@@ -109,6 +109,18 @@ func (w *world) worstHarm(from, to time.Time) (worst harm) {
 	return worst
 }
 
+// replicatedBy returns when followers have a record that was written at the given time, unless a node fails before.
+func (w *world) replicatedBy(written time.Time) time.Time {
+	const catchUp = 2 * time.Second
+	by := written.Add(catchUp)
+	for _, f := range w.faults { // in the order in which they began
+		if end := f.ended.Add(catchUp); f.harm == harmsReplication && f.began.Before(by) && end.After(by) {
+			by = end
+		}
+	}
+	return by
+}
+
 // outage returns a time below, around or above the timeouts between nodes.
 func outage() time.Duration {
 	return oneOf(rand.N(2*time.Second), between(2*time.Second, 12*time.Second), between(12*time.Second, 30*time.Second))

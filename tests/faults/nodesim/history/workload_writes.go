@@ -99,7 +99,7 @@ func runLeaderAcks(w *world) {
 		const text = "%s has acknowledged write %d at %v after %v, and it is lost"
 		facts := []any{a.broker, a.write.id, a.at, a.received.Sub(w.began)}
 		// A fault has effects for a session timeout, and a record is at risk until a follower has it.
-		switch worst := w.worstHarm(a.sent.Add(-10*time.Second), a.received.Add(2*time.Second)); {
+		switch worst := w.worstHarm(a.sent.Add(-10*time.Second), w.replicatedBy(a.received)); {
 		case a.replacedFor > lease:
 			w.fail(text+": another broker had led for %v", append(facts, a.replacedFor)...)
 		case worst == harmless:
