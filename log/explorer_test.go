@@ -450,6 +450,9 @@ func (p *process) run() {
 		return
 	}
 	p.checkSynced("a start", 0, "/")
+	if losses := p.m.Losses(); len(losses) > 0 && !p.has["truncate"] { // see Loss
+		p.fail(p.parts[0], violationf("the start reports a loss", "%+v", losses))
+	}
 	p.failWith = nil
 	for _, part := range p.parts {
 		p.fail(part, p.resume(part))

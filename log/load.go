@@ -50,6 +50,7 @@ type logLoad struct {
 
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
+	orphans   []int64        // the base offsets of offset indexes without a segment
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
@@ -276,6 +277,9 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 		}
 		s := bySegment[base]
 		if s == nil {
+			if suffix == indexSuffix {
+				r.orphans = append(r.orphans, base)
+			}
 			l.manager.opts.Logger.Warn("found an orphaned index file, with no log file, removing it", "partition", l.partition, "file", f.Name())
 			if err := r.removeLeftover(f.Name()); err != nil {
 				return err

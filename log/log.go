@@ -127,7 +127,8 @@ type Log struct {
 	closed            atomic.Bool
 	dirty             atomic.Bool // queued to have its progress recorded, see progressFile
 	topicID           [2]atomic.Uint64
-	topicIDUnreadable bool // set during loading, before the log is shared
+	loss              *Loss // set during loading; nil if nothing was missing
+	topicIDUnreadable bool  // set during loading, before the log is shared
 	logStartOffset    atomic.Int64
 	leaderStart       atomic.Int64 // the local start offset of the leader, as a follower has last heard it
 	highWatermark     atomic.Int64

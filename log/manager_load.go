@@ -274,11 +274,15 @@ func (r *dirLoad) loadOne(name string) {
 			load.note = &n
 			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}
-		err := load.discardStaleProgressNote().run()
-		if err != nil {
+		safeEnd := load.discardStaleProgressNote().safeEnd()
+		if err := load.run(); err != nil {
 			l.closeUnloaded()
+			return err
 		}
-		return err
+		if suffix == "" {
+			l.loss = load.findLoss(safeEnd)
+		}
+		return nil
 	})
 	if err != nil {
 		if suffix == "" && load.failed {

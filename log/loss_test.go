@@ -1,0 +1,29 @@
+package log
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func TestStartFindsRemovedSegments(t *testing.T) {
+	for removed := range int64(3) {
+		dir := t.TempDir()
+		m := testManager(t, dir, nil)
+		l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = 1500 }))
+		for range 3 { // one segment each
+			mustAppend(t, l, testBatch(t, 1, 1000, 1))
+		}
+		if err := m.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Remove(filepath.Join(l.Dir(), fmt.Sprintf("%020d.log", removed))); err != nil {
+			t.Fatal(err)
+		}
+		if got := testManager(t, dir, nil).Losses(); !slices.Equal(got, []Loss{{testPartition, removed, removed + 1}}) {
+			t.Errorf("segment %d is removed, and the losses are %v", removed, got)
+		}
+	}
+}
