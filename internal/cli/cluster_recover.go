@@ -56,7 +56,7 @@ If a majority of the voters is permanently lost, look at every remaining node, a
 				return err
 			}
 			err = e.show(r, r.writeTo)
-			if err == nil && !execute {
+			if err == nil && !execute && r.isPossible() {
 				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 			}
 			return err
@@ -115,6 +115,7 @@ type recovery struct {
 	Entry     uint64     `json:"entry"`
 	Newest    *time.Time `json:"newest,omitempty"` // when the newest entry of the metadata log was written
 	Voters    []int32    `json:"voters"`
+	HasVote   bool       `json:"hasVote"` // only such a node can recover the cluster
 	Topics    int        `json:"topics"`
 	// Leads counts the partitions that this node can lead immediately. Waiting counts the partitions whose ISR does not
 	// include this node. Each of these stays offline until one of its in-sync replicas, whose brokers WaitFor lists, comes
@@ -135,7 +136,7 @@ type recovery struct {
 
 func recoveryOf(s *raftstore.Stopped) *recovery {
 	r := &recovery{Node: s.NodeID, ClusterID: s.Image.ClusterID(), Term: s.Term, Entry: s.Index,
-		Voters: s.Voters, Topics: s.Image.TopicCount(), WaitFor: []int32{}}
+		Voters: s.Voters, HasVote: s.HasVote(), Topics: s.Image.TopicCount(), WaitFor: []int32{}}
 	state := s.Image.BucketOwnership().State
 	r.HasObjectStore = state == metadata.BucketClaimed || state == metadata.BucketClaiming
 	if s.Damage != nil {
@@ -160,6 +161,9 @@ func recoveryOf(s *raftstore.Stopped) *recovery {
 	return r
 }
 
+// isPossible reports whether --execute accepts the node.
+func (r *recovery) isPossible() bool { return r.Rejoin || r.HasVote }
+
 func (r *recovery) writeTo(w io.Writer) error {
 	if r.Damage != "" {
 		fmt.Fprintln(w, r.Damage)
@@ -175,6 +179,11 @@ func (r *recovery) writeTo(w io.Writer) error {
 	if r.Rejoin {
 		_, err := fmt.Fprintf(w, "\nThe node discards this metadata and fetches the cluster's metadata at its next start. Its records are kept.\n"+
 			"The other voters need a majority without this node. Until it reaches them, --undo-rejoin brings its metadata back.\n")
+		return err
+	}
+	if !r.isPossible() {
+		_, err := fmt.Fprintf(w, "\nvoters: %s\nNode %d has no vote, so the cluster cannot be recovered from it. Recover a voter, or restore a backup of one,\n"+
+			"and then use --rejoin on this node.\n", formatNumbers(r.Voters), r.Node)
 		return err
 	}
 	if r.Damage != "" {

@@ -126,11 +126,14 @@ func (s *Stopped) read() error {
 	return nil
 }
 
+// HasVote reports whether the node is a voter, which [Stopped.Recover] needs.
+func (s *Stopped) HasVote() bool { return s.self.Suffrage == raft.Voter }
+
 // Recover makes this node the only voter, with all the metadata that it has. The other nodes must join the cluster again. On
 // any of them that still has its old metadata, [Discard] must be called first. If the log is damaged, its segments are kept
 // in a directory whose path is returned.
 func (s *Stopped) Recover() (saved string, err error) {
-	if s.self.Suffrage != raft.Voter {
+	if !s.HasVote() {
 		return "", fmt.Errorf("node %d has no vote, so it cannot keep the metadata alone", s.NodeID)
 	}
 	machine := &recoveredMachine{s.machine, s.NodeID}
