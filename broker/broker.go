@@ -88,6 +88,7 @@ type Broker struct {
 	// Constant after Start.
 	opts       Options
 	opened     time.Time
+	atOpen     *config.Config     // opts.Config with the dynamic settings that the listeners were opened with
 	cancel     context.CancelFunc // cancels b.Ctx, the context of the broker's background work
 	logs       *log.Manager
 	secret     *interbroker.Secret // secret of the cluster; nil if this broker does not use one
@@ -332,7 +333,7 @@ func notifyCoordinatorOfLeader(c topicCoordinator, partition, before int32, now 
 
 // applyBrokerConfig applies changed dynamic settings of this broker.
 func (b *Broker) applyBrokerConfig(d *metadata.Delta, image *metadata.Image) {
-	changed := false
+	changed := d.Before.Version() == 0 && b.atOpen != b.opts.Config // the settings may have been deleted since
 	for _, r := range d.Configs {
 		changed = changed || (d.ReconfiguresBrokers(r) && (r.Name == "" || r.Name == b.nodeName()))
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -54,6 +55,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs, opened: time.Now()}
+	b.atOpen = opts.Config.WithStored(opts.Store.Image(), opts.NodeID)
 	if !b.opts.Env.IsSimulated() {
 		b.cpu.begin()
 	}
@@ -170,7 +172,7 @@ func (b *Broker) buildControlPath() (err error) {
 	b.ByProof = b.secret != nil
 	b.security = security.New(security.Options{
 		NodeID:         b.NodeID,
-		Config:         b.opts.Config,
+		Config:         b.atOpen,
 		Store:          b.Metadata,
 		Logger:         b.Logger,
 		Clock:          b.Clock,
@@ -228,6 +230,9 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 			continue
 		}
 		bound, err := b.listen(ctx, l)
+		if _, isStored := errors.AsType[*security.StoredSettingsError](err); isStored && !l.InterBroker {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -236,7 +241,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 	b.peers = brokerclient.New(b.Context, b.secret)
 	b.peers.Network = b.opts.Env.Network
 	if b.opts.Clustered {
-		if err := b.peers.Configure(b.opts.Config); err != nil {
+		if err := b.peers.Configure(b.atOpen); err != nil {
 			return err
 		}
 	}

@@ -58,3 +58,8 @@ func ParseTxnIndex(b []byte) ([]AbortedTxn, error) { return index.ParseTxns(b) }
 func ParseProducerSnapshot(b []byte) ([]ProducerSnapshotEntry, error) {
 	return producer.ParseSnapshot(b)
 }
+
+// ReplaceFile replaces a file of a data directory; a crash leaves the old one or the new one.
+func ReplaceFile(fsys FS, path string, content []byte) error {
+	return vfs.ReplaceFile(fsys, path, content)
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -81,6 +82,7 @@ func (n *Node) registration() metadata.BrokerRegistration {
 	}
 	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()))
 	r.Features = append(r.Features, metadata.DirRanges(n.Config().Broker().LogDirs, n.Config().StaticCordonedDirs())...)
+	r.Features = append(r.Features, protection.Feature(n.Config()))
 	r.Endpoints = n.opts.Endpoints()
 	for _, d := range n.opts.Logs.Dirs() {
 		if d.Err == nil {

@@ -28,9 +28,7 @@ type Listener struct {
 	anonymous anonymousPrincipals
 }
 
-// Listen reads the security settings of a listener. It fails if the listener's protocol
-// needs something that is missing or invalid. All listeners are made before Start.
-func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, error) {
+func (m *Manager) newListener(ctx context.Context, cfg config.Listener) (*Listener, error) {
 	c := m.config.Load()
 	l := &Listener{manager: m, config: cfg}
 	var err error

@@ -30,7 +30,7 @@ type MetadataStore interface {
 // Options of a Manager. Config, Store and Logger are required.
 type Options struct {
 	NodeID int32
-	Config *config.Config // the configuration at startup
+	Config *config.Config // the effective configuration at startup
 	Store  MetadataStore
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
@@ -66,6 +66,7 @@ type Manager struct {
 
 	// These fields are filled by Listen, and do not change after Start.
 	listeners []*Listener
+	closed    []*StoredSettingsError
 	warned    map[string]bool // warnings about TLS files that were logged already, because several listeners may share a file
 
 	ctx    context.Context // ends with Close

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -80,6 +81,32 @@ func isReloadedPerListener(k *Key) bool {
 	}
 	return (hasPrefix("ssl.") && k.Dynamic != ReadOnly) ||
 		slices.ContainsFunc([]string{"ssl.allow.", "sasl.kerberos.", "sasl.login.", "sasl.oauthbearer."}, hasPrefix)
+}
+
+// WithStored is [Config.WithDynamic] with the values that an image has for a broker. It returns c if there are none.
+func (c *Config) WithStored(image *metadata.Image, broker int32) *Config {
+	own, shared := image.Config(metadata.BrokerResource, strconv.Itoa(int(broker))), image.Config(metadata.BrokerResource, "")
+	if len(own)+len(shared) == 0 {
+		return c
+	}
+	effective, _ := c.WithDynamic(own, shared)
+	return effective
+}
+
+// DynamicSecurityKeys returns the sorted keys of the dynamic TLS and SASL settings that apply to a listener.
+func (c *Config) DynamicSecurityKeys(l Listener) (keys []string) {
+	for _, name := range slices.Sorted(maps.Keys(c.perBroker)) {
+		k, listener, _ := lookupPrefixed(name)
+		if k == nil {
+			continue
+		}
+		isOwn := listener == "" || listener == lower(l.Name) || listener == lower(c.KeyStoreListener(l))
+		isUsed := (l.Protocol.TLS() && strings.HasPrefix(k.Name, "ssl.")) || (l.Protocol.SASL() && strings.HasPrefix(k.Name, "sasl."))
+		if isOwn && isUsed {
+			keys = append(keys, name)
+		}
+	}
+	return keys
 }
 
 // threadKeys are the keys for thread pool sizes. One change may at most halve or double a size.

@@ -59,6 +59,9 @@ type Listener struct {
 	MaxCreateRate  int  // listener.name.<l>.max.connection.creation.rate; -1: only the broker's limit
 }
 
+// IsLocal reports whether the listener is bound to loopback.
+func (l Listener) IsLocal() bool { return isLoopback(l.Host) }
+
 // Listeners is all sockets of a broker in the order written.
 type Listeners []Listener
 

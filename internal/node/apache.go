@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftstore"
@@ -245,7 +246,7 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 			}
 			return ids
 		},
-		Features: append(broker.SupportedFeatures(), followsMove, metadata.StaticMinISRRange(c.StaticMinInsyncReplicas())),
+		Features: append(broker.SupportedFeatures(), followsMove, metadata.StaticMinISRRange(c.StaticMinInsyncReplicas()), protection.Feature(c)),
 		Schema:   schema, Logger: logger,
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -52,6 +53,9 @@ type Decisions struct {
 	authorizer   acl.Authorizer
 	operatorKeys *keys.Source
 	declared     *declared // nil on a node that is only a controller
+
+	lastRun    *protectionFile        // nil if the data directories have none
+	reductions []protection.Reduction // those that the configuration allows
 }
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
@@ -91,6 +95,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	}
 	d.reject("storage", audit.CheckConfig(b.Audit))
 	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
+	d.reject("security", d.checkProtection(opts.Env.FS, opts.Config))
 	if len(d.Rejections) > 0 && asking == AskUntilResponse {
 		asking = AskNever // no response could make the node start
 	}

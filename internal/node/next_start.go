@@ -38,6 +38,7 @@ var rejectionSubjects = map[string]string{
 	"controllers": "the controllers",
 	"acl":         "the settings for ACLs",
 	"listener":    "an HTTP listener",
+	"security":    "its security settings",
 	"apply":       "barnabas.apply.files",
 }
 
@@ -150,10 +151,15 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	secret, err := interbroker.ClusterSecret(b)
 	add("barnabas.cluster.secret", err)
 	add("barnabas.cluster.secret", s.checkSecretIsKnown(b))
+	withDynamic := c.WithStored(s.node.store.Image(), s.node.NodeID())
 	for _, l := range authenticatingListeners(b, secret != nil) {
-		add("listener "+l.Name, checkListener(ctx, c, l))
+		settings := withDynamic
+		if l.Controller { // it opens before the node has the metadata
+			settings = c
+		}
+		add("listener "+l.Name, checkListener(ctx, settings, l))
 	}
-	add("its login to other nodes", withoutContent(checkDialers(c, secret)))
+	add("its login to other nodes", withoutContent(checkDialers(c, withDynamic, secret)))
 	if b.ZooKeeper.Connect != "" {
 		_, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
 		add("its login to ZooKeeper", withoutContent(err))
@@ -164,8 +170,6 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 	}
 
 	add("barnabas.scram.users", withoutContent(security.CheckScramUsers(c)))
-	image := s.node.store.Image()
-	withDynamic, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(s.node.NodeID())), image.Config(metadata.BrokerResource, ""))
 	add("security.profile", withDynamic.CheckProfile())
 	add("barnabas.audit.log.file", checkCreatable(b.Audit.LogFile))
 	if receiver := b.Telemetry.Receiver; receiver != "off" && receiver != "log" {
@@ -243,7 +247,7 @@ func checkListener(ctx context.Context, c *config.Config, l config.Listener) err
 }
 
 // checkDialers reads what this node needs to connect to controllers and to other brokers.
-func checkDialers(c *config.Config, secret *interbroker.Secret) (err error) {
+func checkDialers(c, withDynamic *config.Config, secret *interbroker.Secret) (err error) {
 	b := c.Broker()
 	own := controllerListener(b)
 	switch {
@@ -262,7 +266,7 @@ func checkDialers(c *config.Config, secret *interbroker.Secret) (err error) {
 	if !b.Authorization.BrokersProveSecret {
 		secret = nil
 	}
-	_, err = interbroker.NewDialer(nil, c, l.Name, l.Protocol, secret)
+	_, err = interbroker.NewDialer(nil, withDynamic, l.Name, l.Protocol, secret)
 	return err
 }
 

@@ -58,6 +58,8 @@ type Options struct {
 	Clock *clock.Clock
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
 	Ports map[string]int
+	// OptionalHTTP names the HTTP listeners that the operator has not asked for. The node runs without one whose port is in use.
+	OptionalHTTP []string
 	// ManualChecks is for tests that call the Check method of [Node.Watch] themselves.
 	ManualChecks bool
 	// ObservesProgress makes the node probe its disks and its peers, and give up its roles while it makes no progress. [Run] sets
@@ -120,6 +122,7 @@ type Node struct {
 	stopTools      func() // on the controller listener
 	stopBackground func()
 	stopObserving  func()
+	stopProtection func()
 	stopChecks     func() // of the next start
 	stopMetrics    func() // of a node that is only a controller
 }
@@ -268,6 +271,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 		n.broker.StopServing(ctx)
 		n.http.Close()
 		errs = append(errs, n.broker.Close(ctx))
+	}
+	if n.stopProtection != nil { // after the hand-over, because it may wait for a disk
+		n.stopProtection()
 	}
 	if n.traffic != nil {
 		n.traffic.Close()

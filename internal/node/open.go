@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/drift"
@@ -72,17 +71,17 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	n.enter(PhaseJoining)
 	b := opts.Config.Broker()
 	n.observeMachine(controllerListener(b) != nil || b.Metadata.NoController)
-	secretsDir, err := n.openStore(ctx, decided.metadataDir, decided.authorizer)
+	secretsDir, err := n.openStore(ctx, decided)
 	if err != nil {
 		return nil, err
 	}
 	if !writesAuditLog(b) {
 		n.stopTools = n.serveTools(decided.authorizer, audit.New(audit.Options{Node: n.NodeID(), Logger: n.logger}))
 	}
-	if !b.Metadata.NoBroker {
-		if err := n.startBroker(ctx, secretsDir, decided); err != nil {
-			return nil, err
-		}
+	if b.Metadata.NoBroker {
+		n.stopProtection = n.keepProtection(decided)
+	} else if err := n.startBroker(ctx, secretsDir, decided); err != nil {
+		return nil, err
 	}
 	n.auditControllerListener(b.Audit, decided.authorizer)
 	n.stopChecks = n.watchNextStart()
@@ -154,8 +153,8 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 
 // openStore opens the metadata store that Decide has chosen, and writes the cluster's id to the data directories. It
 // returns the directory for the node's own secrets.
-func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl.Authorizer) (secretsDir string, err error) {
-	c := n.opts.Config
+func (n *Node) openStore(ctx context.Context, decided *Decisions) (secretsDir string, err error) {
+	c, metadataDir, authorizer := n.opts.Config, decided.metadataDir, decided.authorizer
 	b := c.Broker()
 	if metadataDir != "" {
 		if err := n.prepareMove(b, metadataDir); err != nil {
@@ -202,6 +201,9 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 		}
 	}()
 	n.logs.Identify(n.store.Image().ClusterID(), metadataDir)
+	if err := n.checkProtectionInCluster(ctx, decided); err != nil {
+		return "", err
+	}
 	return secretsDir, n.startEncryption(ctx)
 }
 
@@ -246,7 +248,9 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 	isClustered := n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != ""
 	beforeServing := func(b *broker.Broker) {
 		n.serving.Store(b)
+		n.stopProtection = n.keepProtection(decided)
 		n.recordStartChanges(b.Audit)
+		n.watch.NoteLosses(n.logs.Losses())
 		n.initial.createBeforeServing(ctx)
 	}
 	if err := n.openTiering(ctx, decided.ObjectStore); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // shutdownTimeout limits the time for a clean shutdown. If it expires, the process exits and the next start runs log
@@ -40,8 +39,7 @@ func Run(ctx context.Context, o Options) error {
 		logger.Info("Awaiting socket connections on " + l.Address + " (" + l.Name + ")") //nolint:sloglint // Apache Kafka's line, which scripts wait for.
 	}
 	if len(listeners) > 0 {
-		image := n.Store().Image()
-		current, _ := c.WithDynamic(image.Config(metadata.BrokerResource, fmt.Sprint(n.NodeID())), image.Config(metadata.BrokerResource, ""))
+		current := c.WithStored(n.Store().Image(), n.NodeID())
 		logger.Info(durabilityLine(current)) //nolint:sloglint // The startup summary is prose for the operator.
 	}
 	name, started := fmt.Sprintf("[KafkaRaftServer nodeId=%d]", n.NodeID()), "Kafka Server started (kafka.server.KafkaRaftServer)"

@@ -34,6 +34,7 @@ func (n *Node) newWatch() *health.Watch {
 		FindHanging:      parts.FindHanging,
 		Budget:           parts.Budget,
 		DirectoryOutages: parts.Security.DirectoryOutages,
+		ClosedListeners:  parts.Security.ClosedListeners,
 		OfflineReplicas:  n.countOfflineReplicas,
 		SoleCopies:       n.listSoleCopies,
 		Config:           n.broker.Config,

@@ -93,9 +93,12 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	if err != nil {
 		return err
 	}
-	if options.Dial, err = interBrokerDialer(c, running); err != nil {
-		return err
+	dialer := &zooKeeperDialer{listener: b.Listeners.InterBroker(), running: running}
+	if dialer.listener == nil {
+		return errors.New("inter.broker.listener.name names no listener")
 	}
+	dialer.configure(c)
+	options.Dial = dialer.dial
 	options.NodeID, options.ClusterID, options.Controller = n.logs.NodeID(), n.logs.ClusterID(), decisions
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
@@ -138,6 +141,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 		logger.Info("this cluster is open to Apache Kafka's brokers, so it has no consumer (KIP-848), share or streams groups; " +
 			"`barnabas cluster close-to-apache` turns them on, and ends the way back to Apache Kafka: no broker can be rolled back afterwards")
 	}
+	if effective := c.WithStored(opened.Image(), n.NodeID()); len(effective.DynamicSecurityKeys(*dialer.listener)) > 0 {
+		dialer.configure(effective)
+	}
 	n.store = opened
 	return nil
 }
@@ -152,39 +158,45 @@ func missingMetaProperties(dirs []string) (paths []string) {
 	return paths
 }
 
-// interBrokerDialer returns a function that connects to the inter-broker listener of another broker. The function uses the
-// settings in server.properties and, once this broker is running, also the dynamic settings.
-func interBrokerDialer(c *config.Config, running *atomic.Pointer[broker.Broker]) (func(context.Context, *metadata.Broker) (zkstore.Conn, error), error) {
-	listener := c.Broker().Listeners.InterBroker()
-	if listener == nil {
-		return nil, errors.New("inter.broker.listener.name names no listener")
-	}
+// zooKeeperDialer connects the store to the inter-broker listeners. It has the settings of the file until the store has read the
+// dynamic ones, and uses the broker's dialer once that runs.
+type zooKeeperDialer struct {
+	listener *config.Listener
+	running  *atomic.Pointer[broker.Broker]
+	early    atomic.Pointer[interbroker.Dialer] // nil while the settings do not load
+}
+
+// configure ignores errors, because the broker's start fails with those of the effective settings.
+func (d *zooKeeperDialer) configure(c *config.Config) {
 	var secret *interbroker.Secret // authenticates this broker on a PLAINTEXT listener
-	if listener.Protocol == config.Plaintext {
+	if d.listener.Protocol == config.Plaintext {
 		var err error
 		if secret, err = interbroker.ClusterSecret(c.Broker()); err != nil {
-			return nil, err
+			return
 		}
 	}
-	dialer, err := interbroker.NewDialer(nil, c, listener.Name, listener.Protocol, secret)
+	if dialer, err := interbroker.NewDialer(nil, c, d.listener.Name, d.listener.Protocol, secret); err == nil {
+		d.early.Store(dialer)
+	}
+}
+
+func (d *zooKeeperDialer) dial(ctx context.Context, other *metadata.Broker) (zkstore.Conn, error) {
+	endpoint, ok := other.Endpoint(d.listener.Name)
+	if !ok {
+		return nil, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", other.ID, d.listener.Name)
+	}
+	current := d.early.Load()
+	if b := d.running.Load(); b != nil {
+		current = b.InterBroker()
+	}
+	if current == nil {
+		return nil, fmt.Errorf("the settings of listener %s are not loaded yet", d.listener.Name)
+	}
+	conn, err := current.Connect(ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
 	if err != nil {
-		return nil, err
+		return nil, err // a nil *interbroker.Conn would be a non-nil zkstore.Conn
 	}
-	return func(ctx context.Context, other *metadata.Broker) (zkstore.Conn, error) {
-		endpoint, ok := other.Endpoint(listener.Name)
-		if !ok {
-			return nil, fmt.Errorf("broker %d has no listener %s, which is the inter-broker listener", other.ID, listener.Name)
-		}
-		current := dialer
-		if b := running.Load(); b != nil {
-			current = b.InterBroker()
-		}
-		conn, err := current.Connect(ctx, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
-		if err != nil {
-			return nil, err // a nil *interbroker.Conn would be a non-nil zkstore.Conn
-		}
-		return conn, nil
-	}, nil
+	return conn, nil
 }
 
 // zooKeeperLogin returns the mechanism by which the broker logs in to ZooKeeper, from the section Client of the JAAS file. It is nil if

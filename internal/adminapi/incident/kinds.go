@@ -23,6 +23,9 @@ const (
 	KindExpired         Kind = "expired"
 	KindKeyless         Kind = "keyless"
 	KindRemoteLoss      Kind = "remote-loss"
+	KindListener        Kind = "listener"
+	KindLost            Kind = "lost"
+	KindCleanup         Kind = "cleanup"
 	KindStart           Kind = "start"
 	KindNodeLogin       Kind = "node-login"
 	KindStopped         Kind = "stopped"
@@ -157,6 +160,14 @@ var table = []Row{
 	{Kind: KindRemoteLoss, Severity: Critical,
 		Meaning: "The object store has lost records, and consumers stop before them.",
 		Guide:   "guides/tiered-storage.md#when-the-store-has-lost-objects"},
+	{Kind: KindListener, Severity: Critical,
+		Meaning: "A listener with dynamic settings is closed, because its settings did not load at the start.",
+		Guide:   "guides/security.md#dynamic-settings-of-a-listener"},
+	{Kind: KindLost, Severity: Critical,
+		Meaning: "The only replica of a partition has started with fewer records than it had stored.",
+		Guide:   "guides/troubleshooting.md#the-only-replica-has-lost-records"},
+	{Kind: KindCleanup, Severity: Critical, NeedsAllBrokers: true,
+		Meaning: "An internal topic is no longer compacted, or has got a retention time. Offsets, transactions or schemas can be deleted."},
 	{Kind: KindStart, Severity: Critical,
 		Meaning: "The next start of a node would fail, for example without its key file.",
 		Guide:   "guides/operations.md#the-next-start-of-a-node-would-fail"},

@@ -164,6 +164,8 @@ var testsOfAdvice = map[string]string{
 	"checkCertificates: cert server":                         "TestAdviceForAnExpiringCertificate",
 	"checkConnectionFlood: config describe broker":           "TestAdviceForAFloodOfConnections",
 	"checkConnectionFlood: config set cluster":               "TestAdviceForAFloodOfConnections",
+	"checkClosedListeners: config delete broker":             "TestListenerOpensWithItsDynamicSettings",
+	"checkInternalCleanup: config set topic":                 "TestInternalTopicWithoutCompactionIsReported",
 	"checkDirs: cluster can-restart":                         "TestAdviceForAFailedDirectory",
 	"checkRebalances: group describe":                        "TestMemberThatKeepsDroppingOutIsNamed",
 	"checkDeadLetters: topic describe":                       "TestAdviceForWaitingDeadLetters",

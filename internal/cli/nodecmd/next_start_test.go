@@ -104,6 +104,7 @@ func TestCanRestartRejectsWhileAStartWouldFail(t *testing.T) {
 		{"users", leakedSecret, "barnabas.scram.users"},
 		{"topics.yaml", leakedSecret + ": 1", "barnabas.apply.files"},
 		{"server.properties", properties + "num.partitions=" + leakedSecret, "num.partitions"},
+		{"server.properties", properties + "barnabas.sasl.anonymous.enable=true", "barnabas.security.reduction=listener:SASL_SSL"},
 		{"server.properties", properties + "node.id=2", "data directories"},
 		{"server.properties", properties + "barnabas.encryption.key.file=", "this node has no key"},
 		{"server.properties", properties + "barnabas.audit.log.file=" + f.path("missing/audit"), "barnabas.audit.log.file"},

@@ -3,6 +3,7 @@ package extensions
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -76,11 +78,9 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 		}
 	}
 	if l := w.opts.Config.Broker().Metrics; l != nil {
-		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, host.Monitored)), nil)
-		if err != nil {
+		if err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, host.Monitored)), nil); err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
-		w.servers = append(w.servers, s)
 	}
 	configured := w.opts.Config.Broker().HTTPListeners
 	if len(configured) == 0 {
@@ -96,11 +96,9 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 		schemas.ServeHTTP(rw, r)
 	})
 	for _, l := range configured {
-		s, err := w.listen(ctx, l, apis, nil)
-		if err != nil {
+		if err := w.listen(ctx, l, apis, nil); err != nil {
 			return fmt.Errorf("barnabas.http.listeners: %s: %w", l.Name, err)
 		}
-		w.servers = append(w.servers, s)
 	}
 	return nil
 }
@@ -113,11 +111,9 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, ho
 	if err != nil {
 		return err
 	}
-	s, err := w.listen(ctx, l, pages, pages.Site(provider))
-	if err != nil {
+	if err := w.listen(ctx, l, pages, pages.Site(provider)); err != nil {
 		return err
 	}
-	w.servers = append(w.servers, s)
 	host.EnableHistory()
 	return nil
 }
@@ -129,6 +125,9 @@ func (w *httpListeners) oidcProvider(l config.Listener) (*web.Provider, error) {
 		return nil, nil
 	}
 	_, tokens := w.broker.Parts().Security.HTTPLogins(l)
+	if tokens == nil && len(w.broker.Parts().Security.ClosedListeners()) > 0 {
+		return nil, nil // the broker must start, so that the listener can be repaired
+	}
 	if tokens == nil {
 		return nil, node.ErrNoTokenListener // only if settings in the metadata have removed what Decide saw
 	}
@@ -200,16 +199,28 @@ func withMonitoringAccessCheck(pages http.Handler) http.Handler {
 	})
 }
 
-func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Handler, site *web.Site) (*web.Server, error) {
+// listen adds a server to w.servers, unless the node has to run without it.
+func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Handler, site *web.Site) error {
 	authentication, err := w.broker.Parts().Security.Listen(ctx, l)
+	if _, isStored := errors.AsType[*security.StoredSettingsError](err); isStored {
+		return nil
+	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	l.Port = cmp.Or(l.Port, w.opts.Ports[l.Name])
 	passwords, tokens := w.broker.Parts().Security.HTTPLogins(l)
 	o := web.Options{Context: w.broker.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
 		Anonymous: w.broker.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
-	return web.Listen(ctx, o)
+	s, err := web.Listen(ctx, o)
+	switch {
+	case err == nil:
+		w.servers = append(w.servers, s)
+	case slices.Contains(w.opts.OptionalHTTP, l.Name): // another node that starts at the same time has taken the port
+		w.broker.Logger.Info("an HTTP listener is off", "listener", l.Name, "err", err)
+		return nil
+	}
+	return err
 }
 
 // schemaRegistryHandler returns the API of the schema registry. It is called only while the listeners are opened.

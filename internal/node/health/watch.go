@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
@@ -69,6 +70,8 @@ type Sources struct {
 	Budget func() limit.Usage
 	// DirectoryOutages returns why LDAP directories cannot be used, by their URLs. It may be nil, and any goroutine may call it.
 	DirectoryOutages func() map[string]error
+	// ClosedListeners returns the listeners that did not open. It may be nil, and any goroutine may call it.
+	ClosedListeners func() []*security.StoredSettingsError
 	// MinISR returns min.insync.replicas of a topic. It may be nil, and any goroutine may call it.
 	MinISR func(topic string) int
 	// InternalFactors returns the configured replication factor of each internal topic. It may be nil, and any goroutine may call it.
@@ -125,6 +128,7 @@ type Watch struct {
 	readers groupPositions
 
 	transactions transactionState
+	losses       []topicLoss // constant once the broker serves
 }
 
 // New returns a watch that has seen nothing yet.

@@ -1,0 +1,204 @@
+package nodecmd
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+const withAuthorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+// restart stops the node, and starts it with further options.
+func (n *watched) restart(options ...string) {
+	n.t.Helper()
+	n.stop()
+	n.options = append(n.options, options...)
+	startWatched(n.t, n)
+}
+
+// expectRejection stops the node, and expects a start with further options to fail. The options are not kept.
+func (n *watched) expectRejection(text string, options ...string) {
+	n.t.Helper()
+	n.stop()
+	other := newWatched(n.t, slices.Concat(n.options, options)...)
+	if err := other.open(n.t.Context()); err == nil || !strings.Contains(err.Error(), text) {
+		n.t.Fatalf("want an error with %q, got %v", text, err)
+	}
+}
+
+// versions returns the size and the time of all that is in the directory.
+func (f files) versions() map[string]string {
+	all := map[string]string{}
+	f.must(filepath.Walk(f.dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil {
+			all[path] = fmt.Sprint(info.Size(), info.ModTime())
+		}
+		return err
+	}))
+	return all
+}
+
+func TestStartWithLessProtectionStops(t *testing.T) {
+	t.Parallel()
+	const noAuthorizer, noLogin = "authorizer.class.name=", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,APPS:PLAINTEXT"
+	f := files{t, t.TempDir()}
+	n := startWithOrders(t, 0, withAuthorizer, "super.users=User:ANONYMOUS", "log.dirs="+f.path("a")+","+f.path("b"), "barnabas.audit.log.file="+f.path("audit"),
+		"listeners=PLAINTEXT://127.0.0.1:0,APPS://127.0.0.1:0", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,APPS:SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=PLAIN",
+		`listener.name.apps.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_a="a password";`)
+	n.stop()
+	before := f.versions()
+	n.expectRejection("reduction=authorizer,listener:APPS", noAuthorizer, noLogin)
+	doctor := advice{t: t, server: func() *node.Node { return nil }}
+	doctor.execute("doctor "+writeProperties(t, append(slices.Clone(n.options), noLogin)), 1, []string{"reduction=listener:APPS"})
+	if !maps.Equal(before, f.versions()) {
+		t.Error("the rejected start has changed files")
+	}
+
+	// The other directory stands in for a damaged file, and the registration for missing ones.
+	f.write("a/.barnabas-protection", "{")
+	n.expectRejection("at its last run", noAuthorizer)
+	f.must(os.Remove(f.path("b/.barnabas-protection")))
+	n.expectRejection("delete the file")
+	f.must(os.Remove(f.path("a/.barnabas-protection")))
+	n.expectRejection("at its last registration", noAuthorizer)
+
+	n.restart(noAuthorizer, "barnabas.security.reduction=authorizer")
+	n.expectRejection("reduction=listener:APPS", noLogin)
+	// A start with more protection that fails needs no setting for its rollback.
+	n.expectRejection("APPS", withAuthorizer, "sasl.enabled.mechanisms=GSSAPI")
+	n.restart()
+	n.restart(withAuthorizer)
+	n.expectRejection("reduction=authorizer@2", noAuthorizer)
+	if count := strings.Count(f.read("audit"), "security.reduce"); count != 1 {
+		t.Errorf("the audit log has %d reductions", count)
+	}
+}
+
+// newVoterAndBroker returns a running voter, and a broker without a vote that is not started.
+func newVoterAndBroker(t *testing.T, options ...string) (voter, broker *watched) {
+	nodes := newWatchedCluster(t)
+	voter, broker = nodes[0], nodes[1]
+	i := slices.IndexFunc(voter.options, func(o string) bool { return strings.HasPrefix(o, "controller.quorum.voters=") })
+	first, _, _ := strings.Cut(voter.options[i], ",")
+	broker.options = append(broker.options, first, "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
+	voter.restart(append(options, first)...)
+	return voter, broker
+}
+
+func TestNewBrokerNeedsTheProtectionOfOthers(t *testing.T) {
+	t.Parallel()
+	voter, broker := newVoterAndBroker(t, withAuthorizer)
+	for range 2 {
+		broker.expectRejection("than broker 1 has: no authorizer")
+	}
+	if voter.server.Store().Image().Broker(2) != nil {
+		t.Error("the rejected broker has registered")
+	}
+	broker.restart(withAuthorizer)
+}
+
+func TestRecoveryIsNotOfferedToANodeWithoutAVote(t *testing.T) {
+	t.Parallel()
+	_, broker := newVoterAndBroker(t)
+	broker.restart()
+	dir := broker.dataDir()
+	broker.stop()
+	var out strings.Builder
+	cli.Run([]string{"cluster", "recover", dir}, cli.Streams{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }})
+	if text := out.String(); !strings.Contains(text, "has no vote") || strings.Contains(text, "--execute") {
+		t.Error(text)
+	}
+}
+
+func TestListenerOpensWithItsDynamicSettings(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	ca, err := tlsconf.NewDevCA("authority", nil)
+	f.must(err)
+	issue := func(file, name string) string {
+		pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: name, Server: true})
+		f.must(err)
+		return f.write(file, string(pair.Joined()))
+	}
+	n := newWatched(t, "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location="+issue("first", "old"))
+	expectName := func(want string) {
+		t.Helper()
+		conn, err := tls.Dial("tcp", n.server.Broker().Addresses()["SSL"], &tls.Config{InsecureSkipVerify: true})
+		f.must(err)
+		defer conn.Close()
+		if got := conn.ConnectionState().PeerCertificates[0].Subject.CommonName; got != want {
+			t.Errorf("the certificate is for %s, not for %s", got, want)
+		}
+	}
+	n.restart()
+	n.command(0, "config set broker 1 listener.name.ssl.ssl.keystore.location="+issue("second", "old"))
+	f.must(os.Remove(f.path("first")))
+	n.command(0, "cluster can-restart 1")
+	issue("second", "new") // a reload would reject another subject
+	n.restart()
+	expectName("new")
+
+	issue("first", "old")
+	f.must(os.Remove(f.path("second")))
+	n.command(4, "cluster can-restart 1", "listener SSL")
+	n.expectRejection("dynamic settings listener.name.ssl.ssl.keystore.location", "inter.broker.listener.name=SSL")
+	n.restart()
+	if address := n.server.Broker().Addresses()["SSL"]; address != "" {
+		t.Errorf("the listener is open at %s", address)
+	}
+	closed := n.advice(incident.KindListener)
+	closed.run("config delete broker", 0)
+	n.command(0, "cluster can-restart 1")
+	n.restart("inter.broker.listener.name=SSL")
+	closed.awaitEnd()
+	expectName("old")
+
+	// A login that only a dynamic setting asks for is remembered too.
+	n.restart("inter.broker.listener.name=PLAINTEXT")
+	n.command(0, "config set broker 1 listener.name.ssl.ssl.client.auth=required")
+	n.expectRejection("listener:SSL", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:PLAINTEXT")
+	n.restart()
+}
+
+func TestSoleReplicaWithoutItsSegmentsIsReported(t *testing.T) {
+	t.Parallel()
+	n := startWithOrders(t, 0)
+	f := files{t, n.dataDir()}
+	n.stop()
+	f.must(os.Remove(f.path("orders-0/00000000000000000000.log")))
+	n.restart()
+	lost := n.advice(incident.KindLost)
+	expectMatch(t, "orders-0 from offset 0 to 1", lost.Detail)
+	n.restart()
+	lost.awaitEnd()
+}
+
+func TestInternalTopicWithoutCompactionIsReported(t *testing.T) {
+	t.Parallel()
+	n := startWithOrders(t, 0)
+	n.readOneOrder("billing")
+	n.command(0, "cluster status")
+	change := []kadm.AlterConfig{{Name: "segment.ms", Value: new("3600000")}}
+	if _, err := kadm.NewClient(n.client()).AlterTopicConfigsState(t.Context(), change, metadata.OffsetsTopic); err != nil {
+		t.Fatal(err)
+	}
+	uncompacted := n.advice(incident.KindCleanup)
+	uncompacted.run("config set topic", 1, "--execute")
+	uncompacted.confirm("config set topic")
+	uncompacted.awaitEnd()
+}

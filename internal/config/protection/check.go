@@ -1,0 +1,107 @@
+package protection
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Key is the setting that allows reductions. Each entry is the name of a [Reduction], which "@" and any text may follow. An entry
+// counts only if the state before did not have it, so one that is left in a file allows nothing later.
+const Key = "barnabas.security.reduction"
+
+// Reduction is one protection that a change takes away.
+type Reduction struct {
+	Name string // authorizer, default-deny or listener:NAME
+	Text string // for the operator
+}
+
+// Check returns the reductions between two states, and an error unless next allows them all. than names the state before, such as
+// "at its last run".
+func Check(before, next State, than string) ([]Reduction, error) {
+	found := reductions(before, next)
+	var missing, entries []string
+	for _, r := range found {
+		i := slices.IndexFunc(next.Allowed, func(entry string) bool {
+			name, _, _ := strings.Cut(entry, "@")
+			return name == r.Name && !slices.Contains(before.Allowed, entry)
+		})
+		if i >= 0 {
+			entries = append(entries, next.Allowed[i])
+			continue
+		}
+		entry := r.Name
+		for n := 2; slices.Contains(before.Allowed, entry); n++ {
+			entry = fmt.Sprintf("%s@%d", r.Name, n)
+		}
+		missing, entries = append(missing, r.Text), append(entries, entry)
+	}
+	if len(missing) == 0 {
+		return found, nil
+	}
+	return found, fmt.Errorf("the node would serve its data with less protection than %s: %s. "+
+		"Put the missing settings back or, if you want this, allow it once with %s=%s", than, strings.Join(missing, "; "), Key, strings.Join(entries, ","))
+}
+
+func reductions(before, next State) (found []Reduction) {
+	switch {
+	case before.HasAuthorizer && !next.HasAuthorizer:
+		found = append(found, Reduction{"authorizer", "no authorizer enforces ACLs (authorizer.class.name, barnabas.acl.dry.run)"})
+	case before.DeniesByDefault && !next.DeniesByDefault:
+		found = append(found, Reduction{"default-deny", "resources without an ACL are open to all (allow.everyone.if.no.acl.found)"})
+	}
+	for _, l := range next.Listeners {
+		if text := listenerReduction(before, next, l); text != "" {
+			found = append(found, Reduction{"listener:" + l.Name, "listener " + l.Name + " " + text})
+		}
+	}
+	return found
+}
+
+// listenerReduction returns what the listener l of next gives away, or "".
+func listenerReduction(before, next State, l Listener) string {
+	had := func(is func(old Listener) bool) bool { return slices.ContainsFunc(before.Listeners, is) }
+	switch {
+	case l.Anonymous == Rejected:
+		return ""
+	case had(func(old Listener) bool { return old.Anonymous == Rejected && l.continues(old) }):
+		if l.Kind == Controller {
+			return "no longer asks for a login or for barnabas.cluster.secret"
+		}
+		return "no longer asks for a login"
+	case l.Anonymous == Denied || l.Kind == Controller:
+		return ""
+	}
+
+	// Clients without a login have permissions at l. That is no reduction if such clients could reach the node before.
+	wasOpen := func(old Listener) bool {
+		return old.Kind != Controller && old.Anonymous != Rejected && (l.IsLocal || !old.IsLocal)
+	}
+	wasUnlimited := had(func(old Listener) bool { return old.Kind != Controller && old.Anonymous == Unlimited })
+	makesSuperUsers := before.HasAuthorizer && next.HasAuthorizer && l.Anonymous == Unlimited && !wasUnlimited
+	isNew := l.Kind == Kafka && !had(l.continues)
+	replacesLogin := isNew && next.countLogins() < before.countLogins()
+	switch {
+	case makesSuperUsers:
+		return "makes clients without a login super users (super.users)"
+	case replacesLogin, before.countLogins() > 0 && !had(wasOpen):
+		return "lets in clients without a login, and ACLs do not deny them everything"
+	}
+	return ""
+}
+
+// countLogins returns how many listeners for Kafka's clients ask for a login.
+func (s State) countLogins() (count int) {
+	for _, l := range s.Listeners {
+		if l.Kind == Kafka && l.Anonymous == Rejected {
+			count++
+		}
+	}
+	return count
+}
+
+// continues reports whether l takes the place of another listener: it has its name or its port.
+func (l Listener) continues(other Listener) bool {
+	isSamePlace := l.Name == other.Name || (l.Port != 0 && l.Port == other.Port)
+	return l.Kind == other.Kind && isSamePlace
+}

@@ -1,0 +1,137 @@
+package protection
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	acls     = " authorizer.class.name=kafka.security.authorizer.AclAuthorizer"
+	allowAll = " allow.everyone.if.no.acl.found=true"
+	quorum   = " node.id=1 process.roles=broker,controller controller.listener.names=Q controller.quorum.voters=1@localhost:9"
+)
+
+// load takes the listeners, and then other settings, with spaces between them. Names that begin with S have SASL, and T has TLS.
+func load(t *testing.T, text string) *config.Config {
+	t.Helper()
+	first, _, _ := strings.Cut(text, ":")
+	c, err := config.Load(config.Options{SecureListeners: true, Overrides: strings.Fields("inter.broker.listener.name=" + first +
+		" listener.security.protocol.map=S:SASL_PLAINTEXT,S2:SASL_SSL,T:SSL,P:PLAINTEXT,P2:PLAINTEXT,Q:PLAINTEXT listeners=" + text)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// suggested returns the value of the setting that an error suggests.
+func suggested(err error) string {
+	if err == nil {
+		return ""
+	}
+	_, value, _ := strings.Cut(err.Error(), Key+"=")
+	return value
+}
+
+func TestCheck(t *testing.T) {
+	for _, tt := range []struct {
+		name, before, next, want string
+		stored                   Stored
+	}{
+		{name: "all is lost", before: "S://:1" + acls, next: "P://:2", want: "authorizer,listener:P"},
+		{name: "dry run", before: "S://:1" + acls, next: "S://:1 barnabas.acl.dry.run=true" + acls, want: "authorizer"},
+		{name: "default", before: "S://:1" + acls, next: "S://:1" + acls + allowAll, want: "default-deny"},
+		{name: "login behind ACLs", before: "S://:1" + acls, next: "P://:1" + acls, want: "listener:P"},
+		{name: "optional login", before: "S://:1", next: "S://:2 barnabas.sasl.anonymous.enable=true", want: "listener:S"},
+		{name: "certificate", before: "T://:1 ssl.client.auth=required", next: "T://:1 ssl.client.auth=requested", want: "listener:T"},
+		{name: "dynamic certificate", before: "T://:1 ssl.client.auth=required", next: "T://:1",
+			stored: Stored{ClientAuth: map[string]string{"listener.name.t.ssl.client.auth": "required"}}},
+		{name: "other login", before: "S://:1", next: "T://:1 ssl.client.auth=required"},
+		{name: "renamed", before: "S://:1,P://:2", next: "S2://:1,P2://:2"},
+		{name: "renamed and moved", before: "S://:1,P://:2", next: "S2://:3,P2://:4"},
+		{name: "swapped ports", before: "S://:1,P://:2", next: "S://:2,P://:1", want: "listener:P"},
+		{name: "login is removed", before: "P://:1,S://:2", next: "P://:1"},
+		{name: "login is replaced", before: "P://:1,S://:2", next: "P://:1,P2://:3", want: "listener:P2"},
+		{name: "second open listener", before: "P://:1,S://:2", next: "P://:1,S://:2,P2://:3"},
+		{name: "first open listener", before: "S://:1", next: "S://:1,P://:2", want: "listener:P"},
+		{name: "behind ACLs", before: "S://:1" + acls, next: "S://:1,P://:2" + acls},
+		{name: "behind ACLs for all", before: "S://:1" + acls, next: "S://:1,P://:2" + acls, stored: Stored{GrantsAnonymous: true}, want: "listener:P"},
+		{name: "super user", before: "P://:1" + acls, next: "P://:1 super.users=User:ANONYMOUS" + acls, want: "listener:P"},
+		{name: "leaves loopback", before: "P://localhost:1,S://:2", next: "P://:1", want: "listener:P"},
+		{name: "never protected", before: "P://localhost:1", next: "P2://:2"},
+		{name: "first authorizer", before: "P://:1", next: "P://:1,S://:2 super.users=User:ANONYMOUS" + acls + allowAll},
+		{name: "console", before: "P://:1,S://:2 barnabas.console.listener=HTTP://:3", next: "P://:1 barnabas.console.listener=HTTP://:3", want: "listener:CONSOLE"},
+		{name: "first controller listener", before: "S://:1", next: "S://:1,Q://:9" + quorum},
+		{name: "secret", before: "S://:1,Q://:9 barnabas.cluster.secret=0123456789abcdef0123456789abcdef" + quorum, next: "S://:1,Q://:9" + quorum,
+			want: "listener:Q"},
+		{name: "one of two is allowed", before: "S://:1" + acls, next: "P://:1 " + Key + "=authorizer@x", want: "authorizer@x,listener:P"},
+		{name: "left in the file", before: "P://:1 " + Key + "=authorizer" + acls, next: "P://:1 " + Key + "=authorizer", want: "authorizer@2"},
+	} {
+		before := Of(load(t, tt.before), tt.stored)
+		if _, err := Check(before, Of(load(t, tt.next), tt.stored), "before"); suggested(err) != tt.want {
+			t.Errorf("%s: want %q, got %v", tt.name, tt.want, err)
+		}
+		allowed := Of(load(t, tt.next+" "+Key+"="+tt.want), tt.stored)
+		for _, from := range []State{before, allowed} {
+			if _, err := Check(from, allowed, "before"); err != nil {
+				t.Errorf("%s, with the setting: %v", tt.name, err)
+			}
+		}
+	}
+}
+
+func TestCheckInCluster(t *testing.T) {
+	for _, tt := range []struct {
+		name, next, want       string
+		brokers                []string // with the ids 1, 2, ...; the node has the id 2
+		onlyEndpoints, hasLogs bool
+	}{
+		{name: "first broker", next: "P://:1"},
+		{name: "new", brokers: []string{"S://:1" + acls}, next: "P://:1", want: "authorizer,listener:P"},
+		{name: "ACLs are left over", brokers: []string{"P://:1"}, next: "P://:1"},
+		{name: "new disk", brokers: []string{"P://:1", "P://:1" + acls}, next: "P://:1", want: "authorizer"},
+		{name: "rolling change", brokers: []string{"P://:1" + acls, "", "P://:1"}, next: "P://:1"},
+		{name: "new on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, next: "S://:1,P://:2", want: "authorizer,listener:P"},
+		{name: "upgrade on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1,P://:2"},
+		{name: "upgrade", brokers: []string{"", "S://:1"}, onlyEndpoints: true,
+			next: "S://:1,P://:2 advertised.listeners=S://:1 barnabas.sasl.anonymous.enable=true"},
+		{name: "upgrade without SASL", brokers: []string{"", "S://:1"}, onlyEndpoints: true, next: "P://:1", want: "listener:P"},
+	} {
+		records := []metadata.Record{&metadata.ACLRecord{ACL: metadata.ACL{ID: protocol.NewUUID(), ResourceType: acl.TopicResource, ResourceName: "t",
+			PatternType: acl.Literal, Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}}}
+		for i, text := range tt.brokers {
+			if text == "" {
+				continue
+			}
+			c := load(t, text)
+			l := c.Broker().Listeners[0]
+			b := metadata.Broker{ID: int32(i + 1), Endpoints: []metadata.Endpoint{{Name: l.Name, SecurityProtocol: metadata.SecurityProtocol(l.Protocol)}}}
+			if !tt.onlyEndpoints {
+				b.Features = []metadata.FeatureRange{Feature(c)}
+			}
+			records = append(records, &metadata.BrokerRecord{Broker: b})
+		}
+		draft := metadata.NewDraft(metadata.EmptyImage())
+		for _, r := range records {
+			if err := draft.Apply(r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		image, _ := draft.Finish(1)
+		if _, err := CheckInCluster(image, 2, load(t, tt.next), !tt.hasLogs); suggested(err) != tt.want {
+			t.Errorf("%s: want %q, got %v", tt.name, tt.want, err)
+		}
+	}
+}
+
+func TestStoredFormOfState(t *testing.T) {
+	const want = `{"authorizer":true,"defaultDeny":true,"listeners":[{"name":"S","kind":"kafka","port":1,"local":true,"anonymous":"rejected"}],"allowed":["x"]}`
+	if got, err := json.Marshal(Of(load(t, "S://localhost:1 "+Key+"=x"+acls), Stored{})); string(got) != want {
+		t.Errorf("got %s, error %v", got, err)
+	}
+}

@@ -1,0 +1,23 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+)
+
+// checkClosedListeners reports the listeners whose settings did not load at the start. It leaves out the error, which may quote a secret.
+func (w *Watch) checkClosedListeners() (found []incident.Incident) {
+	if w.ClosedListeners == nil {
+		return nil
+	}
+	for _, l := range w.ClosedListeners() {
+		found = append(found, incident.Incident{Kind: incident.KindListener, Key: l.Listener,
+			Headline: "Listener " + l.Listener + " is closed, because its settings did not load at the start",
+			Detail:   "its clients cannot reach the partitions that this broker leads. The broker's log has the error",
+			Advice: fmt.Sprintf("put back the files that its dynamic settings name, or return to the broker's own file with "+
+				"`barnabas config delete broker %d %s`; then restart the broker", w.NodeID, strings.Join(l.Keys, " "))})
+	}
+	return found
+}

@@ -1,0 +1,180 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// protectionName is the file in each data directory that has a protectionFile.
+const protectionName = ".barnabas-protection"
+
+// protectionFile has the protection with which a node last served. It also has what that depended on in the metadata, so that a
+// start can be rejected before it opens the store.
+type protectionFile struct {
+	Directory  string            `json:"directory"`  // directory.id; `rm -r DIR/*` leaves the file, which must not count then
+	Generation int64             `json:"generation"` // the highest counts, because a directory may have been offline
+	State      protection.State  `json:"state"`
+	Stored     protection.Stored `json:"stored"`
+}
+
+// readProtection returns the newest file of the directories, or nil. A damaged one is an error only if there is no other.
+func readProtection(fsys env.FS, dirs []string) (newest *protectionFile, damage error) {
+	for _, dir := range dirs {
+		owner, err := log.ReadMetaProperties(fsys, dir)
+		if err != nil {
+			continue // the directory is new, or will be offline
+		}
+		var file protectionFile
+		path := filepath.Join(dir, protectionName)
+		content, err := env.ReadFile(fsys, path)
+		if err == nil {
+			err = json.Unmarshal(content, &file)
+		}
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			damage = fmt.Errorf("cannot read from %s how this node was protected: %w. Check the security settings, and delete the file", path, err)
+		case file.Directory == owner.DirectoryID.String() && (newest == nil || file.Generation > newest.Generation):
+			newest = &file
+		}
+	}
+	if newest != nil {
+		return newest, nil
+	}
+	return nil, damage
+}
+
+// checkProtection compares the configuration with the node's last run.
+func (d *Decisions) checkProtection(fsys env.FS, c *config.Config) (err error) {
+	if d.lastRun, err = readProtection(fsys, c.Broker().LogDirs); d.lastRun == nil {
+		return err
+	}
+	d.reductions, err = protection.Check(d.lastRun.State, protection.Of(c, d.lastRun.Stored), "at its last run")
+	return err
+}
+
+// checkProtectionInCluster compares a broker that knows no last run with the registered ones. It also brings the image up to date
+// for a broker whose listeners may have dynamic settings.
+func (n *Node) checkProtectionInCluster(ctx context.Context, d *Decisions) (err error) {
+	b := n.opts.Config.Broker()
+	isSecured := func(l config.Listener) bool { return !l.Controller && l.Protocol != config.Plaintext }
+	needsImage := d.lastRun == nil || slices.ContainsFunc(authenticatingListeners(b, true), isSecured)
+	if b.Metadata.NoBroker || !needsImage {
+		return nil
+	}
+	if err := n.catchUp(ctx); err != nil {
+		return err
+	}
+	if d.lastRun == nil {
+		d.reductions, err = protection.CheckInCluster(n.store.Image(), n.NodeID(), n.opts.Config, n.logs.Count() == 0)
+	}
+	return err
+}
+
+// catchUp waits until the image has all that was committed before. Only an embedded store with other nodes opens with less.
+func (n *Node) catchUp(ctx context.Context) error {
+	for n.cluster != nil {
+		err := n.store.CatchUp(ctx)
+		if !errors.Is(err, protocol.ErrRequestTimedOut) && !errors.Is(err, protocol.ErrNotController) {
+			break // the registration reports a store that has failed
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the active controller: %w", err)
+		case <-time.After(time.Second):
+		}
+		n.logger.Warn("this broker cannot register with the cluster yet", "err", err)
+	}
+	return nil
+}
+
+// keepProtection notes the reductions of this start for the audit log, writes the protectionFile, and keeps it up to date until
+// stop is called. It is called just before the node serves, so a start that fails leaves the state of the last run.
+func (n *Node) keepProtection(d *Decisions) (stop func()) {
+	for _, r := range d.reductions {
+		n.logger.Warn("this node starts with less protection, which its settings allow once", "key", protection.Key, "reduction", r.Text)
+		n.noteStartChange("security.reduce", fmt.Sprintf("BROKER:%d", n.NodeID()), r.Text)
+	}
+	var file protectionFile
+	if d.lastRun != nil {
+		file = *d.lastRun
+	}
+	// Only the newest image waits in the channel.
+	images, done := make(chan *metadata.Image, 1), make(chan struct{})
+	unsubscribe := n.store.Subscribe(func(delta *metadata.Delta, image *metadata.Image) {
+		if len(delta.ACLsAdded)+len(delta.ACLsRemoved) > 0 || slices.ContainsFunc(delta.Configs, delta.ReconfiguresBrokers) {
+			select {
+			case <-images:
+			default:
+			}
+			images <- image
+		}
+	})
+	image := n.store.Image()
+	err := n.writeProtection(&file, image)
+	if err != nil { // a node must start on a full disk
+		n.logger.Warn("cannot store how this node is protected; it keeps trying", "err", err)
+	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			var retry <-chan time.Time
+			if err != nil {
+				retry = time.After(fileCheckInterval)
+			}
+			select {
+			case image = <-images:
+			case <-retry:
+			case <-done:
+				if len(images) == 0 {
+					return
+				}
+				image = <-images
+			}
+			err = n.writeProtection(&file, image)
+		}
+	})
+	return func() {
+		unsubscribe()
+		close(done)
+		running.Wait()
+	}
+}
+
+// writeProtection updates file, and writes it to each data directory that has another content.
+func (n *Node) writeProtection(file *protectionFile, image *metadata.Image) error {
+	before, _ := json.Marshal(file) // no field can fail
+	file.Stored = protection.StoredIn(image, n.NodeID())
+	file.State = protection.Of(n.opts.Config, file.Stored)
+	if after, _ := json.Marshal(file); !bytes.Equal(before, after) {
+		file.Generation++
+	}
+	var errs []error
+	for _, dir := range n.logs.Dirs() {
+		if dir.Err != nil {
+			continue
+		}
+		file.Directory = dir.ID.String()
+		content, _ := json.Marshal(file)
+		path := filepath.Join(dir.Path, protectionName)
+		if old, _ := env.ReadFile(n.opts.Env.FS, path); !bytes.Equal(old, content) {
+			errs = append(errs, log.ReplaceFile(n.opts.Env.FS, path, content))
+		}
+	}
+	return errors.Join(errs...)
+}
