@@ -79,9 +79,7 @@ func withApplyFiles(overrides, paths []string) []string {
 func runBroker(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
-	if !options.MapEnvironment {
-		enableDefaultHTTP(&options, defaultConsole, defaultRegistry)
-	}
+	http := enableDefaultHTTP(&options, defaultConsole, defaultRegistry)
 	c, err := config.Load(options)
 	if err != nil {
 		explainConfigError(stderr, err)
@@ -98,7 +96,10 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 			o.Logger.Warn("directory contains broker data but is not used; log.dirs (KAFKA_LOG_DIRS) selects the data directories",
 				"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
-		o.Import = imports
+		o.Import, o.OptionalHTTP = imports, http.listeners
+		for _, line := range http.off {
+			o.Logger.Info(line) //nolint:sloglint // The startup summary is prose for the operator.
+		}
 		err := node.Run(ctx, o)
 		if options.MapEnvironment {
 			return withUserAdvice(err)
