@@ -21,7 +21,7 @@ func TestEachRevisionHasHooksForRollbacks(t *testing.T) {
 	for _, base := range []string{secure, "replicas: 3\n"} {
 		objects := mustRender(t, base+"declared: {topics: [{name: a}], prune: [shop.], confirm: [shop.old]}")
 		for name, want := range map[string]string{
-			"before":     "pre-install,pre-upgrade,pre-rollback [barnabas kubernetes before-change barnabas --brokers=3 --variable=KAFKA_INTER_BROKER_LISTENER_NAME=",
+			"before":     "pre-install,pre-upgrade,pre-rollback [barnabas kubernetes before-change barnabas --brokers=3 --variable=KAFKA_",
 			"after":      "post-upgrade,post-rollback [barnabas kubernetes after-change barnabas --brokers=3]",
 			"apply":      "post-install,post-upgrade [barnabas apply -f /etc/barnabas/declared --execute --prune --prefix=shop. --confirm=shop.old]",
 			"apply-back": "post-rollback [barnabas apply -f /etc/barnabas/declared --execute --prune --prefix=shop.]",

@@ -39,7 +39,7 @@ type Runner func(out io.Writer, args ...string) error
 type Change struct {
 	Name      string // of the StatefulSet
 	Brokers   int
-	Variables Variables // of a broker; only those that say how brokers connect to each other and to ZooKeeper
+	Variables Variables // of a broker; only those that say how it is protected, and how it connects to others and to ZooKeeper
 	Recovers  bool      // recover.node is set
 	Restores  bool      // restore.enabled is set
 
@@ -81,10 +81,13 @@ func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer)
 		}
 	}
 	if c.Brokers > 0 && set.size() == 0 {
-		return c.checkKeptClaims(ctx, api)
+		return errors.Join(c.checkProtection(&set), c.checkKeptClaims(ctx, api))
 	}
 	if reason := c.rejection(&set); reason != "" {
 		return fmt.Errorf("%w: %s", ErrRejected, reason)
+	}
+	if err := c.checkProtection(&set); err != nil {
+		return err
 	}
 	if c.Brokers == 0 { // the cluster only stops
 		return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -35,6 +36,13 @@ func linkVariables(listener, protocols, superUsers string) Variables {
 
 func TestChangeIsPreparedOrRejected(t *testing.T) {
 	plain, two := linkVariables("A", "A:PLAINTEXT", ""), linkVariables("A", "A:PLAINTEXT, B:SSL", "")
+	withListener := func(protocol, name, value string) Variables {
+		v := linkVariables("A", "A:"+protocol, "")
+		v["KAFKA_LISTENERS"], v[name] = "A://:9092", value
+		return v
+	}
+	secure := withListener("SASL_SSL", "KAFKA_AUTHORIZER_CLASS_NAME", "kafka.security.authorizer.AclAuthorizer")
+	open := withListener("PLAINTEXT", "KAFKA_NUM_PARTITIONS", "3")
 	for _, c := range []struct {
 		name                      string
 		declared, replicas, ready int // of the StatefulSet; there is none if declared is negative
@@ -67,6 +75,12 @@ func TestChangeIsPreparedOrRejected(t *testing.T) {
 		{name: "recovery while brokers run", replicas: 3, ready: 1, change: Change{Brokers: 3, Recovers: true}, rejection: "recover.node"},
 		{name: "security", replicas: 3, ready: 1, present: plain,
 			change: Change{Brokers: 3, Variables: linkVariables("A", "A:PLAINTEXT", secureSuperUsers)}, rejection: "security.enabled"},
+		{name: "one broker loses its values", replicas: 1, ready: 1, present: secure,
+			change: Change{Brokers: 1, Variables: open}, rejection: "barnabas.security.reduction=authorizer,listener:A"},
+		{name: "and a stopped one", present: secure, change: Change{Brokers: 1, Variables: open}, rejection: "less protection"},
+		{name: "and on purpose", replicas: 1, ready: 1, present: secure,
+			change: Change{Brokers: 1, Variables: withListener("PLAINTEXT", "KAFKA_BARNABAS_SECURITY_REDUCTION", "authorizer,listener:A")}},
+		{name: "one broker gets security", replicas: 1, ready: 1, present: open, change: Change{Brokers: 1, Variables: secure}},
 		{name: "protocol", replicas: 3, ready: 1, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:SSL", "")}, rejection: "A:SSL"},
 		{name: "protocol while nothing runs", replicas: 3, present: plain, change: Change{Brokers: 3, Variables: linkVariables("A", "A:SSL", "")}},
 		{name: "a listener is added", replicas: 3, ready: 3, present: plain, change: Change{Brokers: 3, Variables: two}},
@@ -104,6 +118,13 @@ func TestChangeIsPreparedOrRejected(t *testing.T) {
 		if !isAsExpected || calls.String() != c.calls {
 			t.Errorf("%s: calls %q, error %v", c.name, calls.String(), err)
 		}
+	}
+}
+
+func TestJobGetsTheVariablesOfTheProtection(t *testing.T) {
+	template, err := os.ReadFile("../../../deploy/helm/barnabas/templates/resize.yaml")
+	if !strings.Contains(string(template), `"`+protectionVariables+`"`) {
+		t.Errorf("the template has another expression; error %v", err)
 	}
 }
 

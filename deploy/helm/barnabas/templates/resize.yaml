@@ -9,8 +9,9 @@ the revision to which it goes back. So the jobs have only the target, and find t
 {{- $name := include "barnabas.name" . }}
 {{- $target := list $name (printf "--brokers=%d" (int .Values.replicas)) }}
 {{- $before := concat (list "barnabas" "kubernetes" "before-change") $target }}
+{{- $protection := "^KAFKA_(LISTENERS|LISTENER_SECURITY_PROTOCOL_MAP|INTER_BROKER_LISTENER_NAME|AUTHORIZER_CLASS_NAME|SUPER_USERS|ALLOW_EVERYONE_IF_NO_ACL_FOUND|BARNABAS_(ACL_DRY_RUN|SECURITY_REDUCTION|CONSOLE_LISTENER|HTTP_LISTENERS)|.*(SSL_CLIENT_AUTH|ANONYMOUS_ENABLE|ANONYMOUS_PRINCIPAL|ADDRESS_PRINCIPALS))$" }}
 {{- range include "barnabas.environment" . | fromYamlArray }}
-{{- if has .name (list "KAFKA_INTER_BROKER_LISTENER_NAME" "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP" "KAFKA_SUPER_USERS" "KAFKA_ZOOKEEPER_CONNECT") }}
+{{- if or (regexMatch $protection .name) (eq .name "KAFKA_ZOOKEEPER_CONNECT") }}
 {{- $before = append $before (printf "--variable=%s=%s" .name (.value | default "")) }}
 {{- end }}
 {{- end }}
