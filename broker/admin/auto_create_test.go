@@ -40,7 +40,7 @@ type fixedStore struct {
 func (s fixedStore) Image() *metadata.Image { return s.image }
 
 // The same variables describe wurstmeister's single broker, and the first broker of a cluster of Confluent's image.
-func TestGuessOfASmallClusterCostsNoReplica(t *testing.T) {
+func TestContainerBeginsWithAReplicaOnEachBroker(t *testing.T) {
 	settings, err := config.Load(config.Options{MapEnvironment: true, DefaultDataDir: t.TempDir(), Environ: []string{"KAFKA_BROKER_ID=1",
 		"KAFKA_ZOOKEEPER_CONNECT=zk", "KAFKA_LISTENERS=PLAINTEXT://kafka:9092", "KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=3"}})
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 
 // The topics of the coordinators are created when they are first needed. In a new cluster this may be before all brokers
 // have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), such a topic is created
-// only when there are enough brokers. A cluster that will remain smaller does not wait; see initialReplicationFactor.
+// only when there are enough brokers. A cluster that will remain smaller does not wait, nor does a container, whose topics
+// grow later; see initialReplicationFactor.
 
 // internalTopicCreations serializes the creation of internal topics.
 type internalTopicCreations struct {
@@ -41,6 +42,25 @@ func replicationFactorSetting(c *config.Broker, topic string) (key string, facto
 	return "", -1
 }
 
+// GrowingTopic is an internal topic that gets more replicas as brokers arrive.
+type GrowingTopic struct {
+	Name     string
+	Replicas int
+	MinISR   int // its own min.insync.replicas once it has all replicas; 0 if it has none
+}
+
+// GrowingTopics returns the internal topics for which [config.Config.GrowsWithBrokers] is true. They may not exist.
+func GrowingTopics(c *config.Config) (topics []GrowingTopic) {
+	b := c.Broker()
+	for _, t := range []GrowingTopic{{Name: metadata.OffsetsTopic}, {Name: metadata.TransactionStateTopic, MinISR: int(b.Transaction.StateLogMinISR)},
+		{Name: metadata.ShareStateTopic, MinISR: int(b.ShareState.MinISR)}, {Name: metadata.SchemasTopic}} {
+		if key, factor := replicationFactorSetting(b, t.Name); key != "" && c.GrowsWithBrokers(key) {
+			topics = append(topics, GrowingTopic{t.Name, int(factor), min(t.MinISR, int(factor))})
+		}
+	}
+	return topics
+}
+
 // initialReplicationFactor returns how many replicas a topic gets if it is created on demand now, or -1 for the controller's default.
 func (h *Handlers) initialReplicationFactor(topic string) int16 {
 	c := h.Config()
@@ -50,7 +70,7 @@ func (h *Handlers) initialReplicationFactor(topic string) int16 {
 		return wanted
 	case h.expectsSingleBroker(key):
 		return 1
-	case c.MayHaveFewBrokers() && !c.IsSet(key):
+	case c.GrowsWithBrokers(key):
 		brokers := max(1, h.eligibleBrokerCount(h.Image()))
 		return int16(min(int(wanted), brokers))
 	}
@@ -121,7 +141,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	}
 	// The entry does not come first, because this may be the topic that stores it.
 	h.Audit.RecordDone(audit.OwnChange{API: "CreateTopics", Changes: []audit.Change{{Resource: "Topic:" + name, What: "create on demand"}}})
-	if lowered {
+	if lowered && !h.Config().GrowsWithBrokers(key) {
 		h.Logger.Info("an internal topic has only as many replicas as there are brokers. After adding brokers, add replicas with barnabas cluster reassign",
 			"topic", name, key, wanted)
 	}

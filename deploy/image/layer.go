@@ -28,6 +28,9 @@ const (
 	groupID = 0
 )
 
+// containerVariable tells package config that the mounts are those of a container.
+const containerVariable = "BARNABAS_CONTAINER=true"
+
 var passwd = fmt.Sprintf("root:x:0:0:root:/:/sbin/nologin\nbarnabas:x:%d:%d:Barnabas:/var/lib/barnabas:/sbin/nologin\n", userID, groupID)
 
 // layer collects the files of a layer. finish returns its errors.
@@ -104,7 +107,7 @@ func minimalConfig(version string) v1.Config {
 	return v1.Config{
 		User:         fmt.Sprint(userID),
 		Entrypoint:   []string{"/usr/bin/barnabas", "start", "--env", "--import"},
-		Env:          []string{"PATH=/usr/bin:/bin:/opt/kafka/bin", "HOME=/var/lib/barnabas", "XDG_DATA_HOME=/var/lib"},
+		Env:          []string{"PATH=/usr/bin:/bin:/opt/kafka/bin", "HOME=/var/lib/barnabas", "XDG_DATA_HOME=/var/lib", containerVariable},
 		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9644/tcp": {}},
 		Volumes:      map[string]struct{}{"/var/lib/barnabas": {}},
 		WorkingDir:   "/var/lib/barnabas",
@@ -144,7 +147,7 @@ func brokerLayer(program string, license []byte) (v1.Layer, error) {
 	l.text("etc/group", "root:x:0:\n")
 	l.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, certificates())
 	l.add(tar.Header{Name: "usr/bin/barnabas", Mode: 0o755}, binary)
-	l.add(tar.Header{Name: "licenses/barnabas", Mode: 0o644}, license) // package config recognizes the image by this file
+	l.add(tar.Header{Name: "licenses/barnabas", Mode: 0o644}, license)
 	for _, tool := range build.KafkaTools {
 		for _, path := range toolPaths(strings.TrimSuffix(tool, ".sh")) {
 			l.link(path, "/usr/bin/barnabas")

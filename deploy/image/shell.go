@@ -47,7 +47,7 @@ func newShellImage(broker v1.Layer, packages []debian.Package, arch, version str
 	config.Healthcheck = nil
 	config.WorkingDir = "/" // as in the images of Apache, Bitnami and wurstmeister
 	config.Env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/kafka/bin", "HOME=/home/appuser", "XDG_DATA_HOME=/var/lib",
-		"LANG=C.UTF-8", "KAFKA_HOME=/opt/kafka"}
+		"LANG=C.UTF-8", "KAFKA_HOME=/opt/kafka", containerVariable}
 	delete(config.Labels, "org.opencontainers.image.licenses") // the packages have many
 	return newImage(config, arch, system, broker, scripts)
 }

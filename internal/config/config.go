@@ -39,11 +39,12 @@ type Config struct {
 	groupDefault   GroupSettings  // the settings of a group that has no overrides
 	notes          []Note
 
-	source            Options // of Load
-	file              string  // the path of server.properties, or ""
-	initialClusterID  string
-	initialTopics     []metadata.NewTopic
-	mayHaveFewBrokers bool
+	source           Options // of Load
+	file             string  // the path of server.properties, or ""
+	initialClusterID string
+	initialTopics    []metadata.NewTopic
+	imageChoice      string
+	newDoubts        string // the content of doubtsFile, if the data directories are new
 }
 
 // Broker returns the effective values as a struct with typed fields. The caller must not modify it.

@@ -11,30 +11,34 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// imageMarker is a file that only our container images have.
-const imageMarker = "/licenses/barnabas"
+const (
+	// containerVariable is true in our container images.
+	containerVariable = "BARNABAS_CONTAINER"
+	// ownVolume is the volume of our image, which container engines always mount.
+	ownVolume = "/var/lib/barnabas"
+)
+
+func (o Options) isInImage() bool { return o.getenv(containerVariable) == "true" }
 
 // usesVolumes reports whether the default data directory depends on a container's volumes. In our images it does for every
 // command, so that kafka-storage formats the directory that the broker takes, with or without a file.
-func (o Options) usesVolumes() bool { return o.MapEnvironment || isFile(imageMarker) }
+func (o Options) usesVolumes() bool { return o.MapEnvironment || o.isInImage() }
 
-// chooseDataDir returns the data directory for a configuration that names none.
-func (o Options) chooseDataDir() string {
-	own := defaultDataDir(o.getenv, o.Geteuid())
-	if !o.usesVolumes() {
-		return own
+// chooseDataDir returns the data directory for a configuration that names none. It picks the first volume that has data, or is
+// formatted, or else the first mounted volume of another image. checkMounts rejects a choice that would look like lost records.
+func (o Options) chooseDataDir(volumes []volume, table mounts) string {
+	for _, fits := range []func(volume) bool{
+		func(v volume) bool { return o.readDataDir(v.dir).isStored },
+		func(v volume) bool { return o.readDataDir(v.dir).isFormatted },
+		func(v volume) bool { return table.has(v) && !table.holding(v.dir).isReadOnly },
+	} {
+		if i := slices.IndexFunc(volumes, fits); i > 0 {
+			return volumes[i].dir
+		} else if i == 0 {
+			break
+		}
 	}
-	mounts, _ := os.ReadFile("/proc/self/mountinfo")
-	return cmp.Or(containerDataDir(imageVolumes(o.getenv), mountPoints(string(mounts))), own)
-}
-
-// UnusedDataDirs returns the directories in a container's volumes that have a broker's data, but are no data directories of this
-// node. It reads the file system. Outside a container it returns nil.
-func (c *Config) UnusedDataDirs() []string {
-	if !c.source.usesVolumes() {
-		return nil
-	}
-	return unusedDataDirs(imageVolumes(c.source.getenv), c.Broker().LogDirs, wurstmeisterDirs(wurstmeisterVolume)...)
+	return defaultDataDir(o.getenv, o.Geteuid())
 }
 
 // defaultDataDir returns our own default: /var/lib/barnabas for root, else the user's data
@@ -57,103 +61,86 @@ func defaultDataDir(getenv func(string) string, euid int) string {
 type volume struct {
 	dir    string
 	mounts []string // where compose files mount the volume: at dir or at one of its parents
+	// setsLogDirs is true if the image sets log.dirs to dir, so that log.dir has no effect.
+	setsLogDirs bool
 }
 
-// imageVolumes lists the volume of our image, which container engines always mount, followed by the volumes of the images that
-// ours can replace.
-func imageVolumes(getenv func(string) string) []volume {
-	nodeID := cmp.Or(getenv("KAFKA_BROKER_ID"), getenv("KAFKA_NODE_ID"))
+// imageVolumes lists the volume of our image, followed by the volumes of the images that ours can replace.
+func (o Options) imageVolumes() []volume {
 	return []volume{
-		{"/var/lib/barnabas", nil},
-		{"/var/lib/kafka/data", []string{"/var/lib/kafka/data", "/var/lib/kafka"}},             // Confluent
-		{"/bitnami/kafka/data", []string{"/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"}}, // Bitnami
-		{"/tmp/kraft-combined-logs", []string{"/tmp/kraft-combined-logs"}},                     // Apache Kafka
-		{"/tmp/kafka-logs", []string{"/tmp/kafka-logs"}},                                       // Apache Kafka, if a variable sets any key
-		{wurstmeisterDir(wurstmeisterVolume, getenv("HOSTNAME"), nodeID), []string{wurstmeisterVolume}},
+		{ownVolume, nil, false},
+		{"/var/lib/kafka/data", []string{"/var/lib/kafka/data", "/var/lib/kafka"}, true},             // Confluent
+		{"/bitnami/kafka/data", []string{"/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"}, true}, // Bitnami
+		{"/tmp/kraft-combined-logs", []string{"/tmp/kraft-combined-logs"}, false},                    // Apache Kafka
+		{"/tmp/kafka-logs", []string{"/tmp/kafka-logs"}, false},                                      // Apache Kafka, if a variable sets any key
+		{o.wurstmeisterDir(), []string{wurstmeisterVolume}, true},
 	}
+}
+
+// isForOtherFiles reports whether a volume at wurstmeister's path has files. Users also mount scripts and certificates there.
+func (o Options) isForOtherFiles(v volume) bool {
+	if !isWithin(v.dir, wurstmeisterVolume) {
+		return false
+	}
+	entries, _ := o.ReadDir(wurstmeisterVolume)
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() && !strings.HasPrefix(e.Name(), ".") })
 }
 
 const wurstmeisterVolume = "/kafka"
 
 // wurstmeisterDir chooses a node's directory in the volume of wurstmeister's image. That image names it after the host, but a
 // recreated container has a new host name. So a node also takes the only directory that can be its own, and a new directory
-// gets a fixed name. Nodes with different ids can share the volume. nodeID is empty or negative if none is configured.
-func wurstmeisterDir(volume, host, nodeID string) string {
+// gets a fixed name. Nodes with different ids can share the volume.
+func (o Options) wurstmeisterDir() string {
+	const prefix = wurstmeisterVolume + "/kafka-logs-"
+	nodeID := cmp.Or(o.getenv("KAFKA_BROKER_ID"), o.getenv("KAFKA_NODE_ID"))
 	id, err := strconv.Atoi(nodeID)
 	hasID := err == nil && id >= 0
-	dirs := slices.DeleteFunc(wurstmeisterDirs(volume), func(dir string) bool {
-		p, err := log.ReadMetaProperties(log.OS{}, dir)
-		return hasID && err == nil && int(p.NodeID) != id
-	})
-	fixed, ofHost := filepath.Join(volume, "kafka-logs-node"), filepath.Join(volume, "kafka-logs-"+host)
-	if hasID {
-		fixed += "-" + nodeID
+	var own []string
+	entries, _ := o.ReadDir(wurstmeisterVolume)
+	for _, e := range entries {
+		path := wurstmeisterVolume + "/" + e.Name()
+		if !strings.HasPrefix(path, prefix) {
+			continue
+		}
+		dir := o.readDataDir(path)
+		isOfOtherNode := hasID && dir.nodeID >= 0 && int(dir.nodeID) != id
+		if dir.isFormatted && !isOfOtherNode {
+			own = append(own, path)
+		}
 	}
-	switch {
-	case hasData(ofHost):
+	switch ofHost := prefix + o.getenv("HOSTNAME"); {
+	case o.readDataDir(ofHost).isFormatted:
 		return ofHost
-	case len(dirs) == 1:
-		return dirs[0]
+	case len(own) == 1:
+		return own[0]
+	case hasID:
+		return prefix + "node-" + nodeID
 	}
-	return fixed
+	return prefix + "node"
 }
 
-// wurstmeisterDirs returns the directories with data in the volume of wurstmeister's image.
-func wurstmeisterDirs(volume string) []string {
-	dirs, _ := filepath.Glob(filepath.Join(volume, "kafka-logs-*"))
-	return slices.DeleteFunc(dirs, func(dir string) bool { return !hasData(dir) })
+// dataDir is what a directory has of a broker.
+type dataDir struct {
+	path        string
+	isFormatted bool
+	isStored    bool   // it also has partitions or metadata
+	meta        string // the content of meta.properties, if that can be read
+	nodeID      int32  // -1 if it is not known
 }
 
-// containerDataDir chooses the data directory of a container whose configuration names none. It picks the first volume that
-// has data or, failing that, the first mounted volume of another image. It returns "" for volumes[0], which is the default
-// of our image. A wrong choice would look like lost records: the broker would start a new cluster next to the existing data,
-// or write outside the volume that outlives the container.
-func containerDataDir(volumes []volume, mounts []string) string {
-	if hasData(volumes[0].dir) {
-		return ""
+func (o Options) readDataDir(path string) dataDir {
+	entries, _ := o.ReadDir(path)
+	d := dataDir{path: path, isFormatted: slices.ContainsFunc(entries, isMetaProperties), nodeID: -1}
+	if !d.isFormatted {
+		return d
 	}
-	for _, v := range volumes {
-		if hasData(v.dir) {
-			return v.dir
-		}
+	d.isStored = slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.IsDir() && e.Name() != "lost+found" })
+	content, _ := o.ReadFile(filepath.Join(path, "meta.properties"))
+	if p, err := log.ParseMetaProperties(content); err == nil && len(content) > 0 {
+		d.meta, d.nodeID = string(content), p.NodeID
 	}
-	for _, v := range volumes {
-		if slices.ContainsFunc(v.mounts, func(m string) bool { return slices.Contains(mounts, m) }) {
-			return v.dir
-		}
-	}
-	return ""
+	return d
 }
 
-// unusedDataDirs returns the directories, of volumes and among others, that contain a broker's data but are not in logDirs.
-func unusedDataDirs(volumes []volume, logDirs []string, others ...string) (dirs []string) {
-	for _, v := range volumes {
-		if !slices.Contains(others, v.dir) {
-			others = append(others, v.dir)
-		}
-	}
-	for _, other := range others {
-		if hasData(other) && !slices.ContainsFunc(logDirs, func(dir string) bool { return filepath.Clean(dir) == other }) {
-			dirs = append(dirs, other)
-		}
-	}
-	return dirs
-}
-
-func hasData(dir string) bool { return isFile(filepath.Join(dir, "meta.properties")) }
-
-// mountPoints returns the mount points listed in mountinfo, the content of /proc/self/mountinfo. The mount point is the
-// fifth field of each line.
-func mountPoints(mountinfo string) (points []string) {
-	for line := range strings.Lines(mountinfo) {
-		if fields := strings.Fields(line); len(fields) > 4 {
-			points = append(points, fields[4])
-		}
-	}
-	return points
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
-}
+func isMetaProperties(e os.DirEntry) bool { return e.Name() == "meta.properties" }

@@ -31,50 +31,6 @@ func keyVariables(environ []string) []keyVariable {
 	return append(bitnami, others...)
 }
 
-func (v keyVariable) isBitnami() bool { return strings.HasPrefix(v.name, "KAFKA_CFG_") }
-
-// isMostlyBitnami reports whether at least half of the variables for keys of Apache Kafka have Bitnami's prefix.
-func isMostlyBitnami(variables []keyVariable) bool {
-	bitnami, others := 0, 0
-	for _, v := range variables {
-		if v.isBitnami() {
-			bitnami++
-		} else if !strings.HasPrefix(v.key, "barnabas.") {
-			others++
-		}
-	}
-	return bitnami > 0 && bitnami >= others
-}
-
-// isOfOtherImage reports whether v has another prefix than most variables, and none of these says the same. Bitnami's image
-// ignores most variables without its prefix, and the other images ignore all that have it.
-func (v keyVariable) isOfOtherImage(variables []keyVariable) bool {
-	return v.isBitnami() != isMostlyBitnami(variables) &&
-		!slices.ContainsFunc(variables, func(o keyVariable) bool { return o.key == v.key && o.value == v.value && o.name != v.name })
-}
-
-// grantsAccess reports whether v may let in a client that would be rejected without it.
-func (v keyVariable) grantsAccess() bool {
-	key := v.key
-	if _, rest, ok := cutListenerPrefix(key); ok {
-		key = rest
-	}
-	switch key {
-	case "allow.everyone.if.no.acl.found":
-		return !strings.EqualFold(v.value, "false")
-	case "ssl.client.auth":
-		return v.value != "required"
-	case "listeners":
-		return v.isBitnami() // all images read KAFKA_LISTENERS
-	case "authorizer.class.name":
-		return javaTrim(v.value) == ""
-	case "super.users", "sasl.enabled.mechanisms", "ssl.principal.mapping.rules", "sasl.kerberos.principal.to.local.rules",
-		"ssl.truststore.location", "ssl.truststore.certificates":
-		return true
-	}
-	return strings.HasSuffix(key, ".sasl.jaas.config")
-}
-
 // propertyValue returns the value that Apache Kafka reads after another image has written v to a properties file: a
 // backslash begins an escape or continues a line. The error has no part of the value.
 func (v keyVariable) propertyValue() (string, error) {

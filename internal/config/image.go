@@ -20,49 +20,75 @@ func (c *Config) InitialClusterID() string { return c.initialClusterID }
 // InitialTopics returns the topics that a container's variables ask for. The caller must not modify them.
 func (c *Config) InitialTopics() []metadata.NewTopic { return c.initialTopics }
 
-// MayHaveFewBrokers reports whether a container's variables seem to be for an image that has groups and transactions with fewer
-// than three brokers. That is a guess, so it must not cost a larger cluster any replica.
-func (c *Config) MayHaveFewBrokers() bool { return c.mayHaveFewBrokers }
+// ImageChoice returns a sentence that says whose rules apply to a container's variables, or "" if no variables are read.
+func (c *Config) ImageChoice() string { return c.imageChoice }
 
-// setFromVariables sets the keys of the KAFKA_* variables.
+// GrowsWithBrokers reports whether the internal topic whose replication factor has this key begins with a replica on each broker
+// that exists, and gets more as brokers arrive. Many files for containers have one broker and do not set the key.
+func (c *Config) GrowsWithBrokers(factorKey string) bool {
+	isContainer := c.source.MapEnvironment || (c.source.ForStart && c.source.isInImage())
+	return isContainer && !c.IsSet(factorKey)
+}
+
+// chooseImage decides for which image the container was set up.
+func (l *loader) chooseImage(variables []keyVariable) imageChoice {
+	isOfBitnami := func(path string) bool { return isWithin(path, "/bitnami", "/opt/bitnami") }
+	return imageSigns{
+		variables:       variables,
+		hasBitnamiFile:  l.container.FileOnly,
+		allowsPlaintext: l.o.getenv("ALLOW_PLAINTEXT_LISTENER") != "",
+		hasBitnamiMount: slices.ContainsFunc(l.mounts, func(m mount) bool { return isOfBitnami(m.path) }),
+		hasOtherVolume:  slices.ContainsFunc(l.volumes, func(v volume) bool { return l.mounts.has(v) && !isOfBitnami(v.dir) }),
+	}.choose()
+}
+
+// setFromVariables sets the keys of the KAFKA_* variables that the container's image reads.
 func (l *loader) setFromVariables() {
 	variables := keyVariables(l.o.Environ)
-	isOpen := l.isOpenToAll()
+	l.image = l.chooseImage(variables)
+	l.c.imageChoice = l.image.String()
 	for _, v := range variables {
-		subject := Setting{Name: v.name, File: FromEnvironment}
-		isOwn := strings.HasPrefix(v.key, "barnabas.")
-		if l.container.FileOnly && !isOwn {
-			l.addNote(NoteOther, subject, "has no effect: as in Bitnami's image, %s has all settings", l.o.File)
+		isKnown := LookupBroker(v.key) != nil
+		if !isKnown && !strings.HasPrefix(v.key, "config.providers.") {
+			l.noteUnknownVariable(Setting{Name: v.name, File: FromEnvironment}, v.key)
+		}
+		dependsOnImage := isKnown && !v.isOwn() && !v.isSameInAllImages(variables)
+		var err error
+		if !strings.HasPrefix(v.key, "barnabas.") {
+			v.value, err = v.propertyValue()
+		}
+		if reason := l.dormancyReason(v, dependsOnImage); reason != "" {
+			if isKnown {
+				l.doubts = append(l.doubts, doubt{keyVariable: v, reason: "has no effect: " + reason})
+			}
 			continue
 		}
-		if k, _, _ := lookupPrefixed(v.key); k == nil && !strings.HasPrefix(v.key, "config.providers.") {
-			l.noteUnknownVariable(subject, v.key)
+		if err != nil {
+			l.rejectVariable(v.name, err.Error())
 		}
-		value := v.value
-		if !isOwn {
-			var err error
-			if value, err = v.propertyValue(); err != nil {
-				l.rejectVariable(v.name, err.Error())
-			}
+		if dependsOnImage && l.image.isUnclear {
+			l.doubts = append(l.doubts, doubt{keyVariable: v, isApplied: true, reason: "only some images read it, and " + l.image.String()})
 		}
-		if !isOpen && v.grantsAccess() && v.isOfOtherImage(variables) {
-			l.rejectVariable(v.name, "most variables have the other prefix, so the image that they were written for ignores this one, which decides who has access. "+
-				"Write all with KAFKA_CFG_, or all without")
-		}
-		l.set(Setting{Name: v.key, Value: value, File: FromEnvironment})
+		l.applied = append(l.applied, v)
+		l.set(Setting{Name: v.key, Value: v.value, File: FromEnvironment})
 	}
 }
 
-// isOpenToAll reports whether the container asks for no TLS, login or authorizer, whichever of its variables an image reads.
-// It reports false if a file or a config provider could ask for one.
-func (l *loader) isOpenToAll() bool {
-	settings := slices.Clone(l.o.Overrides)
-	for _, v := range keyVariables(l.o.Environ) {
-		settings = append(settings, v.key+"="+v.value)
+// dormancyReason returns why the container's image ignores a variable, or "".
+func (l *loader) dormancyReason(v keyVariable, dependsOnImage bool) string {
+	hasOtherPrefix := dependsOnImage && !l.image.isUnclear && v.isBitnami() != l.image.isBitnami
+	if hasOtherPrefix || (l.container.FileOnly && !v.isOwn()) {
+		return l.image.String()
 	}
-	text := lower(strings.Join(settings, " "))
-	signs := []string{"ssl", "sasl", "authorizer", "barnabas.", "config.providers", `\`} // an escape can hide a word
-	return l.o.File == "" && !slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(text, sign) })
+	if v.key != "log.dir" {
+		return ""
+	}
+	for _, image := range l.volumes {
+		if m := l.mounts.holding(image.dir); image.setsLogDirs && l.mounts.has(image) && !isWithin(v.value, m.path) && !l.o.isForOtherFiles(image) {
+			return "the image whose volume is " + m.path + " sets log.dirs"
+		}
+	}
+	return ""
 }
 
 func (l *loader) noteUnknownVariable(subject Setting, key string) {
@@ -84,7 +110,7 @@ func (l *loader) applyStartScripts() {
 	l.setContainerListeners()
 	l.setPresets()
 	in := imageenv.Input{Settings: map[string]string{}, Listeners: l.containerListeners(), JAASFile: l.c.JVMProperty(jaasFileProperty)}
-	in.MostlyBitnami = isMostlyBitnami(keyVariables(l.o.Environ))
+	in.IsBitnami, in.IsUnclear = l.image.isBitnami, l.image.isUnclear
 	for name, s := range l.c.static {
 		in.Settings[name] = s.Value
 	}
@@ -95,7 +121,6 @@ func (l *loader) applyStartScripts() {
 		}
 	}
 	l.c.jvm[jaasFileProperty] = Setting{Name: jaasFileProperty, Value: out.JAASFile}
-	l.c.mayHaveFewBrokers = out.MayHaveFewBrokers
 	l.c.initialClusterID = l.container.ClusterID()
 	for _, t := range out.Topics {
 		topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor}
@@ -122,8 +147,10 @@ func (l *loader) setContainerListeners() {
 	}
 	advertised, isAdvertised := l.c.static["advertised.listeners"]
 	switch {
-	case (l.o.File != "" && advertised.File != FromEnvironment) || isMostlyBitnami(keyVariables(l.o.Environ)):
+	case l.o.File != "" && advertised.File != FromEnvironment:
 		// The broker's defaults apply.
+	case l.image.isBitnami && !strings.Contains(l.o.getenv("KAFKA_ADVERTISED_LISTENERS"), ","):
+		// Bitnami's image has the same default, which fits only one advertised listener.
 	case isAdvertised:
 		// The images of Apache and Confluent listen on the advertised names and ports.
 		endpoints, err := parseEndpoints(advertised.Value)
@@ -146,7 +173,12 @@ func (l *loader) setContainerListeners() {
 // setPresets sets keys that Bitnami's image and confluent-local have built in, so that compose files for them leave the keys out.
 // These presets are plain text, so a container that asks for any security gets none.
 func (l *loader) setPresets() {
-	if !l.isOpenToAll() {
+	settings := l.c.settingsInFileOrder()
+	hasSecurityKey := slices.ContainsFunc(settings, func(s Setting) bool {
+		k := LookupBroker(s.Name)
+		return k != nil && k.isOfTLSOrSASL()
+	})
+	if l.o.File != "" || hasSecurityKey || len(securityRequests(settings)) > 0 || l.mapsToSecureProtocol() {
 		return
 	}
 	value := func(key string) string { return l.c.static[key].Value }
@@ -174,6 +206,17 @@ func (l *loader) setPresets() {
 	if isOnlyVoter && !l.c.IsSet("broker.id") {
 		preset("node.id", "1")
 	}
+}
+
+// mapsToSecureProtocol reports whether listener.security.protocol.map is set, and has an entry with TLS or SASL.
+func (l *loader) mapsToSecureProtocol() bool {
+	protocols, _ := parseProtocolMap(l.c.static[protocolMapKey].Value)
+	for _, p := range protocols {
+		if p.TLS() || p.SASL() {
+			return true
+		}
+	}
+	return false
 }
 
 // containerListeners returns the node's listeners and the one of its controllers. It leaves errors to the checks.

@@ -35,7 +35,7 @@ func (f containerFiles) ReadDir(path string) ([]os.DirEntry, error) {
 }
 
 func (f containerFiles) load(environ ...string) (*Config, error) {
-	return Load(Options{Environ: environ, MapEnvironment: true, SecureListeners: true, DefaultDataDir: "/data", ReadFile: f.ReadFile, ReadDir: f.ReadDir})
+	return Load(Options{Environ: environ, MapEnvironment: true, ForStart: true, SecureListeners: true, ReadFile: f.ReadFile, ReadDir: f.ReadDir})
 }
 
 // composeShape is the service of a compose file, and what a start makes of it.
@@ -83,8 +83,8 @@ func (s composeShape) check(t *testing.T) {
 		switch key {
 		case "jaas":
 			got = c.JVMProperty(jaasFileProperty)
-		case "few brokers":
-			got = fmt.Sprint(c.MayHaveFewBrokers())
+		case "dirs":
+			got = strings.Join(c.Broker().LogDirs, ",")
 		case "topics":
 			for _, topic := range c.InitialTopics() {
 				got += fmt.Sprintf("%s:%d:%d:%d;", topic.Name, topic.Partitions, topic.ReplicationFactor, len(topic.Configs))
@@ -147,7 +147,7 @@ var composeShapes = []composeShape{
 		_INTER_BROKER_LISTENER_NAME=IN
 		_JMX_PORT=9999
 		_LOG4J_LOGGERS=kafka=INFO`,
-		want: "listeners=IN://0.0.0.0:29092,OUT://0.0.0.0:9092\nfew brokers=false"},
+		want: "listeners=IN://0.0.0.0:29092,OUT://0.0.0.0:9092"},
 	{name: "Confluent, stores by file name", files: secretFiles, environ: confluentTLS + `_SSL_TRUSTSTORE_FILENAME=ca.jks
 		_SSL_TRUSTSTORE_CREDENTIALS=password`,
 		want: `ssl.keystore.location=/etc/kafka/secrets/key.jks
@@ -174,15 +174,14 @@ var composeShapes = []composeShape{
 	{name: "Apache, mounted file", environ: "_NUM_PARTITIONS=3", files: containerFiles{"/mnt/shared/config/server.properties": "num.partitions=2\nbroker.rack=a"},
 		want: "num.partitions=3\nbroker.rack=a\nadvertised.listeners="},
 	{name: "Bitnami, ZooKeeper and no listeners", environ: "CFG_ZOOKEEPER_CONNECT=zookeeper:2181\nALLOW_PLAINTEXT_LISTENER=yes",
-		want: "advertised.listeners=\nfew brokers=true"},
+		want: "advertised.listeners="},
 	{name: "Bitnami, another published port", environ: "CFG_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092", want: "listeners=PLAINTEXT://:9092"},
 	{name: "Bitnami, aliases", environ: bitnamiPlaintext + "_MAX_MESSAGE_BYTES=2000000\n_NUM_PARTITIONS=2", want: "message.max.bytes=2000000\nnum.partitions=2"},
 	{name: "Bitnami's alias for another image", environ: "_LOGS_DIRS=/other", want: "log.dirs=", warning: "KAFKA_LOGS_DIRS: has no effect"},
 	{name: "Bitnami, no voters", environ: bitnamiPlaintext, want: "controller.quorum.voters=0@localhost:9093"},
 	{name: "Bitnami, initial controllers", environ: bitnamiPlaintext + "_INITIAL_CONTROLLERS=0@a:9093:AAAA,1@b:9093:BBBB",
-		want: "controller.quorum.voters=0@a:9093,1@b:9093\nfew brokers=true"},
-	{name: "Bitnami, three nodes", environ: bitnamiPlaintext + "CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093,2@c:9093",
-		want: "few brokers=false"},
+		want: "controller.quorum.voters=0@a:9093,1@b:9093"},
+	{name: "Bitnami, three nodes", environ: bitnamiPlaintext + "CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093,2@c:9093"},
 	{name: "Bitnami, controller that joins", environ: bitnamiPlaintext + "CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=other:9093", want: "controller.quorum.voters="},
 	{name: "Bitnami, JKS in certs", environ: bitnamiClientTLS + "_CERTIFICATE_PASSWORD_FILE=/run/secrets/p",
 		files: containerFiles{"/opt/bitnami/kafka/config/certs/kafka.keystore.jks": "",
@@ -216,19 +215,11 @@ var composeShapes = []composeShape{
 		environ: bitnamiSASL + "_CLIENT_PASSWORDS=s3cret\n_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf",
 		want:    "jaas=\nlistener.name.client.plain.sasl.jaas.config=" + plainEntry + ` "user_user"="s3cret";`},
 	{name: "wurstmeister, host name and topics", environ: confluentZooKeeper + "_ADVERTISED_HOST_NAME=192.0.2.1\n_CREATE_TOPICS=a:2:1,b:1:3:compact,c",
-		want: "advertised.listeners=\nfew brokers=true\ntopics=a:2:1:0;b:1:3:1;", warning: `"c" is not created`},
-	{name: "wurstmeister, only listeners", environ: "_ZOOKEEPER_CONNECT=zk\n_LISTENERS=PLAINTEXT://:9092\n_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092",
-		want: "few brokers=true"},
-	{name: "wurstmeister, one broker with an id", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://kafka:9092",
-		want: "few brokers=true"},
-	{name: "wurstmeister, Docker's socket", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://one:9092",
-		files: containerFiles{"/var/run/docker.sock": unreadable}, want: "few brokers=true"},
+		want: "advertised.listeners=\ntopics=a:2:1:0;b:1:3:1;", warning: `"c" is not created`},
+	{name: "wurstmeister, only listeners", environ: "_ZOOKEEPER_CONNECT=zk\n_LISTENERS=PLAINTEXT://:9092\n_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092"},
+	{name: "wurstmeister, one broker with an id", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://kafka:9092"},
 	{name: "wurstmeister, host name and listeners", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://0.0.0.0:9092\n_ADVERTISED_HOST_NAME=one",
 		want: "advertised.listeners=PLAINTEXT://one:9092"},
-	{name: "a numbered broker", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://kafka1:9092", want: "few brokers=false"},
-	{name: "a broker with replicas", environ: confluentZooKeeper + "_LISTENERS=PLAINTEXT://kafka:9092\n_MIN_INSYNC_REPLICAS=2",
-		want: "few brokers=false"},
-	{name: "a broker with an ensemble", environ: "_ZOOKEEPER_CONNECT=a,b,c\n_LISTENERS=PLAINTEXT://kafka:9092", want: "few brokers=false"},
 	{name: "confluent-local, only advertised listeners", environ: "_ADVERTISED_LISTENERS=PLAINTEXT://one:29092,PLAINTEXT_HOST://localhost:9092"},
 	{name: "confluent-local, no id and roles", environ: "_LISTENERS=PLAINTEXT://one:9092,CONTROLLER://one:9093\n_CONTROLLER_QUORUM_VOTERS=1@one:9093",
 		want: "node.id=1\ncontroller.listener.names=CONTROLLER"},
@@ -237,8 +228,6 @@ var composeShapes = []composeShape{
 	{name: "Bitnami, a controller without listeners", environ: "CFG_NODE_ID=0\nCFG_PROCESS_ROLES=broker,controller\nCFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
 		want: "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"},
 	{name: "Bitnami, mostly aliases", environ: confluentZooKeeper + "CFG_LISTENERS=PLAINTEXT://:9094", want: "listeners=PLAINTEXT://:9094"},
-	{name: "a server without an id", environ: "_ZOOKEEPER_CONNECT=zk\n_LISTENERS=PLAINTEXT://:9092\n_ADVERTISED_LISTENERS=PLAINTEXT://one:9092",
-		want: "few brokers=false"},
 	{name: "Confluent, a leftover host name", environ: confluentZooKeeper + "_ADVERTISED_HOST_NAME=one\n_ADVERTISED_LISTENERS=PLAINTEXT://one:19092",
 		want: "listeners=PLAINTEXT://0.0.0.0:19092"},
 	{name: "a directory of declarations", environ: "_BARNABAS_APPLY_FILES=/more.yaml", files: containerFiles{"/etc/barnabas/apply.d/a.yaml": ""},
@@ -271,10 +260,10 @@ var closedShapes = []composeShape{
 	{name: "listener without a protocol beside TLS", environ: "_LISTENERS=SSL://:9092,CONTROLLER://:9093", rejection: "no security protocol defined"},
 	{name: "grant that Bitnami ignores",
 		environ:   bitnamiPlaintext + "CFG_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer\n_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true",
-		rejection: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: most variables"},
-	{name: "grant that Confluent ignores", environ: confluentSASL + "CFG_SUPER_USERS=User:ANONYMOUS", rejection: "KAFKA_CFG_SUPER_USERS: most variables"},
+		rejection: "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND: has no effect"},
+	{name: "grant that Confluent ignores", environ: confluentSASL + "CFG_SUPER_USERS=User:ANONYMOUS", rejection: "KAFKA_CFG_SUPER_USERS: has no effect"},
 	{name: "listener that Confluent ignores", environ: confluentSASL + "CFG_LISTENERS=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093",
-		rejection: "KAFKA_CFG_LISTENERS: most variables"},
+		rejection: "KAFKA_CFG_LISTENERS: has no effect"},
 	{name: "exemption that Confluent ignores", environ: confluentTLS + "_SSL_TRUSTSTORE_FILENAME=ca.jks\n_TLS_SSL_CLIENT_AUTH=none", files: secretFiles,
 		want: "listener.name.ssl.ssl.client.auth=", warning: "KAFKA_TLS_SSL_CLIENT_AUTH: has no effect"},
 	{name: "grant in both forms", environ: bitnamiPlaintext + "CFG_SUPER_USERS=User:a\n_SUPER_USERS=User:a"},

@@ -27,6 +27,9 @@ type Options struct {
 	// Providers has further config providers, by the names of their Java classes.
 	Providers map[string]Provider
 
+	// ForStart also compares the settings of a container with its stored data and its mounts.
+	ForStart bool
+
 	// ForClient accepts values that a broker cannot honor, such as Java classes. A broker must not start with the result.
 	ForClient bool
 
@@ -34,7 +37,7 @@ type Options struct {
 	// with less protection than configured.
 	SecureListeners bool
 	ReadFile        func(string) ([]byte, error)        // default: os.ReadFile
-	ReadDir         func(string) ([]os.DirEntry, error) // default: os.ReadDir; used by the directory config provider
+	ReadDir         func(string) ([]os.DirEntry, error) // default: os.ReadDir
 	Geteuid         func() int                          // default: os.Geteuid
 }
 
@@ -47,9 +50,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Geteuid == nil {
 		o.Geteuid = os.Geteuid
-	}
-	if o.DefaultDataDir == "" {
-		o.DefaultDataDir = o.chooseDataDir()
 	}
 	return o
 }
@@ -93,13 +93,21 @@ func Check(o Options) (*Config, []Note, error) {
 
 func load(o Options) (*loader, error) {
 	o = o.withDefaults()
+	var table mounts
+	var volumes []volume
+	if o.usesVolumes() {
+		table, volumes = o.readMounts(), o.imageVolumes()
+	}
+	if o.DefaultDataDir == "" {
+		o.DefaultDataDir = o.chooseDataDir(volumes, table)
+	}
 	source := o
 	var container *imageenv.Container
 	if o.MapEnvironment {
 		container = imageenv.Open(o.Environ, o.File, imageenv.Files{ReadFile: o.ReadFile, ReadDir: o.ReadDir})
 		o.Environ, o.File = container.Environ(), container.ServerProperties
 	}
-	l := &loader{o: o, container: container, c: &Config{
+	l := &loader{o: o, container: container, mounts: table, volumes: volumes, c: &Config{
 		static:        make(map[string]Setting),
 		source:        source,
 		file:          o.File,
@@ -115,6 +123,7 @@ func load(o Options) (*loader, error) {
 	}
 	if o.MapEnvironment {
 		l.applyStartScripts()
+		l.checkDoubtfulVariables()
 	}
 	for _, s := range l.c.settingsInFileOrder() {
 		l.checkSetting(s)
@@ -123,6 +132,14 @@ func load(o Options) (*loader, error) {
 	l.checkJVMProperties()
 	if o.MapEnvironment {
 		l.checkContainerTrustStores()
+	}
+	if o.ForStart && len(l.problems) == 0 {
+		if o.isInImage() { // elsewhere the mounts may be those of a whole machine
+			l.checkMounts()
+		}
+		if o.MapEnvironment {
+			l.checkRetention()
+		}
 	}
 	if len(l.problems) > 0 {
 		return l, l.problems
@@ -156,6 +173,13 @@ type loader struct {
 	container *imageenv.Container // nil without Options.MapEnvironment
 	problems  Problems
 	notes     []Note
+
+	// These are empty outside a container.
+	mounts  mounts
+	volumes []volume
+	image   imageChoice
+	applied []keyVariable
+	doubts  []doubt
 }
 
 // Names of the sources of settings other than files.

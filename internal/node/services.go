@@ -94,6 +94,7 @@ func (n *Node) startServices() (stop func()) {
 			running.Go(func() { s.Run(ctx) })
 		}
 	}
+	running.Go(func() { n.growInternalTopics(ctx) })
 	running.Go(func() { n.initial.createInBackground(ctx) })
 	return func() {
 		cancel()

@@ -19,12 +19,15 @@ func withUserAdvice(err error) error {
 }
 
 // formatForContainer gives new data directories the cluster id from the environment. Directories that already have a cluster
-// id keep it. If the metadata is in ZooKeeper, it does nothing: ZooKeeper has the cluster id, and the node id may have to be
+// id keep it. If the metadata is in ZooKeeper, it gives none: ZooKeeper has the cluster id, and the node id may have to be
 // allocated there first.
 //
 // With an object store it only checks the id, which the node uses if it creates a cluster. Empty directories may be meant for
 // a restored cluster, which has an id of its own and would reject them.
 func formatForContainer(c *config.Config) error {
+	if err := c.SaveDormantSettings(); err != nil {
+		return err
+	}
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" || c.InitialClusterID() == "" {
 		return nil

@@ -2,6 +2,7 @@ package nodecmd
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -83,4 +85,37 @@ func TestContainerServesUsersAndTopicsOfVariables(t *testing.T) {
 	if _, err := metadataFor(plain.Auth{User: "user", Pass: "bitnami"}.AsMechanism()); err == nil {
 		t.Error("the default password of Bitnami's image is accepted")
 	}
+}
+
+func TestInternalTopicsGrowAsContainersArrive(t *testing.T) {
+	t.Parallel()
+	nodes := newWatchedCluster(t)
+	for _, n := range nodes {
+		n.isContainer = true
+		n.options = append(n.options, "share.coordinator.state.topic.replication.factor=1")
+	}
+	startWatched(t, nodes[:2]...)
+	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
+		nodes[0].command(0, "topic create "+topic+" -p 2 -r 1 -c min.insync.replicas=1")
+	}
+	await := func(topic string, replicas int, minISR string) {
+		t.Helper()
+		testkit.Eventually(t, fmt.Sprint(replicas, " replicas of ", topic), func() bool {
+			image := nodes[0].server.Store().Image()
+			if image.Topic(topic) == nil {
+				return false
+			}
+			for _, p := range image.Topic(topic).Partitions {
+				if len(p.Replicas) != replicas || len(p.ISR) != replicas {
+					return false
+				}
+			}
+			return image.Config(metadata.TopicResource, topic)["min.insync.replicas"] == minISR
+		}, testkit.Within(2*time.Minute))
+	}
+	await(metadata.TransactionStateTopic, 2, "1")
+	startWatched(t, nodes[2])
+	await(metadata.TransactionStateTopic, 3, "2")
+	await(metadata.OffsetsTopic, 3, "1")
+	await(metadata.ShareStateTopic, 1, "1")
 }

@@ -48,7 +48,7 @@ type doctorFlags struct {
 // keeps the broker from serving, and otherwise 1.
 func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.Writer) int {
 	options.Environ = os.Environ()
-	options.SecureListeners = true
+	options.SecureListeners, options.ForStart = true, true
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	report := doctor.Examine(ctx, doctor.Options{System: doctor.RealSystem(), Load: options, Offline: offline, Import: imports})

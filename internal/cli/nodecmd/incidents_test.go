@@ -37,6 +37,8 @@ import (
 
 // watched is a node with the log that `barnabas start` writes.
 type watched struct {
+	isContainer bool
+
 	t       *testing.T
 	options []string
 	server  *node.Node
@@ -96,7 +98,7 @@ func (n *watched) Write(line []byte) (int, error) {
 }
 
 func (n *watched) open(ctx context.Context) error {
-	c, err := config.Load(config.Options{Overrides: n.options, SecureListeners: true})
+	c, err := config.Load(config.Options{Overrides: n.options, MapEnvironment: n.isContainer, SecureListeners: true})
 	if err != nil {
 		return err
 	}

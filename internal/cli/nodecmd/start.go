@@ -78,7 +78,7 @@ func withApplyFiles(overrides, paths []string) []string {
 // runBroker runs a broker until a signal stops it, and returns the exit code.
 func runBroker(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
 	options.Environ = os.Environ()
-	options.SecureListeners = true
+	options.SecureListeners, options.ForStart = true, true
 	http := enableDefaultHTTP(&options, defaultConsole, defaultRegistry)
 	c, err := config.Load(options)
 	if err != nil {
@@ -92,9 +92,8 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 		}
 	}
 	return runNode(c, version, stdout, stderr, func(ctx context.Context, o node.Options) error {
-		for _, dir := range c.UnusedDataDirs() {
-			o.Logger.Warn("directory contains broker data but is not used; log.dirs (KAFKA_LOG_DIRS) selects the data directories",
-				"dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
+		if choice := c.ImageChoice(); choice != "" {
+			o.Logger.Info(choice) //nolint:sloglint // The text is shared with the errors.
 		}
 		o.Import, o.OptionalHTTP = imports, http.listeners
 		for _, line := range http.off {

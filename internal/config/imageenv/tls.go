@@ -15,7 +15,7 @@ func (t *translation) hasTLS() bool {
 
 // mapSecretsDir takes stores and their passwords from files in /etc/kafka/secrets, as the images of Apache and Confluent do.
 func (t *translation) mapSecretsDir() {
-	if !t.hasTLS() || t.FileOnly || t.in.MostlyBitnami {
+	if !t.hasTLS() || t.FileOnly || t.in.IsBitnami {
 		return
 	}
 	// Under these conditions the scripts replace the keys. Otherwise they ignore the variables, so a key that is set stays.
@@ -48,7 +48,7 @@ func (t *translation) mapSecretsDir() {
 func (t *translation) mapBitnamiTLS() {
 	for _, name := range t.names() {
 		// The other images ignore the variable, so it must not lift a requirement that was written for one of them.
-		mayLift := t.bitnami && t.in.MostlyBitnami
+		mayLift := t.bitnami && t.in.IsBitnami
 		if listener, ok := clientAuthListener(name); ok && (mayLift || t.values[name] == "required") {
 			t.setDefault(listenerKey(listener, clientAuthKey), t.use(name))
 		}

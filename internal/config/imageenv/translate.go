@@ -24,8 +24,8 @@ type Input struct {
 	Settings  map[string]string // the keys that are set; their values have not been checked
 	Listeners []Listener
 	JAASFile  string // the JVM property java.security.auth.login.config
-	// MostlyBitnami is true if at least half of the variables for keys begin with KAFKA_CFG_.
-	MostlyBitnami bool
+	// IsBitnami is true if the container was set up for Bitnami's image. With IsUnclear, either value is a guess.
+	IsBitnami, IsUnclear bool
 }
 
 // Output is what the start script of the other image would add to an [Input].
@@ -33,8 +33,6 @@ type Output struct {
 	Settings map[string]string // they replace those of the Input
 	JAASFile string            // it replaces that of the Input; "" for none
 	Topics   []Topic
-	// MayHaveFewBrokers is true if the internal topics should not wait for three brokers.
-	MayHaveFewBrokers bool
 }
 
 // Topic is an entry of KAFKA_CREATE_TOPICS.
@@ -50,7 +48,8 @@ type translation struct {
 	*Container
 	in  Input
 	out Output
-	// bitnami is true if the defaults of Bitnami's image apply. With a mounted server.properties that image has none.
+	// bitnami is true if the defaults of Bitnami's image apply. With a mounted server.properties that image has none. These defaults
+	// only restrict access or complete the quorum, so one variable with its prefix is enough.
 	bitnami bool
 }
 
@@ -61,7 +60,6 @@ func (c *Container) Translate(in Input) Output {
 	t.mapAliases()
 	t.mapQuorum()
 	t.mapAdvertisedHost()
-	t.out.MayHaveFewBrokers = t.ServerProperties == "" && t.expectsOneReplica()
 	t.followCopiedFiles()
 	t.mapSecretsDir()
 	t.mapBitnamiTLS()
@@ -95,7 +93,7 @@ func listenerKey(listener, key string) string {
 // mapAliases maps Bitnami's older names for keys. The other images ignore them, so they need a sign of Bitnami's image:
 // a data directory that a forgotten variable selects would look like lost records.
 func (t *translation) mapAliases() {
-	if t.FileOnly || (!t.hasBitnamiKey() && t.values["ALLOW_PLAINTEXT_LISTENER"] == "") {
+	if t.FileOnly || (!t.in.IsBitnami && !t.in.IsUnclear) {
 		return
 	}
 	for variable, key := range map[string]string{
@@ -149,44 +147,6 @@ func (t *translation) mapAdvertisedHost() {
 	}
 	port := cmp.Or(t.setting("advertised.port"), strconv.Itoa(t.in.Listeners[0].Port))
 	t.setDefault("advertised.listeners", "PLAINTEXT://"+net.JoinHostPort(host, port))
-}
-
-// expectsOneReplica reports whether the variables seem to be for Bitnami's or wurstmeister's image, and the cluster may be too small
-// for three replicas. The server.properties of those images gives the internal topics one.
-func (t *translation) expectsOneReplica() bool {
-	if t.setting("zookeeper.connect") == "" { // a broker that is the only voter sees itself that it is alone
-		voters := len(splitList(t.setting("controller.quorum.voters")))
-		return t.in.MostlyBitnami && (voters == 2 || (voters == 1 && t.setting("process.roles") == "broker"))
-	}
-	hasOwnVariable := t.values["KAFKA_ADVERTISED_HOST_NAME"]+t.values["KAFKA_CREATE_TOPICS"]+t.values["ALLOW_PLAINTEXT_LISTENER"] != ""
-	if t.in.MostlyBitnami || hasOwnVariable {
-		return true
-	}
-	// Without a host name, wurstmeister's image needs KAFKA_LISTENERS. Only that image uses Docker's socket.
-	return t.values["KAFKA_LISTENERS"] != "" && (t.exists("/var/run/docker.sock") || t.looksLikeOnlyBroker())
-}
-
-// looksLikeOnlyBroker reports whether a broker with ZooKeeper advertises loopback without an id, or has no setting that a member of a
-// cluster would have. The variables may be for Confluent's image, whose clusters must wait for three brokers.
-func (t *translation) looksLikeOnlyBroker() bool {
-	id := cmp.Or(t.setting("broker.id"), t.setting("node.id"))
-	advertised := cmp.Or(t.setting("advertised.listeners"), t.setting("listeners"))
-	if id == "" && (strings.Contains(advertised, "://localhost:") || strings.Contains(advertised, "://127.0.0.1:")) {
-		return true
-	}
-	for _, listener := range splitList(advertised) {
-		_, address, _ := strings.Cut(listener, "://")
-		host, _, _ := strings.Cut(address, ":")
-		if !slices.Contains([]string{"localhost", "127.0.0.1", "host.docker.internal", "kafka", "broker"}, host) {
-			return false
-		}
-	}
-	for _, value := range []string{id, t.setting("default.replication.factor"), t.setting("min.insync.replicas")} {
-		if n, _ := strconv.Atoi(value); n > 1 {
-			return false
-		}
-	}
-	return !strings.Contains(t.setting("zookeeper.connect"), ",")
 }
 
 // followCopiedFiles points paths below Bitnami's configuration to the mounted files that its script would have copied there.

@@ -76,7 +76,7 @@ func (t *translation) takesUsersFromVariables() bool {
 	if t.ServerProperties != "" || !slices.ContainsFunc(t.in.Listeners, func(l Listener) bool { return l.SASL }) {
 		return false
 	}
-	if t.in.MostlyBitnami {
+	if t.in.IsBitnami {
 		return true
 	}
 	if t.findBitnami(bitnamiJAASFile) != "" { // only that image reads it
