@@ -46,9 +46,9 @@ func needHelm(t *testing.T) {
 	}
 }
 
-// renderYAML returns the manifests of a release called barnabas.
+// renderYAML returns the manifests of a release called barnabas, as Helm and Argo CD render them.
 func renderYAML(t *testing.T, values string) (string, error) {
 	t.Helper()
 	needHelm(t)
-	return helmTemplate("barnabas", "barnabas", values)
+	return helmTemplate("barnabas", "barnabas", values, "--api-versions=apps/v1/StatefulSet")
 }

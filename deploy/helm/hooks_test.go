@@ -82,6 +82,38 @@ func TestReplicasAreFixedWhereNoHooksRun(t *testing.T) {
 	}
 }
 
+// kubectl apply runs only a job that does not exist, and fails if one has changed.
+func TestChangedDeclarationsGetNewJobsWhereNoHooksRun(t *testing.T) {
+	needHelm(t)
+	existing := map[string]*batchv1.Job{}
+	for _, user := range []string{"a", "b", "a"} {
+		manifests, err := helmTemplate(strings.Repeat("long", 13), "barnabas", secure+"declared: {users: [{name: "+user+"}]}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		applies := 0
+		for _, object := range decode(t, manifests) {
+			job, isJob := object.(*batchv1.Job)
+			if !isJob {
+				continue
+			}
+			old := existing[job.Name]
+			if len(job.Name) > 63 || (old != nil && !reflect.DeepEqual(old, job)) {
+				t.Errorf("Kubernetes rejects %s", job.Name)
+			}
+			if old == nil && job.Spec.Template.Spec.Containers[0].Command[1] == "apply" {
+				applies++
+			}
+			if ttl := job.Spec.TTLSecondsAfterFinished; ttl == nil || *ttl > 0 {
+				existing[job.Name] = job
+			}
+		}
+		if applies != 1 {
+			t.Errorf("%d jobs apply the user %s", applies, user)
+		}
+	}
+}
+
 // Claims get the label app.kubernetes.io/instance from their StatefulSet, by which Argo CD can take them for its own.
 func TestClaimsAskNotToBePruned(t *testing.T) {
 	claim := mustRender(t, "replicas: 3")["StatefulSet"].(*appsv1.StatefulSet).Spec.VolumeClaimTemplates[0]

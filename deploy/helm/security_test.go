@@ -161,6 +161,14 @@ func TestOneSwitchGivesStrictSettings(t *testing.T) {
 	}
 }
 
+func TestSecureClusterTakesARescueUser(t *testing.T) {
+	objects := mustRender(t, secure+"secretConfig: {barnabas.scram.users: {name: rescue, key: users}}")
+	env := fmt.Sprint(environment(t, objects["StatefulSet"].(*appsv1.StatefulSet), generatedSecret(), 0))
+	if !strings.Contains(env, ":job-password}];${pod:/etc/barnabas/settings:barnabas.scram.users}") {
+		t.Errorf("the variables are %s", env)
+	}
+}
+
 func TestClientListenerKeepsTheMechanismOfJobs(t *testing.T) {
 	for setting, want := range map[string]string{
 		"sasl.enabled.mechanisms: [SCRAM-SHA-512, OAUTHBEARER]":      "SCRAM-SHA-512,OAUTHBEARER,SCRAM-SHA-256",

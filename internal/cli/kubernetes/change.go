@@ -51,8 +51,11 @@ type Change struct {
 type Variables map[string]string
 
 type statefulSet struct {
-	Metadata struct{ Annotations map[string]string }
-	Spec     struct {
+	Metadata struct {
+		Annotations       map[string]string
+		CreationTimestamp time.Time
+	}
+	Spec struct {
 		Replicas int
 		Template struct {
 			Spec struct {

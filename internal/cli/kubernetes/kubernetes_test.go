@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -52,6 +53,48 @@ func TestSecretsAreCreatedOnce(t *testing.T) {
 	b, _ := stored.Load("b")
 	if a == b || len(a.(string)) < 32 {
 		t.Errorf("passwords %q and %q", a, b)
+	}
+}
+
+func TestKeptVolumesGetNoNewPasswords(t *testing.T) {
+	const early, late = `{"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"}`, `{"metadata": {"creationTimestamp": "2026-01-02T00:00:00Z"}`
+	const secure = `, "spec": {"template": {"spec": {"containers": [{"name": "broker", "env": [{"name": "KAFKA_SUPER_USERS", "value": "` +
+		secureSuperUsers + `"}]}]}}}`
+	for name, tt := range map[string]struct {
+		secrets, set, claim, pod string
+		isBesidePods, isRejected bool
+	}{
+		"new installation":          {},
+		"all Secrets are lost":      {claim: early, isRejected: true},
+		"one Secret is lost":        {secrets: "b-admin b-job b-cluster b-audit", set: early + secure, claim: early, isRejected: true},
+		"the passwords are back":    {secrets: "b-admin b-job b-node", claim: early},
+		"reinstalled with security": {secrets: "b-cluster b-admin", claim: early},
+		"upgraded to security":      {set: early, claim: early},
+		"first apply":               {set: early + secure, claim: early, pod: early, isBesidePods: true},
+		"first apply, no pod yet":   {set: early + secure, claim: early, isBesidePods: true},
+		"apply on kept claims":      {set: late + secure, claim: early, isBesidePods: true, isRejected: true},
+		"apply on restarted pods":   {set: early + secure, claim: early, pod: late, isBesidePods: true, isRejected: true},
+		"apply on running pods": {set: early + secure, claim: early, pod: early + `, "status": {"phase": "Running"}`,
+			isBesidePods: true, isRejected: true},
+	} {
+		api := fakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+			var secret struct{ Metadata struct{ Name string } }
+			json.NewDecoder(r.Body).Decode(&secret)
+			object := map[string]string{"b": tt.set, "data-b-1": tt.claim, "b-1": tt.pod}[filepath.Base(r.URL.Path)]
+			switch {
+			case r.Method == http.MethodGet && object == "":
+				w.WriteHeader(http.StatusNotFound)
+			case r.Method == http.MethodGet:
+				io.WriteString(w, object+"}")
+			case r.URL.Query().Get("dryRun") != "All":
+				t.Errorf("%s: the check creates %s", name, secret.Metadata.Name)
+			case strings.Contains(tt.secrets, secret.Metadata.Name):
+				w.WriteHeader(http.StatusConflict)
+			}
+		})
+		if err := CheckPasswords(t.Context(), api, "b", tt.isBesidePods, nil); (err != nil) != tt.isRejected || errors.Is(err, ErrRejected) != tt.isRejected {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

@@ -26,6 +26,15 @@ func kubernetesCommand(s cli.Streams) *cobra.Command {
 // exitRejected is the exit code after which the chart's jobs are not tried again. It is EX_CONFIG from sysexits.h.
 const exitRejected = 78
 
+// exitIfRejected prints a rejection, and gives it its exit code. It returns other errors as they are.
+func exitIfRejected(s cli.Streams, err error) error {
+	if !errors.Is(err, kubernetes.ErrRejected) {
+		return err
+	}
+	fmt.Fprintln(s.Stderr, "barnabas:", err)
+	return cli.Exit(exitRejected)
+}
+
 // runner runs commands in this process. They print their errors themselves.
 func runner(s cli.Streams) kubernetes.Runner {
 	return func(out io.Writer, args ...string) error {
@@ -51,12 +60,7 @@ func changeCommand(s cli.Streams, name, summary string,
 			ctx, stop := signalContext()
 			defer stop()
 			change.Name = args[0]
-			err = step(change, ctx, api, runner(s), s.Stdout)
-			if errors.Is(err, kubernetes.ErrRejected) {
-				fmt.Fprintln(s.Stderr, "barnabas:", err)
-				return cli.Exit(exitRejected)
-			}
-			return err
+			return exitIfRejected(s, step(change, ctx, api, runner(s), s.Stdout))
 		},
 	}
 	cmd.Flags().IntVar(&change.Brokers, "brokers", 0, "the number `N` of brokers after the change")
@@ -76,6 +80,8 @@ func changeCommand(s cli.Streams, name, summary string,
 func createSecretsCommand(s cli.Streams) *cobra.Command {
 	var secrets []kubernetes.Secret
 	var labels map[string]string
+	var secureSet string
+	var isBesidePods bool
 	cmd := &cobra.Command{
 		Use: "create-secrets", Short: "generate the Secrets that do not exist", Args: cli.ArgCount(0, 0),
 		RunE: func(*cobra.Command, []string) error {
@@ -85,6 +91,11 @@ func createSecretsCommand(s cli.Streams) *cobra.Command {
 			}
 			ctx, stop := signalContext()
 			defer stop()
+			if secureSet != "" {
+				if err := kubernetes.CheckPasswords(ctx, api, secureSet, isBesidePods, labels); err != nil {
+					return exitIfRejected(s, err)
+				}
+			}
 			return kubernetes.CreateSecrets(ctx, api, secrets, labels, s.Stdout)
 		},
 	}
@@ -104,6 +115,8 @@ func createSecretsCommand(s cli.Streams) *cobra.Command {
 		secrets = append(secrets, kubernetes.Secret{Name: name, Key: "key", IsKeyFile: true})
 		return nil
 	})
+	cmd.Flags().StringVar(&secureSet, "secure", "", "generate nothing if the volumes of this `STATEFULSET` need a password that is missing")
+	cmd.Flags().BoolVar(&isBesidePods, "beside-pods", false, "the StatefulSet is created at the same time")
 	cmd.Flags().StringToStringVar(&labels, "label", nil, "a label of the Secrets, as `KEY=VALUE`; may be repeated")
 	return cmd
 }

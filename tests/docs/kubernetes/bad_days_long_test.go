@@ -148,3 +148,53 @@ has_records_before "$bound"
 grep later found
 ` + removal)
 }
+
+// rescue keeps the volumes of a secure cluster, and loses all its Secrets.
+func (s *scenario) rescue(documented []block) {
+	s.run(`echo '{replicas: 3, security: {enabled: true}, declared: {users: [{name: shop}], topics: [{name: kept}]}}' > cluster.yaml
+install() { helm install barnabas deploy/helm/barnabas --set image.tag=TAG -f cluster.yaml --wait; }
+install
+seq 100 | kubectl exec -i barnabas-0 -- barnabas produce kept
+` + removal + `
+kubectl wait --for=delete pod --all --timeout 5m
+kubectl delete secret -l barnabas/cluster=barnabas
+fails 'The Secrets are lost' install
+test -z "$(kubectl get secret -l barnabas/cluster=barnabas -o name)"
+sleep() { [ $SECONDS -lt 1800 ]; command sleep "$@"; }
+` + joined(documented) + `has_brokers 3
+test "$(inside consume kept --from-beginning --exit | wc -l)" = 100
+test -z "$(inside user list | grep rescue)"
+` + removal)
+}
+
+// applied changes the declarations of rendered manifests, and changes them back. documented waits for the job.
+func (s *scenario) applied(documented block) {
+	s.run(`apply() { # TOPICS USERS
+  helm template barnabas deploy/helm/barnabas --set image.tag=TAG,security.enabled=true --set-json \
+    'declared={"prune": ["shop."], "users": ['"${2:-}"'], "acls": [{"principal": "User:shop.app", "preset": "producer", "topics": ['"$1"']}]}' |
+    kubectl apply -f -
+}
+grants() {
+  ` + documented.script + `
+  test "$(inside acl list | grep -o 'shop\.[op][a-z]*' | sort -u | xargs)" = "$1"
+}
+apply '"shop.orders"'
+grants shop.orders
+apply '"shop.orders", "shop.payments"' '{"name": "billing"}'
+grants 'shop.orders shop.payments'
+apply '"shop.orders"'
+grants shop.orders
+
+# This job waits for its Secret until it is out of date.
+apply '"shop.payments"' '{"name": "late", "passwordSecretName": "late"}'
+apply '"shop.orders"'
+kubectl create secret generic late --from-literal=password=$(openssl rand -hex 16)
+sleep 30
+grants shop.orders
+
+kubectl delete secret -l barnabas/cluster=barnabas
+kubectl delete job --all
+job=$(apply '"shop.orders"' | grep -o 'job.batch/barnabas-secrets-[0-9a-f]*')
+kubectl wait --for=condition=Failed $job --timeout 10m
+test -z "$(kubectl get secret -l barnabas/cluster=barnabas -o name)"`)
+}

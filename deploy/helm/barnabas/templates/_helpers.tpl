@@ -367,6 +367,10 @@ The further Kafka listeners that config.listeners has, as a map from the name of
 {{- end }}
 {{- $secretKeys := include "barnabas.secretSettings" . | fromYaml | keys }}
 {{- range $secretKeys }}{{ $settings = set $settings . (printf "${pod:/etc/barnabas/settings:%s}" .) }}{{ end }}
+{{- if and (.Values.security).enabled (has "barnabas.scram.users" $secretKeys) }}
+{{- $key := "barnabas.scram.users" }}
+{{- $settings = set $settings $key (print (get (include "barnabas.securitySettings" . | fromYaml) $key) ";" (get $settings $key)) }}
+{{- end }}
 {{- if (.Values.security).enabled }} {{- /* The client listener also has the mechanism of the jobs. */}}
 {{- $key := "listener.name.clients.sasl.enabled.mechanisms" }}
 {{- $mechanisms := include "barnabas.value" (get $settings $key | default (get $settings "sasl.enabled.mechanisms")) | nospace | splitList "," }}

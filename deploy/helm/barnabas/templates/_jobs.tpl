@@ -1,3 +1,18 @@
+{{/* Not empty under Helm and Argo CD, which tell the chart the kinds of the cluster, and run its hooks. A plain helm template does neither. */}}
+{{- define "barnabas.runsHooks" -}}
+{{ if .Capabilities.APIVersions.Has "apps/v1/StatefulSet" }}true{{ end }}
+{{- end -}}
+
+{{/*
+The name of a job that must run again when the values change. The argument is a list of the root and the end of the name. kubectl apply
+neither repeats nor changes a job, so there the name has a hash.
+*/}}
+{{- define "barnabas.repeatedJobName" -}}
+{{- $root := first . }}{{ $name := include "barnabas.name" $root -}}
+{{- if include "barnabas.runsHooks" $root }}{{ $name }}-{{ last . -}}
+{{- else }}{{ trunc 46 $name }}-{{ last . }}-{{ list $name $root.Values $root.Chart.Version $root.Chart.AppVersion | toJson | sha256sum | trunc 8 }}{{ end -}}
+{{- end -}}
+
 {{/* The annotations of a hook. The argument is a list of the events and the weight. Argo CD reads them too. */}}
 {{- define "barnabas.hook" -}}
 helm.sh/hook: {{ first . }}
@@ -54,7 +69,8 @@ annotations: {{- toYaml . | nindent 2 }}
 {{/*
 A job that runs commands against the cluster, with the brokers' permissions. The argument is a map: root, name, hook, weight, retries, steps
 (commands, which run in their order), and optionally volumes, mounts, env, account, and isEarly. An early job runs before the other
-objects of the release are created, so its pod does not wait for Secrets and ConfigMaps.
+objects of the release are created, so its pod does not wait for Secrets and ConfigMaps. A job with a transientName has that name, is
+removed when it has succeeded, and retries for a day.
 
 With security.enabled it logs in as barnabas-job, on the client listener and at the schema registry. Otherwise it has the brokers' settings.
 */}}
@@ -90,17 +106,23 @@ With security.enabled it logs in as barnabas-job, on the client listener and at 
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "barnabas.name" . }}-{{ $job.name }}
+  name: {{ $job.transientName | default (printf "%s-%s" (include "barnabas.name" .) $job.name) }}
   {{- include "barnabas.metadata" (list . (include "barnabas.jobHook" (list $job.hook $job.weight) | fromYaml)) | nindent 2 }}
 spec:
+  {{- if $job.transientName }}
+  ttlSecondsAfterFinished: 0
+  activeDeadlineSeconds: 86400
+  backoffLimit: 1000
+  {{- else }}
   backoffLimit: {{ $job.retries }}
   podFailurePolicy: # a rejected change is not retried
     rules: [{action: FailJob, onExitCodes: {operator: In, values: [78]}}]
+  {{- end }}
   template:
     metadata: {{- include "barnabas.jobPodMetadata" . | nindent 6 }}
     spec:
       {{- include "barnabas.podSettings" (list . .Values.jobs) | nindent 6 }}
-      restartPolicy: Never # the log of a failure stays
+      restartPolicy: {{ if $job.transientName }}OnFailure{{ else }}Never{{ end }} # the log of a failure stays
       automountServiceAccountToken: {{ not (empty $job.account) }}
       {{- with $job.account }}
       serviceAccountName: {{ . }}

@@ -32,7 +32,8 @@
 {{- if not (has (.Values.listener.securityProtocol | default "") (list "" "SASL_SSL")) }}{{ fail "security.enabled needs listener.securityProtocol empty or SASL_SSL" }}{{ end }}
 {{- if (.Values.metrics).anonymous }}{{ fail "security.enabled rejects metrics.anonymous: use metrics.port" }}{{ end }}
 {{- if hasKey (.Values.secretConfig | default dict) "super.users" }}{{ fail "security.enabled needs super.users in config, where it adds the brokers' user" }}{{ end }}
-{{- range list "security.profile" "barnabas.scram.users" "barnabas.node.principals" "inter.broker.listener.name"
+{{- if hasKey (.Values.config | default dict) "barnabas.scram.users" }}{{ fail "security.enabled needs barnabas.scram.users in secretConfig, where it adds its own users" }}{{ end }}
+{{- range list "security.profile" "barnabas.node.principals" "inter.broker.listener.name"
   "listener.name.clients.scram-sha-512.sasl.jaas.config" "listener.name.replication.scram-sha-512.sasl.jaas.config" }}
 {{- if hasKey $settings . }}{{ fail (printf "security.enabled sets %s itself" .) }}{{ end }}
 {{- end }}

@@ -1,15 +1,20 @@
 {{- /*
 A job generates the Secrets that are missing, so no rendering has one. They stay after helm uninstall, as the data does. A single broker
-has the secret of the cluster too, so that others can join.
+has the secret of the cluster too, so that others can join. The job fails if kept volumes need a password that is missing.
 */ -}}
 {{- $name := include "barnabas.name" . }}
 {{- $args := list }}
+{{- $rules := list (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "create")) }}
 {{- if and (not .Values.standalone) (not .Values.clusterSecretName) }}
 {{- $args = append $args (printf "--random=%s/secret" (include "barnabas.clusterSecret" .)) }}
 {{- end }}
 {{- if (.Values.security).enabled }}
 {{- range list "admin" "node" "job" }}{{ $args = append $args (printf "--random=%s-%s/password" $name .) }}{{ end }}
 {{- $args = append $args (printf "--key=%s-audit" $name) }}
+{{- $args = append $args (print "--secure=" $name) }}
+{{- if not (include "barnabas.runsHooks" .) }}{{ $args = append $args "--beside-pods" }}{{ end }}
+{{- $rules = concat $rules (list (dict "apiGroups" (list "") "resources" (list "persistentvolumeclaims" "pods") "verbs" (list "get"))
+  (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get"))) }}
 {{- end }}
 {{- with include "barnabas.authoritySecret" . }}
 {{- $args = append $args (print "--authority=" .) }}
@@ -20,15 +25,16 @@ has the secret of the cluster too, so that others can join.
 {{- end }}
 {{- end }}
 {{- if $args }}
-{{ include "barnabas.hookAccount" (list . (print $name "-secrets") "pre-install,pre-upgrade"
-  (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "create"))) }}
+{{ include "barnabas.hookAccount" (concat (list . (print $name "-secrets") "pre-install,pre-upgrade") $rules) }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-secrets
+  name: {{ include "barnabas.repeatedJobName" (list . "secrets") }}
   {{- include "barnabas.metadata" (list . (include "barnabas.jobHook" (list "pre-install,pre-upgrade" -10) | fromYaml)) | nindent 2 }}
 spec:
+  podFailurePolicy: # a rejection is not retried
+    rules: [{action: FailJob, onExitCodes: {operator: In, values: [78]}}]
   template:
     metadata: {{- include "barnabas.jobPodMetadata" . | nindent 6 }}
     spec:

@@ -109,10 +109,9 @@ spec:
         annotations: # a claim has the labels of the selector, so Argo CD can take it for a part of the release that has gone
           argocd.argoproj.io/sync-options: Prune=false,Delete=false
           {{- /*
-          Helm and Argo CD tell the chart the kinds of the cluster, and run its hooks. A plain helm template does neither, so no job would
-          drain the brokers that go. Kubernetes rejects any change of this section, and so another number of replicas.
+          Without hooks, no job would drain the brokers that go. Kubernetes rejects any change of this section, and so another number of replicas.
           */}}
-          {{- if not (or .Values.standalone (.Capabilities.APIVersions.Has "apps/v1/StatefulSet")) }}
+          {{- if not (or .Values.standalone (include "barnabas.runsHooks" .)) }}
           barnabas/fixed-replicas: {{ int .Values.replicas | quote }}
           {{- end }}
       spec:
