@@ -198,3 +198,10 @@ job=$(apply '"shop.orders"' | grep -o 'job.batch/barnabas-secrets-[0-9a-f]*')
 kubectl wait --for=condition=Failed $job --timeout 10m
 test -z "$(kubectl get secret -l barnabas/cluster=barnabas -o name)"`)
 }
+
+// forgottenValues turns the security of one broker on. An upgrade without the values must not turn it off.
+const forgottenValues = `helm install barnabas deploy/helm/barnabas --set image.tag=TAG --wait
+upgrade --set security.enabled=true --wait
+fails 'less protection' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG
+has_brokers 1
+` + removal

@@ -72,6 +72,7 @@ func TestKubernetesGuide(t *testing.T) {
 	c.parallel(t, "sites", func(s *scenario) { s.sites(blocks(page, "sh sites")) })
 	c.parallel(t, "repair", func(s *scenario) { s.onThreeNodes(repairSteps(blocks(page, "sh repair")[0])) })
 	c.parallel(t, "rescue", func(s *scenario) { s.rescue(blocks(page, "sh rescue")) })
+	c.parallel(t, "forgotten", func(s *scenario) { s.run(forgottenValues) })
 	c.parallel(t, "applied", func(s *scenario) { s.applied(blocks(page, "sh applied")[0]) })
 	c.parallel(t, "rendered", func(s *scenario) { s.rendered(blocks(page, "sh rendered")) })
 }
