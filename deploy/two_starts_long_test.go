@@ -92,14 +92,14 @@ func (h *twoStarts) run(choices map[string][]string, arguments func(setup) []str
 	t, parts := h.t, slices.Sorted(maps.Keys(choices))
 	before, wasOpen := h.firstStart(choices, arguments)
 	after := maps.Clone(before)
-	for changes := h.random.IntN(4); changes > 0; { // without a change, the container must start again
+	for changes := h.random.IntN(7); changes > 0; { // without a change, the container must start again
 		part := h.pick(parts)
 		if choice := h.pick(choices[part]); choice != after[part] && (part != "volume" || choice != "") {
 			after[part] = choice
 			changes--
 		}
 	}
-	t.Logf("first  %v\nsecond %v", before, after)
+	t.Logf("readable without a login: %t\nfirst  %v\nsecond %v", wasOpen, before, after)
 	stored := h.checksums()
 	id, log, isUp := h.start(arguments(after))
 	if !isUp {
