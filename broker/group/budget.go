@@ -34,7 +34,7 @@ type charge struct {
 
 	memberBytes     int64 // by core.measureMembers
 	mostMemberBytes int64 // the highest memberBytes since the maps of members were last shrunk
-	roomBytes       int64 // the larger of core.memberRoom and the kept room
+	roomBytes       int64 // the larger of core.memberRoom and the kept room; it does not count
 	kept            keptRoom
 
 	// offsets is what core.measureOffsets last returned, plus the predicted growth since. A commit must not walk all offsets
@@ -51,11 +51,11 @@ type charge struct {
 	isTouched        bool // the charge is in core.touched
 }
 
-func (ch *charge) totalBytes() int64 { return ch.otherBytes() + max(ch.memberBytes, ch.roomBytes) }
+func (ch *charge) totalBytes() int64 { return ch.otherBytes() + ch.memberBytes }
 
-// otherBytes returns what the group counts besides its members and their room.
+// otherBytes returns what the group counts besides its members.
 func (ch *charge) otherBytes() int64 {
-	return groupBytes + stringBytes(ch.owner) + 2*stringBytes(ch.groupID) + ch.offsets.heapBytes + ch.reserved.heapBytes
+	return groupBytes + stringBytes(ch.owner, ch.groupID) + ch.offsets.heapBytes + ch.reserved.heapBytes
 }
 
 // growth is what a request is predicted to add to a group. A negative number counts as 0.
@@ -70,16 +70,16 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 	ch := c.charges[groupID]
 	isNew := ch == nil
 	if isNew {
-		ch = &charge{groupID: groupID, owner: owner, memberBytes: memberTableBytes, roomBytes: prepaidMemberBytes}
+		ch = &charge{groupID: groupID, owner: owner, memberBytes: memberTableBytes} // settle measures the members
 		bytes = ch.totalBytes()
 	}
-	room := max(ch.memberBytes, ch.roomBytes)
-	if needed := ch.memberBytes + more.memberBytes; needed > room {
-		bytes += withSpare(needed) - room
+	needed := ch.memberBytes + more.memberBytes
+	bytes += max(0, more.memberBytes) + more.offsets.heapBytes
+	claim := limit.Claim{Owner: owner, Bytes: bytes, IsNew: isNew, FormerOwner: ch.owner, FormerBytes: ch.countedBytes}
+	if !isNew && needed <= ch.roomBytes && more.offsets.heapBytes == 0 {
+		claim = limit.Claim{Owner: ch.owner, Bytes: bytes, IsResuming: true}
 	}
-	bytes += more.offsets.heapBytes
 	if bytes > 0 {
-		claim := limit.Claim{Owner: owner, Bytes: bytes, IsNew: isNew, FormerOwner: ch.owner, FormerBytes: ch.countedBytes}
 		if err := c.account.Take(claim); err != nil {
 			return 0, err
 		}
@@ -90,15 +90,19 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 	}
 	switch {
 	case err != nil && bytes > 0:
-		c.account.Add(owner, -bytes)
-		c.account.Move(owner, ch.owner, ch.countedBytes)
+		c.account.Add(claim.Owner, -bytes)
+		c.account.Move(claim.Owner, ch.owner, ch.countedBytes)
 		return 0, err
 	case err != nil:
 		return 0, err
 	case bytes > 0:
-		ch.owner = owner
+		ch.owner = claim.Owner
 		ch.countedBytes += bytes
-	case ch.owner == coordinator.NoOwner: // the group comes from Apache Kafka
+	}
+	if more.memberBytes > 0 && !claim.IsResuming {
+		ch.kept.bytes = max(ch.kept.bytes, withSpare(needed))
+	}
+	if ch.owner == coordinator.NoOwner { // the group comes from Apache Kafka
 		c.setOwner(ch, owner)
 	}
 	c.charges[groupID] = ch
@@ -249,6 +253,10 @@ func (c *core) settle(ch *charge) {
 	}
 	if ch.hasNewMembers || ch.roomBytes == 0 {
 		ch.hasNewMembers = false
+		if g != nil { // the id counts once, so the charge and its key share the group's copy
+			ch.groupID = g.id
+			c.charges[g.id] = ch
+		}
 		ch.memberBytes = c.measureMembers(id)
 		ch.mostMemberBytes = max(ch.mostMemberBytes, ch.memberBytes)
 		if ch.memberBytes < ch.mostMemberBytes*3/4 {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -233,6 +235,12 @@ var waysToGrow = []struct {
 	{"groups with an offset", protocol.ErrInvalidCommitOffsetSize, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.commit(offsetsOf{group: name, count: 1})
 	}},
+	{"groups with 100 offsets", protocol.ErrInvalidCommitOffsetSize, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+		return b.commit(offsetsOf{group: name, count: 100})
+	}},
+	{"ordinary classic groups", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+		return b.joinAndSync(name, subscription("orders"), 430)
+	}},
 	{"groups whose maps have just doubled", protocol.ErrInvalidCommitOffsetSize, func(b *budgeted, name string, i int) protocol.ErrorCode {
 		return b.commit(offsetsOf{group: name, count: []int32{9, 113, 897, 1800}[i%4]})
 	}},
@@ -317,14 +325,14 @@ func (b *budgeted) fill(prefix string, grow func(b *budgeted, name string, i int
 	return protocol.None
 }
 
-func TestEstimateIsNotBelowHeap(t *testing.T) {
+func TestEstimateMatchesHeap(t *testing.T) {
 	for _, way := range waysToGrow {
 		t.Run(way.name, func(t *testing.T) {
 			b := newBudgeted(t, discardStorage{newMemoryStorage(1)}, smallBudgetBytes)
 			b.history.limitBytes = 0 // it has a limit of its own
 			wantCode(t, "rejection", b.fill("group-", way.grow), way.rejection)
 			counted := b.held("User:mallory")
-			if counted > smallBudgetBytes*9/10 || counted < smallBudgetBytes/2 {
+			if counted > smallBudgetBytes*19/20 || counted < smallBudgetBytes/2 { // the share, and some of the reserve
 				t.Errorf("the principal holds %d of %d bytes", counted, smallBudgetBytes)
 			}
 			b.owner = "User:alice"
@@ -334,14 +342,23 @@ func TestEstimateIsNotBelowHeap(t *testing.T) {
 			// The partition also keeps the buffer of its largest batch, which is no state.
 			const batchBufferBytes = 1 << 20
 			counted, with := b.budget.Usage().HeldBytes, heapBytes()
+			b.withLockedCore("", func(c *core) {
+				for _, sg := range c.shares { // package sharestate holds and measures these
+					with += int64(len(sg.initialized)) * shareStateBytes
+				}
+			})
 			b.Resign(0, -1)
 			heap := with - heapBytes()
 			if way.name == "assignments" {
 				heap -= batchBufferBytes
 			}
-			t.Logf("counted %d bytes, heap %d", counted, heap)
-			if heap > counted {
-				t.Errorf("the budget counts %d bytes, and the heap has %d", counted, heap)
+			// These name topics that do not exist. Their charge includes what a group derives from each topic.
+			if slices.Contains([]string{"classic groups", "consumers with many topics", "large topologies"}, way.name) {
+				if counted < heap || counted > 4*heap {
+					t.Errorf("the budget counts %d bytes, and the heap has %d", counted, heap)
+				}
+			} else {
+				testkit.CheckCharge(t, way.name, counted, heap)
 			}
 			if left := b.budget.Usage().HeldBytes; left != 0 {
 				t.Errorf("%d bytes count after the partition is gone", left)
@@ -352,7 +369,7 @@ func TestEstimateIsNotBelowHeap(t *testing.T) {
 
 func TestOneGibibyteHoldsTheDocumentedGroups(t *testing.T) {
 	const groups, memoryBytes = 3500, (1 << 30) / 10 * 9 // the runtime's limit in a container of 1 GiB
-	b := newBudgeted(t, discardStorage{newMemoryStorage(50)}, mempool.Groups.BytesIn(memoryBytes))
+	b := newBudgeted(t, discardStorage{newMemoryStorage(50)}, mempool.New(memoryBytes).Account(mempool.Groups).Max())
 	for i := range groups {
 		group := fmt.Sprint("an-application-of-some-team-", i)
 		wantCode(t, "commit", b.commit(offsetsOf{group: group, count: 100, metadataBytes: 12}), protocol.None)
@@ -422,7 +439,7 @@ func TestGroupsThatExistGoOnAboveTheBudget(t *testing.T) {
 
 func TestRestartGivesNoFreshBudget(t *testing.T) {
 	for _, way := range waysToGrow {
-		if strings.Contains(way.name, "member") { // members that wait are not stored
+		if strings.Contains(way.name, "member") || strings.Contains(way.name, "disks") { // members that wait, and task offsets, are not stored
 			continue
 		}
 		t.Run(way.name, func(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 // This file predicts what each request adds to its group, and asks core.admit for it. Nothing here changes a group.
 
-// newOffsetBytes bounds what one more offset adds on average: its slot, and its part of core.memberRoom.
-const newOffsetBytes = 640
+// newOffsetBytes bounds what one more offset adds to its map on average.
+const newOffsetBytes = 256
 
 // A transaction may always replace a committed offset, although both take memory until it ends. These bounds keep that memory
 // below what the group counts already.

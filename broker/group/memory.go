@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// This file estimates the heap that a group takes, from its state alone. The estimates are upper bounds, which
-// TestEstimateIsNotBelowHeap checks. budget.go decides with them.
+// This file estimates the heap that a group takes, from its state alone. TestEstimateMatchesHeap checks the
+// estimates. budget.go decides with them.
 
 // Sizes of the slots of maps, and of structs together with their entries in the indexes, in bytes.
 const (
@@ -18,20 +18,21 @@ const (
 	taskSlotBytes      = 32
 	indexSlotBytes     = 32 // a slot of memberTable.owners, or of a map by name
 
-	groupBytes         = 1280 // the group, its charge and its timer
-	memberTableBytes   = 1024 // the maps of a group that has members
-	classicMemberBytes = 512
+	groupBytes         = 1024 // the group, its charge and its timer
+	memberTableBytes   = 1024 // the maps of a consumer, share or streams group
+	classicTableBytes  = 384  // the maps of a classic group that has members
+	classicMemberBytes = 288
 	modernMemberBytes  = 768
 	pendingMemberBytes = 96
 	nameBytes          = 64  // a topic in a member's subscription and in group.subscribed, without its characters
 	producerBytes      = 896 // the maps for a producer that has pending offsets in a group
-	pendingOffsetBytes = 256
+	pendingOffsetBytes = 192
 	keptTopicBytes     = 320
 	internalTopicBytes = 512 // an element of streamsPlan.missing, without its settings
 
 	// shareStateBytes is the state of a share group in one partition. A share coordinator holds it, which may be another
 	// broker, but only the group coordinator knows the principal.
-	shareStateBytes = 1024
+	shareStateBytes = 768
 )
 
 // Room that is counted before it is used, so that an ordinary group needs no more memory for its ordinary work.
@@ -40,9 +41,10 @@ const (
 	prepaidMetadataBytes = 32
 	// prepaidProtocolBytes is the least that the protocols and the assignment of a classic member count.
 	prepaidProtocolBytes = 1024
-	// prepaidMemberBytes is the room for members that every group has, besides the room for their assignments.
-	prepaidMemberBytes = 5 << 10
 )
+
+// minRoomBytes is the room for members that every group has, besides the room for their assignments; see room.go.
+const minRoomBytes = 5 << 10
 
 // allocationBytes returns what the allocator takes for n bytes. Size classes waste up to an eighth, and objects above
 // 32 KiB take whole pages.
@@ -110,12 +112,14 @@ func (c *core) measureOffsets(groupID string) (size offsetsSize) {
 	add := func(p partitionKey, metadata string) {
 		size.add(offsetsSize{metadataBytes(metadata), offsetRecordBytes(groupID, p, metadata)})
 	}
-	size.heapBytes = mapBytes(len(c.zooKeeper[groupID]), offsetSlotBytes)
+	if n := len(c.zooKeeper[groupID]); n > 0 {
+		size.heapBytes = stringBytes(groupID) + mapBytes(n, offsetSlotBytes)
+	}
 	for p, o := range c.zooKeeper[groupID] {
 		add(p, o.metadata)
 	}
 	for _, k := range c.kept[groupID] { // they count for no tenant
-		size.heapBytes += keptTopicBytes + mapBytes(len(k.offsets), offsetSlotBytes)
+		size.heapBytes += keptTopicBytes + stringBytes(groupID) + mapBytes(len(k.offsets), offsetSlotBytes)
 		for _, o := range k.offsets {
 			size.heapBytes += metadataBytes(o.metadata)
 		}
@@ -152,7 +156,10 @@ func (c *core) measureMembers(groupID string) (bytes int64) {
 	if g == nil {
 		return 0
 	}
-	bytes = memberTableBytes + stringBytes(g.protocolType, g.protocol)
+	bytes = stringBytes(g.protocolType, g.protocol)
+	if len(g.members) > 0 {
+		bytes += classicTableBytes
+	}
 	for id := range g.pending {
 		bytes += pendingMemberBytes + stringBytes(id)
 	}
@@ -160,30 +167,30 @@ func (c *core) measureMembers(groupID string) (bytes int64) {
 		bytes += m.heapBytes()
 	}
 	if g.consumer != nil {
-		bytes += g.consumer.heapBytes()
+		bytes += memberTableBytes + g.consumer.heapBytes()
 	}
 	if g.streams != nil {
-		bytes += g.streams.heapBytes()
+		bytes += memberTableBytes + g.streams.heapBytes()
 	}
 	return bytes
 }
 
-// memberRoom returns what the members of a group count at least, even if there are none: enough for a member that is
+// memberRoom returns the least room of a group: enough for a member that is
 // assigned every partition in which the group has an offset. So a group that has become empty can be joined again.
 func (c *core) memberRoom(groupID string) int64 {
 	g, sg := c.groups[groupID], c.shares[groupID]
 	switch {
 	case sg != nil:
-		return prepaidMemberBytes + sharedPartitionsBytes(sg.id, len(sg.initialized))
+		return minRoomBytes + sharedPartitionsBytes(sg.id, len(sg.initialized))
 	case g == nil:
-		return prepaidMemberBytes
+		return minRoomBytes
 	case g.streams != nil:
 		kept := g.streams.topology.heapBytes() + g.streams.descriptionBytes
-		return prepaidMemberBytes + kept + assignmentBytes(len(g.offsets), taskSlotBytes)
+		return minRoomBytes + kept + assignmentBytes(len(g.offsets), taskSlotBytes)
 	case g.consumer != nil:
-		return prepaidMemberBytes + g.consumer.keptBytes() + assignmentBytes(len(g.offsets), partitionSlotBytes)
+		return minRoomBytes + g.consumer.keptBytes() + assignmentBytes(len(g.offsets), partitionSlotBytes)
 	}
-	return prepaidMemberBytes + assignmentBytes(len(g.offsets), partitionSlotBytes)
+	return minRoomBytes + assignmentBytes(len(g.offsets), partitionSlotBytes)
 }
 
 func (m *member) heapBytes() int64 {
@@ -297,7 +304,7 @@ func (sg *shareGroup) heapBytes() int64 {
 	if sg.work != nil && len(sg.members) == 0 {
 		partitions += len(sg.work.partitions) // AlterShareGroupOffsets is creating states, or states are being removed
 	}
-	bytes := memberTableBytes + sharedPartitionsBytes(sg.id, partitions)
+	bytes := memberTableBytes + stringBytes(sg.id) + sharedPartitionsBytes(sg.id, partitions)
 	for _, m := range sg.members {
 		bytes += m.heapBytes()
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A group keeps room for as many members as it has had, so they can come back while the budget is full. The room counts
-// in the budget, and grows only by a claim. The group's own record has it in a header, for the next coordinator.
+// The room of a group is the size of as many members as it has had. Members within the room may use the reserve of the budget, so
+// they can come back while the budget is full. The room itself takes no memory, and grows only while the owner is within its
+// share. The group's own record has it in a header, for the next coordinator.
 
 const (
 	roomHeader      = "room"
@@ -43,20 +44,16 @@ func (c *core) keepRoom(ch *charge) {
 	if wanted <= kept.bytes {
 		return
 	}
-	if more := ch.otherBytes() + wanted - ch.countedBytes; more > 0 {
-		if err := c.account.Take(limit.Claim{Owner: ch.owner, Bytes: more, IsOptional: true}); err != nil {
-			return
-		}
-		ch.countedBytes += more
+	if err := c.account.Take(limit.Claim{Owner: ch.owner, IsOptional: true}); err == nil {
+		kept.bytes = wanted
 	}
-	kept.bytes = wanted
 }
 
 // roomToStore returns the value of the header for a group's record, or 0 if the room that every group has is enough. It
 // includes what has been admitted in this step.
 func (c *core) roomToStore(ch *charge) int64 {
-	if room := ch.countedBytes - ch.otherBytes(); room > c.memberRoom(ch.groupID) {
-		return room
+	if ch.kept.bytes > c.memberRoom(ch.groupID) {
+		return ch.kept.bytes
 	}
 	return 0
 }

@@ -3,11 +3,11 @@ package txn
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -27,13 +27,6 @@ func initProducerOf(c *Coordinator, owner, id string) outcome {
 	got := make(chan outcome, 1)
 	c.InitProducerID(context.Background(), owner, id, 60_000, NoProducer, func(p Producer, code protocol.ErrorCode) { got <- outcome{p, code} })
 	return <-got
-}
-
-func heapBytes() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
 }
 
 func TestTransactionalIDsCountForTheirPrincipal(t *testing.T) {
@@ -60,9 +53,10 @@ func TestTransactionalIDsCountForTheirPrincipal(t *testing.T) {
 	// The next coordinator knows the owner, and has less memory.
 	before := budget.Usage().HeldBytes
 	budget = limit.NewBudget(limitBytes / 2)
-	empty := heapBytes()
+	empty := testkit.LiveHeap()
 	c = startWithBudget(t, s, budget)
-	if heap, usage := heapBytes()-empty, budget.Usage(); usage.Owners[0] != (limit.Holding{Owner: "User:mallory", Bytes: before}) || heap > before {
+	want := limit.Holding{Owner: "User:mallory", Bytes: before, TransactionBytes: before, ShareBytes: limitBytes * 3 / 8}
+	if heap, usage := testkit.LiveHeap()-empty, budget.Usage(); usage.Owners[0] != want || heap > before {
 		t.Errorf("%d bytes counted before the load; after it the heap has %d: %+v", before, heap, usage)
 	}
 	if got := initProducerOf(c, "User:mallory", "new"); got.code != protocol.ErrCoordinatorNotAvailable {
@@ -79,10 +73,10 @@ func TestTransactionalIDsCountForTheirPrincipal(t *testing.T) {
 	}
 }
 
-func TestTransactionWithoutBudgetHasRoomForTenTopics(t *testing.T) {
+func TestTransactionWithoutBudgetHasRoomForEighteenTopics(t *testing.T) {
 	const limitBytes = 1 << 20
-	// A topic counts 144 bytes and twice its name, so a name of 952 characters takes 2 KiB.
-	for nameLength, want := range map[int]int{30: 10, 31: 9, 952: 1, 953: 0} {
+	// A topic counts 78 bytes and nine eighths of its name, so a name of 1,751 characters takes 2 KiB.
+	for nameLength, want := range map[int]int{30: 18, 1751: 1, 1752: 0} {
 		budget := limit.NewBudget(limitBytes)
 		c := startWithBudget(t, &memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}, budget)
 		producer := initProducerOf(c, "User:app", "id").Producer
@@ -97,5 +91,32 @@ func TestTransactionWithoutBudgetHasRoomForTenTopics(t *testing.T) {
 		if topics != want || code != protocol.ErrCoordinatorNotAvailable {
 			t.Errorf("names of %d characters: %v after %d topics, want %d topics", nameLength, code, topics, want)
 		}
+	}
+}
+
+func TestChargeMatchesHeap(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		topics int
+		isOpen bool
+	}{{name: "unused ids"}, {name: "finished transactions", topics: 2}, {name: "open transactions", topics: 5, isOpen: true}} {
+		budget := limit.NewBudget(1 << 30)
+		s := &memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}
+		c := startWithBudget(t, s, budget)
+		for i := range 2000 {
+			id := fmt.Sprint("orders-sink-7-", i)
+			producer := initProducerOf(c, strings.Clone("User:flink"), id).Producer
+			for topic := range tt.topics {
+				addPartition(c, id, producer, fmt.Sprint("orders-of-region-", topic))
+			}
+			if tt.topics > 0 && !tt.isOpen {
+				endTxn(c, id, producer, true)
+			}
+		}
+		with, charged := testkit.LiveHeap(), budget.Usage().HeldBytes
+		for p := range s.PartitionCount() {
+			c.Resign(p, -1)
+		}
+		testkit.CheckCharge(t, tt.name, charged, with-testkit.LiveHeap())
 	}
 }

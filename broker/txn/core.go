@@ -76,6 +76,7 @@ type core struct {
 	account          *limit.Account // may be nil
 	coordinatorEpoch int32
 	transactions     map[string]*transaction
+	mostTransactions int                       // the highest size of that map before a removal
 	retrying         map[*transaction]struct{} // transactions with a failed marker or completion record
 	decisions        int64
 	deferrals        int64

@@ -68,6 +68,9 @@ func (s partitionSet) without(p protocol.TopicPartition) partitionSet {
 	if !ok {
 		return s
 	}
+	if len(s) == 1 && len(s[0].Partitions) == 1 {
+		return nil // an empty slice would keep its array
+	}
 	out := slices.Clone(s)
 	if len(out[i].Partitions) == 1 {
 		return slices.Delete(out, i, i+1)

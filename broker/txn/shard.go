@@ -29,6 +29,7 @@ type machineActions = coordinator.Actions[*write]
 func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *write]) *shard {
 	s := &shard{coordinator: c, partition: p, loader: loader{core: newCore(&c.cfg, 0)}}
 	s.core.account = p.Account()
+	s.core.account.MarkAsTransactions()
 	return s
 }
 

@@ -2,10 +2,12 @@ package sharestate
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -57,5 +59,31 @@ func TestSeventeenthRangeCountsForAllShareGroups(t *testing.T) {
 		if err != nil || isCounted != (ranges > 16) {
 			t.Errorf("%d ranges: error %v, owners %+v", ranges, err, owners)
 		}
+	}
+}
+
+func TestChargeMatchesHeap(t *testing.T) {
+	const states, stateBytes = 500, 768 // the group coordinator counts the latter
+	for _, batches := range []int64{prepaidBatches, 200} {
+		budget := limit.NewBudget(1 << 30)
+		c := New(Options{Storage: new(memory), Budget: budget})
+		t.Cleanup(c.Close)
+		c.BecomeLeader(0, 0)
+		var w locks.Write
+		for i := range batches {
+			w.Batches = append(w.Batches, locks.Batch{First: 2*i + 1, Last: 2*i + 1, State: locks.Acknowledged})
+		}
+		for i := range states {
+			k := Key{Group: fmt.Sprint("group-", i)}
+			if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 0, done) }); err != nil {
+				t.Fatal(err)
+			}
+			if err := callWhenLoaded(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		with, charged := testkit.LiveHeap(), budget.Usage().HeldBytes+states*stateBytes
+		c.Resign(0, -1)
+		testkit.CheckCharge(t, fmt.Sprint("states with ", batches, " batches"), charged, with-testkit.LiveHeap())
 	}
 }

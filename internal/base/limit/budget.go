@@ -23,16 +23,39 @@ const uncountedDivisor = 16
 // rejectionMemory is how long [Budget.Usage] lists an owner after its last rejection.
 const rejectionMemory = time.Minute
 
+// The reserve is a part of the largest size of the budget, and comes on top of it.
+const (
+	reserveDivisor  = 16
+	minReserveBytes = 512 << 10
+)
+
+// Memory is the pool from which a [Budget] takes its memory. *mempool.Account implements it.
+type Memory interface {
+	Limit() int64
+	Max() int64
+	SetWithRoom(bytes, roomBytes int64)
+}
+
+type fixedMemory int64
+
+func (m fixedMemory) Limit() int64         { return int64(m) }
+func (m fixedMemory) Max() int64           { return int64(m) }
+func (fixedMemory) SetWithRoom(_, _ int64) {}
+
 // Budget divides memory among the owners of long-lived state, such as the principals that have created groups. It rejects
 // growth, and never asks for anything to be dropped: state that is loaded counts even if it is more than the budget.
 //
 // The state is counted in an [Account] for each part of it that is loaded and dropped as a whole. A Budget and its accounts
 // are safe for concurrent use, and their lock is a leaf. A nil Budget has nil accounts, which count and reject nothing.
 //
+// New things are rejected first, and then the growth of existing ones. An owner without room can still resume what it has, from a
+// reserve that all owners share.
+//
 // If an owner holds more than 3/11 of the budget, another can take so much of the rest that the first cannot create new
 // state.
 type Budget struct {
-	limitBytes int64
+	memory      Memory
+	isInCluster func() bool
 
 	mu         sync.Mutex
 	totalBytes int64                // Invariant: the sum of held
@@ -41,6 +64,11 @@ type Budget struct {
 	rejections int64                // claims that got ErrOverBudget
 	rejected   map[string]time.Time // the last rejection of each owner
 
+	// drawn is how much each owner has grown since it first needed the reserve. Owners with nothing are removed.
+	drawn map[string]int64
+	// transactions is the part of held that is transactional ids.
+	transactions map[string]int64
+
 	// excessBytes is what loads have brought beyond the share of one owner, as when a broker takes over the state of another.
 	// Invariant: it is at most aboveShareLocked.
 	excessBytes int64
@@ -48,7 +76,30 @@ type Budget struct {
 
 // NewBudget returns a budget of limitBytes.
 func NewBudget(limitBytes int64) *Budget {
-	return &Budget{limitBytes: limitBytes, held: map[string]int64{}, rejected: map[string]time.Time{}}
+	return NewBudgetIn(fixedMemory(limitBytes), func() bool { return false })
+}
+
+// NewBudgetIn returns a budget whose size follows a pool. isInCluster reports whether there are other brokers, and must take no lock.
+func NewBudgetIn(memory Memory, isInCluster func() bool) *Budget {
+	return &Budget{memory: memory, isInCluster: isInCluster, held: map[string]int64{}, rejected: map[string]time.Time{},
+		drawn: map[string]int64{}, transactions: map[string]int64{}}
+}
+
+// limitBytes returns the present size. In a cluster a third of the pool stays free, so that two brokers can take over from a third.
+func (b *Budget) limitBytes() int64 {
+	if b.isInCluster() {
+		return b.memory.Limit() / 3 * 2
+	}
+	return b.memory.Limit()
+}
+
+// publishLocked counts the state in the pool, with the room for further owners and for a takeover.
+func (b *Budget) publishLocked() {
+	room := b.totalBytes / int64(Established)
+	if b.isInCluster() {
+		room += (b.totalBytes + room) / 2
+	}
+	b.memory.SetWithRoom(b.totalBytes, room)
 }
 
 // Usage is the state of a [Budget] at one moment.
@@ -60,16 +111,18 @@ type Usage struct {
 
 // Holding is what one owner holds.
 type Holding struct {
-	Owner      string
-	Bytes      int64
-	IsRejected bool // a claim of the owner was rejected in the last minute
+	Owner            string
+	Bytes            int64
+	TransactionBytes int64 // the part of Bytes that is transactional ids
+	ShareBytes       int64 // the value of Bytes from which new things are rejected
+	IsRejected       bool  // a claim of the owner was rejected in the last minute
 }
 
 // Usage returns the present state.
 func (b *Budget) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	u := Usage{LimitBytes: b.limitBytes, HeldBytes: b.totalBytes, Rejections: b.rejections}
+	u := Usage{LimitBytes: b.limitBytes(), HeldBytes: b.totalBytes, Rejections: b.rejections}
 	for owner, at := range b.rejected {
 		if time.Since(at) > rejectionMemory {
 			delete(b.rejected, owner)
@@ -77,9 +130,11 @@ func (b *Budget) Usage() Usage {
 			u.Owners = append(u.Owners, Holding{Owner: owner, IsRejected: true})
 		}
 	}
+	largest := b.largestLocked()
 	for owner, bytes := range b.held {
 		_, isRejected := b.rejected[owner]
-		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, IsRejected: isRejected})
+		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, TransactionBytes: b.transactions[owner],
+			ShareBytes: max(0, b.shareLocked(owner, b.totalBytes-bytes, largest, CannotWait)), IsRejected: isRejected})
 	}
 	slices.SortFunc(u.Owners, func(x, y Holding) int {
 		return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Owner, y.Owner))
@@ -99,29 +154,55 @@ func (b *Budget) Open() *Account {
 	return &Account{budget: b, held: map[string]int64{}, isLoading: true}
 }
 
-// hasRoomLocked reports whether the owner may hold heldBytes when all owners together hold totalBytes.
-func (b *Budget) hasRoomLocked(owner string, heldBytes, totalBytes int64, priority Priority) bool {
-	others := totalBytes - heldBytes
-	if heldBytes <= Share(b.limitBytes, others, priority) {
-		return true
+// largestLocked returns what the largest owner holds if there is an excess, and else 0.
+func (b *Budget) largestLocked() (bytes int64) {
+	if b.excessBytes > 0 {
+		for _, held := range b.held {
+			bytes = max(bytes, held)
+		}
 	}
-	if b.excessBytes == 0 {
-		return false
+	return bytes
+}
+
+// shareLocked returns what the owner may hold beside othersBytes. largestBytes is the result of largestLocked.
+func (b *Budget) shareLocked(owner string, othersBytes, largestBytes int64, priority Priority) int64 {
+	limit, others := b.limitBytes(), max(0, othersBytes-b.drawnByOthersLocked(owner))
+	share := Share(limit, others, priority)
+	if b.held[owner] >= largestBytes {
+		return share
 	}
 	// The excess must not lock the smaller owners out, so it does not count against them. It is taken from the largest
 	// owner alone, so that the others together never get more than the budget, however often state is loaded.
-	var largest int64
-	for other, bytes := range b.held {
+	return max(share, min(largestBytes-1, Share(limit, others-min(b.excessBytes, largestBytes), priority)))
+}
+
+func (b *Budget) drawnByOthersLocked(owner string) (bytes int64) {
+	for other, drawn := range b.drawn {
 		if other != owner {
-			largest = max(largest, bytes)
+			bytes += drawn
 		}
 	}
-	return heldBytes < largest && heldBytes <= Share(b.limitBytes, others-min(b.excessBytes, largest), priority)
+	return bytes
+}
+
+// mayDrawLocked reports whether the owner may take more bytes from the reserve.
+func (b *Budget) mayDrawLocked(owner string, bytes int64) bool {
+	reserve := max(b.memory.Max()/reserveDivisor, minReserveBytes)
+	return b.drawn[owner]+bytes <= Share(reserve, b.drawnByOthersLocked(owner), CannotWait)
+}
+
+// repayLocked frees the reserve of the owners that needed it only while their share was unknown.
+func (b *Budget) repayLocked() {
+	for owner := range b.drawn {
+		if held := b.held[owner]; b.loading == 0 && held <= Share(b.limitBytes(), b.totalBytes-held, Established) {
+			delete(b.drawn, owner)
+		}
+	}
 }
 
 // aboveShareLocked returns by how much all owners together hold more than one owner can take.
 func (b *Budget) aboveShareLocked() int64 {
-	return max(0, b.totalBytes-Share(b.limitBytes, 0, Established))
+	return max(0, b.totalBytes-Share(b.limitBytes(), 0, Established))
 }
 
 // Account is the part of a [Budget] that one body of state holds, by owner.
@@ -129,8 +210,19 @@ type Account struct {
 	budget *Budget
 
 	// Guarded by budget.mu.
-	held      map[string]int64 // nil once the account is closed
-	isLoading bool
+	held             map[string]int64 // nil once the account is closed
+	isLoading        bool
+	isOfTransactions bool
+}
+
+// MarkAsTransactions says that the account counts transactional ids. It must be called while the account is empty.
+func (a *Account) MarkAsTransactions() {
+	if a == nil {
+		return
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	a.isOfTransactions = true
 }
 
 // Claim asks for memory for one thing, such as a group.
@@ -138,6 +230,9 @@ type Claim struct {
 	Owner string
 	Bytes int64 // the growth
 	IsNew bool  // the thing does not exist yet
+
+	// IsResuming means that the thing goes back to its ordinary work, so the claim may use the reserve. It changes no owner.
+	IsResuming bool
 
 	// IsOptional means that no request fails if the claim is rejected, so [Budget.Usage] does not report that.
 	IsOptional bool
@@ -162,18 +257,31 @@ func (a *Account) Take(c Claim) error {
 	if c.IsNew {
 		priority = CannotWait
 	}
-	if !b.hasRoomLocked(c.Owner, held, b.totalBytes+c.Bytes, priority) {
+	hasRoom := held <= b.shareLocked(c.Owner, b.totalBytes+c.Bytes-held, b.largestLocked(), priority)
+	isUncounted := b.loading > 0 && held > b.limitBytes()/uncountedDivisor
+	var drawn int64
+	switch {
+	case hasRoom && !isUncounted:
+	case c.IsResuming && b.mayDrawLocked(c.Owner, c.Bytes):
+		drawn = b.drawn[c.Owner] + c.Bytes
+	case hasRoom:
+		return ErrUncounted
+	default:
 		if !c.IsOptional {
 			b.rejections++
 			b.rejected[c.Owner] = time.Now()
 		}
 		return ErrOverBudget
 	}
-	if b.loading > 0 && held > b.limitBytes/uncountedDivisor {
-		return ErrUncounted
+	if c.FormerBytes > 0 {
+		a.addLocked(c.FormerOwner, -c.FormerBytes)
+		a.addLocked(c.Owner, c.FormerBytes)
 	}
-	a.addLocked(c.FormerOwner, -c.FormerBytes)
-	a.addLocked(c.Owner, c.FormerBytes+c.Bytes)
+	a.growLocked(c.Owner, c.Bytes)
+	delete(b.drawn, c.Owner)
+	if drawn > 0 {
+		b.drawn[c.Owner] = drawn
+	}
 	return nil
 }
 
@@ -184,7 +292,23 @@ func (a *Account) Add(owner string, bytes int64) {
 	}
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
+	a.growLocked(owner, bytes)
+}
+
+// growLocked is addLocked for memory that is taken or freed, and does not only change its owner.
+func (a *Account) growLocked(owner string, bytes int64) {
+	if a.held == nil {
+		return
+	}
+	b := a.budget
 	a.addLocked(owner, bytes)
+	if drawn := b.drawn[owner]; drawn > 0 && !a.isLoading {
+		addOrDelete(b.drawn, owner, max(bytes, -drawn))
+	}
+	if b.excessBytes > 0 {
+		b.excessBytes = min(b.excessBytes, b.aboveShareLocked())
+	}
+	b.publishLocked()
 }
 
 // Move lets bytes that count for one owner count for another. It always succeeds.
@@ -205,7 +329,9 @@ func (a *Account) addLocked(owner string, bytes int64) {
 	a.budget.totalBytes += bytes
 	addOrDelete(a.held, owner, bytes)
 	addOrDelete(a.budget.held, owner, bytes)
-	a.budget.excessBytes = min(a.budget.excessBytes, a.budget.aboveShareLocked())
+	if a.isOfTransactions {
+		addOrDelete(a.budget.transactions, owner, bytes)
+	}
 }
 
 func addOrDelete[Owner comparable](held map[Owner]int64, owner Owner, bytes int64) {
@@ -226,6 +352,7 @@ func (a *Account) Loaded() {
 		a.isLoading = false
 		a.budget.loading--
 		a.budget.excessBytes = a.budget.aboveShareLocked()
+		a.budget.repayLocked()
 	}
 }
 
@@ -238,7 +365,7 @@ func (a *Account) Close() {
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	for owner, bytes := range a.held {
-		a.addLocked(owner, -bytes)
+		a.growLocked(owner, -bytes)
 	}
 	a.held = nil
 }

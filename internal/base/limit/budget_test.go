@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 func loadedAccount(b *Budget) *Account {
@@ -31,7 +33,7 @@ func TestBudgetLeavesAShareForOthers(t *testing.T) {
 			t.Errorf("owner %d gets nothing", i)
 		}
 	}
-	if u := b.Usage(); u.HeldBytes > u.LimitBytes || u.Owners[0] != (Holding{Owner: "first", Bytes: 7000, IsRejected: true}) {
+	if u := b.Usage(); u.HeldBytes > u.LimitBytes || u.Owners[0] != (Holding{Owner: "first", Bytes: 7000, ShareBytes: 5262, IsRejected: true}) {
 		t.Errorf("usage: %+v", u)
 	}
 	a.Close()
@@ -75,6 +77,52 @@ func TestOwnerOfThreeEleventhsCanBeLockedOut(t *testing.T) {
 		takeAll(a, "second", false)
 		if err := a.Take(Claim{Owner: "first", Bytes: 1, IsNew: true}); !errors.Is(err, want) {
 			t.Errorf("an owner of %d bytes gets %v, want %v", held, err, want)
+		}
+	}
+}
+
+// takeKiB returns how much the owner gets in claims of 1 KiB.
+func takeKiB(a *Account, c Claim) (bytes int64) {
+	c.Bytes = 1 << 10
+	for a.Take(c) == nil {
+		bytes += c.Bytes
+	}
+	return bytes
+}
+
+func TestReserveIsSharedAndComesBack(t *testing.T) {
+	const limitBytes, reserve = 16 << 20, 1 << 20
+	a := NewBudget(limitBytes).Open()
+	a.Add("first", 2*limitBytes)
+	a.Add("second", 2*limitBytes)
+	a.Loaded()
+	for range 3 {
+		first := takeKiB(a, Claim{Owner: "first", IsResuming: true})
+		a.Move("first", "second", first) // this frees nothing
+		again := takeKiB(a, Claim{Owner: "first", IsResuming: true})
+		second := takeKiB(a, Claim{Owner: "second", IsResuming: true})
+		if first != reserve*3/4 || again != 0 || second != reserve*3/16 {
+			t.Fatalf("the owners get %d, %d and %d", first, again, second)
+		}
+		a.Add("first", -first)
+		a.Add("second", -second)
+	}
+}
+
+func TestOtherPoolsLeaveTheRoomOfABudget(t *testing.T) {
+	for _, isInCluster := range []bool{false, true} {
+		memory := mempool.New(64 << 20)
+		groups, producers := memory.Account(mempool.Groups), memory.Account(mempool.Producers)
+		a := loadedAccount(NewBudgetIn(groups, func() bool { return isInCluster }))
+		first := takeKiB(a, Claim{Owner: "first"})
+		producers.Set(producers.Limit())
+		second := takeKiB(a, Claim{Owner: "second", IsNew: true})
+		if first < groups.Max()/2 || second < first/10 || (isInCluster && (first+second)*3/2 > groups.Limit()) {
+			t.Errorf("in a cluster: %t; the owners get %d and %d of %d", isInCluster, first, second, groups.Limit())
+		}
+		a.Close()
+		if groups.Held() != 0 {
+			t.Errorf("an empty budget keeps %d bytes", groups.Held())
 		}
 	}
 }
