@@ -197,7 +197,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		producers.Discard()
 		return err
 	}
-	if err := l.checkFirstBatchLocked(producers, &r.Header, a.Options.Origin); err != nil {
+	if err := l.checkFirstBatchLocked(producers, &r.Header, &a.Options); err != nil {
 		producers.Discard()
 		return err
 	}

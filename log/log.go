@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -42,6 +43,9 @@ type AppendOptions struct {
 	LeaderEpoch    int32
 	RequestVersion int16 // version of the Produce request; the newest version if the broker itself appends
 	Origin         AppendOrigin
+
+	// Principal is the client that writes. Its new producers may have to wait for memory. It is nil if the broker itself appends.
+	Principal *limit.Principal
 
 	// Verification is required for a transactional batch of a client, and nil for others.
 	Verification *Verification
@@ -167,7 +171,7 @@ type Log struct {
 	// copiesBegun counts the calls of [Log.BoundsForCopy]. It is changed under mu.
 	copiesBegun atomic.Uint32
 
-	snapshotBytes int64 // bytes appended since the newest producer snapshot
+	snapshotBytes int64 // bytes appended since the newest producer snapshot; forgotten producers count too
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.
 	missing int64

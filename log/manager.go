@@ -51,6 +51,8 @@ type ManagerOptions struct {
 	DelayWindow time.Duration
 	// MaxOpenSegments limits the open segments across all logs. The default is half the descriptor limit, at most 8192.
 	MaxOpenSegments int
+	// Memory is the node's memory; by default a budget of its own.
+	Memory *mempool.Budget
 	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in their pool.
 	MaxProducers int
 	// MaxSegments is the number of segments in all logs from which small ones are no longer rolled. The default is as many
@@ -101,11 +103,8 @@ func (o *ManagerOptions) setDefaults() {
 		}
 	}
 	o.MaxOpenSegments = max(o.MaxOpenSegments, 1)
-	if o.MaxProducers <= 0 {
-		o.MaxProducers = int(mempool.Producers.Bytes() / producerSize)
-	}
-	if o.MaxSegments <= 0 {
-		o.MaxSegments = int(mempool.Segments.Bytes() / segmentMemory)
+	if o.Memory == nil {
+		o.Memory = mempool.New(0)
 	}
 	o.FS = env.OrOS(o.FS)
 	if o.BootID == "" {
@@ -174,7 +173,7 @@ type Manager struct {
 
 	askRemovalLimit atomic.Pointer[func(context.Context, []RemovalQuery) []RemovalLimit] // see LimitRemovals
 
-	producerCount int // number of producers in all logs when RunProducerLimit, its only user, last counted
+	producerLimit producerLimit
 
 	rolls              atomic.Int64 // since RunSegmentLimit last ran
 	segmentsPerLog     atomic.Int32 // a log with so many segments rolls no small one; 0 while the limit is not reached
@@ -215,6 +214,7 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }
 	m.longScanners.New = func() any { return newBatchScanner(longScanWindow) }
 	m.brokerEpoch.Store(-1)
+	m.producerLimit.init(opts.Now())
 	if err := m.open(ctx); err != nil {
 		for _, d := range m.dirs {
 			d.unlock()

@@ -1,57 +1,251 @@
 package log
 
 import (
+	"hash/maphash"
+	"maps"
 	"math"
 	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/log/internal/producer"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The state of a producer stays in the memory of all replicas for producer.id.expiration.ms (a day by default), and
-// clients choose their producer ids themselves. A client that uses a new id for each batch, on purpose or because its
-// processes live for seconds only, could use up the memory of every broker, as it can with Apache Kafka. So the producers
-// in all logs together are limited. Beyond the limit, the logs with the most producers forget those that have not written
-// for the longest time.
+// The state of a producer stays in the memory of all replicas for producer.id.expiration.ms (a day by default). A client that uses
+// a new id for each batch could use up the memory of every broker, as it can with Apache Kafka. So the producers in all logs
+// together are limited. A forgotten producer can continue, but a retry of its last batches would be stored twice. Therefore:
 //
-// A forgotten producer can continue: its next batch is accepted as if it came from a new producer. However, a retry of its
-// last batch would not be recognized as a duplicate. That does not happen in practice, because retries come within minutes
-// and the most recently active producers are kept.
+//  1. Above three quarters of the limit, the logs forget producers that have not written for producer.RetryWindow.
+//  2. A new producer waits if its principal has used up its share.
+//  3. Replication and transactions never wait. If they exceed the limit, the logs forget producers whose transaction has ended.
+//     Then followers forget producers that may retry. A leader never does.
+//
+// Producers that come from replication, a transaction or a load have no owner. So that they cannot lock out every principal, a
+// part of the limit is a reserve in which they do not count.
 
-// producerSize is the memory that one producer takes, including its map entry.
-const producerSize = 256
+const (
+	// producerSize is the memory that one producer takes, including its map entry.
+	producerSize = 196
+	// producerReserveDivisor gives the part of the limit that is the reserve.
+	producerReserveDivisor = 16
 
-// RunProducerLimit enforces the limit on the number of producers. The background loop calls it every second.
-func (m *Manager) RunProducerLimit() {
-	limit := m.opts.MaxProducers
-	if m.producerCount+m.opts.ProducerState.Added() <= limit {
-		return
+	// A census visits every producer, so it is frequent only near the limit.
+	censusInterval        = time.Minute
+	crowdedCensusInterval = 10 * time.Second
+
+	// Each principal has two owners, which differ in their lowest bits.
+	inShare   producer.Owner = 1
+	inReserve producer.Owner = 2
+)
+
+// ProducerRetryWindow is how long after its last write a leader keeps a producer, however short the memory is.
+const ProducerRetryWindow = producer.RetryWindow
+
+// errProducerMustWait has a code that all clients retry, and that says that nothing was written.
+var errProducerMustWait = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The broker has no memory for another producer id of this principal.")
+
+// ProducerUsage describes the memory for producers. A producer counts once for each partition. Times are those of
+// [ManagerOptions.Now], and zero if the event has not happened.
+type ProducerUsage struct {
+	Count      int                     // at the last census
+	ForgetFrom int                     // the count above which idle producers are forgotten
+	Largest    protocol.TopicPartition // the partition with the most producers
+
+	Waited           time.Time // a new producer was last rejected
+	WaitingPrincipal limit.Principal
+	Forgot           time.Time // producers were last forgotten before their expiry
+	ForgotActive     time.Time // a follower last forgot producers that may retry
+
+	Now time.Time
+}
+
+// producerLimit counts the producers of all logs.
+type producerLimit struct {
+	// Constant after init.
+	seed   maphash.Seed
+	origin time.Time // lies before every census
+
+	lastCensus time.Duration // since origin; used by RunProducerLimit alone
+
+	mu       sync.Mutex // a leaf lock
+	usage    ProducerUsage
+	byOwner  map[producer.Owner]int // at the last census, plus those admitted since
+	reserved int                    // Invariant: the sum of byOwner for the owners in the reserve
+}
+
+func (p *producerLimit) init(now time.Time) {
+	p.seed, p.origin, p.byOwner = maphash.MakeSeed(), now.Add(-censusInterval), map[producer.Owner]int{}
+}
+
+// maxProducers returns the present limit.
+func (m *Manager) maxProducers() int {
+	if m.opts.MaxProducers > 0 {
+		return m.opts.MaxProducers
 	}
-	m.opts.ProducerState.ResetAdded()
-	logs := m.currentAndFutureLogs()
-	counts := make([]int, len(logs))
-	m.producerCount = 0
+	return int(m.opts.Memory.Account(mempool.Producers).Limit() / producerSize)
+}
+
+// ProducerUsage returns the present state.
+func (m *Manager) ProducerUsage() ProducerUsage {
+	m.producerLimit.mu.Lock()
+	usage := m.producerLimit.usage
+	m.producerLimit.mu.Unlock()
+	usage.ForgetFrom, usage.Now = m.maxProducers()*3/4, m.opts.Now()
+	return usage
+}
+
+// admitProducer counts the producer of a prepared batch, which is new in its log, or returns errProducerMustWait.
+func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.RecordBatch, principal *limit.Principal) error {
+	if principal == nil || h.IsTransactional() {
+		return nil
+	}
+	p, most, now := &m.producerLimit, m.maxProducers(), m.opts.Now()
+	reserve := most / producerReserveDivisor
+	owner := producer.Owner(maphash.Comparable(p.seed, limit.ByPrincipal(*principal))) &^ (inShare | inReserve)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	hasRoom := func(own, all, size int, priority limit.Priority) bool {
+		return int64(own) < limit.Share(int64(size), int64(max(0, all-own)), priority)
+	}
+	switch count := p.usage.Count + m.opts.ProducerState.Added(); {
+	case hasRoom(p.byOwner[owner|inShare], count-p.reserved, most-reserve, limit.Established):
+		owner |= inShare
+	case hasRoom(p.byOwner[owner|inReserve], p.reserved, reserve, limit.CanWait):
+		owner |= inReserve
+		p.reserved++
+	default:
+		p.usage.Waited, p.usage.WaitingPrincipal = now, *principal
+		return errProducerMustWait
+	}
+	p.byOwner[owner]++
+	producers.SetOwner(h.ProducerID, owner)
+	return nil
+}
+
+// RunProducerLimit counts the producers, and forgets some if they are too many. The background loop calls it every second.
+func (m *Manager) RunProducerLimit() {
+	p, usage, added := &m.producerLimit, m.ProducerUsage(), m.opts.ProducerState.Added()
+	now, count := usage.Now.Sub(p.origin), usage.Count+added
+	interval := censusInterval
+	if count > usage.ForgetFrom {
+		interval = crowdedCensusInterval
+	}
+	hasGrown := added > usage.ForgetFrom/32
+	if count > 0 && (hasGrown || now-p.lastCensus >= interval) {
+		p.lastCensus = now
+		count = m.enforceProducerLimit(now)
+	}
+	bytes := int64(count) * producerSize
+	m.opts.Memory.Account(mempool.Producers).SetWithRoom(bytes, bytes/int64(limit.Established))
+}
+
+// enforceProducerLimit takes a census, forgets producers as needed, and returns how many are left. Producers that are added while
+// it runs may count twice until the next census.
+func (m *Manager) enforceProducerLimit(now time.Duration) int {
+	p := &m.producerLimit
+	p.mu.Lock()
+	before, added := maps.Clone(p.byOwner), m.opts.ProducerState.Added()
+	p.mu.Unlock()
+
+	c, most := takeProducerCensus(m.currentAndFutureLogs(), now), m.maxProducers()
+	var forgotten, active int
+	if c.count > most*3/4 {
+		forgotten = c.forget(producer.Idle, most*11/16, 0)
+	}
+	if c.count > most {
+		forgotten += c.forget(producer.BetweenTxns, most*15/16, 0)
+	}
+	if c.count > most {
+		active = c.forget(producer.MayRetry, most*15/16, most/8) // followers keep their newest, even if leaders fill the limit
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for owner, count := range p.byOwner {
+		c.byOwner[owner] += count - before[owner]
+	}
+	maps.DeleteFunc(c.byOwner, func(_ producer.Owner, count int) bool { return count <= 0 })
+	p.byOwner, p.reserved = c.byOwner, 0
+	for owner, count := range p.byOwner {
+		if owner&inReserve != 0 {
+			p.reserved += count
+		}
+	}
+	m.opts.ProducerState.NoteCounted(added)
+	p.usage.Count, p.usage.Largest = c.count, c.largest
+	if forgotten+active > 0 {
+		p.usage.Forgot = p.origin.Add(now)
+	}
+	if active > 0 {
+		p.usage.ForgotActive = p.usage.Forgot
+	}
+	return c.count
+}
+
+// producerCensus is one count of the producers in all logs.
+type producerCensus struct {
+	now     time.Duration
+	logs    []*Log
+	byLog   []producer.Census
+	byOwner map[producer.Owner]int
+	count   int
+	largest protocol.TopicPartition
+}
+
+func takeProducerCensus(logs []*Log, now time.Duration) *producerCensus {
+	c := &producerCensus{now: now, logs: logs, byLog: make([]producer.Census, len(logs)), byOwner: map[producer.Owner]int{}}
+	most := 0
 	for i, l := range logs {
+		count := 0
 		l.mu.Lock()
 		if l.producers != nil {
-			counts[i] = l.producers.ProducerCount()
+			c.byLog[i], count = l.producers.TakeCensus(now, c.byOwner), l.producers.ProducerCount()
 		}
 		l.mu.Unlock()
-		m.producerCount += counts[i]
+		c.count += count
+		if count > most {
+			most, c.largest = count, l.partition
+		}
 	}
-	if m.producerCount <= limit {
-		return
+	return c
+}
+
+// forget forgets producers with this risk until all logs together have target producers, or only keep with this risk are left.
+// The logs with the most lose them first. It returns how many it has forgotten.
+func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten int) {
+	counts, candidates := make([]int, len(c.logs)), 0
+	for i, l := range c.logs {
+		if l.mayForget(risk) {
+			counts[i] = c.byLog[i][risk]
+			candidates += counts[i]
+		}
 	}
-	most, forgotten := maxMinFairCap(counts, limit-limit/10), 0
-	for i, l := range logs {
+	most := maxMinFairCap(counts, max(keep, candidates-(c.count-target)))
+	for i, l := range c.logs {
 		if counts[i] <= most {
 			continue
 		}
 		l.mu.Lock()
-		if l.producers != nil {
-			forgotten += l.producers.ForgetOldest(most)
+		if l.producers != nil && l.mayForget(risk) {
+			n := l.producers.ForgetOldest(counts[i]-most, risk, c.now, c.byOwner)
+			forgotten += n
+			// A start after a kill loads them again. So a snapshot is due when they are an eighth of those that are left.
+			l.snapshotBytes += 8 * snapshotEvery * int64(n) / int64(1+l.producers.ProducerCount())
 		}
 		l.mu.Unlock()
 	}
-	m.producerCount -= forgotten
-	m.opts.Logger.Warn("too many producer ids are in use, the oldest are forgotten", "limit", limit, "forgotten", forgotten)
+	c.count -= forgotten
+	return forgotten
+}
+
+// mayForget reports whether the log may forget producers with this risk. A log without a role may be about to lead, and a future
+// log may replace a leader's.
+func (l *Log) mayForget(risk producer.Risk) bool {
+	isFollower := !l.leading.Load() && l.LeaderEpoch() != noLeaderEpoch && !l.IsFuture()
+	return risk != producer.MayRetry || isFollower
 }
 
 // maxMinFairCap returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at

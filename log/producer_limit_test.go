@@ -1,58 +1,148 @@
 package log
 
 import (
+	"errors"
+	"fmt"
 	"testing"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A client that uses another producer id for each batch does not use up the memory of the broker, and other producers
-// notice nothing.
-func TestProducersAreLimited(t *testing.T) {
-	fsys := newFaultyFS()
-	m, logs := openPartitions(t, fsys, 2, func(o *ManagerOptions) { o.NoBackground, o.MaxProducers = true, 100 })
-	defer kill(m)
-	write := func(l *Log, id int64, sequence int32, transactional bool) AppendInfo {
-		t.Helper()
-		producer := protocol.Producer{ID: id, BaseSequence: sequence}
-		b, err := protocol.AppendBatch(nil, protocol.BatchOptions{LeaderEpoch: -1, Producer: &producer, Transactional: transactional},
-			protocol.Record{Timestamp: 1, Value: []byte("x")})
-		if err != nil {
-			t.Fatal(err)
+// limitedProducers is two leaders with a limit on their producers.
+type limitedProducers struct {
+	*Manager
+	t     *testing.T
+	logs  []*Log
+	clock clock.Clock
+}
+
+func newLimitedProducers(t *testing.T, most int) *limitedProducers {
+	p := &limitedProducers{t: t}
+	p.Manager, p.logs = openPartitions(t, newFaultyFS(), 2, func(o *ManagerOptions) {
+		o.NoBackground, o.MaxProducers, o.Now = true, most, p.clock.Now
+	})
+	t.Cleanup(func() { kill(p.Manager) })
+	return p
+}
+
+// write appends a record with an old timestamp. The user "flink" writes in transactions, and "" is the broker.
+func (p *limitedProducers) write(partition int, user string, id int64, sequence int32) (AppendInfo, error) {
+	batch, err := protocol.AppendBatch(nil,
+		protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: id, BaseSequence: sequence}, Transactional: user == "flink"},
+		protocol.Record{Timestamp: time.Now().Add(-time.Hour).UnixMilli(), Value: []byte("x")})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	opts := AppendOptions{RequestVersion: 9}
+	if user != "" {
+		opts.Principal = &limit.Principal{Type: "User", Name: user}
+	}
+	return appendAsLeader(p.logs[partition], batch, opts)
+}
+
+// add writes with up to count new producers, and returns how many did not have to wait.
+func (p *limitedProducers) add(partition int, user string, firstID, count int64) int64 {
+	p.t.Helper()
+	for i := range count {
+		if _, err := p.write(partition, user, firstID+i, 0); errors.Is(err, protocol.ErrNotEnoughReplicas) {
+			return i
+		} else if err != nil {
+			p.t.Fatal(err)
 		}
-		info, err := appendAsLeader(l, b, AppendOptions{RequestVersion: 9})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return info
+		p.RunProducerLimit()
 	}
-	for id := range int64(20) {
-		write(logs[1], id, 0, false)
+	return count
+}
+
+func (p *limitedProducers) pass(minutes int) {
+	for range minutes {
+		p.clock.Advance(time.Minute, func() {})
+		p.RunProducerLimit()
 	}
-	write(logs[0], 1, 0, true)
-	write(logs[0], 2, 0, false)
-	for id := range int64(1000) {
-		write(logs[0], 1000+id, 0, false)
-		if id%50 == 0 {
-			write(logs[0], 3, int32(id/50), false)
-			m.RunProducerLimit()
-		}
+}
+
+func (p *limitedProducers) wantDuplicate(partition int, id int64, sequence int32, want bool) {
+	p.t.Helper()
+	if info, err := p.write(partition, "ann", id, sequence); err != nil || info.Duplicate != want {
+		p.t.Errorf("producer %d, sequence %d: duplicate %t, error %v", id, sequence, info.Duplicate, err)
 	}
-	m.RunProducerLimit()
-	if n := len(logs[0].ActiveProducers()) + len(logs[1].ActiveProducers()); n > 100 || n < 80 {
-		t.Errorf("%d producers are remembered", n)
+}
+
+func TestNewProducersWaitUntilOthersAreIdle(t *testing.T) {
+	p := newLimitedProducers(t, 320)
+	p.add(1, "bob", 0, 20)
+	p.add(0, "flink", 1, 1)
+	admitted := p.add(0, "ann", 100, 1000)
+	if usage := p.ProducerUsage(); admitted < 240 || admitted > 280 || usage.WaitingPrincipal.Name != "ann" {
+		t.Fatalf("%d producers are admitted: %+v", admitted, usage)
 	}
-	if n := len(logs[1].ActiveProducers()); n != 20 {
+	if p.add(0, "bob", 2000, 10) != 10 {
+		t.Error("another principal has to wait")
+	}
+	p.pass(14)
+	p.wantDuplicate(0, 100, 0, true)
+	p.wantDuplicate(0, 101, 1, false)
+	if p.add(0, "ann", 3000, 1) != 0 || !p.ProducerUsage().Forgot.IsZero() {
+		t.Errorf("room was made within the retry window: %+v", p.ProducerUsage())
+	}
+
+	p.pass(2)
+	if _, err := p.write(0, "ann", 3000, 1); err == nil {
+		t.Error("a second batch has overtaken the one that waits")
+	}
+	p.wantDuplicate(0, 3000, 0, false)
+	p.wantDuplicate(0, 101, 1, true)
+	p.wantDuplicate(0, 100, 1, false) // it was forgotten, and goes on
+	if usage := p.ProducerUsage(); usage.Count > usage.ForgetFrom || usage.Forgot.IsZero() || !usage.ForgotActive.IsZero() {
+		t.Errorf("usage: %+v", usage)
+	}
+	if n := len(p.logs[1].ActiveProducers()); n != 20 {
 		t.Errorf("the other log remembers %d of its 20 producers", n)
 	}
-	if open := logs[0].ActiveProducers()[0]; open.ProducerID != 1 || open.TxnStartOffset != 0 {
+	if open := p.logs[0].ActiveProducers()[0]; open.ProducerID != 1 || open.TxnStartOffset != 0 {
 		t.Errorf("the producer with an open transaction is forgotten: %+v", open)
 	}
-	if !write(logs[0], 3, 19, false).Duplicate {
-		t.Error("the last batch of a busy producer is not recognised")
+	if !p.logs[0].snapshotDue() {
+		t.Error("a start after a kill would load the forgotten producers")
 	}
-	if write(logs[0], 2, 1, false).Duplicate { // was forgotten, and goes on
-		t.Error("a new batch is taken for a duplicate")
+}
+
+func TestOnlyFollowersForgetActiveProducers(t *testing.T) {
+	p := newLimitedProducers(t, 320)
+	p.add(0, "", 0, 200)
+	p.add(1, "", 0, 200)
+	p.logs[0].producers = nil // it is loaded again, as after a restart
+	p.wantDuplicate(0, 0, 0, true)
+	p.pass(1)
+	if ann, bob, flink := p.add(0, "ann", 1000, 50), p.add(0, "bob", 2000, 50), p.add(0, "flink", 3000, 30); ann != 10 || bob != 5 || flink != 30 {
+		t.Errorf("above the limit, %d, %d and %d producers are admitted", ann, bob, flink)
+	}
+	if err := p.logs[1].BecomeFollower(p.logs[1].LeaderEpoch() + 1); err != nil {
+		t.Fatal(err)
+	}
+	p.pass(1)
+	leader, follower := p.logs[0].ActiveProducers(), p.logs[1].ActiveProducers()
+	if len(leader) != 245 || len(follower) != 55 || follower[0].ProducerID != 145 || p.ProducerUsage().ForgotActive.IsZero() {
+		t.Errorf("the leader has %d producers, and the follower %d: %+v", len(leader), len(follower), p.ProducerUsage())
+	}
+}
+
+func TestProducerSizeMatchesHeap(t *testing.T) {
+	for _, count := range []int64{850, 1000} { // before and after the map has grown
+		p := newLimitedProducers(t, 0)
+		p.add(0, "ann", 0, count)
+		with := testkit.LiveHeap()
+		p.logs[0].producers = nil
+		testkit.CheckCharge(t, fmt.Sprint(count, " producers"), count*producerSize, with-testkit.LiveHeap())
+		p.pass(1)
+		if held := p.opts.Memory.Account(mempool.Producers).Held(); held != 0 {
+			t.Errorf("%d bytes count without producers", held)
+		}
 	}
 }
 

@@ -94,10 +94,10 @@ func (m *Manager) NoteRejected(partition protocol.TopicPartition, topicID protoc
 // outstanding, as when the topic was deleted and created again.
 var errEarlierBatchMissing = protocol.Errorf(protocol.ErrNotEnoughReplicas, "An earlier batch of this producer may have to be retried first.")
 
-// checkFirstBatchLocked rejects the batch of an unknown producer if it may overtake an earlier one. The caller must pass an error
-// to [Manager.NoteRejected], so that the retry is accepted.
-func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protocol.RecordBatch, origin AppendOrigin) error {
-	if origin != OriginClient || !h.HasProducerID() || producers.HasProducer(h.ProducerID) {
+// checkFirstBatchLocked rejects the batch of an unknown producer if it may overtake an earlier one, or must wait for memory.
+// The caller must pass an error to [Manager.NoteRejected], so that the retry is accepted.
+func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
+	if opts.Origin != OriginClient || !h.HasProducerID() || producers.HasProducer(h.ProducerID) {
 		return nil
 	}
 	byName := rejectedKey{partition: l.partition, producerID: h.ProducerID, epoch: h.ProducerEpoch}
@@ -113,5 +113,5 @@ func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protoco
 			return errEarlierBatchMissing
 		}
 	}
-	return nil
+	return l.manager.admitProducer(producers, h, opts.Principal)
 }

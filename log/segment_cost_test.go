@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -106,4 +107,20 @@ func TestLogWithTooManySegmentsRollsAtOneMiB(t *testing.T) {
 	if l.SegmentCount() != limit+1 || size < 1<<20 || size >= 1<<20+batchSize {
 		t.Errorf("the log has %d segments, and the large one has %d bytes", l.SegmentCount(), size)
 	}
+}
+
+func TestSegmentMemoryMatchesHeap(t *testing.T) {
+	const count = 200
+	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.MaxOpenSegments = 1 })
+	l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = 100 }))
+	heapAfter := func(segments int) int64 {
+		for range segments {
+			mustAppend(t, l, testBatch(t, 1, 10, 1))
+		}
+		m.RunIdleClose()
+		m.RunIdleClose()
+		return testkit.LiveHeap()
+	}
+	before := heapAfter(10)
+	testkit.CheckCharge(t, "segments", count*segmentMemory, heapAfter(count)-before)
 }

@@ -1,6 +1,11 @@
 package log
 
-import "math"
+import (
+	"cmp"
+	"math"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+)
 
 // Each segment takes memory and inodes, and the settings of a topic can make each batch a segment. So the segments of
 // all logs together are limited. Beyond the limit, the logs with the most segments roll only those that have reached
@@ -19,8 +24,11 @@ const (
 // RunSegmentLimit finds how many segments a log may have before it stops rolling small ones. The background loop calls
 // it every second.
 func (m *Manager) RunSegmentLimit() {
+	memory := m.opts.Memory.Account(mempool.Segments)
+	maxSegments := cmp.Or(m.opts.MaxSegments, int(memory.Limit()/segmentMemory))
+	defer func() { memory.Set(int64(m.segmentCount) * segmentMemory) }()
 	m.segmentCount += int(m.rolls.Swap(0))
-	if m.hasCountedSegments && m.segmentCount < m.opts.MaxSegments {
+	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 { // above that, an incident needs the exact number
 		return
 	}
 	logs := m.currentAndFutureLogs()
@@ -34,13 +42,13 @@ func (m *Manager) RunSegmentLimit() {
 			largest = i
 		}
 	}
-	if m.segmentCount < m.opts.MaxSegments {
+	if m.segmentCount < maxSegments {
 		m.segmentsPerLog.Store(0)
 		return
 	}
-	most := max(min(maxMinFairCap(counts, m.opts.MaxSegments-1), math.MaxInt32), minSegmentsPerLog)
+	most := max(min(maxMinFairCap(counts, maxSegments-1), math.MaxInt32), minSegmentsPerLog)
 	if before := m.segmentsPerLog.Swap(int32(most)); before == 0 {
-		m.opts.Logger.Warn("too many segments, the partitions with the most roll none below 1 MiB", "limit", m.opts.MaxSegments,
+		m.opts.Logger.Warn("too many segments, the partitions with the most roll none below 1 MiB", "limit", maxSegments,
 			"partition", logs[largest].partition, "segments", counts[largest])
 	}
 }

@@ -133,7 +133,7 @@ func (c *Connection) joinRun(p *produce) bool {
 	p.resp.AddTopic(topic.Name, topic.ID)
 	p.resp.AddPartition(asked.Partitions[0].Index)
 	c.run.produces = append(c.run.produces, p)
-	c.run.group = append(c.run.group, log.GroupAppend{Records: records, Options: log.AppendOptions{LeaderEpoch: -1, RequestVersion: r.Version}})
+	c.run.group = append(c.run.group, log.GroupAppend{Records: records, Options: p.appendOptions()})
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/vfs"
@@ -26,11 +27,11 @@ type Config struct {
 	added atomic.Int64
 }
 
-// Added returns how many producers all partitions have added since the last call of ResetAdded.
+// Added returns how many producers all partitions have added since the last census.
 func (c *Config) Added() int { return int(c.added.Load()) }
 
-// ResetAdded is called before the producers of all partitions are counted.
-func (c *Config) ResetAdded() { c.added.Store(0) }
+// NoteCounted subtracts producers from Added that a census has included.
+func (c *Config) NoteCounted(count int) { c.added.Add(-int64(count)) }
 
 // completedTxn is a transaction whose marker has been appended.
 type completedTxn struct {
@@ -97,6 +98,7 @@ type StateManager struct {
 // producerTable is separate from the manager, so that partitions without producers need no memory for it.
 type producerTable struct {
 	producers map[int64]*producer
+	removed   int // from that map, since it was made
 
 	// Both lists are sorted by first offset.
 	ongoing      []openTxn
@@ -143,8 +145,10 @@ func IsLaterSequence(sequence, other int32) bool {
 	return ahead > 0 && ahead < 1<<30
 }
 
-// producer is the state of one producer id: 144 bytes, one allocation.
+// producer is the state of one producer id: 160 bytes, one allocation.
 type producer struct {
+	owner            Owner
+	quietSince       time.Duration // see StateManager.TakeCensus; 0 after a write
 	lastTimestamp    int64
 	txnFirstOffset   int64 // first offset of the producer's open transaction, or -1
 	coordinatorEpoch int32 // -1 if no marker was seen
@@ -204,6 +208,7 @@ func (p *producer) setEpoch(epoch int16) {
 
 // update applies the changes of an append, which were collected in next.
 func (p *producer) update(next *producer) {
+	p.quietSince = 0
 	p.setEpoch(next.epoch)
 	for i := range int(next.batchCount) {
 		p.addBatch(next.batch(i))
@@ -592,7 +597,7 @@ func (m *StateManager) RemoveExpired(nowMs int64) int {
 		}
 	}
 	removed := before - len(m.table.producers)
-	m.Discard() // frees the table if no producer is left
+	m.shrink(removed)
 	return removed
 }
 
@@ -640,35 +645,6 @@ func (m *StateManager) HasOpenTransaction(producerID int64, epoch int16) bool {
 	}
 	p := m.table.producers[producerID]
 	return p != nil && p.txnFirstOffset >= 0 && p.epoch == epoch
-}
-
-// ForgetOldest forgets producers until at most keep are left, those with the oldest batches first, and returns how many.
-// Producers with an open transaction stay. Age is measured by offset, because timestamps come from clients and cannot be
-// trusted.
-func (m *StateManager) ForgetOldest(keep int) int {
-	excess := m.ProducerCount() - keep
-	if excess <= 0 {
-		return 0
-	}
-	offsets := make([]int64, 0, len(m.table.producers))
-	for _, p := range m.table.producers {
-		if p.txnFirstOffset < 0 {
-			offsets = append(offsets, p.lastDataOffset())
-		}
-	}
-	if excess = min(excess, len(offsets)); excess == 0 {
-		return 0
-	}
-	slices.Sort(offsets)
-	newest, forgotten := offsets[excess-1], 0
-	for id, p := range m.table.producers {
-		if forgotten < excess && p.txnFirstOffset < 0 && p.lastDataOffset() <= newest {
-			delete(m.table.producers, id)
-			forgotten++
-		}
-	}
-	m.Discard() // frees the table if no producer is left
-	return forgotten
 }
 
 // String describes the epoch and the remembered batches of each producer, for tests and debugging.
