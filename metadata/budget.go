@@ -66,12 +66,26 @@ func (t ResourceType) Share() Share {
 // Limit returns the bytes of a share.
 func (b Budget) Limit(s Share) int64 { return int64(b) / 16 * shares[s].sixteenths }
 
-// replicaBytes is the memory of a replica with one active producer, on the broker that hosts it.
-const replicaBytes = 7200
+// HasSeveralBrokers reports whether more than one broker is registered.
+func (m *Image) HasSeveralBrokers() bool { return len(m.brokers) > 1 }
+
+// The live heap of a replica with one active producer, on the broker that hosts it.
+const (
+	SoleReplicaBytes    = 3900
+	ClusterReplicaBytes = 7200 // includes the state of its replication
+)
+
+// ReplicaBytes returns what a replica counts in this cluster.
+func ReplicaBytes(m *Image) int64 {
+	if m.HasSeveralBrokers() {
+		return ClusterReplicaBytes
+	}
+	return SoleReplicaBytes
+}
 
 // MaxReplicas returns how many replicas of new partitions a broker with this budget may host.
-func (b Budget) MaxReplicas() int64 {
-	return mempool.Replicas.InProportion(mempool.Metadata, int64(b)) / replicaBytes
+func (b Budget) MaxReplicas(m *Image) int64 {
+	return mempool.Replicas.InProportion(mempool.Metadata, int64(b)) / ReplicaBytes(m)
 }
 
 // InCluster returns the smallest of b and the budgets of the registered brokers, because each of them holds all metadata. A

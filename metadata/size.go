@@ -23,9 +23,9 @@ func (s *Size) Add(other Size) {
 const (
 	// PartitionBytes does not depend on the state of the partition, so elections and ISR changes need no room. Replicas have
 	// their own limit; see [Budget.MaxReplicas].
-	PartitionBytes = 320
+	PartitionBytes = 224
 
-	entryBytes = 384 // a topic, an ACL, a credential or a token, or the map of a resource or an entity
+	entryBytes = 384 // a topic, an ACL or a credential, or the map of a resource or an entity
 	itemBytes  = 64  // a key of such a map, or an element of a list
 )
 
@@ -90,7 +90,7 @@ func (c *ScramCredential) Bytes() int64 {
 	if c == nil {
 		return 0
 	}
-	return 2*entryBytes + textBytes(c.User) + 2*int64(len(c.Salt))
+	return entryBytes + 4*itemBytes + textBytes(c.User) + 2*int64(len(c.Salt))
 }
 
 // Bytes returns the size of a token, or 0 for nil.
@@ -98,7 +98,7 @@ func (t *DelegationToken) Bytes() int64 {
 	if t == nil {
 		return 0
 	}
-	return entryBytes + textBytes(t.ID, t.Owner, t.Requester) + textBytes(t.Renewers...) + int64(len(t.Renewers))*itemBytes
+	return 2*itemBytes + textBytes(t.ID, t.Owner, t.Requester) + textBytes(t.Renewers...) + int64(len(t.Renewers))*itemBytes
 }
 
 // Bytes returns the size of a mirror without its topics, or 0 for nil.

@@ -166,7 +166,7 @@ func (b *commandBudget) admitReplicas(more map[int32]int, percent int64) error {
 			budget = b.own
 		}
 		count := int64(b.image.ReplicaCount(broker.ID) + b.replicasAdded[broker.ID] + more[broker.ID])
-		if most := budget.MaxReplicas() * percent / 100; count > most {
+		if most := budget.MaxReplicas(b.image) * percent / 100; count > most {
 			return protocol.Errorf(protocol.ErrPolicyViolation, "Broker %d would have %d replicas, and its metadata budget allows %d. "+
 				"Delete topics, add brokers, or give the broker more memory (%s).", broker.ID, count, most, metadata.BudgetKey)
 		}

@@ -121,14 +121,14 @@ func TestEveryKindOfMetadataIsBounded(t *testing.T) {
 		"topics": func(c *cluster) error { return c.addTopics(names) },
 		"partitions": func(c *cluster) error {
 			c.allowed(c.create("t", 60, 1))
-			err := c.grow("t", 150)
+			err := c.grow("t", 200)
 			c.rejected(err, "topics and partitions")
 			return err
 		},
 		"replicas": func(c *cluster) error {
-			c.allowed(c.create("t", 22, 3))
-			c.rejected(c.create("u", 1, 1), "23 replicas")
-			return c.grow("t", 23)
+			c.allowed(c.create("t", 36, 3))
+			c.rejected(c.create("u", 1, 1), "37 replicas")
+			return c.grow("t", 37)
 		},
 		"settings of new topics": func(c *cluster) error { return c.create("t", 1, 1, fmt.Sprintf("retention.ms=%013000d", 1)) },
 		"settings of topics": func(c *cluster) error {
@@ -296,15 +296,15 @@ func TestSmallestBrokerSetsTheBudget(t *testing.T) {
 	c.allowed(err)
 	c.apply(records)
 	c.rejected(c.addGroups(names), "metadata budget")
-	for _, name := range names[:33] {
+	for _, name := range names[:54] {
 		c.allowed(c.reassign(name, 4))
 	}
-	c.rejected(c.reassign(names[33], 4), "Broker 4 would have 34 replicas")
+	c.rejected(c.reassign(names[54], 4), "Broker 4 would have 55 replicas")
 }
 
 // The cluster has more of everything than that of tests/large. The budget is the default in a container of 1 GiB.
 func TestLargeClusterFitsTheDefaultBudget(t *testing.T) {
-	c := newCluster(t).withBudget(metadata.Budget(mempool.Metadata.BytesIn(1 << 30 / 10 * 9)))
+	c := newCluster(t).withBudget(metadata.Budget(mempool.New(1 << 30 / 10 * 9).Account(mempool.Metadata).Max()))
 	names := numbered("team-0001.", 25_000)
 	c.allowed(c.addTopics(names[:10_000]))
 	c.allowed(c.create("wide", 10_000, 3))

@@ -154,7 +154,7 @@ func TestResponsesAreCorrectWhileLeadersChange(t *testing.T) {
 			topic := &changingTopic{random: rand.New(rand.NewPCG(seed, 0))}
 			stores := [3]*Store{}
 			for i := range stores {
-				stores[i] = NewStore(topic, discarded)
+				stores[i] = NewStore(topic, testMemory(), discarded)
 			}
 			h := history{texts: map[int]string{}}
 			var wg sync.WaitGroup

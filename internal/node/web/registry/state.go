@@ -45,7 +45,7 @@ type Version struct {
 // Invariant: the versions of a subject are in order, and every subject has at least one. The slices are replaced, never
 // changed, so a reader may keep one.
 type State struct {
-	maxBytes int // limits new schemas; all stored ones are loaded
+	memory *mempool.Account // limits new schemas; all stored ones are loaded
 
 	subjects map[string][]*Version
 	contexts map[string]*idSpace
@@ -65,8 +65,8 @@ type State struct {
 	goneUsers map[versionKey]map[*Schema]bool // for each version, the schemas in gone that refer to it
 }
 
-func newState() *State {
-	return &State{maxBytes: int(mempool.Schemas.Bytes()),
+func newState(memory *mempool.Account) *State {
+	return &State{memory: memory,
 		subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, guids: map[GUID][]*Schema{},
 		users: map[versionKey]map[versionKey]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
 		goneUsers: map[versionKey]map[*Schema]bool{}}

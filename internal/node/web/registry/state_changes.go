@@ -67,18 +67,21 @@ func (s *State) findRegistered(subject string, given submittedSchema) *Version {
 }
 
 // Limits for the memory that schemas take on each broker. A client with Write on one topic can fill only that topic's
-// subjects. But a prefixed ACL gives a client that permission for any number of topic names. The second half of
+// subjects. But a prefixed ACL gives a client that permission for any number of topic names. The last part of
 // the memory is therefore reserved for subjects whose topic exists, and each of them may use only a little of it.
 const (
 	maxSubjectBytes  = 16 << 20
 	maxReservedBytes = 1 << 20 // limit per subject once the total exceeds reservedFrom
 )
 
+// maxBytes returns the present limit for all schemas. It leaves some of the free memory to groups and producers.
+func (s *State) maxBytes() int { return int(s.memory.Limit() / 8 * 7) }
+
 // reservedFrom returns the size from which only subjects of existing topics may grow.
-func (s *State) reservedFrom() int { return s.maxBytes / 2 }
+func (s *State) reservedFrom() int { return int(s.memory.Limit() / 4 * 3) }
 
 // maxShareBytes returns the limit of checkTopicMemoryShare.
-func (s *State) maxShareBytes() int { return s.reservedFrom() / 2 }
+func (s *State) maxShareBytes() int { return s.reservedFrom() / 3 }
 
 // checkTopicMemoryShare returns an error if the subjects that are governed by one topic's ACLs have reached maxShareBytes together. A
 // topic can govern any number of subjects, through contexts or through a subject prefix that is mapped to it. Without this
@@ -122,11 +125,12 @@ func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error
 // may be used; see apiRequest.mayUseReservedMemory.
 func (s *State) checkMemoryLimits(size int, hasTopic bool) error {
 	switch {
-	case s.size+size > s.maxBytes:
-		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", s.maxBytes)
+	case s.size+size > s.maxBytes():
+		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; give the brokers more memory", s.maxBytes())
 	case s.size+size > s.reservedFrom() && !hasTopic:
 		return errorf(codeSchemaTooLarge,
-			"All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics", s.reservedFrom())
+			"All schemas together would have more than %d bytes, and the remaining space is reserved for subjects of existing topics; "+
+				"give the brokers more memory", s.reservedFrom())
 	}
 	return nil
 }

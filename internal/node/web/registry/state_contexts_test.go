@@ -8,7 +8,7 @@ import (
 )
 
 func TestContextsHaveConfluentsRecords(t *testing.T) {
-	_, records, err := newState().planRegistration(":.dev:t-value", parsed(t, `"int"`))
+	_, records, err := newState(testMemory()).planRegistration(":.dev:t-value", parsed(t, `"int"`))
 	want := `[{{"keytype":"CONTEXT","tenant":"default","context":".dev","magic":0} {"tenant":"default","context":".dev"}} ` +
 		`{{"keytype":"SCHEMA","subject":":.dev:t-value","version":1,"magic":1} {"subject":":.dev:t-value","version":1,"id":1,"schema":"\"int\"","deleted":false}}]`
 	if got := fmt.Sprintf("%s", records); got != want || err != nil {
@@ -22,7 +22,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	imported := 0
 	for range 100 {
-		s, meant := newState(), map[string]string{}
+		s, meant := newState(testMemory()), map[string]string{}
 		var topic []record // compacted
 		write := func(records []record, err error) bool {
 			do(t, s, records, nil)
@@ -59,7 +59,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 				}
 				write(s.planDeleteContext(context))
 			case 4:
-				s = newState()
+				s = newState(testMemory())
 				do(t, s, topic, nil)
 			}
 			if id == 0 {
@@ -78,7 +78,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 }
 
 func TestLostIDsAreNotImported(t *testing.T) {
-	earlier, s := newState(), newState()
+	earlier, s := newState(testMemory()), newState()
 	registerIn(t, earlier, ":.dev:t-value", `"int"`)
 	s.inheritIDs(earlier, true)
 	records, err := s.planSetMode(":.dev:", modeImport, true)
@@ -95,7 +95,7 @@ func TestLostIDsAreNotImported(t *testing.T) {
 
 // Another registry has given the id again. A broker that reads the topic after its compaction sees only the last record.
 func TestIDGivenAgainWithTheSameTextHasItsNewReferences(t *testing.T) {
-	s, key := newState(), []byte(`{"keytype":"SCHEMA","subject":"t","version":1,"magic":1}`)
+	s, key := newState(testMemory()), []byte(`{"keytype":"SCHEMA","subject":"t","version":1,"magic":1}`)
 	const value = `{"subject":"t","version":1,"id":1,"schema":"[\"N\"]","references":[{"name":"N","subject":"n","version":%d}]}`
 	do(t, s, []record{{key, fmt.Appendf(nil, value, 1)}, {key: key}, {key, fmt.Appendf(nil, value, 2)}}, nil)
 	if got := s.idSpaceOf("").schemas[1].References; got[0].Version != 2 {

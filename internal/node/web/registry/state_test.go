@@ -7,7 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
+
+// testMemory returns the pool of a node in 1 GiB.
+func testMemory() *mempool.Account { return mempool.New(1 << 30 / 10 * 9).Account(mempool.Schemas) }
 
 // do applies the records of a change, as after they were read from the topic.
 func do(t testing.TB, s *State, records []record, err error) {
@@ -45,7 +51,7 @@ func deleteForGood(t testing.TB, s *State, subject string) {
 
 // A client that may register and delete schemas of one topic must not use up what all have.
 func TestDeletedSchemasGiveTheirSpaceBack(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	registerIn(t, s, "others-value", `"int"`)
 	before := s.size
 	s.maxGone = 16 * 5000
@@ -80,7 +86,7 @@ func TestDeletedSchemasGiveTheirSpaceBack(t *testing.T) {
 
 // The shortest schema takes memory too, with each version and subject.
 func TestVersionsCount(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	registerIn(t, s, "t-value", `"int"`)
 	one := s.size
 	registerIn(t, s, "u-value", `"int"`)
@@ -91,7 +97,7 @@ func TestVersionsCount(t *testing.T) {
 	if s.size < one+3*entryBytes {
 		t.Errorf("one subject takes %d bytes, two with a level and a mode %d", one, s.size)
 	}
-	s.size = s.maxBytes
+	s.size = s.maxBytes()
 	if _, _, err := s.planRegistration("v-value", parsed(t, `"int"`)); err == nil {
 		t.Error("a version is no longer counted")
 	}
@@ -105,7 +111,7 @@ func TestVersionsCount(t *testing.T) {
 
 // References can be longer than the schema that has them.
 func TestReferencesCount(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	registerIn(t, s, "used-value", `"int"`)
 	var references []Reference
 	for n := range maxImports {
@@ -136,7 +142,7 @@ func TestReferencesCount(t *testing.T) {
 
 // A client with the permission to write to all topics with a prefix can make up any number of names.
 func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	s.size = s.reservedFrom()
 	small := parsed(t, `"int"`)
 	if _, _, err := s.planRegistration("t-value", small); err != nil {
@@ -161,7 +167,7 @@ func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 
 // With a mapped prefix, a permission on one topic is enough to make up any number of names.
 func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	of := func(prefix string) func(string) bool {
 		return func(subject string) bool { return strings.HasPrefix(subject, prefix) }
 	}
@@ -187,7 +193,7 @@ func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
 }
 
 func TestModes(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	set := func(subject, name string) {
 		t.Helper()
 		records, err := s.planSetMode(subject, name, true)
@@ -215,7 +221,7 @@ func TestModes(t *testing.T) {
 }
 
 func TestSchemasInUseAreNotDeleted(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	registerIn(t, s, "used-value", `"int"`)
 	do(t, s, []record{{mustEncode(schemaKey{KeyType: "SCHEMA", Subject: "t-value", Version: 1, Magic: 1}),
 		[]byte(`{"subject":"t-value","version":1,"id":2,"schemaType":"JSON","schema":"{}",` +
@@ -242,7 +248,7 @@ func (l *largestWrite) Write(b []byte) (int, error) {
 
 // All schemas together can take much more memory than a request may.
 func TestSchemasAreEncodedOneByOne(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	for i := range 100 {
 		registerIn(t, s, "t-value", fmt.Sprintf(`{"type":"int","x":"%d%s"}`, i, strings.Repeat("a", 1000)))
 	}
@@ -263,7 +269,7 @@ func TestSchemasAreEncodedOneByOne(t *testing.T) {
 
 // A reader may keep the versions of a subject while others are added.
 func TestVersionsThatWereReadDoNotChange(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	for i := range 20 {
 		before := s.Versions("t-value", true)
 		kept := slices.Clone(before)
@@ -275,5 +281,17 @@ func TestVersionsThatWereReadDoNotChange(t *testing.T) {
 		if !slices.Equal(before, kept) {
 			t.Fatalf("after %d versions: %v became %v", i, kept, before)
 		}
+	}
+}
+
+func TestSizeMatchesHeap(t *testing.T) {
+	for _, docBytes := range []int{0, 1300, 20_000} {
+		s, before := newState(testMemory()), testkit.LiveHeap()
+		for i := range 300 {
+			registerIn(t, s, fmt.Sprint("com.example.Table", i/3),
+				fmt.Sprintf(`{"type":"record","name":"r%d","doc":"%s","fields":[]}`, i, strings.Repeat("d", docBytes)))
+		}
+		heap := testkit.LiveHeap() - before
+		testkit.CheckCharge(t, fmt.Sprint("schemas with a doc of ", docBytes), int64(s.size), heap)
 	}
 }

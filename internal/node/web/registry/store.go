@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -95,8 +96,8 @@ type pendingWrite struct {
 }
 
 // NewStore returns a store that reads the topic on the first request.
-func NewStore(log Log, logger *slog.Logger) *Store {
-	return &Store{log: log, logger: logger, state: newState(), writing: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+func NewStore(log Log, memory *mempool.Account, logger *slog.Logger) *Store {
+	return &Store{log: log, logger: logger, state: newState(memory), writing: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 // View calls fn with the current State, which may be older than the topic; see Refresh. fn must not keep the State.
@@ -229,6 +230,7 @@ func (s *Store) readNewRecords(ctx context.Context) error {
 	defer s.mu.Unlock()
 	if s.loading != nil {
 		s.state, s.loading = s.loading, nil
+		s.countMemory()
 	}
 	s.loaded, s.loadedFrom = true, s.topic
 	return unproven
@@ -247,7 +249,7 @@ var errDamaged = errorf(codeStoreFailed, "The topic %s is damaged; the broker's 
 // scheduleReread arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached.
 // isLost means that the topic has lost records; see State.inheritIDs.
 func (s *Store) scheduleReread(topic protocol.UUID, isLost bool) {
-	next := newState()
+	next := newState(s.state.memory)
 	for _, earlier := range []*State{s.state, s.loading} {
 		if earlier != nil && topic == s.topic {
 			next.inheritIDs(earlier, isLost)
@@ -338,6 +340,16 @@ func (s *Store) applyRecords(records []protocol.Record) {
 			}
 		}
 	}
+	s.countMemory()
+}
+
+// countMemory updates the account. While the topic is reread, there are two states.
+func (s *Store) countMemory() {
+	bytes := s.state.size + s.state.goneSize
+	if s.loading != nil {
+		bytes += s.loading.size + s.loading.goneSize
+	}
+	s.state.memory.Set(int64(bytes))
 }
 
 // appendCanonicalRecord appends a record in an unambiguous form, so that different records have different contents.

@@ -120,7 +120,7 @@ func (t *fakeTopic) Append(_ context.Context, batch []byte) error {
 
 var discarded = slog.New(slog.DiscardHandler)
 
-func newTestStore(t *fakeTopic) *Store { return NewStore(t, discarded) }
+func newTestStore(t *fakeTopic) *Store { return NewStore(t, testMemory(), discarded) }
 
 func parsed(t testing.TB, text string) submittedSchema {
 	t.Helper()
@@ -450,7 +450,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 			latest[string(r.Key)] = r.Value
 		}
 	}
-	compacted := newState()
+	compacted := newState(testMemory())
 	for _, k := range keys {
 		if latest[k] != nil {
 			if err := compacted.apply([]byte(k), latest[k], 0); err != nil {
@@ -469,7 +469,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 
 // Records as other registries write them.
 func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
-	s := newState()
+	s := newState(testMemory())
 	for _, r := range [][2]string{
 		{`{"keytype":"NOOP","magic":0}`, ``},
 		{`{"keytype":"CONFIG","magic":0}`, `{"compatibilityLevel":"FULL"}`},
@@ -519,7 +519,7 @@ func (t unprovenTopic) End(ctx context.Context) (protocol.UUID, int64, error) {
 
 func TestIsolatedLeaderLoadsItsSchemasAndStaysOutdated(t *testing.T) {
 	topic := &fakeTopic{id: protocol.UUID{1}}
-	s := NewStore(unprovenTopic{topic}, slog.New(slog.DiscardHandler))
+	s := NewStore(unprovenTopic{topic}, testMemory(), slog.New(slog.DiscardHandler))
 	w, err := s.fencingBatch(1)
 	if err != nil {
 		t.Fatal(err)

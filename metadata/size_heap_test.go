@@ -1,0 +1,66 @@
+package metadata
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func TestSizeMatchesHeap(t *testing.T) {
+	name := func(i int) string { return fmt.Sprintf("User:%025d", i) }
+	for what, recordsOf := range map[string]func(i int) []Record{
+		"topics": func(i int) []Record {
+			r := &PartitionsRecord{TopicID: testID(i)}
+			for range 10 {
+				r.Partitions = append(r.Partitions, &Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, Directories: make([]protocol.UUID, 3)})
+			}
+			return []Record{&TopicRecord{name(i), testID(i)}, r}
+		},
+		"settings": func(i int) []Record {
+			return []Record{&ConfigRecord{ConfigResource{GroupResource, name(i)}, strings.Clone("consumer.session.timeout.ms"), new(fmt.Sprint(50_000 + i))}}
+		},
+		"ACLs, two for a topic and ten for a user": func(i int) []Record {
+			return []Record{&ACLRecord{ACL{ID: testID(i), ResourceType: acl.TopicResource, ResourceName: name(i / 2), PatternType: acl.Literal,
+				Principal: name(i / 10), Host: "*", Operation: acl.Read, Permission: acl.Allow}}}
+		},
+		"quotas": func(i int) []Record {
+			return []Record{&QuotaRecord{Entity: QuotaEntity{User: QuotaName{Name: name(i)}}, Key: strings.Clone("producer_byte_rate"), Value: 1}}
+		},
+		"users": func(i int) []Record {
+			return []Record{&ScramCredentialRecord{ScramCredential{User: name(i), Mechanism: 2, Salt: make([]byte, 32),
+				StoredKey: make([]byte, 64), ServerKey: make([]byte, 64), Old: &OldPassword{StoredKey: make([]byte, 64), ServerKey: make([]byte, 64)}}}}
+		},
+		"tokens": func(i int) []Record {
+			return []Record{&DelegationTokenRecord{DelegationToken{ID: name(i), Owner: name(i), Requester: name(i)}}}
+		},
+	} {
+		var index *acl.Snapshot
+		heap, image := heapOf(func() *Image {
+			var records []Record
+			for i := range 2000 {
+				records = append(records, recordsOf(i)...)
+			}
+			image, _ := apply(t, EmptyImage(), records...)
+			var bindings []acl.Binding
+			for _, r := range records {
+				if a, ok := r.(*ACLRecord); ok {
+					bindings = append(bindings, a.Binding())
+				}
+			}
+			index = acl.NewSnapshot(slices.Values(bindings))
+			return image
+		})
+		runtime.KeepAlive(index)
+		var charged int64
+		for _, bytes := range image.Size() {
+			charged += bytes
+		}
+		testkit.CheckCharge(t, what, charged, int64(heap))
+	}
+}
