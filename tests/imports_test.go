@@ -243,7 +243,7 @@ func TestBrokertestDependsOnNoExtension(t *testing.T) {
 // A pool that took its size from the memory limit itself would not count in the sum of the table.
 func TestOnlyTheTableOfPoolsReadsTheMemoryLimit(t *testing.T) {
 	callers := map[string][]string{
-		"platform.MemoryLimit": {"internal/base/mempool/table.go"},
+		"platform.MemoryLimit": {"internal/base/mempool/budget.go"},
 		"debug.SetMemoryLimit": {"internal/base/platform/memory.go", "internal/cli/nodecmd/memory_limit.go"},
 	}
 	for _, s := range sources(t) {

@@ -1,5 +1,7 @@
 package limit
 
+import "github.com/barnabas-broker/barnabas/internal/base/mempool"
+
 // Priority says how much a rejection would hurt. Its value is the share in eighths.
 type Priority int64
 
@@ -20,7 +22,7 @@ func Share(poolBytes, othersBytes int64, p Priority) int64 {
 
 // Pool counts the memory of each client, and applies [Share]. The lock of its owner guards it.
 type Pool struct {
-	LimitBytes int64
+	Memory *mempool.Account // has the limit, and counts all clients
 
 	totalBytes int64            // Invariant: the sum of held
 	held       map[Client]int64 // without zeros
@@ -29,7 +31,7 @@ type Pool struct {
 // HasRoom reports whether the client may hold that many more bytes.
 func (p *Pool) HasRoom(client Client, bytes int64, priority Priority) bool {
 	own := p.held[client]
-	return bytes <= 0 || own+bytes <= Share(p.LimitBytes, p.totalBytes-own, priority)
+	return bytes <= 0 || own+bytes <= Share(p.Memory.Limit(), p.totalBytes-own, priority)
 }
 
 // Add counts more bytes for the client, or fewer if the number is negative. It always succeeds.
@@ -38,6 +40,7 @@ func (p *Pool) Add(client Client, bytes int64) {
 		p.held = map[Client]int64{}
 	}
 	p.totalBytes += bytes
+	p.Memory.Add(bytes)
 	addOrDelete(p.held, client, bytes)
 }
 

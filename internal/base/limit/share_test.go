@@ -3,11 +3,13 @@ package limit
 import (
 	"fmt"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 func TestEachClientGetsAPartOfWhatOthersLeave(t *testing.T) {
 	for priority, shares := range map[Priority][]int64{CanWait: {256, 128, 64}, CannotWait: {384, 96, 24}, Established: {448, 56, 7}} {
-		p := Pool{LimitBytes: 512}
+		p := Pool{Memory: mempool.Fixed(512)}
 		for i, want := range shares {
 			client := Client{Listener: fmt.Sprint(i)}
 			for p.HasRoom(client, 1, priority) {

@@ -1,9 +1,15 @@
-// Package mempool divides the memory limit of the process among the pools of a node. It has only their sizes: the owner of a
-// pool counts its use, and package limit has the rule for the share of one client.
+// Package mempool divides the memory limit of a node among its pools. Each user of a pool has an [Account] in the node's [Budget]. It
+// counts its live heap there, without a margin, and package limit has the rule for the share of one client.
 //
-// The parts add up to the memory limit, so no overcommit is intended, and a new pool takes its part from the others. Pools
-// lend each other nothing, because the holder of one often waits for another: a write waits for the fetch of a follower.
+// The limit first loses a fixed base and the headroom of the garbage collector. The rest is given out in this order:
 //
-// The garbage collector and what no pool counts have the rest: the tenth of a container that is above the memory limit, and the
-// margin by which the owners overestimate. TestAllPoolsFull in tests/faults/budget checks that this is enough.
+//  1. Metadata and replicas have fixed limits, because the controller enforces them for the whole cluster.
+//  2. Lasting state shares a fixed part of what these limits leave. So the load of the moment never gets a group rejected.
+//  3. Work borrows all that the first two do not hold now. If they grow, it gets nothing new until it fits again.
+//  4. Caches borrow only while there is plenty, and shrink before work has to wait.
+//
+// A reserve is never lent, because the holder of one pool often waits for another: a write waits for the fetch of a follower.
+//
+// The package reads no statistics of the runtime, so several nodes can run in one process. TestAllPoolsFull in tests/faults/budget
+// checks that a full node stays within its limit.
 package mempool

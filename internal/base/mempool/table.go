@@ -1,96 +1,86 @@
 package mempool
 
-import "github.com/barnabas-broker/barnabas/internal/base/platform"
-
 // Pool is a row of the table.
 type Pool int
 
-// The pools of a node.
+// The pools of a node. Those up to Segments have one account. In the others, each user opens an account of the size of the row.
 const (
 	Metadata Pool = iota
 	Replicas
 	Groups
 	Producers
-	Segments
 	Schemas
-	Compaction
-	RemoteReads
-	StreamHistories
-	FetchSessions
-	ShareSessions
-	RESTConsumers
-	RESTProduces
-	Searches
+	Segments
+	DirectoryLogins
 	Logins
 	Buffers
-	IncomingMedium
-	IncomingLarge
-	IncomingSlow
-	IncomingOfNodes
-	IncomingOfFollowers
+	Incoming
 	Decoded
-	DecodedOfNodes
-	DecodedOfFollowers
+	Nodes
 	Responses
-	ResponseRecords
+	Tasks
+	Caches
 
 	poolCount
+	singleCount = Segments + 1
 )
 
-// Invariant: the parts add up to 1000.
+// class says from where a pool takes what exceeds its reserve. The package comment explains the classes.
+type class int
+
+const (
+	fixed class = iota
+	lasting
+	work
+	cache
+)
+
+// The sizes are in thousandths of the memory limit.
 var table = [poolCount]struct {
-	perMille int64 // the part of the memory limit
-	maxMiB   int64 // the size beyond which more memory is of no use; 0 if there is none
+	class   class
+	reserve int64 // what the pool can always take
+	most    int64 // what it can take if the memory is free; 0 if only its class limits it
+	maxMiB  int64 // the size beyond which more memory is of no use; 0 if there is none
 
 	content, whenFull string // for docs/reference/memory.md
 }{
-	Metadata:            {perMille: 90, content: "topics, settings, ACLs, users, quotas, tokens", whenFull: "POLICY_VIOLATION"},
-	Replicas:            {perMille: 110, content: "partition replicas", whenFull: "POLICY_VIOLATION"},
-	Groups:              {perMille: 200, content: "groups, offsets, transactional ids", whenFull: "new ones are rejected"},
-	Producers:           {perMille: 40, maxMiB: 1024, content: "producer ids", whenFull: "the oldest are forgotten"},
-	Segments:            {perMille: 10, maxMiB: 256, content: "segments", whenFull: "small ones are not rolled"},
-	Schemas:             {perMille: 25, maxMiB: 256, content: "schemas", whenFull: "new ones are rejected"},
-	Compaction:          {perMille: 20, maxMiB: 128, content: "keys during compaction", whenFull: "it takes more passes"},
-	RemoteReads:         {perMille: 35, maxMiB: 128, content: "reads from the object store", whenFull: "they wait"},
-	StreamHistories:     {perMille: 20, maxMiB: 1024, content: "histories of compressed replica streams", whenFull: "quiet topics shrink less"},
-	FetchSessions:       {perMille: 20, maxMiB: 512, content: "fetch sessions", whenFull: "clients send full fetches"},
-	ShareSessions:       {perMille: 5, maxMiB: 512, content: "share sessions", whenFull: "SHARE_SESSION_LIMIT_REACHED"},
-	RESTConsumers:       {perMille: 45, maxMiB: 1024, content: "REST consumers", whenFull: "status 503, or a consumer is closed"},
-	RESTProduces:        {perMille: 30, content: "REST requests with records", whenFull: "status 503"},
-	Searches:            {perMille: 10, maxMiB: 128, content: "searches in the console", whenFull: "they wait"},
-	Logins:              {perMille: 5, maxMiB: 64, content: "requests before a login", whenFull: "the connection is closed"},
-	Buffers:             {perMille: 15, maxMiB: 64, content: "buffers of connections", whenFull: "they get small buffers"},
-	IncomingMedium:      {perMille: 30, content: "incoming requests of up to 1 MiB", whenFull: "they wait"},
-	IncomingLarge:       {perMille: 60, content: "larger incoming requests", whenFull: "they wait"},
-	IncomingSlow:        {perMille: 60, content: "slow incoming requests", whenFull: "the connection is closed"},
-	IncomingOfNodes:     {perMille: 10, content: "incoming requests of nodes", whenFull: "they wait"},
-	IncomingOfFollowers: {perMille: 10, content: "incoming fetches of followers", whenFull: "they wait"},
-	Decoded:             {perMille: 60, maxMiB: 512, content: "decoded requests", whenFull: "they wait"},
-	DecodedOfNodes:      {perMille: 15, maxMiB: 128, content: "decoded requests of nodes", whenFull: "they wait"},
-	DecodedOfFollowers:  {perMille: 30, maxMiB: 256, content: "decoded fetches of followers", whenFull: "they wait"},
-	Responses:           {perMille: 15, maxMiB: 128, content: "large responses", whenFull: "they wait, or the connection is closed"},
-	ResponseRecords:     {perMille: 30, maxMiB: 256, content: "records in responses", whenFull: "fetches return less"},
+	Metadata:  {class: fixed, most: 90, content: "topics, settings, ACLs, users, quotas, tokens", whenFull: "POLICY_VIOLATION"},
+	Replicas:  {class: fixed, most: 180, content: "partition replicas", whenFull: "POLICY_VIOLATION"},
+	Groups:    {class: lasting, reserve: 70, content: "groups, offsets, transactional ids", whenFull: "new ones are rejected"},
+	Producers: {class: lasting, reserve: 32, content: "producer ids", whenFull: "new ones wait"},
+	Schemas:   {class: lasting, reserve: 10, most: 170, content: "schemas", whenFull: "new ones are rejected"},
+	Segments:  {class: lasting, reserve: 10, most: 30, maxMiB: 256, content: "segments", whenFull: "small ones are not rolled"},
+
+	DirectoryLogins: {class: lasting, reserve: 10, maxMiB: 32, content: "logins of an LDAP directory", whenFull: "the least used one ends"},
+
+	Logins:    {class: work, reserve: 5, most: 5, maxMiB: 64, content: "requests before a login", whenFull: "the connection is closed"},
+	Buffers:   {class: work, most: 15, maxMiB: 64, content: "buffers of connections", whenFull: "clients get small buffers"},
+	Incoming:  {class: work, reserve: 20, most: 400, content: "incoming requests", whenFull: "they wait"},
+	Decoded:   {class: work, reserve: 8, most: 60, maxMiB: 512, content: "decoded requests", whenFull: "they wait"},
+	Nodes:     {class: work, reserve: 5, most: 30, maxMiB: 512, content: "each kind of request of nodes and followers", whenFull: "they wait"},
+	Responses: {class: work, reserve: 8, most: 30, maxMiB: 256, content: "large responses; records in responses", whenFull: "they wait, or get smaller"},
+	Tasks:     {class: work, reserve: 3, most: 45, maxMiB: 1024, content: "each kind of task", whenFull: "it waits, or its client retries"},
+	Caches:    {class: cache, reserve: 3, most: 60, maxMiB: 3072, content: "each cache", whenFull: "it drops entries"},
 }
 
-// Bytes returns the size of the pool in this process. It makes a system call, so the pool's owner keeps the result.
-func (p Pool) Bytes() int64 { return p.BytesIn(platform.MemoryLimit()) }
+const (
+	// baseBytes is for the runtime, stacks, connections and all else that no pool counts. A small limit gives a sixth instead.
+	baseBytes = 32 << 20
+	// livePercent is how much of the rest the pools may hold. The garbage collector needs the remainder.
+	livePercent = 85
+	// lastingPercent is the part for lasting state of what the fixed pools leave.
+	lastingPercent = 70
+	// plentyDivisor gives the part of the usable memory that caches leave free.
+	plentyDivisor = 32
+	// batchPerMille is the part of the usable memory that one record batch may take: 100 MiB in a container of 1 GiB.
+	batchPerMille = 133
+)
 
-// BytesIn returns the size of the pool under a memory limit.
-func (p Pool) BytesIn(limitBytes int64) int64 {
-	row := table[p]
-	bytes := limitBytes / 1000 * row.perMille
-	if row.maxMiB > 0 {
-		return min(bytes, row.maxMiB<<20)
-	}
-	return bytes
-}
+// String describes the content of the pool.
+func (p Pool) String() string { return table[p].content }
 
-// InProportion returns the size of the pool if it follows another one, which a setting has given otherBytes.
+// InProportion returns the largest size of the pool if it follows another one, which a setting has given otherBytes. The table must
+// have a largest size for both.
 func (p Pool) InProportion(other Pool, otherBytes int64) int64 {
-	const unlimited = 1 << 50 // keeps the product from overflowing
-	return min(otherBytes, unlimited) * table[p].perMille / table[other].perMille
+	return min(otherBytes, unlimited) * table[p].most / table[other].most
 }
-
-// MaxNodeRequestBytes returns how much memory a single decoded request of another node may take. That is more than its pool
-// has, because a controller on ZooKeeper sends all partitions in one request, and the broker cannot work without it.
-func MaxNodeRequestBytes() int64 { return min(platform.MemoryLimit()/4, 512<<20) }

@@ -1,0 +1,194 @@
+package mempool
+
+import (
+	"cmp"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+)
+
+// unlimited is more than any machine has, and low enough that its product with a size of the table does not overflow.
+const unlimited = 1 << 50
+
+// Budget is the memory of one node. It is safe for concurrent use. A nil Budget is for a component that runs without a node: each of
+// its accounts is alone in the memory of the process.
+type Budget struct {
+	limitBytes   int64
+	all, lasting area // lasting is a part of all
+	single       [singleCount]*Account
+
+	mu     sync.Mutex // a leaf
+	opened [poolCount][]*Account
+	onTick []func()
+}
+
+// area is memory for which accounts compete.
+type area struct {
+	sizeBytes int64
+	taken     atomic.Int64 // Invariant: the sum over its accounts of what each holds, but at least its reserve
+}
+
+// New returns the budget for a memory limit. 0 means the limit of the process.
+func New(limitBytes int64) *Budget {
+	if limitBytes == 0 {
+		limitBytes = platform.MemoryLimit()
+	}
+	b := &Budget{limitBytes: limitBytes}
+	b.all.sizeBytes = (limitBytes - min(baseBytes, limitBytes/6)) / 100 * livePercent
+	b.lasting.sizeBytes = (b.all.sizeBytes - limitBytes/1000*(table[Metadata].most+table[Replicas].most)) / 100 * lastingPercent
+	for p := range singleCount {
+		b.single[p] = b.Open(p)
+	}
+	for _, a := range b.single {
+		a.maxBytes = a.Limit() // without the reserves of the others
+	}
+	return b
+}
+
+func (b *Budget) orNew() *Budget {
+	if b == nil {
+		return New(0)
+	}
+	return b
+}
+
+// Account returns the account of a pool that has only one.
+func (b *Budget) Account(p Pool) *Account { return b.orNew().single[p] }
+
+// Open returns a new account in one of the other pools. Its reserve is set aside for the life of the budget.
+func (b *Budget) Open(p Pool) *Account {
+	b = b.orNew()
+	row := table[p]
+	a := &Account{budget: b, class: row.class, maxBytes: b.MaxOf(p)}
+	a.reserveBytes = min(b.limitBytes/1000*row.reserve, a.maxBytes)
+	a.take(a.reserveBytes)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.opened[p] = append(b.opened[p], a)
+	return a
+}
+
+// Accounts returns all accounts of a pool. The caller must not modify the slice.
+func (b *Budget) Accounts(p Pool) []*Account {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.opened[p]
+}
+
+// MaxOf returns the largest size of a pool by its row alone.
+func (b *Budget) MaxOf(p Pool) int64 {
+	return min(b.LimitBytes()/1000*cmp.Or(table[p].most, 1000), cmp.Or(table[p].maxMiB<<20, unlimited))
+}
+
+// OpenFixed returns a new account whose limit a setting has chosen. What it holds is not free for work and caches.
+func (b *Budget) OpenFixed(limitBytes int64) *Account {
+	return &Account{budget: b.orNew(), class: fixed, maxBytes: limitBytes}
+}
+
+// Fixed returns an account with a constant limit that belongs to no node.
+func Fixed(limitBytes int64) *Account { return new(Budget).OpenFixed(limitBytes) }
+
+// LimitBytes returns the memory limit of the node.
+func (b *Budget) LimitBytes() int64 { return b.orNew().limitBytes }
+
+// MaxBatchBytes returns the size of the largest record batch that the node receives, however full it is.
+func (b *Budget) MaxBatchBytes() int64 { return b.orNew().all.sizeBytes / 1000 * batchPerMille }
+
+// MaxNodeRequestBytes returns how much memory a single decoded request of another node may take. That is more than its pool
+// has, because a controller on ZooKeeper sends all partitions in one request, and the broker cannot work without it.
+func (b *Budget) MaxNodeRequestBytes() int64 { return min(b.LimitBytes()/4, 512<<20) }
+
+// OnTick registers a function that shrinks a cache to its limit, or updates a count that is too costly to keep exact.
+func (b *Budget) OnTick(f func()) {
+	b = b.orNew()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.onTick = append(b.onTick, f)
+}
+
+// Tick calls the functions of [Budget.OnTick]. The socket server calls it every second, so that an idle node has no further timer.
+func (b *Budget) Tick() {
+	b.mu.Lock()
+	all := b.onTick
+	b.mu.Unlock()
+	for _, f := range all {
+		f()
+	}
+}
+
+// Account counts what one user of a pool holds. It is safe for concurrent use, and takes no lock. Within its reserve it writes to
+// nothing that other accounts share. A nil Account counts nothing, and has no limit.
+type Account struct {
+	budget                 *Budget
+	class                  class
+	reserveBytes, maxBytes int64
+
+	held atomic.Int64
+}
+
+// Add counts more bytes, or fewer if the number is negative. It always succeeds.
+func (a *Account) Add(bytes int64) {
+	if a != nil && bytes != 0 {
+		after := a.held.Add(bytes)
+		a.take(max(after, a.reserveBytes) - max(after-bytes, a.reserveBytes))
+	}
+}
+
+// Set replaces the count.
+func (a *Account) Set(bytes int64) {
+	if a != nil {
+		before := a.held.Swap(bytes)
+		a.take(max(bytes, a.reserveBytes) - max(before, a.reserveBytes))
+	}
+}
+
+func (a *Account) take(bytes int64) {
+	if bytes == 0 {
+		return
+	}
+	a.budget.all.taken.Add(bytes)
+	if a.class == lasting {
+		a.budget.lasting.taken.Add(bytes)
+	}
+}
+
+// Held returns the count.
+func (a *Account) Held() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.held.Load()
+}
+
+// Reserve returns what is set aside for the account. [Account.Limit] is never lower.
+func (a *Account) Reserve() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.reserveBytes
+}
+
+// Max returns a constant that [Account.Limit] never exceeds.
+func (a *Account) Max() int64 {
+	if a == nil {
+		return unlimited
+	}
+	return a.maxBytes
+}
+
+// Limit returns how many bytes the account may hold now: what the others leave. That can be less than it holds.
+func (a *Account) Limit() int64 {
+	if a == nil || a.class == fixed {
+		return a.Max()
+	}
+	from := &a.budget.all
+	if a.class == lasting {
+		from = &a.budget.lasting
+	}
+	free := from.sizeBytes - from.taken.Load()
+	if a.class == cache {
+		free -= from.sizeBytes / plentyDivisor
+	}
+	return min(max(max(a.Held(), a.reserveBytes)+free, a.reserveBytes), a.maxBytes)
+}
