@@ -46,6 +46,14 @@ func (p *bufferPool) setLeft(count int64) {
 	}
 }
 
+// left returns the number of free buffers.
+func (p *bufferPool) left() (count int64) {
+	for i := range p.shards {
+		count += p.shards[i].left.Load()
+	}
+	return count
+}
+
 // get returns a buffer for a connection of the given shard, or nil if the pool is exhausted.
 func (p *bufferPool) get(own int) *buffer {
 	for {

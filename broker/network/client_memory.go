@@ -12,9 +12,9 @@ type clientMemory struct {
 	key         limit.Client
 	connections int // guarded by clientMemoryTable.mu
 
-	arrivals  [lanes]*MemoryPool     // the client's pools for requests being received; see incomingMemory
-	work      [workPools]*MemoryPool // its shares for decoded requests; see workPoolID
-	converted atomic.Int64           // bytes of unsent records; see convertedMemory
+	incoming  [workPools]incomingShare // for requests that are being received
+	work      [workPools]*MemoryPool   // its shares for decoded requests; see workPoolID
+	converted atomic.Int64             // bytes of unsent records; see convertedMemory
 }
 
 // clientMemoryTable has an entry for each client with an open connection that has needed memory.
@@ -36,9 +36,6 @@ func (c *Conn) memoryAccount() *clientMemory {
 		entry := all.of[key]
 		if entry == nil {
 			entry = &clientMemory{key: key}
-			for l, pool := range c.server.arrivals.pools {
-				entry.arrivals[l] = pool.newShare()
-			}
 			for id, pool := range c.server.work {
 				entry.work[id] = pool.newShare()
 				entry.work[id].closed = all.closed

@@ -127,9 +127,10 @@ type Conn struct {
 	isHandling   bool      // the handler of the last request has not returned
 	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
 	slowRequest  receiveRateMeter
-	frames       FrameHandler // nil until Upgrade
+	omitted      map[int]error // nil unless the present frame is from readOversized
+	frames       FrameHandler  // nil until Upgrade
 
-	arrival      incomingReservation // the memory that is reserved for the frame in buf
+	arrival      incomingRequest // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
@@ -293,7 +294,7 @@ func (c *Conn) readLoop() error {
 					return err
 				}
 				if !request {
-					if c.arrival.size > 0 {
+					if c.arrival.pool != nil || c.omitted != nil {
 						c.dropLargeBuffer()
 					}
 					continue
@@ -316,8 +317,7 @@ func (c *Conn) readLoop() error {
 // readAndMeasureRate reads more bytes with Conn.readAvailable, and measures how fast a partially received request is arriving. The
 // connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
 func (c *Conn) readAndMeasureRate() error {
-	have := c.end - c.start
-	if have == 0 {
+	if c.start == c.end {
 		c.slowRequest.markComplete()
 		if err := c.readAvailable(); err != nil {
 			return err
@@ -327,17 +327,27 @@ func (c *Conn) readAndMeasureRate() error {
 		}
 		return nil
 	}
+	if err := c.readRestOfRequest(); err != nil {
+		return err
+	}
+	if c.hasFrame() {
+		c.slowRequest.markComplete()
+		c.markActive()
+	}
+	return nil
+}
+
+// readRestOfRequest reads more bytes of a request that has begun, and counts them as its progress.
+func (c *Conn) readRestOfRequest() error {
+	have := c.end - c.start
 	c.slowRequest.markWaiting(c.server.coarseNow.Load())
 	if err := c.readAvailable(); err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
-	came := c.slowRequest.countReceived(c.server.coarseNow.Load(), c.end-c.start-have, enough)
-	if c.hasFrame() {
-		c.slowRequest.markComplete()
-		came = true
-	}
-	if came {
+	received := c.end - c.start - have
+	c.arrival.arrived.Add(int64(received))
+	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
 	return nil

@@ -122,6 +122,11 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	if c.isUnauthenticated() {
 		return nil, c.makeRoomUnauthenticated(4 + size)
 	}
+	if have >= keyEnd {
+		if key := keyOf(c.buf[c.start+4:]); int64(size) > c.server.maxFrameBytes(key) {
+			return c.readOversized(key, size)
+		}
+	}
 	return nil, c.makeRoom(4 + size)
 }
 
@@ -187,9 +192,9 @@ func (c *Conn) checkRequestSize(size int) error {
 	return nil
 }
 
-// makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows to at most twice
-// the bytes that have arrived, or to the size of the largest earlier frame. A client therefore cannot make the broker
-// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see incomingMemory.
+// makeRoom makes room in buf for more of a frame of size bytes that begins at c.start. The buffer grows with the bytes that
+// have arrived or, while memory is plentiful, to the size of the largest earlier frame. A client therefore cannot make the broker
+// allocate memory just by claiming a large length. Before the buffer grows, makeRoom may wait; see incomingPool.
 func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return nil
@@ -203,19 +208,24 @@ func (c *Conn) makeRoom(size int) error {
 	if c.end < len(c.buf) {
 		return nil // fill the existing buffer first
 	}
-	if err := c.reserveIncomingMemory(size); err != nil {
+	room := nextBufferSize(have, size)
+	isPooled := size > bufferSize && !c.server.buffers.isExhausted(c.shard())
+	if isPooled {
+		if expected := min(size, c.largestFrame); expected > room && c.server.incoming[clientWork].hasPlenty(expected) {
+			room = expected
+		}
+		room = bufferCapacity(room)
+	}
+	if err := c.reserveIncomingMemory(keyOf(c.buf[c.start+4:]), size, room); err != nil {
 		return err
 	}
 	var bigger []byte
-	if size <= bufferSize || c.server.buffers.isExhausted(c.shard()) {
-		bigger = make([]byte, min(size, max(2*have, smallBufferSize)))
-	} else {
-		bigger = GetBuffer(min(size, max(2*have, 2*bufferSize, c.largestFrame)))
-	}
-	if c.arrival.size > 0 {
+	if isPooled {
 		// Limit the buffer to this frame, so that no bytes of the next request are read into it. They would keep this large
 		// buffer in use while that request waits for its own memory.
-		bigger = bigger[:min(size, len(bigger))]
+		bigger = GetBuffer(room)[:min(size, room)]
+	} else {
+		bigger = make([]byte, room)
 	}
 	copy(bigger, c.buf[c.start:c.end])
 	c.releaseBuffers()
@@ -223,9 +233,22 @@ func (c *Conn) makeRoom(size int) error {
 	return nil
 }
 
+// nextBufferSize returns the size that follows a full buffer of have bytes, for a frame of size bytes. It doubles, except that no
+// buffer has more than half of the frame and less than all: the last two buffers exist at the same time.
+func nextBufferSize(have, size int) int {
+	if have > size/4 {
+		return size
+	}
+	return min(size, max(2*have, smallBufferSize))
+}
+
 // dropLargeBuffer switches back to a pooled buffer after a frame that needed a larger one, or that arrived while the pool
 // was exhausted. If the pool is still exhausted, it switches to a smaller allocated buffer.
 func (c *Conn) dropLargeBuffer() {
+	if c.omitted != nil {
+		c.omitted = nil
+		c.releaseIncomingMemory()
+	}
 	if c.buffer != nil || c.buf == nil {
 		return
 	}
@@ -273,4 +296,4 @@ func (c *Conn) releaseBuffers() {
 // HasNextRequest reports whether the next request has arrived completely. If so, the handler may hold the current request
 // back and process both together. It always returns false if the connection is not using a pooled buffer, because other
 // buffers must be released soon.
-func (c *Conn) HasNextRequest() bool { return c.buffer != nil && c.hasFrame() }
+func (c *Conn) HasNextRequest() bool { return c.buffer != nil && c.omitted == nil && c.hasFrame() }

@@ -39,11 +39,26 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(time.Minute))
 		return conn
 	}
-	pool := s.arrivals.pools[largeLane]
-	awaitWaiting := func() {
-		testkit.Eventually(t, "a request that waits for memory", func() bool { return pool.waiting.Load() != 0 })
+	pool := &s.incoming[clientWork]
+	// One request leaves room only for small ones, and another has the overflow slot.
+	occupy := func() (release func()) {
+		shared := &incomingRequest{client: new(incomingShare)}
+		inSlot := &incomingRequest{client: new(incomingShare), fullBytes: pool.memory.Max()}
+		pool.grow(shared, pool.memory.Limit()-4<<20, 0)
+		pool.grow(inSlot, 0, 0)
+		return func() {
+			pool.release(shared)
+			pool.release(inSlot)
+		}
 	}
-	pool.acquire(pool.limit)
+	awaitWaiting := func() {
+		testkit.Eventually(t, "a request that waits for memory", func() bool {
+			pool.mu.Lock()
+			defer pool.mu.Unlock()
+			return pool.waiting != 0
+		})
+	}
+	release := occupy()
 	large, small := dial(), dial()
 	go func() {
 		large.Write(request(0, 0))
@@ -56,19 +71,17 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	s.Testing().Sweep(time.Hour)
 	small.Write(largeFrame(0, largeRequest/2))
 	readResponse(t, small, 0)
-	if held := pool.Held(); held != pool.limit {
-		t.Errorf("%d bytes are held, not %d: a small request counts", held, pool.limit)
-	}
-	pool.Release(pool.limit)
+	awaitWaiting()
+	release()
 	for id := range int32(3) {
 		readResponse(t, large, 1+id)
 	}
-	pool.acquire(pool.limit)
+	release = occupy()
 	large.Write(largeFrame(4, 3<<20)[:largeRequest/8])
 	awaitWaiting()
 	large.Close()
-	pool.Release(pool.limit)
+	release()
 	testkit.Eventually(t, "the connection to close and release its memory", func() bool {
-		return s.Testing().Connections() <= 1 && pool.Held() <= 0
+		return s.Testing().Connections() <= 1 && pool.memory.Held() <= 0
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // convertedMemory limits the memory of records that were decrypted, down-converted, read from the object store or
@@ -21,11 +22,10 @@ import (
 // Clients that hold nothing get one batch until the limit is exceeded by a quarter. A fetch of an encrypted topic can
 // exceed it by 41 bytes for each batch. The temporary buffers of a conversion are not counted.
 type convertedMemory struct {
-	limit int64
+	memory *mempool.Account // has the limit, and counts all that clients hold
 
 	// Sums over all clients.
-	held       atomic.Int64 // of all that a client holds
-	shared     atomic.Int64 // of what it holds up to half of the limit
+	shared     atomic.Int64 // of what a client holds up to half of the highest limit
 	guaranteed atomic.Int64 // of what it holds up to the guarantee
 
 	mu sync.Mutex // makes the check and the reservation one step; not needed to release memory
@@ -40,13 +40,13 @@ const noneStarved = math.MaxInt64
 const guaranteedClients = 8
 
 // guarantee returns how many bytes a client gets even if others hold the whole limit.
-func (m *convertedMemory) guarantee() int64 { return m.limit / 4 / guaranteedClients }
+func (m *convertedMemory) guarantee() int64 { return m.memory.Max() / 4 / guaranteedClients }
 
 // room returns how many more bytes a connection may take, given what it and its client hold. It may be negative.
 //
 // A client gets its [limit.Share], and a single connection two thirds of that.
 func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
-	clientRoom := limit.Share(m.limit, m.shared.Load()-ofClient, limit.CanWait) - ofClient
+	clientRoom := limit.Share(m.memory.Limit(), m.shared.Load()-ofClient, limit.CanWait) - ofClient
 	shared := (2*clientRoom - ofConn) / 3
 	guaranteed := min(m.guarantee()-ofClient, guaranteedClients*m.guarantee()-m.guaranteed.Load())
 	return max(shared, guaranteed)
@@ -54,8 +54,8 @@ func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
 
 // count updates the sums for a client whose memory has changed.
 func (m *convertedMemory) count(before, after int64) {
-	m.held.Add(after - before)
-	m.shared.Add(min(after, m.limit/2) - min(before, m.limit/2))
+	m.memory.Add(after - before)
+	m.shared.Add(min(after, m.memory.Max()/2) - min(before, m.memory.Max()/2))
 	m.guaranteed.Add(min(after, m.guarantee()) - min(before, m.guarantee()))
 }
 
@@ -95,7 +95,7 @@ func (r *Request) ReserveInline(size int) bool {
 	if int64(total) <= r.converted || r.Conn.fitsBuffer(total) {
 		return true
 	}
-	if all := &r.Conn.server.converted; all.held.Load() >= all.limit/2 {
+	if all := &r.Conn.server.converted; all.memory.Held() >= all.memory.Limit()/2 {
 		return false
 	}
 	r.HoldConverted(int64(total + total/2)) // with room for the next partitions, so that few of them change shared counters
@@ -112,11 +112,11 @@ func (r *Request) ReserveFirstBatch(size int64) bool {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	ceiling := all.limit
+	ceiling := all.memory.Limit()
 	if client.converted.Load() == 0 {
-		ceiling += all.limit / 4
+		ceiling += all.memory.Max() / 4
 	}
-	if all.held.Load() >= ceiling {
+	if all.memory.Held() >= ceiling {
 		return false
 	}
 	r.HoldConverted(r.converted + size)

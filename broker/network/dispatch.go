@@ -44,6 +44,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	r.CorrelationID = h.CorrelationID
 	r.ClientID = c.clientID
 	r.Body = frame[h.BodyPos:]
+	r.OmittedBatches = c.omitted
 	r.Outcome.RequestBytes = len(frame)
 	r.Arrived = c.arrivedAt
 	r.Received = c.readAt

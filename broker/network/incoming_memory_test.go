@@ -7,7 +7,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,34 +19,36 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// smallLimit is the memory limit of the process in these tests. They run on the clock of synctest and on pipes, so the
+// smallLimit is the memory limit of the node in these tests. They run on the clock of synctest and on pipes, so the
 // bytes that a client has written are exactly those that the server has read.
 const smallLimit = 70_000_000
 
-// These are about 2, 4 and 4 MiB.
-var (
-	mediumBytes = int(mempool.IncomingMedium.BytesIn(smallLimit))
-	largeBytes  = int(mempool.IncomingLarge.BytesIn(smallLimit))
-	slowBytes   = int(mempool.IncomingSlow.BytesIn(smallLimit))
-)
+// poolBytes is what the other pools leave for incoming requests.
+const poolBytes = 8 << 20
+
+// largestBytes is about 6 MiB.
+var largestBytes = int(mempool.New(smallLimit).MaxBatchBytes())
 
 // maxBuffers is the number of buffers of a server with much memory.
 const maxBuffers = 1024
 
 // startSmallServer starts a server without listeners. The principal "node" is another broker.
 func startSmallServer(t *testing.T) *Server {
-	before := debug.SetMemoryLimit(smallLimit)
+	return startServerWithPool(t, poolBytes)
+}
+
+func startServerWithPool(t *testing.T, incomingBytes int64) *Server {
 	s := New(Options{Handler: correlations{}, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1},
-		IsBetweenNodes: func(s *Session, _ int16) bool { return s.Principal.Name == "node" }})
-	debug.SetMemoryLimit(before)
+		Memory: mempool.New(smallLimit), IsBetweenNodes: func(s *Session, _ int16) bool { return s.Principal.Name == "node" }})
+	s.incoming[clientWork].memory = mempool.Fixed(incomingBytes)
 	s.Testing().SetBuffers(maxBuffers)
 	s.Serve()
 	t.Cleanup(func() {
 		s.Close()
 		s.Wait()
-		for l, pool := range s.arrivals.pools {
-			if held := pool.Held(); held != 0 {
-				t.Errorf("lane %d holds %d bytes after the end", l, held)
+		for id := range s.incoming {
+			if held := s.incoming[id].memory.Held(); held != 0 {
+				t.Errorf("pool %d holds %d bytes after the end", id, held)
 			}
 		}
 		if len(s.clients.of) > 0 {
@@ -92,10 +94,10 @@ func call(t *testing.T, conn net.Conn, body int) time.Duration {
 func TestStalledRequestsTakeBoundedMemory(t *testing.T) {
 	const connections = 40
 	for _, tt := range []struct{ body, clients, most int }{
-		{500_000, connections, mediumBytes + slowBytes},
-		{500_000, 1, (mediumBytes + slowBytes) / 2},
-		{1_500_000, connections, largeBytes + slowBytes},
-		{1_500_000, 1, (largeBytes + slowBytes) / 2},
+		{500_000, connections, poolBytes},
+		{500_000, 1, poolBytes / 4 * 3},
+		{1_500_000, connections, poolBytes},
+		{1_500_000, 1, poolBytes / 2},
 	} {
 		t.Run(fmt.Sprintf("%d bytes from %d clients", tt.body, tt.clients), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -127,7 +129,7 @@ func TestStalledRequestsOfNodesTakeBoundedMemoryAndDoNotBlockFollowers(t *testin
 			go stall(attach(t, s, "node"), largeFrame(0, 500_000), &held)
 		}
 		synctest.Wait()
-		if most := mempool.IncomingOfNodes.BytesIn(smallLimit) + connections*bufferSize; held.Load() > most {
+		if most := s.options.Memory.MaxOf(mempool.Nodes) + connections*bufferSize; held.Load() > most {
 			t.Errorf("the server holds %d bytes, want at most %d", held.Load(), most)
 		}
 		fetch, began := largeFrame(0, 500_000), time.Now()
@@ -161,9 +163,9 @@ func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
 		if waited := call(t, node, 500_000) + call(t, node, 1_500_000) + call(t, other, bufferSize/2); waited > 0 {
 			t.Errorf("a broker or a small request has waited for %v", waited)
 		}
-		// The lanes are full, but the requests that wait within the halves of their clients are not ahead in the queue.
+		// The pool is full, but clients get the overflow slots in turn.
 		for _, body := range []int{500_000, 1_500_000, 500_000} {
-			if waited := call(t, other, body); waited > maxArrival+2*time.Second {
+			if waited := call(t, other, body); waited > maxStall+2*time.Second {
 				t.Errorf("a request of %d bytes has waited for %v", body, waited)
 			}
 		}
@@ -171,9 +173,9 @@ func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
 }
 
 func TestSlowProducerGetsThrough(t *testing.T) {
-	for _, body := range []int{500_000, 1_500_000, largeBytes - 100} {
+	for _, body := range []int{500_000, 1_500_000, largestBytes - 100} {
 		synctest.Test(t, func(t *testing.T) {
-			s, frame := startSmallServer(t), largeFrame(1, body)
+			s, frame := startServerWithPool(t, mempool.New(smallLimit).MaxOf(mempool.Incoming)), largeFrame(1, body)
 			slow := attach(t, s, "slow")
 			for i := range 10 { // a tenth of the request every 10 seconds, while other clients want its memory
 				if _, err := slow.Write(frame[i*len(frame)/10 : (i+1)*len(frame)/10]); err != nil {
@@ -192,7 +194,7 @@ func TestSlowProducerGetsThrough(t *testing.T) {
 	}
 }
 
-// Together these requests are several times the size of the lanes. Some begin at the very end of a buffer.
+// Together these requests are several times the size of the pool. Some begin at the very end of a buffer.
 func TestPipelinesOfLargeRequestsAreAllServed(t *testing.T) {
 	for _, buffers := range []int64{maxBuffers, 0} {
 		synctest.Test(t, func(t *testing.T) {
@@ -221,13 +223,16 @@ func TestPipelinesOfLargeRequestsAreAllServed(t *testing.T) {
 	}
 }
 
-func TestVeryLargeRequestDelaysOthersForFiveSeconds(t *testing.T) {
+func TestStalledRequestInTheSlotDelaysOnlyVeryLargeOnesForFiveSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSmallServer(t)
 		time.Sleep(time.Second / 2) // begin between two sweeps
-		go stall(attach(t, s, "stalled"), largeFrame(0, largeBytes-100)[:4*bufferSize], new(atomic.Int64))
+		go stall(attach(t, s, "stalled"), largeFrame(0, largestBytes-100)[:4*bufferSize], new(atomic.Int64))
 		synctest.Wait()
-		if waited := call(t, attach(t, s, "other"), 1_500_000); waited <= 5*time.Second || waited > 6*time.Second {
+		if waited := call(t, attach(t, s, "other"), 1_500_000); waited > 0 {
+			t.Errorf("a request that fits has waited for %v", waited)
+		}
+		if waited := call(t, attach(t, s, "other"), largestBytes-100); waited <= 5*time.Second || waited > 6*time.Second {
 			t.Errorf("the other request has waited for %v", waited)
 		}
 	})
@@ -255,6 +260,95 @@ func TestConnectionsShare64MiBOfBuffers(t *testing.T) {
 		}
 		if shared != 64<<20 || own != 6*4<<10 {
 			t.Errorf("the connections hold %d bytes of shared buffers, and %d bytes of their own", shared, own)
+		}
+	})
+}
+
+// sendSteadily sends a request in 20 parts over the given time, and reads the response.
+func sendSteadily(t *testing.T, conn net.Conn, frame []byte, over time.Duration) {
+	for part := range slices.Chunk(frame, len(frame)/20+1) {
+		time.Sleep(over / 20)
+		conn.Write(part)
+	}
+	if _, err := io.ReadFull(conn, make([]byte, 8)); err != nil {
+		t.Errorf("a steady sender has lost its connection: %v", err)
+	}
+}
+
+func TestDistantProducersDoNotStallNearOnes(t *testing.T) {
+	inOneGiB := mempool.New(1 << 30 / 10 * 9).MaxOf(mempool.Incoming)
+	for _, tt := range []struct {
+		name                    string
+		pool                    int64
+		sites, principals, body int
+		takes                   time.Duration
+	}{
+		{"free node", inOneGiB, 100, 100, 600_000, 5 * time.Second},
+		{"full node", poolBytes, 30, 30, 600_000, 5 * time.Second},
+		{"full node and one principal", poolBytes, 30, 1, 600_000, 5 * time.Second},
+		{"full node and the largest requests", poolBytes, 3, 3, largestBytes, 40 * time.Second},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, frame, began := startServerWithPool(t, tt.pool), largeFrame(0, tt.body), time.Now()
+				var sites sync.WaitGroup
+				for i := range tt.sites {
+					conn := attach(t, s, fmt.Sprint(i%tt.principals))
+					sites.Go(func() {
+						sendSteadily(t, conn, frame, tt.takes)
+						sendSteadily(t, conn, frame, tt.takes)
+					})
+				}
+				near := attach(t, s, "0")
+				for range 20 {
+					time.Sleep(tt.takes / 11)
+					if waited := call(t, near, 100_000); waited > 0 {
+						t.Errorf("the near producer has waited for %v", waited)
+					}
+				}
+				sites.Wait()
+				if took := time.Since(began); tt.pool == inOneGiB && took > 2*tt.takes {
+					t.Errorf("the sites took %v", took)
+				}
+			})
+		})
+	}
+}
+
+func TestRequestPaysForTheBytesThatHaveArrived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, sent := startSmallServer(t), 0
+		conn := attach(t, s, "app")
+		for part := range slices.Chunk(largeFrame(0, largestBytes)[:largestBytes], 100_000) {
+			conn.Write(part)
+			sent += len(part)
+			synctest.Wait()
+			if held := int(s.incoming[clientWork].memory.Held()); held < sent || held > 4*sent {
+				t.Fatalf("%d bytes count as %d", sent, held)
+			}
+		}
+	})
+}
+
+func TestHalfReadRequestsFinishWhenThePoolShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := mempool.New(smallLimit)
+		s := New(Options{Handler: correlations{}, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1}, Memory: budget})
+		s.Serve()
+		defer s.Wait()
+		defer s.Close()
+		var senders sync.WaitGroup
+		for i := range 12 {
+			conn := attach(t, s, fmt.Sprint(i%3))
+			senders.Go(func() { sendSteadily(t, conn, largeFrame(0, (1+i)*200_000), 10*time.Second) })
+		}
+		go stall(attach(t, s, "stalled"), largeFrame(0, 3<<20), new(atomic.Int64))
+		time.Sleep(2 * time.Second)
+		budget.Account(mempool.Groups).Add(smallLimit)
+		senders.Wait()
+		synctest.Wait()
+		if held := s.incoming[clientWork].memory.Held(); held > 0 {
+			t.Errorf("the stalled request keeps %d bytes", held)
 		}
 	})
 }

@@ -270,7 +270,8 @@ func (s *Server) sweepLoop(ctx context.Context) {
 		case <-tick.C:
 			s.updateClock()
 		}
-		s.demoteSlowReservations(s.coarseNow.Load())
+		s.options.Memory.Tick()
+		s.closeStalledRequests(s.coarseNow.Load())
 		s.closeUnread(s.coarseNow.Load())
 		s.closeBlockingResponses(s.coarseNow.Load())
 		s.closeInvalid()

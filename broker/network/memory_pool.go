@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
@@ -14,8 +15,9 @@ import (
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
 // field turn may acquire memory.
 type MemoryPool struct {
-	limit int64
-	held  atomic.Int64
+	memory  *mempool.Account // has the limit
+	isShare bool             // the pool is a client's part of another one, which counts in memory
+	held    atomic.Int64
 
 	waiting atomic.Int32
 	mu      sync.Mutex
@@ -25,8 +27,8 @@ type MemoryPool struct {
 	turn, nextTurn uint64
 }
 
-func newMemoryPool(limitBytes int64) *MemoryPool {
-	p := &MemoryPool{limit: limitBytes}
+func newMemoryPool(memory *mempool.Account) *MemoryPool {
+	p := &MemoryPool{memory: memory}
 	p.room.L = &p.mu
 	return p
 }
@@ -34,7 +36,9 @@ func newMemoryPool(limitBytes int64) *MemoryPool {
 // newShare returns the pool from which one client reserves before it reserves from p. What others hold does not lower this share:
 // the client waits for them in the queue of p.
 func (p *MemoryPool) newShare() *MemoryPool {
-	return newMemoryPool(limit.Share(p.limit, 0, limit.CanWait))
+	share := newMemoryPool(p.memory)
+	share.isShare = true
+	return share
 }
 
 // acquire waits until size bytes fit. Requests are admitted in arrival order, so that small requests cannot starve a large
@@ -62,10 +66,11 @@ func (p *MemoryPool) tryAcquire(size int64) bool { return p.waiting.Load() == 0 
 func (p *MemoryPool) take(size int64) bool {
 	for {
 		held := p.held.Load()
-		if held > 0 && held+size > p.limit {
+		if held > 0 && held+size > p.Limit() {
 			return false
 		}
 		if p.held.CompareAndSwap(held, held+size) {
+			p.count(size)
 			return true
 		}
 	}
@@ -73,13 +78,22 @@ func (p *MemoryPool) take(size int64) bool {
 
 // forceAcquire reserves size bytes without waiting, even beyond the limit. It is for a response that grows. Other requests then have
 // to wait.
-func (p *MemoryPool) forceAcquire(size int64) { p.held.Add(size) }
+func (p *MemoryPool) forceAcquire(size int64) {
+	p.held.Add(size)
+	p.count(size)
+}
+
+func (p *MemoryPool) count(size int64) {
+	if !p.isShare {
+		p.memory.Add(size)
+	}
+}
 
 // HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
 // other request is waiting for memory and at least half of the pool is free. Long-waiting requests therefore never hold
 // more than half.
 func (p *MemoryPool) HasRoomToWait() bool {
-	return p.waiting.Load() == 0 && p.held.Load() <= p.limit/2
+	return p.waiting.Load() == 0 && p.held.Load() <= p.Limit()/2
 }
 
 // Release returns reserved memory to the pool.
@@ -88,6 +102,7 @@ func (p *MemoryPool) Release(size int64) {
 		return
 	}
 	p.held.Add(-size)
+	p.count(-size)
 	if p.waiting.Load() > 0 {
 		p.mu.Lock()
 		p.room.Broadcast()
@@ -103,11 +118,16 @@ func (p *MemoryPool) close() {
 	p.mu.Unlock()
 }
 
-// Limit returns how many bytes all requests may hold together.
-func (p *MemoryPool) Limit() int64 { return p.limit }
+// Limit returns how many bytes all requests may hold together now.
+func (p *MemoryPool) Limit() int64 {
+	if p.isShare {
+		return limit.Share(p.memory.Limit(), 0, limit.CanWait)
+	}
+	return p.memory.Limit()
+}
 
 // Held returns how many bytes all requests hold now.
 func (p *MemoryPool) Held() int64 { return p.held.Load() }
 
 // DecodeLimit returns how many bytes a single request may hold. It fits the 32-bit int in which decoders count.
-func (p *MemoryPool) DecodeLimit() int { return int(min(p.limit, 1<<31-1)) }
+func (p *MemoryPool) DecodeLimit() int { return int(min(p.memory.Max(), 1<<31-1)) }

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 func TestLargeRequestIsNotPassedBySmallOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newMemoryPool(100)
+		p := newMemoryPool(mempool.Fixed(100))
 		done := make(chan struct{})
 		var small sync.WaitGroup
 		for i := range 4 {

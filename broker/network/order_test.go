@@ -206,7 +206,7 @@ func TestLargeRequestReservesNoMemoryWhileEarlierOnesWait(t *testing.T) {
 		large[1] = 2 << 20 >> 16 // adds the body to the size
 		go conn.Write(large)
 		h.takeStarted(t, 0)
-		if reserved := first.Conn.arrival.size; reserved != 0 {
+		if reserved := first.Conn.arrival.heldBytes; reserved != 0 {
 			t.Errorf("%d bytes are reserved", reserved)
 		}
 		first.ReplyNothing()

@@ -35,7 +35,10 @@ type Request struct {
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
 	// must copy what it needs later.
 	Body []byte
-	Msg  kmsg.Request // the decoded body, for APIs that kmsg decodes
+	// OmittedBatches is nil unless a Produce request was too large for the memory. It has the error for each partition of whose
+	// records Body has only the start, by the position of the partition in the request.
+	OmittedBatches map[int]error
+	Msg            kmsg.Request // the decoded body, for APIs that kmsg decodes
 
 	// The response. Encoded holds the frame, starting with its size. Each attachment is inserted at its position At, and
 	// is included in that size.

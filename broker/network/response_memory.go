@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // overflowSlots is how many responses may be in memory outside the limit of [responseMemory].
@@ -19,7 +20,7 @@ const overflowSlots = 2
 // of any size. A client has at most one slot, and clients get the slots in turn, so every waiting reservation is granted
 // in the end. A slot does not count in the share, so one unread response, however large, does not block its client.
 //
-// Invariant: shared is within its limit, and no waiting reservation can be granted.
+// Invariant: while the limit stays the same, shared is within it, and no waiting reservation can be granted.
 //
 // Lock order: Conn.mu, then mu.
 //
@@ -46,8 +47,8 @@ type responseReservation struct {
 	ready chan struct{} // closed when the reservation stops waiting because it is granted
 }
 
-func newResponseMemory(limitBytes int64) *responseMemory {
-	return &responseMemory{shared: limit.Pool{LimitBytes: limitBytes}, slots: map[limit.Client]*responseReservation{},
+func newResponseMemory(memory *mempool.Account) *responseMemory {
+	return &responseMemory{shared: limit.Pool{Memory: memory}, slots: map[limit.Client]*responseReservation{},
 		granted: map[*responseReservation]struct{}{}, rejected: map[limit.Client]struct{}{}}
 }
 
@@ -112,6 +113,7 @@ func (m *responseMemory) grantLocked(v *responseReservation, priority limit.Prio
 		m.shared.Add(v.client, v.size)
 	case len(m.slots) < overflowSlots && m.slots[v.client] == nil:
 		m.slots[v.client] = v
+		m.shared.Memory.Add(v.size)
 	default:
 		return false
 	}
@@ -126,6 +128,7 @@ func (m *responseMemory) removeLocked(v *responseReservation) {
 	delete(m.granted, v)
 	if m.slots[v.client] == v {
 		delete(m.slots, v.client)
+		m.shared.Memory.Add(-v.size)
 		m.moveToEndLocked(v.client)
 		return
 	}
@@ -167,6 +170,7 @@ func (m *responseMemory) grantWaitingLocked() {
 func (m *responseMemory) blocking() map[*responseReservation]int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.grantWaitingLocked() // other pools may have given memory back
 	if len(m.waiting) == 0 && len(m.rejected) == 0 {
 		return nil
 	}
@@ -208,11 +212,7 @@ func (s *Server) ResponseUsage() ResponseUsage {
 	m := s.responses
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	usage := ResponseUsage{LimitBytes: m.shared.LimitBytes, HeldBytes: m.shared.Held(), Waiting: len(m.waiting)}
-	for _, v := range m.slots {
-		usage.HeldBytes += v.size
-	}
-	return usage
+	return ResponseUsage{LimitBytes: m.shared.Memory.Limit(), HeldBytes: m.shared.Memory.Held(), Waiting: len(m.waiting)}
 }
 
 // ReserveResponse counts a response that another part of the node sends to a client, until release is called. It never

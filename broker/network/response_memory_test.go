@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"reflect"
-	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -64,7 +64,7 @@ func (r *countedResponse) AppendTo(b []byte) []byte {
 func withSizedResponses(t *testing.T, test func(*testing.T, *Server, *sizedResponses)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := new(sizedResponses)
-		s := New(Options{Handler: h, RequestMemoryBytes: 4 * responseLimit, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1}})
+		s := New(Options{Handler: h, RequestMemoryBytes: 2 * responseLimit, Settings: Settings{MaxConnections: math.MaxInt32, ConnectionsMaxIdle: -1}})
 		s.Serve()
 		t.Cleanup(func() {
 			s.Close()
@@ -193,7 +193,7 @@ func TestMediumResponsesCountWhenTheBuffersAreUsedUp(t *testing.T) {
 }
 
 func TestClientsGetOverflowSlotsInTurn(t *testing.T) {
-	m := newResponseMemory(10)
+	m := newResponseMemory(mempool.Fixed(10))
 	var all []*responseReservation
 	for _, user := range []string{"a", "b", "a", "b", "c"} {
 		v := &responseReservation{memory: m, client: limit.ByPrincipal(auth.User(user))}
@@ -235,9 +235,7 @@ func TestBuildPermitsLimitHandlersAndExpire(t *testing.T) {
 }
 
 func TestOneRequestCannotExceedTheMemoryLimit(t *testing.T) {
-	before := debug.SetMemoryLimit(smallLimit)
-	s := New(Options{Handler: correlations{}})
-	debug.SetMemoryLimit(before)
+	s := New(Options{Handler: correlations{}, Memory: mempool.New(smallLimit)})
 	defer s.Close()
 	r := &Request{Conn: &Conn{server: s}}
 	if _, err := r.ReserveElements(smallLimit/elementMemory, 0); err == nil {
@@ -250,8 +248,8 @@ func TestOneRequestCannotExceedTheMemoryLimit(t *testing.T) {
 
 func TestRequestTooLargeForTheMemoryLimitIsNotReceived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, key := range []uint16{uint16(protocol.KeyProduce), keyOnce} {
-			frame := largeFrame(0, largeBytes)
+		for key, size := range map[uint16]int{uint16(protocol.KeyProduce): 2 * largestBytes, keyOnce: smallLimit / 16} {
+			frame := largeFrame(0, size) // it has no batch that could be left out
 			binary.BigEndian.PutUint16(frame[4:], key)
 			if n, err := attach(t, startSmallServer(t), "app").Write(frame); err == nil || n > bufferSize {
 				t.Errorf("key %d: the server has read %d bytes: %v", key, n, err)

@@ -30,6 +30,8 @@ type Options struct {
 
 	// Network is where the listeners are bound; nil for the operating system's.
 	Network env.Network
+	// Memory is the budget of the node; nil for one of the server's own.
+	Memory *mempool.Budget
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
 	RequestMemoryBytes int64 // queued.max.request.bytes; by default the size of mempool.Decoded
@@ -78,6 +80,7 @@ type Server struct {
 	listeners []*Listener
 	started   time.Time
 
+	maxBatchBytes    int64 // see Conn.readOversized
 	maxWorkBytes     int64 // the most memory that one request may take until it has its response
 	maxNodeWorkBytes int64 // the same for a request between nodes, if it is more
 
@@ -85,7 +88,7 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
-	arrivals        *incomingMemory
+	incoming        [workPools]incomingPool
 	work            [workPools]*MemoryPool
 	clients         clientMemoryTable
 	converted       convertedMemory
@@ -119,31 +122,23 @@ func New(o Options) *Server {
 	if o.Repeats == nil {
 		o.Repeats = noLogLimit{}
 	}
+	if o.Memory == nil {
+		o.Memory = mempool.New(0)
+	}
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
 	o.RateWindow = cmp.Or(o.RateWindow, time.Second)
 	o.RateWindows = cmp.Or(o.RateWindows, 11)
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
-		Timers: newTimers(), Memory: newMemoryPool(o.poolBytes(mempool.Decoded)),
-		arrivals: newIncomingMemory(), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
+		Timers: newTimers(), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
 	}
-	s.work = [workPools]*MemoryPool{
-		clientWork:   s.Memory,
-		nodeWork:     newMemoryPool(o.poolBytes(mempool.DecodedOfNodes)),
-		followerWork: newMemoryPool(o.poolBytes(mempool.DecodedOfFollowers)),
-	}
-	s.maxWorkBytes = max(s.Memory.limit, mempool.Decoded.Bytes())
-	s.maxNodeWorkBytes = mempool.MaxNodeRequestBytes()
-	s.responses = newResponseMemory(o.poolBytes(mempool.Responses))
+	s.openPools()
 	s.permits = newBuildPermits()
-	s.converted.limit = o.poolBytes(mempool.ResponseRecords)
-	s.converted.leastOfStarved = noneStarved
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.coarseNow.Store(1)
 	s.authTimeout.Store(int64(authTimeout))
 	s.settings.Store(&o.Settings)
-	s.unauthenticated = newUnauthenticatedClients(max(1, runtime.GOMAXPROCS(0)/2))
-	s.buffers.setLeft(mempool.Buffers.Bytes() / bufferSize)
+	s.unauthenticated = newUnauthenticatedClients(max(1, runtime.GOMAXPROCS(0)/2), o.Memory.Open(mempool.Logins).Reserve())
 	s.connections = newConnectionLimits(o.RateWindow, o.RateWindows, s.logger)
 	s.connections.network = o.Network
 	if files, _, err := platform.OpenFileLimit(); err == nil {
@@ -153,12 +148,31 @@ func New(o Options) *Server {
 	return s
 }
 
-// poolBytes returns the size of a pool that follows RequestMemoryBytes, if that is set.
-func (o *Options) poolBytes(p mempool.Pool) int64 {
-	if o.RequestMemoryBytes > 0 {
-		return p.InProportion(mempool.Decoded, o.RequestMemoryBytes)
+func (s *Server) openPools() {
+	budget, setBytes := s.options.Memory, s.options.RequestMemoryBytes
+	// These pools follow queued.max.request.bytes, if that is set.
+	open := func(p mempool.Pool) *mempool.Account {
+		if setBytes > 0 {
+			return budget.OpenFixed(p.InProportion(mempool.Decoded, setBytes))
+		}
+		return budget.Open(p)
 	}
-	return p.Bytes()
+	s.Memory = newMemoryPool(open(mempool.Decoded))
+	s.work = [workPools]*MemoryPool{clientWork: s.Memory, nodeWork: newMemoryPool(open(mempool.Nodes)), followerWork: newMemoryPool(open(mempool.Nodes))}
+	s.responses = newResponseMemory(open(mempool.Responses))
+	s.converted.memory, s.converted.leastOfStarved = open(mempool.Responses), noneStarved
+
+	s.incoming[clientWork].memory = budget.Open(mempool.Incoming)
+	s.incoming[nodeWork].memory = budget.Open(mempool.Nodes)
+	s.incoming[followerWork].memory = budget.Open(mempool.Nodes)
+	buffers := budget.Open(mempool.Buffers)
+	count := buffers.Max() / bufferSize
+	s.buffers.setLeft(count)
+	budget.OnTick(func() { buffers.Set((count - s.buffers.left()) * bufferSize) })
+
+	s.maxBatchBytes = budget.MaxBatchBytes()
+	s.maxWorkBytes = max(s.Memory.memory.Max(), budget.MaxOf(mempool.Decoded))
+	s.maxNodeWorkBytes = budget.MaxNodeRequestBytes()
 }
 
 // connectionFDLimit returns how many file descriptors connections may use, given the limit for the whole process. The result

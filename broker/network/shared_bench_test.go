@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // These benchmarks measure what connections share, from one goroutine. docs/internals/locks.md computes limits from them.
@@ -66,7 +68,7 @@ func BenchmarkSharedCounter(b *testing.B) {
 
 // BenchmarkSharedMemoryPool reserves and releases the memory of a large request.
 func BenchmarkSharedMemoryPool(b *testing.B) {
-	p := newMemoryPool(1 << 30)
+	p := newMemoryPool(mempool.New(64 << 30).Open(mempool.Decoded))
 	for b.Loop() {
 		p.acquire(FreeMemory)
 		p.Release(FreeMemory)

@@ -94,19 +94,19 @@ func (t Testing) CPUSlots() int { return t.s.unauthenticated.cpuSlots.InUse() }
 
 // HoldMemory takes all the memory that requests may have until release is called.
 func (t Testing) HoldMemory() (release func()) {
-	limit := t.s.Memory.limit
+	limit := t.s.Memory.Limit()
 	t.s.Memory.acquire(limit)
 	return sync.OnceFunc(func() { t.s.Memory.Release(limit) })
 }
 
 // UseUpConverted takes all the memory that ReserveConverted can grant, for good.
 func (t Testing) UseUpConverted() {
-	t.s.converted.shared.Add(t.s.converted.limit)
-	t.s.converted.guaranteed.Add(t.s.converted.limit)
+	t.s.converted.shared.Add(t.s.converted.memory.Max())
+	t.s.converted.guaranteed.Add(t.s.converted.memory.Max())
 }
 
 // Converted returns how many bytes of converted records are counted.
-func (t Testing) Converted() int64 { return t.s.converted.held.Load() }
+func (t Testing) Converted() int64 { return t.s.converted.memory.Held() }
 
 // ServeConn serves requests from nc, which need not be a socket, until it ends.
 func (t Testing) ServeConn(nc net.Conn) {
@@ -130,9 +130,4 @@ func (t Testing) ServeFullConn(nc net.Conn) {
 func (t Testing) SetBuffers(left int64) { t.s.buffers.setLeft(left) }
 
 // BuffersLeft returns how many buffers the connections may still get.
-func (t Testing) BuffersLeft() (left int64) {
-	for i := range t.s.buffers.shards {
-		left += t.s.buffers.shards[i].left.Load()
-	}
-	return left
-}
+func (t Testing) BuffersLeft() int64 { return t.s.buffers.left() }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
-	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // stalledAge is the time after which an unfinished authentication counts as stalled. A stalled client is closed to make
@@ -51,8 +50,8 @@ const authTimeout = 10 * time.Second
 // under a CPU limit, and would have to begin again after a timeout. It still counts as stalled when others need its place.
 const proofTimeout = 2 * time.Minute
 
-func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
-	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: mempool.Logins.Bytes()},
+func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthenticatedClients {
+	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: memoryBytes},
 		now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt),
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }

@@ -25,7 +25,7 @@ func waiting(u *unauthenticatedClients, l *Listener, ip string) *Conn {
 
 func TestAStalledClientGivesItsPlaceAndABurstIsNotRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := newUnauthenticatedClients(1)
+		u := newUnauthenticatedClients(1, 64<<20)
 		u.limits = unauthenticatedLimits{connections: 4, connectionsPerIP: 3}
 		l := &Listener{name: "A", authenticates: true}
 		first := waiting(u, l, "10.0.0.1")
@@ -108,7 +108,7 @@ func TestAClosedSocketWithUnreadBytesLosesNoResponse(t *testing.T) {
 }
 
 func TestAddressesOfOneNetworkShareTheirConnections(t *testing.T) {
-	u := newUnauthenticatedClients(1)
+	u := newUnauthenticatedClients(1, 64<<20)
 	u.limits.connectionsPerIP = 2
 	l := &Listener{name: "A", authenticates: true}
 	for _, address := range []string{"[2001:db8::1]:1", "[2001:db8::2]:1"} {

@@ -26,7 +26,7 @@ type convertedUse struct{ limit, held, shared, leastOfStarved int64 }
 func (s *Server) closeUnread(now int64) {
 	all := &s.converted
 	all.mu.Lock()
-	use := convertedUse{limit: all.limit, held: all.held.Load(), shared: all.shared.Load(), leastOfStarved: all.leastOfStarved}
+	use := convertedUse{limit: all.memory.Limit(), held: all.memory.Held(), shared: all.shared.Load(), leastOfStarved: all.leastOfStarved}
 	all.leastOfStarved = noneStarved
 	all.mu.Unlock()
 	if use.leastOfStarved == noneStarved && use.held <= use.limit {

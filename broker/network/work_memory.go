@@ -8,7 +8,7 @@ import (
 // workPoolID identifies one of the pools for the memory that requests take from decoding to their response. A request of one
 // pool may wait for requests of a later pool, such as a write for the fetches of followers, so they cannot share a queue.
 //
-// One client may use half of a pool, or have a single larger request in it. As in [incomingMemory], a request first reserves
+// One client may use half of a pool, or have a single larger request in it. A request first reserves
 // from its client's share, and only then from the pool. It waits at most once, and holds nothing of these pools before that.
 type workPoolID uint8
 

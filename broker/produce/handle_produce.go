@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -84,7 +85,7 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		r.HangUp(replication.ErrUnproven)
 		return
 	}
-	if p.unproven == nil && c.lastDetached() == nil && c.joinRun(p) {
+	if p.unproven == nil && r.OmittedBatches == nil && c.lastDetached() == nil && c.joinRun(p) {
 		return
 	}
 	c.Flush()
@@ -294,6 +295,11 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		}
 		return protocol.ErrInvalidTopicException
 	}
+	if err := p.r.OmittedBatches[len(p.resp.Partitions)-1]; err != nil {
+		out.ErrorMessage = *request.MessageOf(err)
+		counts.countProduces(partition, 1)
+		return p.onAppended(partition, nil, err, out)
+	}
 	if err := p.unproven[partition]; err != nil {
 		return err
 	}
@@ -315,7 +321,7 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 			return p.onAppended(partition, nil, err, out)
 		}
 	}
-	opts := log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version}
+	opts := p.appendOptions()
 	if isTransactional(asked.Records) {
 		err := protocol.CheckProduceShape(asked.Records, p.r.Version)
 		if err != nil {
@@ -334,6 +340,10 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		counts.countRecords(&info)
 	}
 	return p.onAppended(partition, &info, err, out)
+}
+
+func (p *produce) appendOptions() log.AppendOptions {
+	return log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version, Principal: (*limit.Principal)(&p.r.Session.Principal)}
 }
 
 // onAppended fills in a partition's response after an append. If the append failed, it returns the error, which the caller
