@@ -46,6 +46,7 @@ const (
 	KindSaved           Kind = "saved"
 	KindExpiring        Kind = "expiring"
 	KindMetadataBudget  Kind = "metadata-budget"
+	KindMemory          Kind = "memory"
 	KindOpenZnodes      Kind = "znodes"
 	KindPlacement       Kind = "placement"
 	KindSoleCopy        Kind = "sole-copy"
@@ -55,11 +56,12 @@ const (
 
 // The kinds of incidents that clients cause.
 const (
-	KindFlood      Kind = "flood"
-	KindUnread     Kind = "unread"
-	KindBudget     Kind = "budget"
-	KindFailing    Kind = "failing"
-	KindReconnects Kind = "reconnects"
+	KindFlood       Kind = "flood"
+	KindUnread      Kind = "unread"
+	KindBudget      Kind = "budget"
+	KindProducerIDs Kind = "producer-ids"
+	KindFailing     Kind = "failing"
+	KindReconnects  Kind = "reconnects"
 )
 
 // The kinds of incidents of groups and transactions.
@@ -219,8 +221,11 @@ var table = []Row{
 		Meaning: "A listener's certificate expires within two weeks.",
 		Guide:   "guides/cluster.md#renew-the-certificates"},
 	{Kind: KindMetadataBudget, Severity: Notice,
-		Meaning: "Nine tenths of a share of the metadata budget are used.",
+		Meaning: "Four fifths of a share of the metadata budget, or of a broker's limit on replicas, are used.",
 		Guide:   "internals/memory.md#metadata"},
+	{Kind: KindMemory, Severity: Notice,
+		Meaning: "Four fifths of the memory for schemas, segments or LDAP logins are used, or the memory is too small for `message.max.bytes`.",
+		Guide:   "reference/memory.md"},
 	{Kind: KindOpenZnodes, Severity: Notice, // the repair needs rolling restarts, which wait for a healthy cluster
 		Meaning: "Every client of ZooKeeper can change the metadata.",
 		Guide:   "guides/run-on-zookeeper.md#protect-the-znodes-of-an-existing-cluster"},
@@ -238,8 +243,11 @@ var table = []Row{
 		Meaning: "Connections were closed because their client did not read its responses.",
 		Guide:   "internals/memory.md#responses"},
 	{Kind: KindBudget, Severity: Notice,
-		Meaning: "A principal has used up its share of the memory for groups and transactions.",
+		Meaning: "A principal has used four fifths of its share of the memory for groups and transactions.",
 		Guide:   "internals/memory.md#groups-and-transactions"},
+	{Kind: KindProducerIDs, Severity: Notice,
+		Meaning: "The memory for producer ids is short: new producers may wait, or a retry may be stored twice.",
+		Guide:   "internals/memory.md#producers"},
 	{Kind: KindFailing, Severity: Notice, IsOfApplication: true,
 		Meaning: "A client keeps getting the same error, in its requests or before its login.",
 		Guide:   "reference/errors.md"},

@@ -14,9 +14,11 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/node/extensions"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -326,6 +328,11 @@ func (x *examination) nearestExistingDir(dir string) string {
 const wantedFiles = 100_000
 
 func (x *examination) checkLimits() {
+	if !x.c.Broker().Metadata.NoBroker {
+		for _, found := range health.CheckMessageMaxBytes(x.c, mempool.New(x.s.MemoryBytes)) {
+			x.add("memory", Warning, "Either "+found.Advice+".", "%s", found.Detail)
+		}
+	}
 	n, err := x.s.MaxFiles()
 	switch {
 	case err != nil:

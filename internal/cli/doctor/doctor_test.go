@@ -384,3 +384,13 @@ func TestControllersAreLookedFor(t *testing.T) {
 		})
 	}
 }
+
+func TestRecordsThatAreTooLargeForTheMemoryAreAWarning(t *testing.T) {
+	p, s := newTestNode(t), healthy()
+	for container, want := range map[int64]bool{256 << 20: true, 512 << 20: false} {
+		s.MemoryBytes = container / 10 * 9
+		if r := p.examine(t, s, "message.max.bytes=50000000"); r.find(Warning, "MESSAGE_TOO_LARGE") != want {
+			t.Errorf("%d MiB: %+v", container>>20, r.Checks)
+		}
+	}
+}

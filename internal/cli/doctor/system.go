@@ -35,6 +35,8 @@ type System struct {
 	MaxFiles func() (uint64, error)
 	Now      func() time.Time
 	HostName func(context.Context) string
+	// MemoryBytes is the memory limit of a node; 0 for that of this process.
+	MemoryBytes int64
 }
 
 // RealSystem returns the machine that this process runs on, and its network.

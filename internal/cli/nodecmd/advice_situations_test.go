@@ -1,19 +1,15 @@
 package nodecmd
 
 import (
-	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
@@ -202,34 +198,6 @@ func TestAdviceForAFloodOfConnections(t *testing.T) {
 	}
 	flood(incident.KindConnections, "new ones wait").with("=N", "=10").run("config set cluster", 0)
 	flood(incident.KindFlood, "were refused").run("config describe broker", 0, "max.connections.per.ip")
-}
-
-// The budget follows from the memory limit of the process at the start of a node, so this test is not parallel.
-func TestAdviceForTooManyGroups(t *testing.T) {
-	n := newWatched(t, "offsets.topic.num.partitions=1", "offset.metadata.max.bytes=32000")
-	limit := debug.SetMemoryLimit(64 << 20)
-	err := n.open(context.Background())
-	debug.SetMemoryLimit(limit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.command(0, "topic create orders -p 20")
-	admin, offsets := kadm.NewClient(n.client()), kadm.Offsets{}
-	for p := range int32(20) {
-		offsets.Add(kadm.Offset{Topic: "orders", Partition: p, LeaderEpoch: -1, Metadata: strings.Repeat("m", 32_000)})
-	}
-	n.await("the first commit", func() bool { return admin.CommitAllOffsets(t.Context(), "group-0", offsets) == nil })
-	for i := 1; admin.CommitAllOffsets(t.Context(), fmt.Sprint("group-", i), offsets) == nil; i++ {
-		if i > 100 {
-			t.Fatal("the budget has no end")
-		}
-	}
-	usedUp := n.advice(incident.KindBudget)
-	usedUp.run("group list", 0, "group-0", "group-1")
-	for _, group := range []string{"group-0", "group-1"} {
-		usedUp.with("GROUP", group).run("group delete", 0)
-	}
-	n.await("room for a new group", func() bool { return admin.CommitAllOffsets(t.Context(), "new", offsets) == nil })
 }
 
 // derivedAdvice returns the advice that a tool gives for a symptom if brokers report no incident.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -51,6 +52,7 @@ func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.
 	options.SecureListeners, options.ForStart = true, true
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	setRuntimeMemoryLimit(slog.New(slog.DiscardHandler)) // as a start would
 	report := doctor.Examine(ctx, doctor.Options{System: doctor.RealSystem(), Load: options, Offline: offline, Import: imports})
 	var err error
 	if asJSON {

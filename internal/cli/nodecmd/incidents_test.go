@@ -45,6 +45,7 @@ type watched struct {
 	watch   *health.Watch
 	ahead   time.Duration // of the clock that the watch reads
 	disk    fillableDisk
+	memory  int64 // the limit in bytes; 0 for that of the process
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -105,7 +106,7 @@ func (n *watched) open(ctx context.Context) error {
 	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx,
 		node.Options{Config: c, Extensions: extensions.All{}, Loggers: registry,
-			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), Env: env.Env{FS: &n.disk}, ManualChecks: true})
+			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), Env: env.Env{FS: &n.disk}, MemoryBytes: n.memory, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Watch()
 		n.check()

@@ -21,8 +21,9 @@ func (w *Watch) checkLocalState(now time.Time) []incident.Incident {
 	}
 	found = slices.Concat(found, w.checkZnodes(), w.checkOpenZnodes(), w.checkMetadataBudget(), w.checkSettingsDrift(), w.checkInternalTopics(),
 		w.markAsThisBroker(w.checkDirs(), w.checkDiskSpace(), w.checkOffline(), w.checkCertificates(now), w.checkBudget()),
-		w.markAsThisBroker(w.checkGivenUp(), w.checkDeadLetters(), w.checkDirectories(), w.checkSoleCopies()), w.checkClientRacks(),
-		w.markAsThisBroker(w.checkClosedListeners(), w.checkLosses()), w.checkInternalCleanup())
+		w.markAsThisBroker(w.checkClosedListeners(), w.checkLosses()), w.checkInternalCleanup(),
+		w.markAsThisBroker(w.checkReplicaCount(), w.checkLastingPools(), w.checkBatchSize()),
+		w.markAsThisBroker(w.checkGivenUp(), w.checkDeadLetters(), w.checkDirectories(), w.checkSoleCopies(), w.checkProducers()), w.checkClientRacks())
 	if w.Services != nil {
 		found = append(found, w.Services()...)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -66,6 +67,10 @@ type Sources struct {
 	UnstableMembers func() []group.UnstableMember
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
 	Services func() []incident.Incident
+	// Producers returns the use of the memory for producers. It may be nil, and any goroutine may call it.
+	Producers func() log.ProducerUsage
+	// Memory is the budget of the node. It may be nil.
+	Memory *mempool.Budget
 	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.
 	Budget func() limit.Usage
 	// DirectoryOutages returns why LDAP directories cannot be used, by their URLs. It may be nil, and any goroutine may call it.
@@ -116,6 +121,8 @@ type Watch struct {
 
 	healthyImage atomic.Pointer[metadata.Image] // the last one without an incident
 	controller   int32                          // id of the last known controller; -1 if none has been seen
+
+	largestTopic atomic.Pointer[topicBatchSize] // a cache; see topicWithLargestBatches
 
 	// slowChecks has controllerCheck, and is empty on a node without a broker.
 	slowChecks      []*slowCheck
