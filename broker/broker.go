@@ -28,6 +28,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
@@ -72,6 +73,8 @@ type Options struct {
 	Ports map[string]int
 	// Env has the network on which the broker listens and connects to others.
 	Env env.Env
+	// Memory is the budget of the node; nil for one of the broker's own.
+	Memory *mempool.Budget
 	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
 	// clients cannot find out which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
 	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.

@@ -147,7 +147,7 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 		w.Buckets(bounds, counts, float64(a.Micros.Load())/1e6, "api", name)
 	})
 	w.Gauge("kafka_network_socketserver_memorypoolavailable", "Bytes of memory still available for decoded requests.",
-		b.Sockets.Memory.Limit()-b.Sockets.Memory.Held())
+		max(0, b.Sockets.Memory.Limit()-b.Sockets.Memory.Held()))
 	w.Gauge("kafka_network_socketserver_memorypoolused", "Bytes of memory used by decoded requests.", b.Sockets.WorkBytes())
 	responses := b.Sockets.ResponseUsage()
 	w.Gauge("barnabas_broker_response_memory_bytes", "Bytes of memory reserved for large responses, without their records.", responses.HeldBytes)

@@ -54,6 +54,9 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if opts.Loggers == nil {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
+	if opts.Memory == nil {
+		opts.Memory = mempool.New(0)
+	}
 	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs, opened: time.Now()}
 	b.atOpen = opts.Config.WithStored(opts.Store.Image(), opts.NodeID)
 	if !b.opts.Env.IsSimulated() {
@@ -99,7 +102,9 @@ func (b *Broker) buildHandlerContext() {
 		Clients:  activity.NewTable(b.opened),
 		Access:   b.opts.Authorizer,
 		Clock:    b.opts.Clock,
+		Memory:   b.opts.Memory,
 	}
+	b.Readings.Memory = b.Memory.Open(mempool.Caches)
 	b.Ctx, b.cancel = context.WithCancel(context.Background())
 	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)
 	b.LogLimiter.Every = 10 * time.Second
@@ -133,6 +138,7 @@ func (b *Broker) buildDataPath() {
 	c := b.opts.Config.Broker()
 	b.Sockets = network.New(network.Options{
 		Network:            b.opts.Env.Network,
+		Memory:             b.Memory,
 		Handler:            connectionHandler{b.handlers},
 		Settings:           socketServerSettings(b.opts.Config),
 		Logger:             b.Logger,
@@ -177,6 +183,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Logger:         b.Logger,
 		Clock:          b.Clock,
 		ExpiryTime:     b.logs.ExpiryTime,
+		Memory:         b.Memory,
 		ScramPepper:    b.opts.ScramPepper,
 		APIVersionsMax: b.apis.lookup(protocol.KeyAPIVersions).Max,
 		Record:         func(c audit.OwnChange) { b.Audit.RecordDone(c) }, // the log opens later
@@ -252,7 +259,7 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 // buildCoordinators builds the coordinators of share states, groups and transactions. Each uses the one before it.
 func (b *Broker) buildCoordinators() {
 	c := b.opts.Config.Broker()
-	b.budget = limit.NewBudget(mempool.Groups.Bytes())
+	b.budget = limit.NewBudgetIn(b.opts.Memory.Account(mempool.Groups), func() bool { return b.Image().HasSeveralBrokers() })
 	b.shares = share.New(b.Context, share.Options{
 		Budget:        b.budget,
 		PruneInterval: c.ShareState.PruneInterval,
@@ -336,6 +343,7 @@ func (b *Broker) replicationOptions() replication.Options {
 		OpenStream: func(ctx context.Context, source replication.Source, brokerEpoch int64) (replication.StreamConnection, error) {
 			return b.peers.OpenStream(ctx, source.Broker, brokerEpoch)
 		},
+		Buffers:                b.Memory.Open(mempool.Buffers),
 		Compression:            newStreamCompression(b),
 		IsDirected:             b.node.IsDirected,
 		NeedsSuccessors:        b.node.MayWithdraw,

@@ -14,12 +14,16 @@ const busyPercent = 80
 // streamCompression implements replication.StreamCompression.
 type streamCompression struct {
 	b          *Broker
-	histories  int // that fit into their pool
+	memory     *mempool.Account
+	histories  int // that fit if the memory is free
 	processors stall.Processors
 }
 
 func newStreamCompression(b *Broker) *streamCompression {
-	return &streamCompression{b: b, histories: int(mempool.StreamHistories.Bytes() / compress.HistoryBytes)}
+	memory := b.Memory.Open(mempool.Caches)
+	b.Memory.OnTick(func() { memory.Set(b.Replicas.StreamHistories() * compress.HistoryBytes) })
+	// The histories use only a third of the size of a cache, because a follower cannot drop those that it has granted.
+	return &streamCompression{b: b, memory: memory, histories: int(memory.Max() / 3 / compress.HistoryBytes)}
 }
 
 // isInOtherRack reports false if a rack is unknown.
@@ -40,8 +44,9 @@ func (c *streamCompression) Allows(topic protocol.UUID) bool {
 // Histories divides the pool evenly among the streams with the brokers of other racks.
 func (c *streamCompression) Histories(broker int32) (ofStream, ofAll int) {
 	image := c.b.Image()
+	ofAll = min(c.histories, int(c.memory.Limit()/compress.HistoryBytes))
 	if !c.isInOtherRack(image.Broker(broker)) {
-		return 0, c.histories
+		return 0, ofAll
 	}
 	others := 0
 	for _, other := range image.Brokers() {
@@ -49,7 +54,7 @@ func (c *streamCompression) Histories(broker int32) (ofStream, ofAll int) {
 			others++
 		}
 	}
-	return c.histories / others / max(1, c.b.Config().Broker().Replication.NumFetchers), c.histories
+	return c.histories / others / max(1, c.b.Config().Broker().Replication.NumFetchers), ofAll
 }
 
 func (c *streamCompression) IsShortOfCPU() bool {

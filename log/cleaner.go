@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log/internal/checkpoint"
 	"github.com/barnabas-broker/barnabas/log/internal/offsetmap"
@@ -26,6 +27,7 @@ type CleanerOptions struct {
 	Logs              iter.Seq[CleanableLog]      // yields all logs that exist at the time of the call; required
 	Threads           int                         // log.cleaner.threads; 1
 	DedupeBufferSize  int64                       // log.cleaner.dedupe.buffer.size, for all threads together; 128 MiB
+	Memory            *mempool.Account            // counts the dedupe buffers, and makes them smaller if memory is short; none
 	LoadFactor        float64                     // log.cleaner.io.buffer.load.factor; 0.9
 	IOBufferSize      int                         // log.cleaner.io.buffer.size, for all threads together; 512 KiB
 	MaxBytesPerSecond float64                     // log.cleaner.io.max.bytes.per.second, read and written; unlimited
@@ -100,6 +102,7 @@ type Cleaner struct {
 type cleanerSettings struct {
 	threads           int
 	dedupeBufferSize  int64
+	memory            *mempool.Account
 	ioBufferSize      int
 	maxBytesPerSecond float64
 	backoff           time.Duration
@@ -110,7 +113,7 @@ func (o CleanerOptions) settings() (cleanerSettings, error) {
 	if float64(o.DedupeBufferSize/int64(o.Threads)/offsetmap.SlotSize)*o.LoadFactor <= 1 {
 		return cleanerSettings{}, fmt.Errorf("the dedupe buffer of %d bytes is too small for %d cleaner threads", o.DedupeBufferSize, o.Threads)
 	}
-	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize,
+	return cleanerSettings{threads: o.Threads, dedupeBufferSize: o.DedupeBufferSize, memory: o.Memory,
 		ioBufferSize: o.IOBufferSize, maxBytesPerSecond: o.MaxBytesPerSecond, backoff: o.Backoff}, nil
 }
 
@@ -175,7 +178,7 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 	return c, nil
 }
 
-// Configure applies the options that may change while the cleaner runs: Threads, DedupeBufferSize, IOBufferSize,
+// Configure applies the options that may change while the cleaner runs: Threads, DedupeBufferSize, Memory, IOBufferSize,
 // MaxBytesPerSecond and Backoff. As in Apache Kafka, a change aborts and restarts the compactions in progress.
 func (c *Cleaner) Configure(opts CleanerOptions) error {
 	o := opts.withDefaults()
@@ -199,7 +202,7 @@ func (c *Cleaner) Options() CleanerOptions {
 	o := c.opts
 	s, _ := c.currentSettings()
 	o.Threads, o.DedupeBufferSize, o.IOBufferSize = s.threads, s.dedupeBufferSize, s.ioBufferSize
-	o.MaxBytesPerSecond, o.Backoff = s.maxBytesPerSecond, s.backoff
+	o.MaxBytesPerSecond, o.Backoff, o.Memory = s.maxBytesPerSecond, s.backoff, s.memory
 	return o
 }
 
@@ -388,6 +391,10 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	c.mu.Unlock()
 	started := c.opts.Now()
 	settings, _ := c.currentSettings()
+	// A pass can take hours, so it leaves half of the free memory to others.
+	dedupeBytes := min(settings.dedupeBufferSize, max(settings.memory.Limit()/2, settings.memory.Reserve())) / int64(settings.threads)
+	settings.memory.Add(dedupeBytes)
+	defer settings.memory.Add(-dedupeBytes)
 	var seed [16]byte
 	c.opts.Rand(seed[:])
 	pass := &cleanerPass{
@@ -398,7 +405,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 		firstUncleanableOffset: l.firstUncleanableOffset,
 		nowMs:                  started.UnixMilli(),
 		aheadMs:                max(0, started.UnixMilli()-c.opts.ExpiryTime().UnixMilli()),
-		offsets:                offsetmap.New(settings.dedupeBufferSize/int64(settings.threads), c.opts.LoadFactor, seed),
+		offsets:                offsetmap.New(dedupeBytes, c.opts.LoadFactor, seed),
 		buffer:                 make([]byte, max(settings.ioBufferSize/settings.threads/2, 1024)),
 		throttle:               func(bytes int) error { return c.throttle(ctx, bytes) },
 		stopped:                func() error { return c.checkStopped(ctx, l.partition) },

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/syncmap"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -78,6 +79,8 @@ type Options struct {
 	OpenStream func(ctx context.Context, source Source, brokerEpoch int64) (StreamConnection, error)
 	// Compression is nil if streams compress nothing.
 	Compression StreamCompression
+	// Buffers counts the buffers in which streams receive records. They never wait for memory. It may be nil.
+	Buffers *mempool.Account
 	// StreamTimeout is the silence after which such a connection fails: replica.socket.timeout.ms, 30 s.
 	StreamTimeout time.Duration
 	// The limits of a follower's fetch, in field order, with their defaults: replica.fetch.response.max.bytes (10 MiB),

@@ -56,7 +56,7 @@ type streamCompressor struct {
 	budget    compressionBudget
 	topics    map[protocol.UUID]*compressedTopic // those with recent records
 	halvedAt  time.Time
-	histories []*streamHistory // they count in streamSenders.histories until the stream ends
+	histories []*streamHistory // they count in streamSenders.histories
 
 	// The frame that is being built.
 	isOn    bool
@@ -102,6 +102,7 @@ func (c *streamCompressor) begin(now time.Time, hasBacklog bool) {
 		return
 	}
 	c.halvedAt = now
+	c.dropExcessHistories()
 	for id, t := range c.topics {
 		t.traffic /= 2
 		if t.traffic == 0 {
@@ -217,6 +218,21 @@ func (c *streamCompressor) newHistory() *streamHistory {
 	c.histories = append(c.histories, &streamHistory{number: uint32(count + 1)})
 	return c.histories[count]
 }
+
+// dropExcessHistories gives memory back if the broker now has room for fewer histories.
+func (c *streamCompressor) dropExcessHistories() {
+	_, ofAll := c.rules.Histories(c.follower)
+	for last := len(c.histories) - 1; last >= 0 && c.all.histories.Load() > int64(ofAll); last-- {
+		if owner := c.histories[last].owner; owner != nil {
+			owner.releaseHistory()
+		}
+		c.histories = slices.Delete(c.histories, last, last+1)
+		c.all.histories.Add(-1)
+	}
+}
+
+// StreamHistories returns how many histories the streams to followers have.
+func (m *Manager) StreamHistories() int64 { return m.senders.histories.Load() }
 
 func (h *streamHistory) traffic() int64 {
 	if h.owner == nil {

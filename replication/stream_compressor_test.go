@@ -329,3 +329,16 @@ func TestStreamKeepsNoMemoryOfALargeSection(t *testing.T) {
 		t.Errorf("an idle stream keeps %d bytes", kept)
 	}
 }
+
+func TestHistoriesFollowTheMemory(t *testing.T) {
+	s := newCompressedStream(t, 3, 3)
+	for _, room := range []int{3, 1, 3, 0, 2} {
+		s.histories, s.now = room, s.now.Add(trafficHalfLife)
+		for topic := range 3 {
+			s.write(topic, fmt.Sprintf("%0500d", room)).flush()
+		}
+		if count := s.sender.manager.StreamHistories(); count != int64(room) {
+			t.Errorf("%d histories with room for %d", count, room)
+		}
+	}
+}

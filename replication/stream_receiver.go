@@ -95,8 +95,12 @@ func (r *streamReceiver) run(ctx context.Context) (successor *streamReceiver, er
 	ctx, stop := context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
 	helpers.Go(func() {
+		var bufferBytes int64
+		defer func() { r.manager.opts.Buffers.Add(-bufferBytes) }()
 		for ctx.Err() == nil {
 			frame, err := r.conn.Receive()
+			r.manager.opts.Buffers.Add(int64(cap(frame)) - bufferBytes)
+			bufferBytes = int64(cap(frame))
 			if err == nil {
 				err = r.receive(frame)
 			}

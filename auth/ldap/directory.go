@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 const (
@@ -71,7 +72,7 @@ func New(options Options) (*Directory, error) {
 	d := &Directory{options: options, servers: servers, now: time.Now, idle: make(chan *link, clientLinks),
 		turns: limit.NewFairSemaphore(clientLinks, maxWaiting), serviceFailures: make([]failedBinds, len(servers))}
 	rand.Read(d.key[:])
-	d.logins = loginCache{options: &d.options, byUser: map[string][]*login{}}
+	d.logins = loginCache{options: &d.options, memory: options.Memory.Open(mempool.DirectoryLogins), byUser: map[string][]*login{}}
 	d.rejections, _ = lru.New[string, recentRejection](maxRemembered) // fails only for a size below 1
 	d.failures, _ = lru.New[string, *failedBinds](maxRemembered)
 	d.trust, err = tlsconf.NewClient(tlsconf.Options{TruststoreType: "PEM", TruststoreLocation: options.Truststore, StrongSuitesOnly: options.IsStrict}, true)

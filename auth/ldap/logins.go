@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 const (
-	// maxCacheBytes bounds all logins: about 4,000 with 100 groups each. Above it, the least recently used login ends.
-	maxCacheBytes = 32 << 20
 	// loginBytes is the size of a login without its strings.
 	loginBytes = 3 << 10
 	// maxLoginsOfAccount keeps an account from filling the cache with spellings of its name.
@@ -53,8 +52,8 @@ type login struct {
 	addresses []netip.Addr // of the last clients that have sent the password
 }
 
-func (l *login) size() int {
-	return loginBytes + len(l.user) + len(l.password.Reveal()) + len(l.who.Name) + len(l.who.Groups)
+func (l *login) size() int64 {
+	return int64(loginBytes + len(l.user) + len(l.password.Reveal()) + len(l.who.Name) + len(l.who.Groups))
 }
 
 func (l *login) noteUseLocked(address netip.Addr, now time.Time) {
@@ -71,10 +70,10 @@ func (l *login) noteUseLocked(address netip.Addr, now time.Time) {
 // loginCache has the logins that have not ended. It reads no clock.
 type loginCache struct {
 	options *Options
+	memory  *mempool.Account // when it is full, the least recently used login ends
 
 	mu     sync.Mutex
 	byUser map[string][]*login
-	bytes  int
 }
 
 // find returns the valid login of a credential, or nil. The cache must not let a client guess passwords past the limit on
@@ -135,7 +134,7 @@ func (c *loginCache) add(accepted credential, who auth.Principal, address netip.
 		l = &login{credential: accepted, who: who, checkedAt: checkedAt}
 		c.makeRoomLocked(l)
 		c.byUser[l.user] = append(c.byUser[l.user], l)
-		c.bytes += l.size()
+		c.memory.Add(l.size())
 	}
 	l.noteUseLocked(address, checkedAt)
 	return l
@@ -166,7 +165,8 @@ func (c *loginCache) makeRoomLocked(next *login) {
 	if len(own) >= maxLoginsOfAccount {
 		c.endLocked(slices.MinFunc(own, byUse), errEvicted)
 	}
-	for c.bytes > 0 && c.bytes+next.size() > maxCacheBytes {
+	most := max(c.memory.Limit(), c.memory.Held()) // a lower limit stops the growth, but ends no further sessions
+	for len(c.byUser) > 0 && c.memory.Held()+next.size() > most {
 		c.endLocked(slices.MinFunc(c.allLocked(), byUse), errEvicted)
 	}
 }
@@ -200,7 +200,7 @@ func (c *loginCache) endLocked(l *login, reason error) {
 		return
 	}
 	l.ended = reason
-	c.bytes -= l.size()
+	c.memory.Add(-l.size())
 	c.byUser[l.user] = slices.DeleteFunc(c.byUser[l.user], func(other *login) bool { return other == l })
 	if len(c.byUser[l.user]) == 0 {
 		delete(c.byUser, l.user)

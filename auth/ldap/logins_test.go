@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 func TestCacheIsBounded(t *testing.T) {
-	c, now := loginCache{options: &Options{MaxAge: time.Hour}, byUser: map[string][]*login{}}, time.Now()
+	c, now := loginCache{options: &Options{MaxAge: time.Hour}, memory: mempool.Fixed(32 << 20), byUser: map[string][]*login{}}, time.Now()
 	groups := strings.Repeat("g", auth.MaxGroupsBytes)
 	add := func(user, account string) *login {
 		now = now.Add(time.Millisecond)
@@ -27,10 +28,10 @@ func TestCacheIsBounded(t *testing.T) {
 	for i := range 1000 {
 		add(fmt.Sprint(i), fmt.Sprint(i))
 	}
-	if err := c.use(first, now); err == nil || c.bytes > maxCacheBytes {
-		t.Fatalf("the cache has %d bytes, and its oldest login gives %v", c.bytes, err)
+	if err := c.use(first, now); err == nil || c.memory.Held() > c.memory.Limit() {
+		t.Fatalf("the cache has %d bytes, and its oldest login gives %v", c.memory.Held(), err)
 	}
-	if due := c.due(now.Add(keepUnused + time.Second)); len(due)+len(c.byUser)+c.bytes != 0 {
+	if due := c.due(now.Add(keepUnused + time.Second)); len(due)+len(c.byUser)+int(c.memory.Held()) != 0 {
 		t.Fatalf("%d unused logins stay", len(c.byUser))
 	}
 }

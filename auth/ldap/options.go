@@ -10,6 +10,8 @@ import (
 	"time"
 
 	goldap "github.com/go-ldap/ldap/v3"
+
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 // Options are the settings barnabas.ldap.* of a listener. They can be compared.
@@ -25,6 +27,8 @@ type Options struct {
 	MaxAge         time.Duration
 	MaxFailedBinds int
 	IsStrict       bool // security.profile=strict
+
+	Memory *mempool.Budget // of the node; may be nil
 }
 
 // server is one entry of [Options.URLs].

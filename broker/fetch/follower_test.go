@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -13,7 +14,7 @@ import (
 // The connection of a catch-up fetcher is idle once its replicas have caught up, and connections.max.idle.ms closes it. The
 // leader must not conclude that the follower, which still fetches over another connection, has hung up.
 func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
-	h := &Handlers{Context: &request.Context{Metadata: metadatatest.FixedStore{}}, sessions: newSessionCache(1, testSessionBytes)}
+	h := &Handlers{Context: &request.Context{Metadata: metadatatest.FixedStore{}}, sessions: newSessionCache(1, mempool.Fixed(testSessionBytes))}
 	client, r := new(request.Client), &network.Request{Session: &network.Session{}, Version: 17}
 	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, here, true, &replication.Feed{Follower: 2})
 	client.Follower.Store(2 + 1)

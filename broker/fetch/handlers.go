@@ -38,9 +38,13 @@ type Handlers struct {
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	sessions := newSessionCache(opts.SessionSlots, mempool.FetchSessions.Bytes())
-	return &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies),
+	sessions := newSessionCache(opts.SessionSlots, c.Memory.Open(mempool.Caches))
+	h := &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies),
 		rejectionProofs: semaphore.NewWeighted(maxRejectionProofs)}
+	h.redirected.memory = c.Memory.Open(mempool.Tasks)
+	c.Memory.OnTick(sessions.shrink)
+	c.Memory.OnTick(h.redirected.count)
+	return h
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted

@@ -3,13 +3,16 @@ package fetch
 import (
 	"fmt"
 	"hash/maphash"
-	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -29,6 +32,8 @@ const (
 	maxExtraPause  = 30 * time.Minute
 	// redirectSlots bounds the memory of a connection. A partition that shares its slot may be redirected one pause later.
 	redirectSlots = 2048
+	// redirectionBytes is the memory of one slot that is in use.
+	redirectionBytes = 64
 )
 
 var (
@@ -38,6 +43,8 @@ var (
 
 // redirections are those of one connection.
 type redirections struct {
+	lacksMemory atomic.Bool // the client has used up its share, so leaders serve it themselves
+
 	mu      sync.Mutex             // a leaf
 	pending map[uint16]redirection // by slot
 }
@@ -92,31 +99,60 @@ func (r *redirections) noteServed(slot uint16, now time.Time) {
 
 // redirectedClients finds the last connection of a client, by a hash of its address and id. Without it, a client that ignores
 // redirections and connects anew for each fetch would never get a record.
-type redirectedClients [64]atomic.Pointer[redirectedClient]
+type redirectedClients struct {
+	memory *mempool.Account
+
+	mu   sync.Mutex // before redirections.mu
+	last [64]*redirectedClient
+	open []*redirectedClient // as of the last count, and those that have begun since
+}
 
 // redirectedClient is immutable.
 type redirectedClient struct {
 	hash  uint64
+	owner limit.Client
 	conn  *reading.Conn
 	since time.Time
 	sent  *redirections
 }
 
 // begin returns the redirections for a new connection. They are those of the client's last one, if that is recent and closed.
-func (all *redirectedClients) begin(host netip.Addr, clientID string, conn *reading.Conn, now time.Time) *redirections {
-	hash := maphash.Comparable(redirectSeed, host) ^ maphash.String(redirectSeed, clientID)
-	next := &redirectedClient{hash: hash, conn: conn, since: now, sent: &redirections{pending: map[uint16]redirection{}}}
-	slot := &all[hash%uint64(len(all))]
-	if last := slot.Load(); last != nil && last.hash == hash && !last.conn.IsOpen() && now.Sub(last.since) < redirectPause {
+func (all *redirectedClients) begin(session *network.Session, clientID string, conn *reading.Conn, now time.Time) *redirections {
+	hash := maphash.Comparable(redirectSeed, session.Host) ^ maphash.String(redirectSeed, clientID)
+	next := &redirectedClient{hash: hash, owner: session.Client(), conn: conn, since: now, sent: &redirections{pending: map[uint16]redirection{}}}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	slot := hash % uint64(len(all.last))
+	if last := all.last[slot]; last != nil && last.hash == hash && !last.conn.IsOpen() && now.Sub(last.since) < redirectPause {
 		next.sent = last.sent
 	}
-	slot.Store(next)
+	all.last[slot], all.open = next, append(all.open, next)
 	return next.sent
+}
+
+// count updates the account, and marks the connections of the clients that hold more than their share of it.
+func (all *redirectedClients) count() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.open = slices.DeleteFunc(all.open, func(c *redirectedClient) bool { return !c.conn.IsOpen() })
+	var held limit.Pool
+	for _, c := range all.open {
+		c.sent.mu.Lock()
+		held.Add(c.owner, int64(len(c.sent.pending))*redirectionBytes)
+		c.sent.mu.Unlock()
+	}
+	all.memory.Set(held.Held())
+	most := all.memory.Limit()
+	for _, c := range all.open {
+		own := held.HeldBy(c.owner)
+		others := min(held.Held()-own, most/8*7) // they can exceed their shares between two counts, which must not lock this client out
+		c.sent.lacksMemory.Store(own > limit.Share(most, others, limit.CannotWait))
+	}
 }
 
 func (f *fetch) redirections() *redirections {
 	if f.c.Redirections.Load() == nil {
-		f.c.Redirections.CompareAndSwap(nil, f.h.redirected.begin(f.r.Session.Host, f.r.ClientID, f.c.Reading, f.h.Clock.Now()))
+		f.c.Redirections.CompareAndSwap(nil, f.h.redirected.begin(f.r.Session, f.r.ClientID, f.c.Reading, f.h.Clock.Now()))
 	}
 	return f.c.Redirections.Load().(*redirections)
 }
@@ -134,7 +170,7 @@ func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication
 		return false
 	}
 	res.hasComeBack = f.redirections().isPending(p.redirectSlot())
-	if res.hasComeBack {
+	if res.hasComeBack || f.redirections().lacksMemory.Load() {
 		return false
 	}
 	partition.SendHighWatermark(nearest) // the consumer must not find an earlier end there

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/syncmap"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -62,7 +63,7 @@ type session struct {
 
 	// Guarded by sessionCache.mu.
 	size    int
-	held    int64 // this session's share of sessionCache.held
+	held    int64 // this session's share of sessionCache.memory
 	holders sessionHolders
 }
 
@@ -96,17 +97,16 @@ func (f *session) lastUsed() time.Time { return f.created.Add(time.Duration(f.us
 // Lock order: session.mu, sessionCache.mu.
 type sessionCache struct {
 	slots  int
-	memory int64
+	memory *mempool.Account
 
 	byID syncmap.Map[int32, session] // read without mu, written with it held
 
 	mu      sync.Mutex
 	holders map[limit.Client]*holder // those that have a session
-	held    int64                    // the bytes that all sessions currently use
 	evicted int64
 }
 
-func newSessionCache(slots int, memory int64) *sessionCache {
+func newSessionCache(slots int, memory *mempool.Account) *sessionCache {
 	return &sessionCache{
 		slots: slots, memory: memory,
 		holders: map[limit.Client]*holder{},
@@ -190,7 +190,7 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 	session := &session{owner: owner, feed: feed, usesIDs: usesIDs, epoch: 1, requests: 1, created: now}
 	session.size = len(partitions)
 	session.holders = s.holdersLocked(owner, from)
-	if memory > s.memory || !s.freeMemoryLocked(now, session, memory) || !s.freeSlotLocked(now, session) {
+	if memory > s.memory.Limit() || !s.freeMemoryLocked(now, session, memory) || !s.freeSlotLocked(now, session) {
 		return nil
 	}
 	for {
@@ -211,7 +211,7 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 
 // freeMemoryLocked evicts other sessions until the claimant can have so many more bytes. It reports whether it could.
 func (s *sessionCache) freeMemoryLocked(now time.Time, claimant *session, bytes int64) bool {
-	for s.held+bytes > s.memory {
+	for s.memory.Held()+bytes > s.memory.Limit() {
 		if !s.evictLocked(now, claimant, sessionBytes, bytes) {
 			return false
 		}

@@ -51,7 +51,7 @@ func (s *sessionCache) holdersLocked(owner auth.Principal, from netip.Addr) sess
 
 // chargeLocked counts slots and bytes for a session. They are negative when it gives them back.
 func (s *sessionCache) chargeLocked(session *session, slots, bytes int64) {
-	s.held += bytes
+	s.memory.Add(bytes)
 	session.held += bytes
 	for _, h := range [...]*holder{session.holders.principal, session.holders.network} {
 		h.usage[sessionSlots] += slots
@@ -95,6 +95,29 @@ func (s *sessionCache) evictLocked(now time.Time, claimant *session, r resource,
 	s.deleteLocked(victim)
 	s.evicted++
 	return true
+}
+
+// shrink evicts sessions until they fit their limit: those of the greediest consumers first, and those of followers last.
+func (s *sessionCache) shrink() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.memory.Held() > s.memory.Limit() {
+		var victim *session
+		for _, c := range s.byID.All() {
+			if victim == nil || c.shrinksBefore(victim) {
+				victim = c
+			}
+		}
+		s.deleteLocked(victim)
+		s.evicted++
+	}
+}
+
+func (f *session) shrinksBefore(other *session) bool {
+	if f.isOfFollower() != other.isOfFollower() {
+		return other.isOfFollower()
+	}
+	return f.isGreedierThan(other, sessionBytes)
 }
 
 // competingHolders returns the holders that compete when one session claims the place of another: their principals, or their networks if

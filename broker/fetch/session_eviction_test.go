@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -41,7 +42,7 @@ var fullCaches = map[string]struct{ slots, partitions int }{
 
 func TestFollowerGetsASessionInAFullCache(t *testing.T) {
 	for name, tt := range fullCaches {
-		s := newSessionCache(tt.slots, testSessionBytes)
+		s := newSessionCache(tt.slots, mempool.Fixed(testSessionBytes))
 		createAllFor(s, "mallory", here, tt.partitions)
 		follower := createFor(s, "broker", here, 2, tt.partitions)
 		if follower == nil {
@@ -57,14 +58,14 @@ func TestFollowerGetsASessionInAFullCache(t *testing.T) {
 		if s.get(follower.id, follower.owner) == nil {
 			t.Errorf("%s: a consumer has evicted the follower", name)
 		}
-		if s.byID.Len() > tt.slots || s.held > s.memory {
-			t.Errorf("%s: %d sessions hold %d bytes", name, s.byID.Len(), s.held)
+		if s.byID.Len() > tt.slots || s.memory.Held() > s.memory.Limit() {
+			t.Errorf("%s: %d sessions hold %d bytes", name, s.byID.Len(), s.memory.Held())
 		}
 	}
 }
 
 func TestFollowersHaveABoundedReserveOfSessions(t *testing.T) {
-	s := newSessionCache(0, testSessionBytes)
+	s := newSessionCache(0, mempool.Fixed(testSessionBytes))
 	for i := range followerReserve + 1 {
 		if got := createFor(s, "broker", here, 2, 0) != nil; got != (i < followerReserve) {
 			t.Fatalf("session %d is created: %v", i, got)
@@ -74,7 +75,7 @@ func TestFollowersHaveABoundedReserveOfSessions(t *testing.T) {
 
 func TestFetchSessionsAreSharedFairly(t *testing.T) {
 	for name, tt := range fullCaches {
-		s := newSessionCache(tt.slots, testSessionBytes)
+		s := newSessionCache(tt.slots, mempool.Fixed(testSessionBytes))
 		for i, step := range []struct {
 			user string
 			from netip.Addr
@@ -92,15 +93,15 @@ func TestFetchSessionsAreSharedFairly(t *testing.T) {
 		for id, session := range s.byID.All() {
 			s.remove(id, session.owner)
 		}
-		if len(s.holders) != 0 || s.held != 0 {
-			t.Errorf("%s: %d holders and %d bytes are left", name, len(s.holders), s.held)
+		if len(s.holders) != 0 || s.memory.Held() != 0 {
+			t.Errorf("%s: %d holders and %d bytes are left", name, len(s.holders), s.memory.Held())
 		}
 	}
 }
 
 func TestLargerSessionsEvictNoPrincipalThatHoldsFewer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSessionCache(3, testSessionBytes)
+		s := newSessionCache(3, mempool.Fixed(testSessionBytes))
 		small := createFor(s, "alice", here, noFollower, 1)
 		createAllFor(s, "mallory", here, 2)
 		time.Sleep(sessionEvictionAge)
@@ -111,4 +112,16 @@ func TestLargerSessionsEvictNoPrincipalThatHoldsFewer(t *testing.T) {
 			t.Errorf("%d larger sessions were created, want 2 in the place of the principal's own", got)
 		}
 	})
+}
+
+func TestSessionsGiveMemoryBack(t *testing.T) {
+	budget := mempool.New(64 << 20)
+	s := newSessionCache(1000, budget.Open(mempool.Caches))
+	follower, modest := createFor(s, "broker", here, 2, 2), createFor(s, "modest", here, noFollower, 1)
+	createAllFor(s, "greedy", here, 1)
+	budget.Account(mempool.Groups).Add(64 << 20)
+	s.shrink()
+	if s.memory.Held() > s.memory.Reserve() || s.byID.Get(follower.id) == nil || s.byID.Get(modest.id) == nil {
+		t.Errorf("%d sessions keep %d bytes", s.byID.Len(), s.memory.Held())
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -14,7 +15,7 @@ const testSessionBytes = 64 << 20
 
 func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSessionCache(1000, testSessionBytes)
+		s := newSessionCache(1000, mempool.Fixed(testSessionBytes))
 		alice := auth.User("alice")
 		partitions := func(count, name int) (p []fetchPartition) {
 			long := strings.Repeat("n", name)

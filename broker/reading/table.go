@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
-	// The table counts its memory in cursors, of about 128 bytes each.
-	maxCursors          = 64_000
-	maxPrincipalCursors = maxCursors / 4 * 3
-	cursorsOfConn       = 8
+	// The table counts its memory in cursors.
+	cursorBytes   = 128
+	maxCursors    = 64_000
+	cursorsOfConn = 8
 	// maxTwins limits the connections with one Client.Key, which each call of Find visits.
 	maxTwins = 128
 
@@ -25,6 +26,8 @@ const (
 
 // Table has the cursors of a broker's connections. The zero value is empty. Lock order: Conn.mu, then Table.mu.
 type Table struct {
+	Memory *mempool.Account // constant; may be nil
+
 	fullAtMs atomic.Int64 // when a cursor last found no room
 
 	mu         sync.Mutex
@@ -40,7 +43,8 @@ func (t *Table) addCursor(c *Conn, tp protocol.TopicPartition, nowMs int64) *cur
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lacksMemory := t.cursors >= maxCursors || t.principals[c.Principal] >= maxPrincipalCursors
+	most := int(min(maxCursors, t.Memory.Limit()/cursorBytes))
+	lacksMemory := t.cursors >= most || t.principals[c.Principal] >= most/4*3
 	if lacksMemory || (c.cursors == nil && len(t.conns[c.Key]) >= maxTwins) {
 		t.fullAtMs.Store(nowMs)
 		return nil
@@ -60,13 +64,15 @@ func (t *Table) addCursor(c *Conn, tp protocol.TopicPartition, nowMs int64) *cur
 
 func (t *Table) chargeLocked(c *Conn, cursors int) {
 	t.cursors += cursors
+	t.Memory.Add(int64(cursors) * cursorBytes)
 	t.principals[c.Principal] += cursors
 	if t.principals[c.Principal] == 0 {
 		delete(t.principals, c.Principal)
 	}
 }
 
-// Sweep removes connections that have ended, and partitions that this broker no longer has.
+// Sweep removes connections that have ended, and partitions that this broker no longer has. If the node needs the memory, it
+// removes open connections too.
 func (t *Table) Sweep(now time.Time, isHosted func(protocol.TopicPartition) bool) {
 	t.mu.Lock()
 	all := slices.Concat(slices.Collect(maps.Values(t.conns))...)
@@ -80,8 +86,12 @@ func (t *Table) sweepConn(c *Conn, nowMs int64, isHosted func(protocol.TopicPart
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before, hasEnded := len(c.cursors), !c.IsOpen() && nowMs-c.fetchedMs > recentMs
+	isShort := t.Memory.Held() > t.Memory.Limit()+(1+cursorsOfConn)*cursorBytes // addCursor can exceed the limit by that much
+	if isShort {
+		t.fullAtMs.Store(nowMs)
+	}
 	maps.DeleteFunc(c.cursors, func(tp protocol.TopicPartition, at *cursor) bool {
-		at.isRemoved = hasEnded || !isHosted(tp)
+		at.isRemoved = hasEnded || isShort || !isHosted(tp)
 		return at.isRemoved
 	})
 	if len(c.cursors) == before {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -53,12 +54,27 @@ func TestTableIsBoundedAndBecomesEmpty(t *testing.T) {
 	}
 	fetch(&table, other, 0, 0, 2)
 	unseen, _ := table.Find(adminapi.LogOffset{TopicPartition: protocol.TopicPartition{Partition: maxCursors - 1}, Reader: greedy.Key}, 0, time.UnixMilli(3))
-	if len(greedy.cursors) > maxPrincipalCursors || len(other.cursors) != 1 || !unseen.IsHidden {
+	if len(greedy.cursors) > maxCursors/4*3 || len(other.cursors) != 1 || !unseen.IsHidden {
 		t.Errorf("%d and %d cursors; %+v", len(greedy.cursors), len(other.cursors), unseen)
 	}
 	greedy.Close()
 	table.Sweep(time.Now(), func(tp protocol.TopicPartition) bool { return tp.Partition > 0 })
 	if table.cursors+len(table.conns)+len(table.principals) != 0 {
 		t.Errorf("%d cursors stay, of %v", table.cursors, table.principals)
+	}
+}
+
+func TestTableGivesMemoryBack(t *testing.T) {
+	budget := mempool.New(16 << 20)
+	table, c := Table{Memory: budget.Open(mempool.Caches)}, connect("a")
+	for p := range int32(1000) {
+		fetch(&table, c, p, 0, 1)
+	}
+	before := table.Memory.Held()
+	budget.Account(mempool.Groups).Add(16 << 20)
+	table.Sweep(time.Now(), func(protocol.TopicPartition) bool { return true })
+	found, _ := table.Find(adminapi.LogOffset{Reader: c.Key}, 0, time.Now())
+	if before == 0 || table.Memory.Held() != 0 || !found.IsHidden {
+		t.Errorf("%d of %d bytes stay; %+v", table.Memory.Held(), before, found)
 	}
 }

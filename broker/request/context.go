@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -31,6 +32,7 @@ type Context struct {
 	Config   func() *config.Config // returns the effective settings, including dynamic ones
 	Replicas *replication.Manager
 	Sockets  *network.Server // provides timers and the memory pool that requests share
+	Memory   *mempool.Budget
 	Quotas   *quota.Manager
 	Clients  *activity.Table
 	Readings reading.Table

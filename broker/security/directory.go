@@ -76,6 +76,7 @@ func (m *Manager) newPlain(c *config.Config, listener string, file config.JAASFi
 }
 
 func (m *Manager) openDirectory(o ldap.Options) (*sharedDirectory, error) {
+	o.Memory = m.opts.Memory
 	all := &m.directories
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -32,6 +33,7 @@ type Options struct {
 	NodeID int32
 	Config *config.Config // the effective configuration at startup
 	Store  MetadataStore
+	Memory *mempool.Budget // may be nil
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
 	// ExpiryTime returns the time by which expired tokens are removed from the metadata. If it is nil, Clock counts.

@@ -51,7 +51,7 @@ type Handlers struct {
 // New returns handlers with a coordinator that leads no partition yet. The caller must then call Start.
 func New(c *request.Context, opts Options) *Handlers {
 	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: c.Clock.Now()}
-	h.shared = newSharedPartitions(h, mempool.ShareSessions.Bytes())
+	h.shared = newSharedPartitions(h, h.Memory.Open(mempool.Tasks))
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: h.hasTopic, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
 		Budget: opts.Budget})

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -35,8 +36,8 @@ type sharedPartitions struct {
 }
 
 // newSharedPartitions returns an empty table whose sessions together use at most about memory bytes.
-func newSharedPartitions(h *Handlers, memory int64) *sharedPartitions {
-	return &sharedPartitions{h: h, held: limit.Pool{LimitBytes: memory}, partitions: map[sharestate.Key]*sharedPartition{},
+func newSharedPartitions(h *Handlers, memory *mempool.Account) *sharedPartitions {
+	return &sharedPartitions{h: h, held: limit.Pool{Memory: memory}, partitions: map[sharestate.Key]*sharedPartition{},
 		readers: map[sharestate.Key]int{}, sessions: map[shareMember]*shareSession{}}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -44,7 +45,7 @@ func TestShareGroupSkipsAbortedTransactionsThatOverlap(t *testing.T) {
 // The next member must not read the state from before.
 func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 	h := new(Handlers)
-	h.shared = newSharedPartitions(h, 64<<20)
+	h.shared = newSharedPartitions(h, mempool.Fixed(64<<20))
 	key := sharestate.Key{Group: "g"}
 	p := &sharedPartition{h: h, key: key, ready: make(chan struct{}), core: locks.NewPartition(locks.State{}), storing: true}
 	close(p.ready)
@@ -61,7 +62,7 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 }
 
 func TestShareSessionsHoldABoundedPart(t *testing.T) {
-	s := newSharedPartitions(new(Handlers), 20*request.SessionPartitionMemory)
+	s := newSharedPartitions(new(Handlers), mempool.Fixed(20*request.SessionPartitionMemory))
 	m := shareMember{"g", "m"}
 	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch(m.group)}
 	partitions := func(from, to int32) (list []sharestate.Key) {
@@ -99,7 +100,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := &Handlers{Context: &request.Context{Config: func() *config.Config { return c }}}
-	s := newSharedPartitions(h, 64<<20)
+	s := newSharedPartitions(h, mempool.Fixed(64<<20))
 	open := func(address, member string) protocol.ErrorCode {
 		client := shareClientOf(&network.Request{Session: &network.Session{Principal: auth.Anonymous, Host: netip.MustParseAddr(address)}})
 		_, code := s.findOrOpenSession(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
@@ -137,7 +138,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 // The Java client names a partition that it is to read no more among those that it forgets, and among the others if it
 // still has records to acknowledge.
 func TestForgottenPartitionIsNotReadForItsAcknowledgements(t *testing.T) {
-	s, m, key := newSharedPartitions(new(Handlers), 64<<20), shareMember{"g", "m"}, sharestate.Key{Group: "g"}
+	s, m, key := newSharedPartitions(new(Handlers), mempool.Fixed(64<<20)), shareMember{"g", "m"}, sharestate.Key{Group: "g"}
 	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch(m.group)}
 	for epoch, forget := range [][]sharestate.Key{1: nil, 2: {key}, 3: {key}} {
 		if epoch == 0 {

@@ -7,20 +7,23 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-// poolBytes returns the value of a setting if the operator has set it, and else the size of its pool.
-func poolBytes(c *config.Config, key string, value int64, pool mempool.Pool) int64 {
-	if c.IsSet(key) {
-		return value
+// countMetadata updates the accounts of the metadata and the replicas, so that work borrows only what they do not use.
+func (n *Node) countMetadata() {
+	image := n.store.Image()
+	var bytes int64
+	for _, ofShare := range image.Size() {
+		bytes += ofShare
 	}
-	return pool.Bytes()
+	n.memory.Account(mempool.Metadata).Set(bytes)
+	n.memory.Account(mempool.Replicas).Set(int64(image.ReplicaCount(n.NodeID())) * metadata.ReplicaBytes(image))
 }
 
 // metadataBudget returns the budget of this node.
-func metadataBudget(b *config.Broker) metadata.Budget {
+func (n *Node) metadataBudget(b *config.Broker) metadata.Budget {
 	if b.Metadata.MaxBytes > 0 {
 		return metadata.Budget(b.Metadata.MaxBytes)
 	}
-	budget := metadata.Budget(mempool.Metadata.Bytes())
+	budget := metadata.Budget(n.memory.MaxOf(mempool.Metadata))
 	if b.ZooKeeper.Connect != "" {
 		return min(budget, zkstore.MaxDefaultBudget)
 	}

@@ -54,6 +54,8 @@ type Options struct {
 	Intercept func(r *network.Request, handle func(*network.Request))
 	// Env has the node's network, files and boot id. Only tests set it.
 	Env env.Env
+	// MemoryBytes replaces the memory limit of the process, unless it is 0. Only tests set it.
+	MemoryBytes int64
 	// Clock replaces the time by which things expire in a test broker. If nil, the system's is used.
 	Clock *clock.Clock
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
@@ -86,6 +88,9 @@ type Node struct {
 	closed    bool
 	failed    chan error    // receives the first fatal error; has room for one
 	done      chan struct{} // closed by Close
+
+	memory        *mempool.Budget
+	cleanerMemory *mempool.Account
 
 	drift atomic.Pointer[drift.Monitor] // that of the broker; the logs read it before there is one
 
@@ -138,7 +143,7 @@ func (n *Node) applyDynamicLogSettings(c *config.Config) {
 	if n.logs.Cleaner() == nil {
 		return
 	}
-	if o := cleanerOptions(c, nil); o != nil {
+	if o := n.cleanerOptions(c, nil); o != nil {
 		if err := n.logs.Cleaner().Configure(*o); err != nil {
 			n.logger.Error("cannot change the settings of compaction; the old ones stay in force", "err", err)
 		}
@@ -157,14 +162,18 @@ func (n *Node) directoryID() protocol.UUID {
 }
 
 // cleanerOptions returns the options of the log cleaner, or nil if log.cleaner.enable=false.
-func cleanerOptions(c *config.Config, logger *slog.Logger) *log.CleanerOptions {
+func (n *Node) cleanerOptions(c *config.Config, logger *slog.Logger) *log.CleanerOptions {
 	b := c.Broker()
 	if !b.Cleaner.Enable {
 		return nil
 	}
+	memory := n.cleanerMemory
+	if c.IsSet("log.cleaner.dedupe.buffer.size") {
+		memory = nil
+	}
 	return &log.CleanerOptions{
-		DedupeBufferSize: poolBytes(c, "log.cleaner.dedupe.buffer.size", b.Cleaner.DedupeBufferSize, mempool.Compaction),
-		Threads:          b.Cleaner.Threads, IOBufferSize: b.Cleaner.IOBufferSize,
+		DedupeBufferSize: b.Cleaner.DedupeBufferSize, Memory: memory,
+		Threads: b.Cleaner.Threads, IOBufferSize: b.Cleaner.IOBufferSize,
 		MaxBytesPerSecond: b.Cleaner.IOMaxBytesPerSecond, Backoff: b.Cleaner.Backoff, Logger: logger,
 	}
 }

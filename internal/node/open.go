@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -38,6 +39,8 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	opts.Env.FS = env.OrOS(opts.Env.FS)
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{}),
 		storeFailed: make(chan struct{}), storeClosing: make(chan struct{})}
+	n.memory = mempool.New(opts.MemoryBytes)
+	n.cleanerMemory = n.memory.Open(mempool.Tasks)
 	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
 	n.http = opts.extensions().NewHTTPListeners(&n.opts)
 	n.applyDynamicLogSettings(opts.Config)
@@ -124,6 +127,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 		Config:        drift.KeepAll().Apply(c.Topic(nil), nil),
 		Logger:        n.namedLogger("log"),
 		ProducerState: n.producerState,
+		Memory:        n.memory,
 		ZooKeeper:     b.ZooKeeper.Connect != "",
 		FS:            n.opts.Env.FS,
 		BootID:        n.opts.Env.BootID,
@@ -134,7 +138,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 				n.fail(fmt.Errorf("all log dirs have failed: %w", err))
 			}
 		},
-		Cleaner:                 cleanerOptions(c, n.namedLogger("log.cleaner")),
+		Cleaner:                 n.cleanerOptions(c, n.namedLogger("log.cleaner")),
 		RecoveryThreads:         b.RecoveryThreads(runtime.GOMAXPROCS(0)),
 		RetentionInterval:       b.Log.RetentionCheckInterval,
 		FlushCheckInterval:      b.Log.FlushSchedulerInterval,
@@ -216,7 +220,7 @@ func (n *Node) controllerOptions() controller.Options {
 		SessionTimeout:           b.Metadata.BrokerSessionTimeout,
 		KeepsSlowBrokers:         !b.Replication.DemoteSlowBrokers,
 		ReadsFromFollowers:       b.Replication.IsRackAware(),
-		Budget:                   metadataBudget(b),
+		Budget:                   n.metadataBudget(b),
 		OperatorKeys:             n.operatorKeys,
 		Features:                 broker.SupportedFeatures(),
 		TenantSettings:           config.TenantSettings{Current: func() *config.Config { return n.opts.Config }},
@@ -253,6 +257,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		n.watch.NoteLosses(n.logs.Losses())
 		n.initial.createBeforeServing(ctx)
 	}
+	n.memory.OnTick(n.countMetadata)
 	if err := n.openTiering(ctx, decided.ObjectStore); err != nil {
 		return err
 	}
@@ -279,6 +284,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,
 		Env:                n.opts.Env,
+		Memory:             n.memory,
 	})
 	if err != nil {
 		return err

@@ -18,7 +18,12 @@ import (
 // openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to
 // the metadata, so that a new leader knows all remote segments of the old one.
 func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error {
-	cacheBytes := poolBytes(n.opts.Config, "barnabas.remote.storage.cache.bytes", n.opts.Config.Broker().RemoteCacheBytes, mempool.RemoteReads)
+	cacheBytes := n.opts.Config.Broker().RemoteCacheBytes
+	memory := n.memory.OpenFixed(cacheBytes)
+	if objects != nil && !n.opts.Config.IsSet("barnabas.remote.storage.cache.bytes") {
+		memory = n.memory.Open(mempool.Caches)
+	}
+	cacheBytes = min(cacheBytes, memory.Max())
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
 		n.logger.Warn("the cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
@@ -29,6 +34,10 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 			return n.currentConfig().CompressesRemoteSegments(image, topic)
 		},
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
+	n.memory.OnTick(func() {
+		// Reads need this cache to make progress, so it keeps an eighth of its size.
+		memory.Set(n.tiering.ResizeCaches(min(cacheBytes, max(memory.Limit(), cacheBytes/8))))
+	})
 	n.store.Subscribe(n.tiering.Apply)
 	image := n.store.Image()
 	if !image.BucketOwnership().IsRestored() {

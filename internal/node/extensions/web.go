@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -71,7 +72,7 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 		Logger:      b.Logger,
 		Peers:       b.Parts().Peers,
 		EnsureTopic: b.Parts().EnsureTopic,
-	}, b.Logger)
+	}, b.Memory.Account(mempool.Schemas), b.Logger)
 	if l := w.opts.Config.Broker().Console; l != nil {
 		if err := w.listenConsole(ctx, *l, host); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
@@ -87,7 +88,7 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 		return nil
 	}
 	schemas := w.schemaRegistryHandler()
-	w.records = rest.NewHandler(rest.Options{Dial: w.dialForREST, Address: w.advertisedHost, Registry: schemas.Client, Logger: b.Logger})
+	w.records = rest.NewHandler(rest.Options{Dial: w.dialForREST, Address: w.advertisedHost, Registry: schemas.Client, Logger: b.Logger, Memory: b.Memory})
 	apis := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if rest.Serves(r.URL.Path) {
 			w.records.ServeHTTP(rw, r)
@@ -105,7 +106,7 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 
 // listenConsole opens the listener of the console.
 func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, host node.Host) error {
-	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
+	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger, Memory: w.broker.Memory,
 		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: host.IsQuorumLost, Controller: host.Controller})
 	provider, err := w.oidcProvider(l)
 	if err != nil {

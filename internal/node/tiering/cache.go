@@ -34,15 +34,15 @@ const (
 // about once, however slow the store is and however many partitions a consumer reads: it gets them in turn.
 //
 // Invariants: one principal claims at most its [limit.Share]. The size exceeds the limit only for
-// a single frame that is larger.
+// a single frame that is larger, or for claims from before a resize.
 //
 // A claim here is a reservation of memory. It has nothing to do with the claim of a cluster to its store.
 type cache struct {
-	limit   int64        // bytes
 	spawn   func(func()) // starts the goroutine of a download; called with mu held
 	buffers sync.Pool    // of *[bufferSize]byte
 
 	mu        sync.Mutex
+	limit     int64 // bytes
 	entries   map[frameID]*entry
 	order     list.List        // of all entries, the least recently used first
 	size      int64            // bytes of all entries, also of those that have yet to arrive
@@ -113,6 +113,17 @@ type download struct {
 func newCache(limitBytes int64, spawn func(func())) *cache {
 	return &cache{limit: limitBytes, spawn: spawn, entries: map[frameID]*entry{}, claims: map[string]int64{},
 		running: map[string]int{}}
+}
+
+// resize sets the limit, removes the frames above it that no reader needs, and returns the size.
+func (c *cache) resize(limitBytes int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = limitBytes
+	if c.size > c.limit && c.order.Len() > 1 {
+		c.makeRoomLocked(new(entry))
+	}
+	return c.size
 }
 
 // get returns a frame, which the caller must release. If it is not here, get begins its download and returns a

@@ -109,3 +109,17 @@ func TestFailureIsReturnedUntilADownloadSucceeds(t *testing.T) {
 		}
 	})
 }
+
+func TestCacheGivesMemoryBackWhenItsReadersAreGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, frameBytes := newFrameReader(32), int64(bufferSize)
+		for pos := range int64(10) {
+			r.ask(0, pos, func() {}, claimTime)
+		}
+		claimed := r.resize(2 * frameBytes)
+		time.Sleep(2 * claimTime)
+		if left := r.resize(2 * frameBytes); claimed != 10*frameBytes || left != 2*frameBytes {
+			t.Errorf("the cache keeps %d bytes with claims, and %d without", claimed, left)
+		}
+	})
+}

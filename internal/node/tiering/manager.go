@@ -138,11 +138,16 @@ func New(opts Options) *Manager {
 		runs:       map[string]*taskRun{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.indexes = newCache(s.CacheBytes/16, m.running.Go)
-	m.blocks = newCache(s.CacheBytes-s.CacheBytes/16, m.running.Go)
+	m.indexes, m.blocks = newCache(0, m.running.Go), newCache(0, m.running.Go)
+	m.ResizeCaches(s.CacheBytes)
 	m.image.Store(metadata.EmptyImage())
 	opts.Logs.SetRemote(m)
 	return m
+}
+
+// ResizeCaches sets the memory for reads, and returns how much they hold afterwards. Any goroutine may call it.
+func (m *Manager) ResizeCaches(limitBytes int64) (heldBytes int64) {
+	return m.indexes.resize(limitBytes/16) + m.blocks.resize(limitBytes-limitBytes/16)
 }
 
 // Apply takes a new image. It must come before the logs get their roles from that image.

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/node/web"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -34,6 +35,7 @@ type Options struct {
 	NodeID  int32
 	Version string // the version of this program
 	Logger  *slog.Logger
+	Memory  *mempool.Budget
 	// Registry returns a client of the cluster's schema registry. Its requests are authorized as the caller who.
 	Registry func(who *request.Caller) (*sr.Client, error)
 	// Connect returns a connection to a broker. Requests on the connection are authorized as the caller who.
@@ -60,7 +62,7 @@ var files embed.FS
 
 // NewHandler returns the handler of the console.
 func NewHandler(o Options) *Handler {
-	h := &Handler{options: o, pages: map[string]*template.Template{}, routes: http.NewServeMux(), scans: newScanSlots()}
+	h := &Handler{options: o, pages: map[string]*template.Template{}, routes: http.NewServeMux(), scans: newScanSlots(o.Memory.Open(mempool.Tasks))}
 	digest := sha256.New()
 	assets, _ := fs.Glob(files, "assets/*")
 	for _, name := range assets {

@@ -81,15 +81,22 @@ func (r *activeReads) begin(who auth.Principal) (end func(), err error) {
 
 // scanSlots is what all searches of a node share. Both queues are in the order of arrival.
 type scanSlots struct {
-	fetches *semaphore.Weighted // responses in memory
+	memory  *mempool.Account
+	fetches *semaphore.Weighted // responses in memory; it has memory.Max bytes
 	// processors has half of the node's. With their rests, searches take at most a quarter of its CPU time, or half of one processor.
 	processors *semaphore.Weighted
 }
 
-func newScanSlots() scanSlots {
-	return scanSlots{fetches: semaphore.NewWeighted(max(1, mempool.Searches.Bytes()/MaxResponseBytes)),
+func newScanSlots(memory *mempool.Account) scanSlots {
+	return scanSlots{memory: memory, fetches: semaphore.NewWeighted(memory.Max()),
 		processors: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2)))}
 }
+
+// slotBytes is the most that a search holds during its turn: a response, and one decompressed batch.
+const slotBytes = MaxResponseBytes + decompressedBytes
+
+// slotWeight returns how much of fetches a search takes, so that as many run as fit the memory now, and at least one.
+func (s scanSlots) slotWeight() int64 { return s.memory.Max() / max(1, s.memory.Limit()/slotBytes) }
 
 // reader reads and decodes records of one topic, as the person who looks at the page. It implements [records.Cluster], and is
 // not safe for concurrent use.
@@ -99,7 +106,7 @@ type reader struct {
 	topic *topicMetadata
 
 	partition    int32 // that is being read
-	hasFetchSlot bool
+	slotWeight   int64 // 0 without a slot
 	wasThrottled bool
 	workingSince time.Time
 }
@@ -188,10 +195,13 @@ func (r *reader) RequestBroker(ctx context.Context, id int32, req kmsg.Request) 
 	if pace.Sleep(ctx, time.Until(conn.throttledUntil)) != nil {
 		return nil, cmp.Or(r.visit.ctx.Err(), errThrottled)
 	}
-	if err := r.visit.h.scans.fetches.Acquire(ctx, 1); err != nil {
+	scans := r.visit.h.scans
+	weight := scans.slotWeight()
+	if err := scans.fetches.Acquire(ctx, weight); err != nil {
 		return nil, err
 	}
-	r.hasFetchSlot = true
+	r.slotWeight = weight
+	scans.memory.Add(min(weight, slotBytes))
 	req.SetVersion(11) // with the topic's name
 	resp, err := sendRequest[*kmsg.FetchResponse](r.visit.cluster, id, req)
 	if err == nil {
@@ -204,8 +214,9 @@ func (r *reader) RequestBroker(ctx context.Context, id int32, req kmsg.Request) 
 var errThrottled = errors.New("your quota allows no more reads at the moment")
 
 func (r *reader) releaseFetchSlot() {
-	if r.hasFetchSlot {
-		r.visit.h.scans.fetches.Release(1)
+	if r.slotWeight > 0 {
+		r.visit.h.scans.memory.Add(-min(r.slotWeight, slotBytes))
+		r.visit.h.scans.fetches.Release(r.slotWeight)
 	}
-	r.hasFetchSlot = false
+	r.slotWeight = 0
 }

@@ -8,11 +8,12 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
 func TestBodiesOfAUserShareTheirMemory(t *testing.T) {
 	h := new(Handler)
-	h.bodies.pool.LimitBytes = 8 << 20
+	h.bodies.pool.Memory = mempool.Fixed(8 << 20)
 	var held []*recordLimiter
 	for i, tt := range []struct {
 		user string

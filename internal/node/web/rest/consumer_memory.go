@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
@@ -18,8 +19,8 @@ const (
 	maxOwnBytes = 4 << 20
 )
 
-// memoryBudget counts the bytes of records that all instances hold. Half of their pool is set aside in equal parts, so that an
-// instance with small batches never depends on the others. Principals share the other half.
+// memoryBudget counts the bytes of records that all instances hold. Each may hold a fixed amount, so that an instance with small
+// batches never depends on the others. These amounts add up to half of the pool's largest size. Principals share the pool for the rest.
 type memoryBudget struct {
 	// Constant after init.
 	ownBytes   int // what each instance holds without a charge to shared
@@ -30,9 +31,9 @@ type memoryBudget struct {
 }
 
 // init divides a pool, and returns how many instances one principal may have. All principals may have twice as many.
-func (b *memoryBudget) init(poolBytes int64) (instances int) {
-	b.shared.LimitBytes = poolBytes / 2
-	ofOnePrincipal := int(poolBytes / 4)
+func (b *memoryBudget) init(memory *mempool.Account) (instances int) {
+	b.shared.Memory = memory
+	ofOnePrincipal := int(memory.Max() / 4)
 	b.ownBytes = min(max(ofOnePrincipal/maxInstances, minOwnBytes), maxOwnBytes)
 	b.fetchBytes = min(b.ownBytes/2, maxFetchBytes)
 	return min(max(ofOnePrincipal/b.ownBytes, 1), maxInstances)
@@ -55,6 +56,7 @@ type memoryAccount struct {
 	peak    int // size of the largest fetch whose records the next poll may return
 	polled  int // size of the fetches whose records the instance holds
 	charged int // bytes currently charged to all.shared
+	own     int // bytes within all.ownBytes, which count only in the account of the pool
 	isOver  bool
 	closed  bool
 
@@ -97,11 +99,13 @@ func (a *memoryAccount) hasRoomLocked(n int) bool {
 
 func (a *memoryAccount) updateChargeLocked() {
 	due := max(0, a.fetched+a.polled-a.all.ownBytes)
+	own := a.fetched + a.polled - due
 	if a.closed {
-		due = 0
+		due, own = 0, 0
 	}
+	a.all.shared.Memory.Add(int64(own - a.own))
 	a.all.shared.Add(a.owner, int64(due-a.charged))
-	a.charged = due
+	a.charged, a.own = due, own
 }
 
 // chargePolled charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -24,7 +25,7 @@ func fetchInto(t *testing.T, a *memoryAccount, codec protocol.Codec, records ...
 }
 
 func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
-	all := memoryBudget{ownBytes: maxOwnBytes, shared: limit.Pool{LimitBytes: 40 << 20 / 3 * 4}}
+	all := memoryBudget{ownBytes: maxOwnBytes, shared: limit.Pool{Memory: mempool.Fixed(40 << 20 / 3 * 4)}}
 	ended := make(chan struct{})
 	var accounts []*memoryAccount
 	newAccount := func() *memoryAccount {

@@ -87,10 +87,10 @@ type consumerInstance struct {
 	ended      bool
 }
 
-func (c *consumerTable) init() {
+func (c *consumerTable) init(memory *mempool.Account) {
 	c.of = map[instanceKey]*consumerInstance{}
 	c.closing, c.beginClosing = context.WithCancel(context.Background())
-	c.places.Max = c.memory.init(mempool.RESTConsumers.Bytes())
+	c.places.Max = c.memory.init(memory)
 }
 
 type consumerRequest struct {

@@ -47,6 +47,7 @@ type Options struct {
 	// Registry returns a client of the schema registry with the permissions of a caller.
 	Registry func(who *request.Caller) (*sr.Client, error)
 	Logger   *slog.Logger
+	Memory   *mempool.Budget
 }
 
 // Self is the address of this broker for Options.Dial.
@@ -78,8 +79,8 @@ func NewHandler(opts Options) *Handler {
 	h := &Handler{opts: opts, converting: limit.NewFairSemaphore(maxConverting, maxWaiting)}
 	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
-	h.consumers.init()
-	h.bodies.pool.LimitBytes = mempool.RESTProduces.Bytes()
+	h.consumers.init(opts.Memory.Open(mempool.Tasks))
+	h.bodies.pool.Memory = opts.Memory.Open(mempool.Tasks)
 	for _, routes := range []map[string]endpoint{routesV2(), routesV3()} {
 		for route, e := range routes {
 			pattern, query, _ := strings.Cut(route, "?")

@@ -119,11 +119,11 @@ func (c *apiRequest) requestTopic(name string) error {
 // bodyMemory counts the bodies with records that requests hold.
 type bodyMemory struct {
 	mu   sync.Mutex // a leaf
-	pool limit.Pool // by request.Caller.Client; its limit is constant
+	pool limit.Pool // by request.Caller.Client
 }
 
 // streamBytes returns how much memory a stream may keep between two records. A listener has at most 64 requests at a time.
-func (m *bodyMemory) streamBytes() int64 { return min(m.pool.LimitBytes/64, maxPendingBytes) }
+func (m *bodyMemory) streamBytes() int64 { return min(m.pool.Memory.Limit()/64, maxPendingBytes) }
 
 // recordLimiter reads a body with records up to a limit. The limit is maxBodyBytes at first. When that is reached, it grows to
 // what the topic's largest record takes in JSON, if the caller may write to the topic. What it reads counts in bodyMemory.
@@ -168,7 +168,7 @@ func (l *recordLimiter) raise() error {
 // one of any permitted size at a time.
 func (l *recordLimiter) charge() error {
 	all := &l.c.h.bodies
-	more := min(bodyCopies*(l.used-freeBodyBytes), all.pool.LimitBytes/2) - l.charged
+	more := min(bodyCopies*(l.used-freeBodyBytes), all.pool.Memory.Limit()/2) - l.charged
 	if more <= 0 {
 		return nil
 	}

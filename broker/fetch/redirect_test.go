@@ -1,0 +1,32 @@
+package fetch
+
+import (
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/reading"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+)
+
+func TestRedirectionsOfOnePrincipalAreBounded(t *testing.T) {
+	all, conn := redirectedClients{memory: mempool.Fixed(100 * redirectionBytes)}, new(reading.Conn)
+	redirect := func(user string, partitions uint16) *redirections {
+		sent := all.begin(&network.Session{Principal: auth.User(user), Listener: new(network.Listener), Authenticated: true}, user, conn, time.Now())
+		for slot := range partitions {
+			sent.noteSent(slot, 0, time.Now())
+		}
+		return sent
+	}
+	greedy, modest := redirect("greedy", 200), redirect("modest", 5)
+	all.count()
+	if !greedy.lacksMemory.Load() || modest.lacksMemory.Load() {
+		t.Errorf("lacks memory: the greedy client %v, the modest one %v", greedy.lacksMemory.Load(), modest.lacksMemory.Load())
+	}
+	conn.Close()
+	all.count()
+	if all.memory.Held() != 0 || len(all.open) != 0 {
+		t.Errorf("%d bytes stay", all.memory.Held())
+	}
+}
