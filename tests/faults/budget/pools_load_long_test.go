@@ -8,17 +8,20 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // startKafkaLoad starts clients that send slowly or read slowly, until ctx ends. Each kind asks for more than its pool has.
-func (s *scene) startKafkaLoad(ctx context.Context, load *sync.WaitGroup) {
+func (s *scene) startKafkaLoad(ctx context.Context, load *sync.WaitGroup, largest kmsg.Request) {
 	scale := s.limitBytes >> 28 // 1 for 256 MiB
 	loggedIn := make(chan struct{})
 	defer close(loggedIn)
@@ -63,11 +66,34 @@ func (s *scene) startKafkaLoad(ctx context.Context, load *sync.WaitGroup) {
 	readSlowly(6, 8, wideFetch)
 	readSlowly(6, 8, offsets)
 	batch := batchOf(1, 1_000_000, nil)
+	sendSlowly(3, largest)
 	sendSlowly(60*scale, produceRequest(topic, 1, batch))
 	sendSlowly(30, produceRequest(topic, int32(4*scale), batch))
 	sendSlowly(24*scale, wideFetch)
 	sendSlowly(24*scale, offsets)
 	sendSlowly(80*scale, produceRequest(topic, 1, batchOf(1, 30_000, nil)))
+}
+
+// largestRequest returns a request whose batch is nearly as large as the broker's memory and the default settings allow.
+func (s *scene) largestRequest() *kmsg.ProduceRequest {
+	found := regexp.MustCompile(`(?m)^go_gc_gomemlimit_bytes (.*)`).FindSubmatch(s.scrape())
+	if found == nil {
+		s.t.Fatal("the metrics have no memory limit")
+	}
+	limit, err := strconv.ParseFloat(string(found[1]), 64)
+	s.must(err)
+	return produceRequest("files", 1, batchOf(1, int(min(mempool.New(int64(limit)).MaxBatchBytes(), 100<<20))-1000, nil))
+}
+
+// holdRequests leaves requests unfinished until ctx ends. They take a quarter of the memory, if that is free.
+func (s *scene) holdRequests(ctx context.Context) {
+	frame := new(peers.Conn).AppendFrame(nil, produceRequest(topic, 1, batchOf(1, 1_000_000, nil)))
+	for range s.limitBytes / 4 >> 20 {
+		c, err := logIn(s.address, "mallory")
+		s.must(err)
+		context.AfterFunc(ctx, func() { c.Close() })
+		go c.Write(frame[:len(frame)-1])
+	}
 }
 
 // restRecords returns the body of a request with that many records of 75 KB.

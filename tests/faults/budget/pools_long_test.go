@@ -5,10 +5,14 @@ package budget
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
+	"maps"
+	"math/rand/v2"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +26,8 @@ import (
 // users fill the pools. Together they get nearly all of each. The bystander is a further user.
 var users = []string{"ann", "bob", "cat"}
 
+var seed = flag.Uint64("seed", 0, "chooses the order in which TestAllPoolsFull fills the pools")
+
 // loadTime is several times what the broker allows for slow requests and unread responses.
 const loadTime = 40 * time.Second
 
@@ -29,52 +35,88 @@ const loadTime = 40 * time.Second
 type scene struct {
 	t                          *testing.T
 	ctx                        context.Context // ends if the broker exits or exceeds its limit
+	broker                     *peers.Broker
 	limitBytes                 int
+	replicas                   int16 // of new topics
 	address, httpURL, adminURL string
 }
 
-// TestAllPoolsFull fills the pools for stored state until the broker rejects more, and then loads the other pools at once. All
-// requests are valid, and below Apache Kafka's default limits. The smallest pools stay empty: tokens, settings of brokers, segments,
-// logins and share sessions.
+// TestAllPoolsFull fills the pools for stored state until the broker rejects more: together, or in turn in a random order. Then it
+// loads the other pools at once, with scrapes.
+//
+// All requests are valid, and below Apache Kafka's default limits. The smallest pools stay empty: tokens, settings of brokers,
+// segments, logins and share sessions.
 //
 // Under ulimit -d, the kernel enforces the limit, but the broker takes at most two thirds of it. In a container it takes 90%. A
 // control group would need root, so there the test itself compares the broker's memory with the limit.
 func TestAllPoolsFull(t *testing.T) {
+	testkit.DrawSeed(t, "seed")
 	for _, mib := range []int{256, 1024} {
-		t.Run(fmt.Sprintf("container-%dMiB", mib), func(t *testing.T) {
-			testAllPoolsFull(t, mib<<20, fmt.Sprint("export GOMEMLIMIT=", mib<<20/10*9))
-		})
-		t.Run(fmt.Sprintf("ulimit-%dMiB", mib), func(t *testing.T) { testAllPoolsFull(t, mib<<20, fmt.Sprint("ulimit -d ", mib<<10)) })
+		t.Run(fmt.Sprintf("%dMiB/together", mib), func(t *testing.T) { testAllPoolsFull(t, mib<<20, inContainer(mib<<20), true) })
+		t.Run(fmt.Sprintf("%dMiB/in-turn", mib), func(t *testing.T) { testAllPoolsFull(t, mib<<20, inContainer(mib<<20), false) })
+		t.Run(fmt.Sprintf("%dMiB/ulimit", mib), func(t *testing.T) { testAllPoolsFull(t, mib<<20, fmt.Sprint("ulimit -d ", mib<<10), false) })
 	}
 }
 
-func testAllPoolsFull(t *testing.T, limitBytes int, limitCommand string) {
-	s := startScene(t, limitBytes, limitCommand)
+// inContainer returns the shell command that gives a broker the memory limit that it has in a container.
+func inContainer(limitBytes int) string { return fmt.Sprint("export GOMEMLIMIT=", limitBytes/10*9) }
+
+// fillPools runs each step as a subtest. Work and caches are among the steps, so that they have borrowed memory that later ones need.
+func (s *scene) fillPools(isTogether bool) {
+	ctx, stop := context.WithCancel(s.ctx)
+	defer stop()
+	steps := map[string]func(*scene){"schemas": (*scene).fillSchemas, "groups": (*scene).fillGroups, "metadata": (*scene).fillMetadata,
+		"producers": (*scene).fillProducers, "sessions": (*scene).fillFetchSessions, "requests": func(s *scene) { s.holdRequests(ctx) }}
+	names := slices.Sorted(maps.Keys(steps))
+	var running sync.WaitGroup
+	for _, i := range rand.New(rand.NewPCG(*seed, 0)).Perm(len(names)) {
+		running.Go(func() {
+			s.t.Run(names[i], func(t *testing.T) {
+				own := *s
+				own.t = t
+				steps[names[i]](&own)
+			})
+		})
+		if !isTogether {
+			running.Wait()
+		}
+	}
+	running.Wait()
+	if s.t.Failed() {
+		s.t.FailNow()
+	}
+}
+
+func testAllPoolsFull(t *testing.T, limitBytes int, limitCommand string, isTogether bool) {
+	s, err := startScene(t, limitBytes, limitCommand, peers.BrokerOptions{SASLPort: peers.AnyPort, Config: tieringSettings(t)})
+	if err != nil {
+		t.Fatal(err)
+	}
 	testkit.Eventually(t, "all listeners", func() bool { return s.call(s.ctx, "alice", http.MethodGet, "/topics", nil) == http.StatusOK })
 	c := s.logIn("alice")
 	s.writeRecords(c)
+	largest := s.largestRequest()
 	other := &bystander{address: s.address}
 	s.must(other.joinAndCommit(s.ctx, "before"))
-	s.fillSchemas()
-	s.fillGroups()
-	s.fillMetadata(c)
-	s.fillProducers(c)
-	s.fillFetchSessions(c)
+	s.fillPools(isTogether)
 
 	ctx, stop := context.WithCancel(s.ctx)
 	var load sync.WaitGroup
 	defer load.Wait()
 	defer stop()
 	s.startRESTLoad(ctx, &load)
-	s.startKafkaLoad(ctx, &load)
+	s.startKafkaLoad(ctx, &load, largest)
 	time.Sleep(loadTime / 2)
-	s.scrape() // it takes memory too, as in production
+	for range 3 {
+		load.Go(func() { s.scrape() })
+	}
 	time.Sleep(loadTime / 2)
 	stop()
 	load.Wait()
 	testkit.Eventually(t, "signs of full pools", s.hasLoadHadEffect, testkit.Within(waitTimeout), testkit.Every(10*time.Second))
 
 	s.mustProduce(s.logIn("alice"), produceRequest(topic, 1, batchOf(1, 500_000, nil)))
+	s.mustProduce(s.logIn("alice"), largest)
 	s.must(other.joinAndCommit(s.ctx, "after"))
 	testkit.Eventually(t, "a produce by REST", func() bool {
 		return s.call(s.ctx, "alice", http.MethodPost, "/topics/"+topic, strings.NewReader(restRecords(2))) == http.StatusOK
@@ -82,40 +124,52 @@ func testAllPoolsFull(t *testing.T, limitBytes int, limitCommand string) {
 	s.must(nil)
 }
 
-func startScene(t *testing.T, limitBytes int, limitCommand string) *scene {
+func tieringSettings(t *testing.T) map[string]string {
+	return map[string]string{
+		"log.retention.check.interval.ms":                "2000",
+		"remote.log.manager.task.interval.ms":            "1000",
+		"barnabas.remote.storage.url":                    "file://" + t.TempDir(),
+		"barnabas.remote.storage.verify.delay.ms":        "1000",
+		"barnabas.remote.storage.checkpoint.interval.ms": "5000",
+	}
+}
+
+// startScene starts a broker with the ports and settings of o. Any goroutine may call it.
+func startScene(t *testing.T, limitBytes int, limitCommand string, o peers.BrokerOptions) (*scene, error) {
 	logins := "org.apache.kafka.common.security.plain.PlainLoginModule required"
-	for _, user := range append([]string{"alice"}, users...) {
+	for _, user := range append([]string{"alice", "mallory"}, users...) {
 		logins += fmt.Sprintf(" user_%s=%q", user, password)
 	}
 	httpAddress, adminAddress := fmt.Sprint("127.0.0.1:", peers.HoldPort(t)), fmt.Sprint("127.0.0.1:", peers.HoldPort(t))
-	broker, err := peers.CacheFor(t).StartBroker(peers.Barnabas, peers.BrokerOptions{
-		Dir: workdir.New(t), Program: *program, SASLPort: peers.AnyPort, Wrap: []string{"sh", "-c", limitCommand + ` && exec "$@"`, "sh"},
-		Config: map[string]string{
-			"listener.name.sasl_plaintext.plain.sasl.jaas.config": logins + ";",
+	o.Dir, o.Program, o.Wrap = workdir.New(t), *program, []string{"sh", "-c", limitCommand + ` && exec "$@"`, "sh"}
+	maps.Copy(o.Config, map[string]string{
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config": logins + ";",
 
-			"barnabas.admin.listener":                        adminAddress,
-			"barnabas.http.listeners":                        "HTTP://" + httpAddress,
-			"log.cleaner.backoff.ms":                         "1000",
-			"log.retention.check.interval.ms":                "2000",
-			"remote.log.manager.task.interval.ms":            "1000",
-			"barnabas.remote.storage.url":                    "file://" + t.TempDir(),
-			"barnabas.remote.storage.verify.delay.ms":        "1000",
-			"barnabas.remote.storage.checkpoint.interval.ms": "5000",
-		},
+		"barnabas.admin.listener": adminAddress,
+		"barnabas.http.listeners": "HTTP://" + httpAddress,
+		"log.cleaner.backoff.ms":  "1000",
 	})
+	broker, err := peers.CacheFor(t).StartBroker(peers.Barnabas, o)
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
-	ctx, cancel := context.WithCancelCause(t.Context())
-	peakBytes := make(chan int64, 1)
-	go func() { peakBytes <- watchBroker(ctx, broker.Process, int64(limitBytes), cancel) }()
 	t.Cleanup(func() {
-		t.Logf("the broker had at most %d of %d MiB", <-peakBytes>>20, limitBytes>>20)
 		broker.Kill()
 		broker.Close()
 	})
-	return &scene{t: t, ctx: ctx, limitBytes: limitBytes, address: fmt.Sprint("127.0.0.1:", broker.Options.SASLPort),
+	s := &scene{t: t, broker: broker, limitBytes: limitBytes, replicas: 1, address: fmt.Sprint("127.0.0.1:", broker.Options.SASLPort),
 		httpURL: "http://" + httpAddress, adminURL: "http://" + adminAddress}
+	s.watch()
+	return s, nil
+}
+
+// watch sets s.ctx for the present process of the broker.
+func (s *scene) watch() {
+	ctx, cancel := context.WithCancelCause(s.t.Context())
+	peakBytes, process := make(chan int64, 1), s.broker.Process
+	go func() { peakBytes <- watchBroker(ctx, process, int64(s.limitBytes), cancel) }()
+	s.t.Cleanup(func() { s.t.Logf("the broker had at most %d of %d MiB", <-peakBytes>>20, s.limitBytes>>20) })
+	s.ctx = ctx
 }
 
 // must ends the test if the broker has failed, or if there is an error.
@@ -153,7 +207,6 @@ func (s *scene) call(ctx context.Context, user, method, path string, body io.Rea
 
 func (s *scene) scrape() []byte {
 	resp, err := http.Get(s.adminURL + "/metrics")
-	s.must(nil)
 	if err != nil {
 		return nil // on a busy machine, a scrape can exceed the timeout of the port
 	}
@@ -165,6 +218,7 @@ func (s *scene) scrape() []byte {
 // hasLoadHadEffect reports whether the broker has closed connections for lack of memory, and has read remote records.
 func (s *scene) hasLoadHadEffect() bool {
 	metrics := s.scrape()
+	s.must(nil)
 	for _, series := range []string{`slow_connections_closed_total\{of="request"\}`, `slow_connections_closed_total\{of="answer"\}`,
 		"remotefetchbytes_total", "numincrementalfetchpartitionscached"} {
 		if !regexp.MustCompile(series + ` [1-9]`).Match(metrics) {

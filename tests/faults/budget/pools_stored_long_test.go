@@ -34,7 +34,7 @@ func (s *scene) fill(what string, rejection protocol.ErrorCode, add func(i int) 
 }
 
 func (s *scene) createTopic(c *peers.Conn, name string, count int32, settings ...string) int16 {
-	asked := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: count, ReplicationFactor: 1}
+	asked := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: count, ReplicationFactor: s.replicas}
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")
 		asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
@@ -88,6 +88,8 @@ func (s *scene) tieredBatches() int { return s.limitBytes / 16 >> 20 }
 // writeRecords creates the topics that the load reads.
 func (s *scene) writeRecords(c *peers.Conn) {
 	s.createTopic(c, topic, partitions)
+	s.createTopic(c, "producers", partitions)
+	s.createTopic(c, "files", 1, "max.message.bytes=104857600")
 	s.createTopic(c, "compacted", 1, "cleanup.policy=compact", fmt.Sprint("segment.bytes=", s.limitBytes/40))
 	s.createTopic(c, "tiered", 1, "remote.storage.enable=true", "segment.bytes=2097152", "local.retention.bytes=1")
 	for range 4 {
@@ -112,19 +114,20 @@ func (s *scene) fillSchemas() {
 	})
 }
 
-// fillGroups commits long metadata, which the broker counts without a margin.
+// fillGroups commits long metadata in every tenth group, so that few large objects and many small ones both take much of the pool.
 func (s *scene) fillGroups() {
 	for _, user := range users {
 		c := s.logIn(user)
 		s.fill("groups of "+user, protocol.ErrInvalidCommitOffsetSize, func(i int) int16 {
-			code, err := commit(c, fmt.Sprint(user, i), 2048)
+			code, err := commit(c, fmt.Sprint(user, i), 2048*(i%10/9))
 			s.must(err)
 			return code
 		})
 	}
 }
 
-func (s *scene) fillMetadata(c *peers.Conn) {
+func (s *scene) fillMetadata() {
+	c := s.logIn("alice")
 	topics := s.fill("topics with 100 partitions", protocol.ErrPolicyViolation, func(i int) int16 {
 		return s.createTopic(c, fmt.Sprint("wide-", i), partitions)
 	})
@@ -160,21 +163,25 @@ func (s *scene) fillMetadata(c *peers.Conn) {
 	})
 }
 
-// entryBytes is about what a producer takes in a partition, or a partition in a fetch session. Their pools reject nothing.
-const entryBytes = 256
-
-func (s *scene) fillProducers(c *peers.Conn) {
-	for range mempool.Producers.BytesIn(int64(s.limitBytes)) / entryBytes / partitions {
-		resp := new(kmsg.InitProducerIDResponse)
-		s.must(c.Call(new(kmsg.InitProducerIDRequest), resp))
-		s.mustProduce(c, produceRequest("wide-0", partitions, batchOf(1, 1, &protocol.Producer{ID: resp.ProducerID})))
+func (s *scene) fillProducers() {
+	for _, user := range users {
+		c := s.logIn(user)
+		s.fill("producers of "+user, protocol.ErrNotEnoughReplicas, func(int) int16 {
+			resp := new(kmsg.InitProducerIDResponse)
+			s.must(c.Call(new(kmsg.InitProducerIDRequest), resp))
+			code, err := produceTo(c, produceRequest("producers", partitions, batchOf(1, 1, &protocol.Producer{ID: resp.ProducerID})))
+			s.must(err)
+			return code
+		})
 	}
 }
 
-func (s *scene) fillFetchSessions(c *peers.Conn) {
-	req := fetchRequest(7, "wide-1", partitions, 0)
-	req.SessionEpoch = 0
-	for range mempool.FetchSessions.BytesIn(int64(s.limitBytes)) / entryBytes / partitions {
+// fillFetchSessions opens as many sessions as their cache can hold. It rejects nothing.
+func (s *scene) fillFetchSessions() {
+	const count, entryBytes = 3 * partitions, 256
+	c, req := s.logIn("alice"), fetchRequest(7, topic, count, 0)
+	req.SessionEpoch, req.MaxWaitMillis, req.Topics[0].Partitions = 0, 0, req.Topics[0].Partitions[4:] // these have no records
+	for range mempool.New(int64(s.limitBytes)).MaxOf(mempool.Caches) / entryBytes / count {
 		s.must(c.Call(req, &kmsg.FetchResponse{Version: req.Version}))
 	}
 }

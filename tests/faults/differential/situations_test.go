@@ -95,7 +95,7 @@ func (s *scene) fillDisk() (func() error, error) {
 
 // fillPool lets another application commit the offsets of new groups, until Barnabas rejects them.
 func (s *scene) fillPool() (func() error, error) {
-	const groups, partitions = 100, 100
+	const groups, partitions = 200, 100
 	assignment := make([][]*cluster.Node, partitions)
 	topic := kmsg.OffsetCommitRequestTopic{Topic: "wide"}
 	for i := range assignment {

@@ -21,7 +21,7 @@ var (
 // TestHistory does not return: the processes of a history are never stopped, so it ends the program.
 func TestHistory(t *testing.T) {
 	time.Local = time.UTC
-	debug.SetMemoryLimit(4 << 30) // the nodes divide it among their pools
+	debug.SetMemoryLimit(4 << 30) // for what has a budget of its own, such as the tools of a controller listener
 	debug.SetGCPercent(-1)
 	runtime.GC()
 	runtime.GC() // empties each sync.Pool

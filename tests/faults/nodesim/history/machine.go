@@ -76,7 +76,7 @@ func (m *machine) start() {
 	ctx, stop := context.WithCancel(context.Background())
 	n := &nodeProcess{process: w.newProcess(m.String(), m.host), stop: stop}
 	m.node = n
-	options := node.Options{Config: settings, Extensions: n, MetricsPort: n,
+	options := node.Options{Config: settings, Extensions: n, MetricsPort: n, MemoryBytes: w.MemoryMiB << 20,
 		Logger: slog.New(nodeLog{process: n.process, rates: map[string]*rate{}}),
 		Env:    env.Env{Network: n.process, FS: crashfs.WithFaults(m.disk, m.beforeDiskOperation), BootID: fmt.Sprint("boot-", m.boots)}}
 	n.start(func() {

@@ -23,6 +23,7 @@ type shape struct {
 	Latency    time.Duration // in one direction
 	MaxLag     time.Duration
 	Durable    string
+	MemoryMiB  int64 // the limit of each node
 
 	Racks, Streams, TwoDirs, Secret, Encrypted bool
 
@@ -67,6 +68,7 @@ func chooseShape() shape {
 	if s.DeposesLeaders {
 		s.East, s.Replicas, s.MinISR = oneOf(three, layout{4, 1, 3}, layout{4, 1, 3}, layout{6, 3, 3}), 3, oneOf(1, 2)
 	}
+	s.MemoryMiB = oneOf[int64](32, 64, 256, 4096)
 	return s
 }
 
