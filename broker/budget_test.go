@@ -48,7 +48,7 @@ func TestBudgetFollowsTheMemoryLimitAndNamesThePrincipal(t *testing.T) {
 	if groups < 100 || groups == 400 {
 		t.Errorf("%d groups of 80 KiB fit", groups)
 	}
-	expectMetrics(t, b, fmt.Sprint("barnabas_coordinator_memory_limit_bytes ", float64(mempool.Groups.BytesIn(120<<20))),
+	expectMetrics(t, b, fmt.Sprint("barnabas_coordinator_memory_limit_bytes ", float64(mempool.New(120<<20).Account(mempool.Groups).Max())),
 		"barnabas_coordinator_memory_refusals_total 1")
 	open := inspect.Node(b).Watch().Open()
 	if !slices.ContainsFunc(open, func(i incident.Incident) bool { return strings.Contains(i.Text(), `"User:ANONYMOUS" holds`) }) {

@@ -73,7 +73,7 @@ func newState(memory *mempool.Account) *State {
 }
 
 // entryBytes is the approximate memory of one version, schema, config or mode, not counting its strings.
-const entryBytes = 1 << 10
+const entryBytes = 960
 
 // nameBytes is the approximate memory overhead of a name in a map.
 const nameBytes = 64

@@ -78,7 +78,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 }
 
 func TestLostIDsAreNotImported(t *testing.T) {
-	earlier, s := newState(testMemory()), newState()
+	earlier, s := newState(testMemory()), newState(testMemory())
 	registerIn(t, earlier, ":.dev:t-value", `"int"`)
 	s.inheritIDs(earlier, true)
 	records, err := s.planSetMode(":.dev:", modeImport, true)
