@@ -4,9 +4,11 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,9 +33,7 @@ func TestFullBrokersSurviveALossAndARestart(t *testing.T) {
 	checkCluster(all, nil, "at the start")
 	var groups []string
 	for _, user := range users {
-		for i, s := range all {
-			groups = append(groups, s.fillOwnGroups(user, i)...)
-		}
+		groups = append(groups, fillGroupsOfAll(all, user)...)
 	}
 	fillProducersOfAll(all)
 	first.fill("topics with 100 partitions", protocol.ErrPolicyViolation, func(i int) int16 {
@@ -86,50 +86,68 @@ func startThree(t *testing.T, limitBytes int) []*scene {
 	return all
 }
 
-// fillOwnGroups creates groups that this broker coordinates until it rejects one, and returns their names.
-func (s *scene) fillOwnGroups(user string, broker int) (groups []string) {
-	c := s.logIn(user)
-	for i := range 100_000 {
-		name := fmt.Sprint(user, "-", broker, "-", i)
-		code, err := commit(c, name, 100)
-		s.must(err)
-		if code == 0 {
-			groups = append(groups, name)
-		} else if code == int16(protocol.ErrInvalidCommitOffsetSize) {
-			s.t.Logf("groups of %s: %d", user, len(groups))
-			return groups
-		}
+// connectionsPerBroker lets several requests wait for their replication at a time.
+const connectionsPerBroker = 8
+
+// onConnections calls run at once for several connections to each broker, which count from 0. It returns the first error.
+func onConnections(all []*scene, user string, run func(c *peers.Conn, number int) error) error {
+	var running errgroup.Group
+	for number := range len(all) * connectionsPerBroker {
+		running.Go(func() error {
+			c, err := logIn(all[number/connectionsPerBroker].address, user)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			return run(c, number)
+		})
 	}
-	s.t.Fatalf("the broker has accepted %d groups, and rejected none", len(groups))
-	return nil
+	return running.Wait()
 }
 
-// fillProducersOfAll sends each batch to all brokers, until each makes a producer wait.
+// maxAttempts ends a test in which a broker never rejects anything.
+const maxAttempts = 10_000
+
+// fillGroupsOfAll creates groups until each broker rejects them, and returns their names.
+func fillGroupsOfAll(all []*scene, user string) []string {
+	groups := make([][]string, len(all)*connectionsPerBroker)
+	all[0].must(onConnections(all, user, func(c *peers.Conn, number int) error {
+		for i := range maxAttempts {
+			name := fmt.Sprint(user, "-", number, "-", i)
+			code, err := commit(c, name, 100)
+			if err != nil || code == int16(protocol.ErrInvalidCommitOffsetSize) {
+				return err
+			}
+			if code == 0 { // other brokers coordinate the rest
+				groups[number] = append(groups[number], name)
+			}
+		}
+		return errors.New("no group was rejected")
+	}))
+	return slices.Concat(groups...)
+}
+
+// fillProducersOfAll writes with new producer ids until each broker makes them wait.
 func fillProducersOfAll(all []*scene) {
-	var conns []*peers.Conn
-	for _, s := range all {
-		conns = append(conns, s.logIn(users[0]))
-	}
 	mustWait := func(p kmsg.ProduceResponseTopicPartition) bool {
 		return p.ErrorCode == int16(protocol.ErrNotEnoughReplicas)
 	}
-	all[0].fill("producers", protocol.ErrNotEnoughReplicas, func(id int) int16 {
-		req, code := produceRequest("producers", partitions, batchOf(1, 1, &protocol.Producer{ID: int64(id)})), protocol.ErrNotEnoughReplicas
-		for i, c := range conns {
+	all[0].must(onConnections(all, users[0], func(c *peers.Conn, number int) error {
+		for i := range maxAttempts {
+			req := produceRequest("producers", partitions, batchOf(1, 1, &protocol.Producer{ID: int64((1+number)*maxAttempts + i)}))
 			resp := &kmsg.ProduceResponse{Version: req.Version}
-			all[i].must(c.Call(req, resp))
-			if !slices.ContainsFunc(resp.Topics[0].Partitions, mustWait) {
-				code = protocol.None
+			if err := c.Call(req, resp); err != nil || slices.ContainsFunc(resp.Topics[0].Partitions, mustWait) {
+				return err
 			}
 		}
-		return int16(code)
-	})
+		return errors.New("no producer had to wait")
+	}))
 }
 
 // checkCluster waits until exactly the running brokers are in sync, and then lets the groups and the other user work.
 func checkCluster(running []*scene, groups []string, when string) {
 	s := running[0]
-	s.t.Log(when)
+	s.t.Logf("%d groups %s", len(groups), when)
 	other := &bystander{address: s.address}
 	client, err := other.newClient()
 	s.must(err)
@@ -152,16 +170,22 @@ func checkCluster(running []*scene, groups []string, when string) {
 	})
 	left := slices.Clone(groups)
 	await("a commit of each group", func() bool {
-		for _, each := range running {
-			if c, err := logIn(each.address, users[0]); err == nil { // this user has no room, so only an existing group can commit
-				left = slices.DeleteFunc(left, func(group string) bool {
-					code, err := commit(c, group, 100)
-					return err == nil && code == 0
-				})
-				c.Close()
+		var committed sync.Map
+		// This user has no room, so a commit succeeds only if the group has kept its offsets.
+		err := onConnections(running, users[0], func(c *peers.Conn, number int) error {
+			for i := number % connectionsPerBroker; i < len(left); i += connectionsPerBroker {
+				code, err := commit(c, left[i], 100)
+				if err != nil {
+					return err
+				}
+				if code == 0 {
+					committed.Store(left[i], true)
+				}
 			}
-		}
-		return len(left) == 0
+			return nil
+		})
+		left = slices.DeleteFunc(left, func(group string) bool { return committed.CompareAndDelete(group, true) })
+		return err == nil && len(left) == 0
 	})
 	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 	defer cancel()
