@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// unreadBudget is the memory for large responses in this file. Their records have twice as much.
+	// unreadBudget is the memory for large responses in this file. Their records have as much.
 	unreadBudget = 512 << 10
 	// largeResponse is the size above which a response must count in that memory.
 	largeResponse = 64 << 10
@@ -45,7 +45,7 @@ var withoutLargeResponse = []int16{
 
 func TestUnreadResponsesOfEveryAPIStayWithinTheBudget(t *testing.T) {
 	b := brokertest.Start(t, fixture.AuthorizerOption, "super.users=User:ANONYMOUS;User:admin;User:other admin", "group.initial.rebalance.delay.ms=0",
-		"socket.request.max.bytes=1000000", fmt.Sprint("queued.max.request.bytes=", 4*unreadBudget))
+		"socket.request.max.bytes=1000000", fmt.Sprint("queued.max.request.bytes=", 2*unreadBudget))
 	ofState := storeLargeState(t, b)
 	for _, api := range inspect.Broker(b).ServedAPIs() {
 		t.Run(api.Name, func(t *testing.T) {
@@ -223,7 +223,7 @@ func storeLargeState(t *testing.T, b *brokertest.Broker) []kmsg.Request {
 }
 
 func TestFollowerIsServedWithoutResponseMemory(t *testing.T) {
-	b := brokertest.Start(t, "socket.request.max.bytes=400000", "queued.max.request.bytes=400000")
+	b := brokertest.Start(t, "socket.request.max.bytes=200000", "queued.max.request.bytes=200000")
 	for _, user := range []string{"a", "b"} { // they take both slots for responses that exceed a share
 		release, _ := inspect.Broker(b).Sockets.ReserveResponse(limit.ByPrincipal(auth.User(user)), 1<<20)
 		defer release()

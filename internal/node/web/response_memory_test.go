@@ -24,7 +24,7 @@ func (w unreadRecorder) Write(b []byte) (int, error) {
 
 func TestUnreadHTTPResponsesStayWithinTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sockets := network.New(network.Options{RequestMemoryBytes: 4 << 20})
+		sockets := network.New(network.Options{RequestMemoryBytes: 2 << 20})
 		defer sockets.Close()
 		s := &Server{opts: Options{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusAccepted)
