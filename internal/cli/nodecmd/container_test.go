@@ -3,6 +3,7 @@ package nodecmd
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -89,10 +90,13 @@ func TestContainerServesUsersAndTopicsOfVariables(t *testing.T) {
 
 func TestInternalTopicsGrowAsContainersArrive(t *testing.T) {
 	t.Parallel()
-	nodes := newWatchedCluster(t)
-	for _, n := range nodes {
+	voters := []string{fmt.Sprintf("127.%d.%d.1:19091", 1+rand.IntN(254), rand.IntN(256))} // no other test has its ports
+	var nodes []*watched
+	for i, roles := range []string{"broker,controller", "broker", "broker"} {
+		n := newWatched(t, testkit.QuorumNode(i+1, roles, voters, "barnabas.cluster.secret=the secret of the cluster of a test",
+			"controlled.shutdown.enable=false", "share.coordinator.state.topic.replication.factor=1")...)
 		n.isContainer = true
-		n.options = append(n.options, "share.coordinator.state.topic.replication.factor=1")
+		nodes = append(nodes, n)
 	}
 	startWatched(t, nodes[:2]...)
 	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic} {
