@@ -86,7 +86,7 @@ func TestBatchThatWaitsForSchemasIsRetriable(t *testing.T) {
 			t.Fatal(err)
 		}
 		registryErr = step.registry
-		p := &produce{h: h, c: c, r: &network.Request{Received: time.Now(), Conn: conn, Version: 9}}
+		p := &produce{h: h, c: c, r: &network.Request{Received: time.Now(), Conn: conn, Session: new(network.Session), Version: 9}}
 		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch},
 			&protocol.ProduceResponsePartition{}, new(appendCounts)); !errors.Is(err, step.want) {
 			t.Errorf("request %d, with sequence %d: %v, want %v", i, step.sequence, err, step.want)
