@@ -68,7 +68,7 @@ var chartChoices = map[string][]string{
 	"standalone": {"", "standalone=true"},
 	"everyone":   {"", "", `config.allow\.everyone\.if\.no\.acl\.found=true`},
 	"authorizer": {"", "", `config.authorizer\.class\.name=` + authorizer},
-	"log.dirs":   {"", "", `config.log\.dirs=/var/lib/barnabas/kafka/logs`},
+	"log.dirs":   {"", "", `config.log\.dirs=/var/lib/barnabas/logs`},
 }
 
 const (

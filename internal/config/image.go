@@ -36,6 +36,7 @@ func (l *loader) chooseImage(variables []keyVariable) imageChoice {
 	return imageSigns{
 		variables:       variables,
 		hasBitnamiFile:  l.container.FileOnly,
+		hasApacheFile:   l.o.File == imageenv.ApacheFile,
 		allowsPlaintext: l.o.getenv("ALLOW_PLAINTEXT_LISTENER") != "",
 		hasBitnamiMount: slices.ContainsFunc(l.mounts, func(m mount) bool { return isOfBitnami(m.path) }),
 		hasOtherVolume:  slices.ContainsFunc(l.volumes, func(v volume) bool { return l.mounts.has(v) && !isOfBitnami(v.dir) }),

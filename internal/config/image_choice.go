@@ -30,6 +30,7 @@ var essentialKeys = []string{"zookeeper.connect", "process.roles", "controller.q
 type imageSigns struct {
 	variables       []keyVariable
 	hasBitnamiFile  bool // a server.properties that only Bitnami's image reads
+	hasApacheFile   bool // one that only Apache's image reads
 	allowsPlaintext bool // ALLOW_PLAINTEXT_LISTENER is set
 	hasBitnamiMount bool
 	hasOtherVolume  bool // at the data directory of Apache's, Confluent's or wurstmeister's image
@@ -64,6 +65,8 @@ func (s imageSigns) choose() imageChoice {
 	switch {
 	case s.hasBitnamiFile:
 		return imageChoice{isBitnami: true, reason: "its server.properties is mounted, which then has all settings"}
+	case s.hasApacheFile:
+		return imageChoice{reason: "Apache's server.properties is mounted"}
 	case !mayBeBitnami:
 		return imageChoice{reason: "no variable begins with KAFKA_CFG_"}
 	case needsBitnami != "" && needsOthers != "":

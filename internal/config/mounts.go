@@ -160,8 +160,9 @@ func (l *loader) checkUnusedData(other dataDir, used []dataDir) {
 	first, isNamed := used[0].path, l.c.namesDataDirs()
 	isStored := slices.ContainsFunc(used, func(d dataDir) bool { return d.isStored })
 	isOfOtherNode := l.c.nodeID() >= 0 && other.nodeID >= 0 && other.nodeID != l.c.nodeID()
-	// Brokers that share a volume each name a directory in it.
-	isNeighbor := isNamed && l.mounts.holding(first) == l.mounts.holding(other.path) && depth(first) == depth(other.path)
+	// Brokers that share a volume each name a directory in it. The chart names one in our own volume, even if the user does not.
+	holder := l.mounts.holding(first)
+	isNeighbor := isNamed && holder.path != ownVolume && holder == l.mounts.holding(other.path) && depth(first) == depth(other.path)
 	isDefault := slices.ContainsFunc(l.volumes, func(v volume) bool { return v.dir == other.path })
 	isAlternative := !isNamed && (isDefault || slices.Contains(l.dormantDirs("log.dirs", "log.dir"), other.path))
 	switch {

@@ -21,6 +21,9 @@ const (
 	bitnamiScriptsDir = "/docker-entrypoint-initdb.d"
 )
 
+// ApacheFile is where Apache's image reads a mounted configuration.
+const ApacheFile = "/mnt/shared/config/server.properties"
+
 // Files is the file system of a container.
 type Files struct {
 	ReadFile func(path string) ([]byte, error)
@@ -94,8 +97,8 @@ func (c *Container) ClusterID() string {
 
 func (c *Container) findServerProperties() {
 	const name = "server.properties"
-	if apache := path.Join("/mnt/shared/config", name); c.exists(apache) {
-		c.ServerProperties = apache
+	if c.exists(ApacheFile) {
+		c.ServerProperties = ApacheFile
 	} else if bitnami := c.find(name, c.bitnamiMounts()...); bitnami != "" {
 		c.ServerProperties, c.FileOnly = bitnami, true
 	} else {
