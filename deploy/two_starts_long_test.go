@@ -246,8 +246,9 @@ func (h *twoStarts) service(s setup) []string {
 	if s["log.dirs"] != "" && s["volume"] != "" {
 		set("same", "log.dirs="+s["volume"]+"/a/b")
 	}
-	if other := map[string]string{"KAFKA_": "KAFKA_CFG_", "KAFKA_CFG_": "KAFKA_"}[s["node"]]; s["leftover"] != "" {
-		set(other, s["leftover"])
+	otherPrefix := map[string]string{"KAFKA_": "KAFKA_CFG_", "KAFKA_CFG_": "KAFKA_"}
+	if s["leftover"] != "" {
+		set(otherPrefix[s["node"]], s["leftover"])
 	}
 	for _, name := range []string{"volume", "spare"} {
 		if s[name] != "" {
