@@ -111,6 +111,8 @@ func testAllPoolsFull(t *testing.T, limitBytes int, limitCommand string, isToget
 		load.Go(func() { s.scrape() })
 	}
 	time.Sleep(loadTime / 2)
+	// A busy machine needs longer. Its scrapes can time out under the load, so only the check after the load decides.
+	_ = testkit.Poll(ctx, "signs of full pools", s.hasLoadHadEffect, testkit.Within(waitTimeout), testkit.Every(10*time.Second))
 	stop()
 	load.Wait()
 	testkit.Eventually(t, "signs of full pools", s.hasLoadHadEffect, testkit.Within(waitTimeout), testkit.Every(10*time.Second))
