@@ -70,7 +70,7 @@ func TestPromotionAfterAFailbackNeedsEachReplica(t *testing.T) {
 	t.Parallel()
 	brokers := brokertest.StartCluster(t, 3, "offsets.topic.num.partitions=1")
 	east, west := &site{Broker: brokers[0], t: t}, startSite(t)
-	east.run("topic create orders --partitions 1 --replication-factor 3")
+	east.run("topic create orders --partitions 1 --replicas 3")
 	west.run(createLine(east, "*"))
 	west.run("mirror failover m -x")
 	west.write("new")
