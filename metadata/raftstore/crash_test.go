@@ -87,7 +87,7 @@ func openCrashCluster(t *testing.T) *crashCluster {
 	}
 	t.Cleanup(func() {
 		for _, s := range c.stores {
-			s.raft.Shutdown()
+			s.raft.Shutdown().Error() // only the first call waits, and the log must outlive Raft
 			s.Close()
 		}
 	})
