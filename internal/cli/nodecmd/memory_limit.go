@@ -28,11 +28,11 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 		logger.Info("applying the memory limit of the cgroup", "bytes", limit)
 	}
 	// The limit on data also counts memory that the runtime has mapped and does not use, so more is left free. The
-	// process maps about 80 MiB at its start, and the heap grows in steps of up to 64 MiB.
+	// process maps about 80 MiB at its start, and the heap grows in steps of up to 64 MiB. The buffer of a very large request
+	// may fit no gap of the heap, which then grows for good.
 	data, err := platform.DataLimit()
 	if err == nil && data < machine {
-		free := min(max(data/3, 200<<20), data/2)
-		debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(data-free)))
+		debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(data/2)))
 		logger.Info("applying the data size limit of the process", "bytes", data)
 	}
 }

@@ -47,7 +47,7 @@ type scene struct {
 // All requests are valid, and below Apache Kafka's default limits. The smallest pools stay empty: tokens, settings of brokers,
 // segments, logins and share sessions.
 //
-// Under ulimit -d, the kernel enforces the limit, but the broker takes at most two thirds of it. In a container it takes 90%. A
+// Under ulimit -d, the kernel enforces the limit, but the broker takes at most half of it. In a container it takes 90%. A
 // control group would need root, so there the test itself compares the broker's memory with the limit.
 func TestAllPoolsFull(t *testing.T) {
 	testkit.DrawSeed(t, "seed")
