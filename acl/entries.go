@@ -18,8 +18,8 @@ type editID struct{ _ byte }
 // indexedACL is an ACL in the index.
 type indexedACL struct {
 	Binding
-	host hostPattern // Binding.Host, parsed
-	used atomic.Bool // set once this ACL has decided an authorization check
+	host *hostPattern // Binding.Host, parsed; immutable
+	used atomic.Bool  // set once this ACL has decided an authorization check
 }
 
 // hostACLs holds the ACLs that have the same resource pattern, principal and host. It is immutable.
@@ -111,7 +111,7 @@ func (g *principalACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove boo
 		copied.edit, copied.hosts, copied.networks = ed, maps.Clone(g.hosts), slices.Clone(g.networks)
 		g = &copied
 	}
-	rules := withACLAddedOrRemoved(g.aclsForHost(&r.host), r, remove)
+	rules := withACLAddedOrRemoved(g.aclsForHost(r.host), r, remove)
 	switch {
 	case r.host.every:
 		g.any = newHostACLs(rules)
@@ -143,7 +143,7 @@ func (g *principalACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove boo
 
 // has reports whether the ACL is among those of g.
 func (g *principalACLs) has(r *indexedACL) bool {
-	return g != nil && slices.ContainsFunc(g.aclsForHost(&r.host), func(have *indexedACL) bool { return have.Binding == r.Binding })
+	return g != nil && slices.ContainsFunc(g.aclsForHost(r.host), func(have *indexedACL) bool { return have.Binding == r.Binding })
 }
 
 func withACLAddedOrRemoved(rules []*indexedACL, r *indexedACL, remove bool) []*indexedACL {

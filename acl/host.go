@@ -12,12 +12,15 @@ type hostPattern struct {
 	network netip.Prefix // set if the ACL is for a network; the host bits are zero
 }
 
+// everyHost is the host *. Most ACLs have it, so they share this copy.
+var everyHost = hostPattern{every: true}
+
 // parseHost parses the host of an ACL: *, an address, or, as of Kafka 4.4, a network such as 10.0.0.0/8, whose host bits are
 // ignored. Apache Kafka compares addresses as text, in Java's full form for IPv6 (0:0:0:0:0:0:0:1); here all forms of an
 // address are equal. Anything else, such as a host name, matches no client, as in Apache Kafka.
 func parseHost(text string) (h hostPattern, ok bool) {
 	if text == Wildcard {
-		return hostPattern{every: true}, true
+		return everyHost, true
 	}
 	if strings.Contains(text, "/") {
 		network, err := netip.ParsePrefix(text)

@@ -97,8 +97,10 @@ func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 	}
 	t := &s.types[b.ResourceType]
 	who, _ := parsePrincipal(b.Principal)
-	r := &indexedACL{Binding: b}
-	r.host, _ = parseHost(b.Host)
+	r := &indexedACL{Binding: b, host: &everyHost}
+	if host, _ := parseHost(b.Host); host != everyHost {
+		r.host = new(host)
+	}
 	if t.aclsForPattern(&b).get(who).has(r) != remove {
 		return // nothing to do: already added, or already removed
 	}

@@ -49,7 +49,7 @@ func (t *Topic) Bytes() int64 {
 	}
 	size := NewTopicBytes(t.Name, len(t.Partitions))
 	if t.Mirror != nil {
-		size += entryBytes + ConfigBytes("", t.Mirror.Settings)
+		size += 3*itemBytes + ConfigBytes("", t.Mirror.Settings)
 		for _, e := range t.Mirror.Fence {
 			size += itemBytes + textBytes(e.Principal, e.Host)
 		}
@@ -106,7 +106,7 @@ func (m *Mirror) Bytes() int64 {
 	if m == nil {
 		return 0
 	}
-	size := entryBytes + textBytes(m.Name, m.From, m.SourceCluster) + ConfigBytes("", m.Client) + ConfigBytes("", m.Kept)
+	size := 5*itemBytes + textBytes(m.Name, m.From, m.SourceCluster) + ConfigBytes("", m.Client) + ConfigBytes("", m.Kept)
 	for _, list := range [][]string{m.Topics, m.Groups, m.Positions, m.Ignored, m.Dropped} {
 		size += textBytes(list...) + int64(len(list))*itemBytes
 	}
