@@ -2,7 +2,8 @@ package group
 
 import (
 	"fmt"
-	"slices"
+	"runtime"
+	"runtime/metrics"
 	"strings"
 	"testing"
 
@@ -198,14 +199,19 @@ func (b *budgeted) joinShare(group, member string, topics ...string) (code proto
 	return code
 }
 
-func (b *budgeted) joinStreams(group, member, topic string, subtopologies int, stored ...kmsg.TaskOffset) (code protocol.ErrorCode) {
+func (b *budgeted) joinStreams(group, member, topic string, subtopologies int, stored ...kmsg.TaskOffset) protocol.ErrorCode {
+	list := make([]kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, subtopologies)
+	for i := range list {
+		list[i].SubtopologyID, list[i].SourceTopics = fmt.Sprint(i), []string{strings.Clone(topic)}
+	}
+	return b.joinTopology(group, member, stored, list...)
+}
+
+func (b *budgeted) joinTopology(group, member string, stored []kmsg.TaskOffset,
+	list ...kmsg.StreamsGroupHeartbeatRequestTopologySubtopology) (code protocol.ErrorCode) {
 	req := &kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: member, RebalanceTimeoutMillis: 600_000, ProcessID: &member, TaskOffsets: stored,
 		ActiveTasks: []kmsg.TaskIDs{}, StandbyTasks: []kmsg.TaskIDs{}, WarmupTasks: []kmsg.TaskIDs{},
-		Topology: new(kmsg.StreamsGroupHeartbeatRequestTopology)}
-	for i := range subtopologies {
-		req.Topology.Subtopologies = append(req.Topology.Subtopologies,
-			kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: fmt.Sprint(i), SourceTopics: []string{topic}})
-	}
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: list}}
 	b.StreamsGroupHeartbeat(b.context(), req, b.topics, func(r *kmsg.StreamsGroupHeartbeatResponse, _ StreamsObstacles) {
 		code = protocol.ErrorCode(r.ErrorCode)
 	})
@@ -222,6 +228,14 @@ func storedTasks(n int) (stored []kmsg.TaskOffset) {
 func manyNames(n int) (names []string) {
 	for i := range n {
 		names = append(names, fmt.Sprint("topic-", i))
+	}
+	return names
+}
+
+// namesOf returns topics that only one member names. Whether members share the copy of a name depends on the garbage collector.
+func namesOf(member string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprint(member, "-topic-", i))
 	}
 	return names
 }
@@ -261,7 +275,7 @@ var waysToGrow = []struct {
 		return b.commit(offsetsOf{group: "g", count: int32(1 + i%60), producerID: int64(i + 1)})
 	}},
 	{"classic groups", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
-		return b.joinAndSync(name, subscription(manyNames(300)...), 10)
+		return b.joinAndSync(name, subscription(namesOf(name, 300)...), 10)
 	}},
 	{"classic members", protocol.ErrCoordinatorNotAvailable, func(b *budgeted, _ string, _ int) protocol.ErrorCode {
 		return protocol.ErrorCode(b.join(3, "g", make([]byte, 5000)).ErrorCode)
@@ -282,7 +296,7 @@ var waysToGrow = []struct {
 		return b.joinConsumer(name, "m", []string{"orders", "wide"}[i%2])
 	}},
 	{"consumers with many topics", protocol.ErrCoordinatorNotAvailable, func(b *budgeted, name string, _ int) protocol.ErrorCode {
-		return b.joinConsumer("g", name, append(manyNames(1000), "orders")...)
+		return b.joinConsumer("g", name, append(namesOf(name+strings.Repeat("n", 150), 1000), "orders")...)
 	}},
 	{"consumers with patterns", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		req := consumerJoinRequest(name, "m")
@@ -291,6 +305,12 @@ var waysToGrow = []struct {
 	}},
 	{"share groups", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.joinShare(name, "m", "orders")
+	}},
+	{"share groups with missing topics", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+		return b.joinShare(name, "m", namesOf(name, 1000)...)
+	}},
+	{"consumer groups with missing topics", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+		return b.joinConsumer(name, "m", namesOf(name, 1000)...)
 	}},
 	{"share offsets", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) (code protocol.ErrorCode) {
 		var partitions []SharedPartition
@@ -309,6 +329,14 @@ var waysToGrow = []struct {
 	{"large topologies", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.joinStreams(name, "m", "missing", 300)
 	}},
+	{"missing internal topics", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+		s := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: "0", SourceTopics: []string{"orders"}}
+		for _, topic := range namesOf(name, 300) {
+			configs := []kmsg.TopicInfoConfig{{Key: strings.Clone("cleanup.policy"), Value: strings.Clone("compact")}}
+			s.StateChangelogTopics = append(s.StateChangelogTopics, kmsg.TopicInfo{Topic: topic, Configs: configs})
+		}
+		return b.joinTopology(name, "m", nil, s)
+	}},
 }
 
 const smallBudgetBytes = 6 << 20
@@ -323,6 +351,16 @@ func (b *budgeted) fill(prefix string, grow func(b *budgeted, name string, i int
 	}
 	b.t.Fatalf("nothing is rejected; the budget counts %d bytes", b.budget.Usage().HeldBytes)
 	return protocol.None
+}
+
+// settledHeap returns the live heap without the unused entries of package unique, which cleanups remove after a collection.
+func settledHeap() int64 {
+	testkit.LiveHeap()
+	cleanups := []metrics.Sample{{Name: "/gc/cleanups/queued:cleanups"}, {Name: "/gc/cleanups/executed:cleanups"}}
+	for metrics.Read(cleanups); cleanups[1].Value.Uint64() < cleanups[0].Value.Uint64(); metrics.Read(cleanups) {
+		runtime.Gosched()
+	}
+	return testkit.LiveHeap()
 }
 
 func TestEstimateMatchesHeap(t *testing.T) {
@@ -341,7 +379,7 @@ func TestEstimateMatchesHeap(t *testing.T) {
 
 			// The partition also keeps the buffer of its largest batch, which is no state.
 			const batchBufferBytes = 1 << 20
-			counted, with := b.budget.Usage().HeldBytes, heapBytes()
+			counted, with := b.budget.Usage().HeldBytes, settledHeap()
 			b.withLockedCore("", func(c *core) {
 				for _, sg := range c.shares { // package sharestate holds and measures these
 					with += int64(len(sg.initialized)) * shareStateBytes
@@ -352,14 +390,7 @@ func TestEstimateMatchesHeap(t *testing.T) {
 			if way.name == "assignments" {
 				heap -= batchBufferBytes
 			}
-			// These name topics that do not exist. Their charge includes what a group derives from each topic.
-			if slices.Contains([]string{"classic groups", "consumers with many topics", "large topologies"}, way.name) {
-				if counted < heap || counted > 4*heap {
-					t.Errorf("the budget counts %d bytes, and the heap has %d", counted, heap)
-				}
-			} else {
-				testkit.CheckCharge(t, way.name, counted, heap)
-			}
+			testkit.CheckCharge(t, way.name, counted, heap)
 			if left := b.budget.Usage().HeldBytes; left != 0 {
 				t.Errorf("%d bytes count after the partition is gone", left)
 			}

@@ -218,7 +218,7 @@ func (cg *consumerGroup) growthBy(old, next *consumerMember, topics Topics) (mor
 			found.names = m.matched
 		}
 		addExistingTopics(subscribed, found.names, topics)
-		more += int64(max(0, len(found.names)-len(m.matched))) * nameBytes
+		more += int64(max(0, len(found.names)-len(m.matched))) * matchBytes
 	}
 	for _, m := range cg.members {
 		if m != old {
@@ -261,7 +261,7 @@ func (c *core) admitShareHeartbeat(sg *shareGroup, e *shareHeartbeat) error {
 			return nil
 		}
 		*next = *old
-		more = -old.heapBytes()
+		more = -old.heapBytes(sg.countTopics())
 	}
 	next.applyHeartbeat(e)
 	subscribed := map[string]subscribedTopic{}
@@ -271,8 +271,14 @@ func (c *core) admitShareHeartbeat(sg *shareGroup, e *shareHeartbeat) error {
 			addExistingTopics(subscribed, m.names, e.topics)
 		}
 	}
+	topics := max(len(subscribed), len(sg.topicNames))
+	for _, m := range sg.members {
+		if m != old && topics > sg.countTopics() {
+			more += m.heapBytes(topics) - m.heapBytes(sg.countTopics())
+		}
+	}
 	before := sharedPartitionsBytes(sg.id, sg.countSharedPartitions(sg.topics))
-	more += next.heapBytes() + max(0, sharedPartitionsBytes(sg.id, sg.countSharedPartitions(subscribed))-before)
+	more += next.heapBytes(topics) + max(0, sharedPartitionsBytes(sg.id, sg.countSharedPartitions(subscribed))-before)
 	return c.admitMember(sg.id, e.rc.Owner, more)
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/bits"
 	"reflect"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -24,11 +25,12 @@ const (
 	classicMemberBytes = 288
 	modernMemberBytes  = 768
 	pendingMemberBytes = 96
-	nameBytes          = 64  // a topic in a member's subscription and in group.subscribed, without its characters
+	nameBytes          = 20  // a topic in a member's subscription and in group.subscribed, without its characters
+	matchBytes         = 64  // the same for a topic that a pattern has matched
 	producerBytes      = 896 // the maps for a producer that has pending offsets in a group
 	pendingOffsetBytes = 192
 	keptTopicBytes     = 320
-	internalTopicBytes = 512 // an element of streamsPlan.missing, without its settings
+	internalTopicBytes = 160 // an element of streamsPlan.missing, without its settings
 
 	// shareStateBytes is the state of a share group in one partition. A share coordinator holds it, which may be another
 	// broker, but only the group coordinator knows the principal.
@@ -234,7 +236,7 @@ func setsBytes[U assignable[U]](slotBytes int, sets ...set[U]) (bytes int64) {
 
 // heapBytes returns the size of the member without its assignments.
 func (m *consumerMember) heapBytes() int64 {
-	bytes := m.identityBytes() + namesBytes(m.names) + int64(len(m.matched))*nameBytes + stringBytes(m.pattern)
+	bytes := m.identityBytes() + namesBytes(m.names) + int64(len(m.matched))*matchBytes + stringBytes(m.pattern)
 	if m.regexp != nil {
 		bytes += m.regexp.HeapBytes()
 	}
@@ -276,10 +278,13 @@ func (cg *consumerGroup) heapBytes() int64 {
 }
 
 // heapBytes returns the size of the member with one partition of each of its topics. Members share partitions, so their targets
-// have up to that many more than the topics have.
-func (m *shareMember) heapBytes() int64 {
-	return m.identityBytes() + namesBytes(m.names) + 2*mapBytes(len(m.names), partitionSlotBytes)
+// have up to that many more than the topics have. existingTopics is how many of the group's topics exist.
+func (m *shareMember) heapBytes(existingTopics int) int64 {
+	return m.identityBytes() + namesBytes(m.names) + 2*mapBytes(min(len(m.names), existingTopics), partitionSlotBytes)
 }
+
+// countTopics returns how many of the group's topics exist. A group that was just loaded knows only those that have states.
+func (sg *shareGroup) countTopics() int { return max(len(sg.topics), len(sg.topicNames)) }
 
 // sharedPartitionsBytes returns the size of n partitions of a share group, with their states.
 func sharedPartitionsBytes(groupID string, n int) int64 {
@@ -306,7 +311,7 @@ func (sg *shareGroup) heapBytes() int64 {
 	}
 	bytes := memberTableBytes + stringBytes(sg.id) + sharedPartitionsBytes(sg.id, partitions)
 	for _, m := range sg.members {
-		bytes += m.heapBytes()
+		bytes += m.heapBytes(sg.countTopics())
 	}
 	return bytes
 }
@@ -333,12 +338,15 @@ func (t *streamsTopology) heapBytes() int64 {
 }
 
 func (t *streamsTopology) measure() int64 {
-	const mapsBytes, topicBytes = 1024, 192
-	bytes := mapsBytes + 2*reachableBytes(reflect.ValueOf(t.subtopologies))
+	const mapsBytes, topicBytes = 1024, 32
+	bytes := mapsBytes + reachableBytes(reflect.ValueOf(t.subtopologies)) + mapBytes(len(t.readers), indexSlotBytes)
 	for i := range t.subtopologies {
 		s := &t.subtopologies[i]
 		internal := len(s.RepartitionSourceTopics) + len(s.StateChangelogTopics)
 		bytes += int64((len(s.SourceTopics)+len(s.RepartitionSinkTopics)+internal)*topicBytes + internal*internalTopicBytes)
+		for _, topic := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
+			bytes += mapBytes(len(topic.Configs), indexSlotBytes)
+		}
 	}
 	return bytes
 }
@@ -370,7 +378,7 @@ func (sg *streamsGroup) assignedBytes() int64 {
 }
 
 func (sg *streamsGroup) heapBytes() int64 {
-	bytes := sg.topology.heapBytes() + sg.descriptionBytes + stringBytes(sg.shutdownBy) + sg.assignedBytes()
+	bytes := sg.topology.heapBytes() + sg.descriptionBytes + stringBytes(sg.shutdownBy, sg.plan.detail) + sg.assignedBytes()
 	for _, m := range sg.members {
 		bytes += m.heapBytes()
 	}
