@@ -3,12 +3,14 @@ package ldap
 import (
 	"fmt"
 	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func TestCacheIsBounded(t *testing.T) {
@@ -48,4 +50,22 @@ func TestDomainIsTheEndOfTheDN(t *testing.T) {
 			t.Errorf("%s is in %q", dn, got)
 		}
 	}
+}
+
+// A login pays in advance for its addresses and guesses, so that clients without its password cannot make the cache evict others.
+func TestChargeMatchesHeap(t *testing.T) {
+	c := &loginCache{options: &Options{MaxAge: time.Hour, MaxFailedBinds: 5}, memory: mempool.Fixed(32 << 20), byUser: map[string][]*login{}}
+	before, now := testkit.LiveHeap(), time.Now()
+	for i := range 300 {
+		user := fmt.Sprint("user-", i)
+		who := auth.Principal{Name: user, Groups: strings.Repeat("g", 200)}
+		for n := range byte(maxAddresses) {
+			c.add(credential{user: user}, who, netip.AddrFrom4([4]byte{3: n}), now)
+		}
+		for n := range byte(c.options.MaxFailedBinds) {
+			c.find(credential{user: user, digest: digest{1, n}}, netip.Addr{}, now)
+		}
+	}
+	testkit.CheckCharge(t, "logins", c.memory.Held(), testkit.LiveHeap()-before)
+	runtime.KeepAlive(c)
 }

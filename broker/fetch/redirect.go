@@ -33,7 +33,7 @@ const (
 	// redirectSlots bounds the memory of a connection. A partition that shares its slot may be redirected one pause later.
 	redirectSlots = 2048
 	// redirectionBytes is the memory of one slot that is in use.
-	redirectionBytes = 64
+	redirectionBytes = 80
 )
 
 var (

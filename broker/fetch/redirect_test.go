@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func TestRedirectionsOfOnePrincipalAreBounded(t *testing.T) {
@@ -29,4 +31,17 @@ func TestRedirectionsOfOnePrincipalAreBounded(t *testing.T) {
 	if all.memory.Held() != 0 || len(all.open) != 0 {
 		t.Errorf("%d bytes stay", all.memory.Held())
 	}
+}
+
+func TestRedirectionChargeMatchesHeap(t *testing.T) {
+	all, before := &redirectedClients{memory: mempool.Fixed(1 << 30)}, testkit.LiveHeap()
+	for partitions := range uint16(300) {
+		sent := all.begin(&network.Session{Listener: new(network.Listener)}, "client", new(reading.Conn), time.Now())
+		for slot := range partitions {
+			sent.noteSent(slot, 0, time.Now())
+		}
+	}
+	all.count()
+	testkit.CheckCharge(t, "redirections", all.memory.Held(), testkit.LiveHeap()-before)
+	runtime.KeepAlive(all)
 }

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -66,4 +68,18 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 			t.Error("it is still there")
 		}
 	})
+}
+
+func TestSessionChargeMatchesHeap(t *testing.T) {
+	s, before := newSessionCache(1000, mempool.Fixed(testSessionBytes)), testkit.LiveHeap()
+	for count := range int32(200) {
+		name := strings.Repeat("n", 30)
+		var partitions []fetchPartition
+		for p := range 1 + count {
+			partitions = append(partitions, fetchPartition{name: name, key: fetchKey{name: name, partition: p}})
+		}
+		s.create(partitions, auth.User("alice"), here, false, &replication.Feed{Follower: noFollower})
+	}
+	testkit.CheckCharge(t, "fetch sessions", s.memory.Held(), testkit.LiveHeap()-before)
+	runtime.KeepAlive(s)
 }

@@ -16,7 +16,7 @@ const (
 	// The table counts its memory in cursors.
 	cursorBytes   = 128
 	maxCursors    = 64_000
-	cursorsOfConn = 8
+	cursorsOfConn = 6
 	// maxTwins limits the connections with one Client.Key, which each call of Find visits.
 	maxTwins = 128
 

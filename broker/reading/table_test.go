@@ -1,13 +1,16 @@
 package reading
 
 import (
+	"fmt"
 	"net/netip"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -76,5 +79,19 @@ func TestTableGivesMemoryBack(t *testing.T) {
 	found, _ := table.Find(adminapi.LogOffset{Reader: c.Key}, 0, time.Now())
 	if before == 0 || table.Memory.Held() != 0 || !found.IsHidden {
 		t.Errorf("%d of %d bytes stay; %+v", table.Memory.Held(), before, found)
+	}
+}
+
+func TestChargeMatchesHeap(t *testing.T) {
+	for _, partitions := range []int32{1, 100} {
+		table, before := &Table{Memory: mempool.Fixed(1 << 30)}, testkit.LiveHeap()
+		for i := range 400 {
+			c := new(Conn).Identify(auth.User("a"), fmt.Sprint("consumer-", i), netip.IPv6Loopback())
+			for p := range partitions {
+				fetch(table, c, p, 0, 1)
+			}
+		}
+		testkit.CheckCharge(t, fmt.Sprint("connections with ", partitions, " cursors"), table.Memory.Held(), testkit.LiveHeap()-before)
+		runtime.KeepAlive(table)
 	}
 }

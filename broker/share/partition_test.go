@@ -3,6 +3,7 @@ package share
 import (
 	"fmt"
 	"net/netip"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -152,4 +154,17 @@ func TestForgottenPartitionIsNotReadForItsAcknowledgements(t *testing.T) {
 	if len(s.readers) != 0 {
 		t.Errorf("%v are read", s.readers)
 	}
+}
+
+func TestSessionChargeMatchesHeap(t *testing.T) {
+	s, before := newSharedPartitions(new(Handlers), mempool.Fixed(64<<20)), testkit.LiveHeap()
+	for count := range int32(200) {
+		m := shareMember{fmt.Sprint("group-", count), "m"}
+		s.sessions[m] = &shareSession{shareMember: m, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch(m.group)}
+		for p := range 1 + count {
+			s.addToSessionLocked(s.sessions[m], []sharestate.Key{{Partition: p}})
+		}
+	}
+	testkit.CheckCharge(t, "share sessions", s.held.Held(), testkit.LiveHeap()-before)
+	runtime.KeepAlive(s)
 }

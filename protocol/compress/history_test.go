@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 func TestHistoryStaysWithinItsMemory(t *testing.T) {
@@ -37,6 +39,7 @@ func TestHistoryStaysWithinItsMemory(t *testing.T) {
 	if each := (heap() - before) / count; each > HistoryBytes {
 		t.Errorf("a history takes %d bytes", each)
 	}
+	testkit.CheckCharge(t, "histories", count*HistoryBytes, int64(heap()-before))
 	runtime.KeepAlive([]any{writers, readers, content, restored, piece})
 }
 

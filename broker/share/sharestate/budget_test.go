@@ -64,7 +64,7 @@ func TestSeventeenthRangeCountsForAllShareGroups(t *testing.T) {
 
 func TestChargeMatchesHeap(t *testing.T) {
 	const states, stateBytes = 500, 768 // the group coordinator counts the latter
-	for _, batches := range []int64{prepaidBatches, 200} {
+	for _, batches := range []int64{0, 4, prepaidBatches, 200} {
 		budget := limit.NewBudget(1 << 30)
 		c := New(Options{Storage: new(memory), Budget: budget})
 		t.Cleanup(c.Close)
@@ -83,6 +83,7 @@ func TestChargeMatchesHeap(t *testing.T) {
 			}
 		}
 		with, charged := testkit.LiveHeap(), budget.Usage().HeldBytes+states*stateBytes
+		charged -= states * max(0, prepaidBatches-batches) * batchBytes // room that the states may fill without a check
 		c.Resign(0, -1)
 		testkit.CheckCharge(t, fmt.Sprint("states with ", batches, " batches"), charged, with-testkit.LiveHeap())
 	}

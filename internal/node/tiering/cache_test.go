@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // frameReader asks a cache for frames of 1 MB, and counts their downloads.
@@ -121,5 +123,17 @@ func TestCacheGivesMemoryBackWhenItsReadersAreGone(t *testing.T) {
 		if left := r.resize(2 * frameBytes); claimed != 10*frameBytes || left != 2*frameBytes {
 			t.Errorf("the cache keeps %d bytes with claims, and %d without", claimed, left)
 		}
+	})
+}
+
+func TestCacheSizeMatchesHeap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, before := newFrameReader(32), testkit.LiveHeap()
+		for pos := range int64(10) {
+			r.ask(0, pos, func() {}, claimTime)
+		}
+		time.Sleep(time.Second)
+		heap := testkit.LiveHeap() - before
+		testkit.CheckCharge(t, "frames", r.resize(r.limit), heap)
 	})
 }
