@@ -47,7 +47,7 @@ var table = [poolCount]struct {
 	Metadata:  {class: fixed, most: 90, content: "topics, settings, ACLs, users, quotas, tokens", whenFull: "POLICY_VIOLATION"},
 	Replicas:  {class: fixed, most: 180, content: "partition replicas", whenFull: "POLICY_VIOLATION"},
 	Groups:    {class: lasting, reserve: 70, content: "groups, offsets, transactional ids", whenFull: "new ones are rejected"},
-	Producers: {class: lasting, reserve: 32, content: "producer ids", whenFull: "new ones wait"},
+	Producers: {class: lasting, reserve: 37, content: "producer ids", whenFull: "new ones wait"},
 	Schemas:   {class: lasting, reserve: 10, most: 170, content: "schemas", whenFull: "new ones are rejected"},
 	Segments:  {class: lasting, reserve: 10, most: 30, maxMiB: 256, content: "segments", whenFull: "small ones are not rolled"},
 
