@@ -184,6 +184,7 @@ func TestSoleReplicaWithoutItsSegmentsIsReported(t *testing.T) {
 	n.restart()
 	lost := n.advice(incident.KindLost)
 	expectMatch(t, "orders-0 from offset 0 to 1", lost.Detail)
+	expectMatch(t, "can overwrite", lost.Advice)
 	n.restart()
 	lost.awaitEnd()
 }
@@ -201,4 +202,9 @@ func TestInternalTopicWithoutCompactionIsReported(t *testing.T) {
 	uncompacted.run("config set topic", 1, "--execute")
 	uncompacted.confirm("config set topic")
 	uncompacted.awaitEnd()
+
+	n.command(0, "config set topic __consumer_offsets cleanup.policy=compact,delete --execute")
+	expiring := n.advice(incident.KindCleanup)
+	expiring.run("config set topic", 0)
+	expiring.awaitEnd()
 }

@@ -59,8 +59,9 @@ func (w *Watch) checkLosses() []incident.Incident {
 	return []incident.Incident{{Kind: incident.KindLost, Names: names,
 		Headline: "The only replica of " + incident.Count(count, "partition", "partitions") + " has started with fewer records than it had stored",
 		Detail:   "files were removed or damaged: " + strings.Join(texts, ", "),
-		Advice: "the broker's log names all partitions. If you have a copy of the files, stop the broker and put them back. " +
-			"New records can get the lost offsets, so check the offsets of the groups. The next start ends this incident"}}
+		Advice: "the broker's log names all partitions. New records can get the lost offsets, so check the offsets of the groups. " +
+			"A copy of the files can overwrite those records: before you put one back, see 'The only replica has lost records' " +
+			"in docs/guides/troubleshooting.md. The next start ends this incident"}}
 }
 
 // checkInternalCleanup finds the internal topics from which retention can delete state that is still needed. AlterConfigs replaces
@@ -80,6 +81,10 @@ func (w *Watch) checkInternalCleanup() (found []incident.Incident) {
 		}
 		settings := c.Topic(image.Config(metadata.TopicResource, name))
 		isSafe, fault, repair := settings.Compact, "is not compacted", "cleanup.policy=compact"
+		hasRetention := settings.Delete && (settings.RetentionAge >= 0 || settings.RetentionSize >= 0)
+		if settings.Compact && hasRetention {
+			isSafe, fault = false, "has delete in its cleanup.policy"
+		}
 		if name == metadata.ShareStateTopic { // its coordinator deletes what is no longer needed
 			isSafe, fault, repair = settings.RetentionAge < 0, "has a retention time", "retention.ms=-1"
 		}
