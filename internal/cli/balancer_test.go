@@ -240,5 +240,6 @@ func TestDrainMovesNothingToCordonedBroker(t *testing.T) {
 	o.run(0, "topic", "create", "orders", "-p", "6", "-r", "1")
 	o.run(0, "config", "set", "broker", "1", "cordoned.log.dirs=*")
 	brokertest.AwaitMetadata(t, brokers...)
+	o.expect("cordoned", o.run(1, "cluster", "reassign", "orders", "--assignment", "1,1,1,1,1,1"))
 	o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m")
 }

@@ -79,7 +79,8 @@ func (o *hangingTxnOptions) run(ctx context.Context, a *admin, topics []string) 
 	if err != nil {
 		return err
 	}
-	if o.execute && slices.ContainsFunc(found, func(f hanging.Found) bool { return f.TransactionalID == "" }) {
+	ends := o.commit || o.abort
+	if ends && slices.ContainsFunc(found, func(f hanging.Found) bool { return f.TransactionalID == "" }) {
 		if err := a.checkNoHiddenIDs(ctx); err != nil {
 			return err
 		}

@@ -94,6 +94,9 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 			total += p.Size
 		}
 	}
+	if dirs[to].IsCordoned && len(moves) > 0 {
+		return nil, &session.Failure{What: to + " cannot get replicas", Why: "it is in cordoned.log.dirs"}
+	}
 	if free := dirs[to].UsableBytes; free >= 0 && total > free {
 		return nil, &session.Failure{What: to + " has too little disk space",
 			Why: fmt.Sprintf("it would get %s and has %s free", formatSize(total), formatSize(free))}

@@ -167,7 +167,8 @@ func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
 			if slices.Contains(m.To[:n], id) {
 				return nil, &session.Failure{What: fmt.Sprintf("%s-%d cannot have two replicas on broker %d", m.Topic, m.Partition, id)}
 			}
-			if !slices.Contains(m.From, id) && !s.IsLive(id) {
+			takesReplicas := s.IsLive(id) && !slices.Contains(s.Cordoned, id)
+			if !slices.Contains(m.From, id) && !takesReplicas {
 				return nil, planning.CannotGetReplicas(s, id)
 			}
 		}

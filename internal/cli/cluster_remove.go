@@ -117,6 +117,9 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 			return false, err
 		}
 		plan, err := planRemoval(s, id, earlier)
+		if err == nil {
+			err = a.checkRemoval(ctx, &plan)
+		}
 		if err == nil && execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
 		}
@@ -166,12 +169,22 @@ func (a *admin) isResponding(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// removeVoterAndBroker removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
-// in between would leave a voter that is not listed as a broker and is easy to overlook.
-func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
+// checkRemoval rejects the removal of a fenced broker that still runs, and of a voter of a static quorum.
+func (a *admin) checkRemoval(ctx context.Context, p *removePlan) error {
 	if p.Registered && a.isResponding(ctx, p.address) {
 		return &session.Failure{What: fmt.Sprintf("broker %d cannot be removed", p.Broker), Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}
+	if p.Votes && p.directory == [16]byte{} {
+		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker),
+			Why:    "the voters of this cluster are fixed by controller.quorum.voters",
+			Advice: "Remove it from there on every controller, and restart them one by one."}
+	}
+	return nil
+}
+
+// removeVoterAndBroker removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
+// in between would leave a voter that is not listed as a broker and is easy to overlook.
+func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 	if p.directory != [16]byte{} {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.VoterID, req.VoterDirectoryID = p.Broker, p.directory
@@ -187,10 +200,6 @@ func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 				return err
 			}
 		}
-	} else if p.Votes {
-		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker),
-			Why:    "the voters of this cluster are fixed by controller.quorum.voters",
-			Advice: "Remove it from there on every controller, and restart them one by one."}
 	}
 	if p.Registered {
 		req := kmsg.NewPtrUnregisterBrokerRequest()

@@ -23,3 +23,9 @@ func TestObserverThatNeverRegisteredCanBeRemoved(t *testing.T) {
 		t.Error("an unknown node is removed")
 	}
 }
+
+func TestVoterOfStaticQuorumCannotBeRemoved(t *testing.T) {
+	if err := new(admin).checkRemoval(t.Context(), &removePlan{Broker: 3, Votes: true}); err == nil {
+		t.Error("a voter without a directory id passes the check")
+	}
+}

@@ -217,7 +217,7 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 		return err
 	}
 	if c.command.Mirror.ChangesOnlyPace(c.command.Keeps) {
-		return e.showMirrorResult(r, writeMirrorCreation, c.execute, "changed the mirror "+r.Name, err)
+		return e.showMirrorResult(r, writeMirrorCreation, c.execute, "changed the mirror "+r.Name, nil, err)
 	}
 	logs := e.logFactsFor(client, r, !c.execute)
 	if len(r.Skipped) > 0 {
@@ -241,7 +241,18 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 			writeGivenUp(w, r.TopicStates, logs)
 		}
 	}
-	return e.showMirrorResult(r, write, c.execute, mirrorActivity(r), err)
+	return e.showMirrorResult(r, write, c.execute, mirrorActivity(r), c.obstacle(r), err)
+}
+
+// obstacle returns the reason why --execute would reject a plan, or nil.
+func (c *mirrorCreateFlags) obstacle(r mirrorapi.Report) error {
+	switch {
+	case !c.command.Reverse:
+		return nil
+	case c.save.Dir == "":
+		return errors.New("--reverse needs --save-to")
+	}
+	return mirrorctl.CheckFailback(r, c.command.Accept, c.save)
 }
 
 // withPartitionsOf replaces the estimates in the plan of a failback with the truncations that were executed.

@@ -35,11 +35,18 @@ func abbreviateNames(names []string) string {
 }
 
 // showMirrorResult prints a plan or a result, also that of a command that has failed halfway, and returns the failure.
-func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrorapi.Report), executed bool, done string, failure error) error {
+// obstacle is the reason why --execute would reject the plan, or nil.
+func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrorapi.Report), executed bool, done string, obstacle, failure error) error {
 	if failure != nil && len(r.TopicStates)+len(r.Notes)+len(r.Differences) == 0 {
 		return failure
 	}
-	if !executed {
+	switch {
+	case executed:
+	case failure != nil:
+		defer fmt.Fprintln(e.Stderr, "nothing was changed")
+	case obstacle != nil:
+		defer printLine(e.Stderr, "nothing was changed, and --execute would be rejected: %v", obstacle)
+	default:
 		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 	}
 	showErr := e.show(r, func(w io.Writer) error {

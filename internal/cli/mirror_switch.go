@@ -41,7 +41,7 @@ The command is rejected if the clusters differ in a way that waiting does not en
 					run = c.Promote
 				}
 				r, err := run(e.Ctx, o)
-				return e.showMirrorResult(r, writePromotion, m.execute, mirrorSwitched, err)
+				return e.showMirrorResult(r, writePromotion, m.execute, mirrorSwitched, mirrorctl.CheckAccepted(r.Differences), err)
 			})
 		},
 	}
@@ -69,7 +69,7 @@ again. Later it shows what the failover has lost.`,
 					run = c.Failover
 				}
 				r, err := run(e.Ctx, o)
-				return e.showMirrorResult(r, writeFailover, m.execute, mirrorSwitched, err)
+				return e.showMirrorResult(r, writeFailover, m.execute, mirrorSwitched, nil, err)
 			})
 		},
 	}
@@ -105,7 +105,8 @@ The command is rejected if a topic of the source would not be copied afterwards,
 					done = "there was nothing to do"
 				}
 				logs := e.logFactsFor(c, r, !m.execute)
-				return e.showMirrorResult(r, func(w io.Writer, r mirrorapi.Report) { writeFailback(w, r, logs) }, m.execute, done, err)
+				obstacle := mirrorctl.CheckFailback(r, o.Accept, o.SaveOptions)
+				return e.showMirrorResult(r, func(w io.Writer, r mirrorapi.Report) { writeFailback(w, r, logs) }, m.execute, done, obstacle, err)
 			})
 		},
 	}

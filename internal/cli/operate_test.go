@@ -414,6 +414,9 @@ func TestMoveLogs(t *testing.T) {
 	o.expect("nothing was changed", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next))
 	o.expect("done", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next, "-x", "-w", "1m"))
 	o.expect("nothing to move", o.run(0, "cluster", "move-logs", "1", "--from", old, "--to", next))
+	o.run(0, "config", "set", "broker", "1", "cordoned.log.dirs="+old)
+	brokertest.AwaitMetadata(t, b)
+	o.expect("cordoned", o.run(1, "cluster", "move-logs", "1", "--from", next, "--to", old))
 	o.expect("has no log directory /missing", o.run(1, "cluster", "move-logs", "1", "--from", old, "--to", "/missing"))
 	if n := strings.Count(o.run(0, "consume", "orders", "--from-beginning", "--exit"), "\n"); n != 12 {
 		t.Errorf("%d records", n)

@@ -167,6 +167,10 @@ func (d topicDeletion) run(ctx context.Context, a *admin, names []string, patter
 		}
 		var unmatched []string
 		names, unmatched = selectTopics(names, patterns, m.Topics.Names())
+		if !d.execute { // the preview lists only topics that exist
+			unmatched = append(unmatched, slices.DeleteFunc(slices.Clone(names), m.Topics.Has)...)
+			names = slices.DeleteFunc(names, func(name string) bool { return !m.Topics.Has(name) })
+		}
 		if len(unmatched) > 0 && !d.ifExists {
 			return &session.Failure{What: "nothing was deleted", Why: "no topic matches " + strings.Join(unmatched, ", ")}
 		}

@@ -67,7 +67,8 @@ func TestAdviceForAMirror(t *testing.T) {
 	draining.awaitEnd()
 	west.command(0, "consume orders --from-beginning --exit", "first", "rehearsed")
 	draining = adviceAfter(metadata.DrainTopics)
-	draining.run("mirror undo", 0, "1 offsets are given up")
+	west.command(0, "mirror undo east", "--execute would be rejected", "needs --save-to")
+	draining.run("mirror undo", 0, "1 offsets are given up", "add --execute")
 	draining.confirm("mirror undo")
 	draining.awaitEnd()
 
@@ -91,6 +92,8 @@ func TestDeletedTopicOfAMirrorComesBackAndIsNotOverwritten(t *testing.T) {
 	west.command(0, "produce orders own")
 	west.command(0, "topic delete orders --execute")
 	west.command(0, "topic undelete orders --execute")
+	west.command(0, "mirror undo east", "--execute would be rejected")
+	west.command(0, "mirror promote east", "--execute would be rejected")
 	west.command(1, "mirror undo east --execute", "the clusters differ", "--accept orders")
 	west.command(1, "mirror promote east --execute", "the clusters differ", "--accept orders")
 	west.command(0, "consume orders --from-beginning --exit", "first", "own")

@@ -162,6 +162,7 @@ func TestHangingTransactionIsShownAndEndedOnlyWithPermissions(t *testing.T) {
 
 	// The coordinator leaves the live transaction out of its list for this user, so it would seem to hang.
 	n.command(0, "acl create --allow-principal User:billing --operation Write --transactional-id bill --resource-pattern-type prefixed")
+	n.command(1, "cluster hanging-transactions orders --abort", "may not describe all transactional ids")
 	n.command(1, "cluster hanging-transactions orders --abort --execute", "may not describe all transactional ids")
 	n.command(0, "acl create --deny-principal User:ANONYMOUS --operation Describe --transactional-id *")
 	n.command(1, "cluster hanging-transactions orders --abort --execute", "may not describe all transactional ids")

@@ -117,7 +117,7 @@ func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, 
 	if c.ValidateOnly || len(r.Skipped) > 0 {
 		return r, nil
 	}
-	if err := checkAccepted(r.Differences); err != nil {
+	if err := CheckAccepted(r.Differences); err != nil {
 		return r, err
 	}
 	_, err = adminapi.PutMirror.Call(ctx, to, d)

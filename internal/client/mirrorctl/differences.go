@@ -146,8 +146,8 @@ func (p policy) judge(r mirrorapi.Report, all []mirrorapi.Difference, selection 
 	return shown
 }
 
-// checkAccepted rejects a command unless all its differences are accepted.
-func checkAccepted(differences []mirrorapi.Difference) error {
+// CheckAccepted rejects a command unless all its differences are accepted.
+func CheckAccepted(differences []mirrorapi.Difference) error {
 	i := slices.IndexFunc(differences, func(d mirrorapi.Difference) bool { return d.Remedy != "" })
 	if i < 0 {
 		return nil

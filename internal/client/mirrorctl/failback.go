@@ -311,22 +311,30 @@ func (w *failback) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
 	if err != nil {
 		return r, err
 	}
-	if err := checkAccepted(r.Differences); err != nil {
+	if err := CheckFailback(r, w.accepted, w.saveTo); err != nil {
 		return r, err
-	}
-	for _, t := range r.TopicStates {
-		if t.Tiered && t.Anew && slices.ContainsFunc(t.Led, losesOlder) && !mirrorapi.Matches(w.accepted, t.Name) {
-			return r, rejectf("%s is tiered here: %s, or add --accept %[1]s", t.Name, anewRemedy)
-		}
-		if err := checkTruncations(t, w.saveTo); err != nil {
-			return r, err
-		}
 	}
 	if !w.hasBegun {
 		w.onlyRepairs = len(r.TopicStates) > 0 && !slices.ContainsFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return !needsRepair(t) })
 	}
 	w.hasBegun = true
 	return r, nil
+}
+
+// CheckFailback returns a rejection if the plan of an undo or a reversal is not allowed with these options.
+func CheckFailback(r mirrorapi.Report, accepted []string, saveTo SaveOptions) error {
+	if err := CheckAccepted(r.Differences); err != nil {
+		return err
+	}
+	for _, t := range r.TopicStates {
+		if t.Tiered && t.Anew && slices.ContainsFunc(t.Led, losesOlder) && !mirrorapi.Matches(accepted, t.Name) {
+			return rejectf("%s is tiered here: %s, or add --accept %[1]s", t.Name, anewRemedy)
+		}
+		if err := checkTruncations(t, saveTo); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // losesOlder reports whether a new copy of a partition would start later than its log.

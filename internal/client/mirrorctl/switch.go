@@ -204,7 +204,7 @@ func (c *Client) beginPromotion(ctx context.Context, o SwitchOptions) (mirrorapi
 		if err != nil {
 			return r, err
 		}
-		if err := checkAccepted(r.Differences); err != nil {
+		if err := CheckAccepted(r.Differences); err != nil {
 			return r, err
 		}
 		_, err = withoutProblems(r.ReadOnly())

@@ -60,7 +60,11 @@ func CannotGetReplicas(s *ops.State, id int32) error {
 	if s.Broker(id) == nil {
 		return UnknownBroker(s, id)
 	}
-	return &session.Failure{What: fmt.Sprintf("broker %d cannot get replicas", id), Why: "it is down or fenced"}
+	why := "it is down or fenced"
+	if slices.Contains(s.Cordoned, id) {
+		why = "all its log directories are in cordoned.log.dirs"
+	}
+	return &session.Failure{What: fmt.Sprintf("broker %d cannot get replicas", id), Why: why}
 }
 
 // CancellationMoves returns the moves that cancel ongoing reassignments: the partitions get back the replicas that they had.
