@@ -36,7 +36,8 @@ type protectionFile struct {
 func readProtection(fsys env.FS, dirs []string) (newest *protectionFile, damage error) {
 	for _, dir := range dirs {
 		owner, err := log.ReadMetaProperties(fsys, dir)
-		if err != nil {
+		hasLostID := errors.Is(err, fs.ErrNotExist) && hasSubdirectory(fsys, dir) // a start would serve its partitions under a new id
+		if err != nil && !hasLostID {
 			continue // the directory is new, or will be offline
 		}
 		var file protectionFile
@@ -49,7 +50,7 @@ func readProtection(fsys env.FS, dirs []string) (newest *protectionFile, damage 
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			damage = fmt.Errorf("cannot read from %s how this node was protected: %w. Check the security settings, and delete the file", path, err)
-		case file.Directory == owner.DirectoryID.String() && (newest == nil || file.Generation > newest.Generation):
+		case (hasLostID || file.Directory == owner.DirectoryID.String()) && (newest == nil || file.Generation > newest.Generation):
 			newest = &file
 		}
 	}
@@ -57,6 +58,11 @@ func readProtection(fsys env.FS, dirs []string) (newest *protectionFile, damage 
 		return newest, nil
 	}
 	return nil, damage
+}
+
+func hasSubdirectory(fsys env.FS, dir string) bool {
+	entries, _ := fsys.ReadDir(dir) // it may not exist
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() && e.Name() != "lost+found" })
 }
 
 // checkProtection compares the configuration with the node's last run.
@@ -88,10 +94,15 @@ func (n *Node) checkProtectionInCluster(ctx context.Context, d *Decisions) (err 
 
 // catchUp waits until the image has all that was committed before. Only an embedded store with other nodes opens with less.
 func (n *Node) catchUp(ctx context.Context) error {
-	for n.cluster != nil {
+	// CatchUp belongs to this capability. A broker that is prepared to leave ZooKeeper has n.cluster without it.
+	isEmbedded := n.store.Supports(metadata.TieredStorage) == nil
+	for isEmbedded && n.cluster != nil {
 		err := n.store.CatchUp(ctx)
+		if err == nil {
+			break
+		}
 		if !errors.Is(err, protocol.ErrRequestTimedOut) && !errors.Is(err, protocol.ErrNotController) {
-			break // the registration reports a store that has failed
+			return fmt.Errorf("read the newest metadata: %w", err)
 		}
 		select {
 		case <-ctx.Done():
