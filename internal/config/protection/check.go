@@ -61,10 +61,11 @@ func reductions(before, next State) (found []Reduction) {
 // listenerReduction returns what the listener l of next gives away, or "".
 func listenerReduction(before, next State, l Listener) string {
 	had := func(is func(old Listener) bool) bool { return slices.ContainsFunc(before.Listeners, is) }
+	replaced := before.replacedBy(l)
 	switch {
 	case l.Anonymous == Rejected:
 		return ""
-	case had(func(old Listener) bool { return old.Anonymous == Rejected && l.continues(old) }):
+	case slices.ContainsFunc(replaced, func(old Listener) bool { return old.Anonymous == Rejected }):
 		if l.Kind == Controller {
 			return "no longer asks for a login or for barnabas.cluster.secret"
 		}
@@ -77,9 +78,12 @@ func listenerReduction(before, next State, l Listener) string {
 	wasOpen := func(old Listener) bool {
 		return old.Kind != Controller && old.Anonymous != Rejected && (l.IsLocal || !old.IsLocal)
 	}
-	wasUnlimited := had(func(old Listener) bool { return old.Kind != Controller && old.Anonymous == Unlimited })
-	makesSuperUsers := before.HasAuthorizer && next.HasAuthorizer && l.Anonymous == Unlimited && !wasUnlimited
-	isNew := l.Kind == Kafka && !had(l.continues)
+	wasUnlimited := had(func(old Listener) bool {
+		return old.Kind != Controller && old.Anonymous == Unlimited && (wasOpen(old) || before.countLogins() == 0)
+	})
+	wasLimitedHere := slices.ContainsFunc(replaced, func(old Listener) bool { return old.Anonymous != Unlimited })
+	makesSuperUsers := before.HasAuthorizer && next.HasAuthorizer && l.Anonymous == Unlimited && (wasLimitedHere || !wasUnlimited)
+	isNew := l.Kind == Kafka && len(replaced) == 0
 	replacesLogin := isNew && next.countLogins() < before.countLogins()
 	switch {
 	case makesSuperUsers:
@@ -100,8 +104,20 @@ func (s State) countLogins() (count int) {
 	return count
 }
 
-// continues reports whether l takes the place of another listener: it has its name or its port.
-func (l Listener) continues(other Listener) bool {
-	isSamePlace := l.Name == other.Name || (l.Port != 0 && l.Port == other.Port)
-	return l.Kind == other.Kind && isSamePlace
+// replacedBy returns the listeners whose place l takes: they have its name or its port. A controller listener that has neither
+// takes the place of all controller listeners.
+func (s State) replacedBy(l Listener) (replaced []Listener) {
+	ofKind := slices.DeleteFunc(slices.Clone(s.Listeners), func(old Listener) bool { return old.Kind != l.Kind })
+	for _, old := range ofKind {
+		switch {
+		case old.Name == l.Name && old.Port == l.Port:
+			return []Listener{old} // another one may have the same port at another address
+		case old.Name == l.Name, l.Port != 0 && old.Port == l.Port:
+			replaced = append(replaced, old)
+		}
+	}
+	if len(replaced) == 0 && l.Kind == Controller {
+		return ofKind
+	}
+	return replaced
 }

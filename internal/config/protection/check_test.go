@@ -14,6 +14,7 @@ import (
 const (
 	acls     = " authorizer.class.name=kafka.security.authorizer.AclAuthorizer"
 	allowAll = " allow.everyone.if.no.acl.found=true"
+	admin    = " super.users=User:admin listener.name.p.barnabas.anonymous.principal=User:admin"
 	quorum   = " node.id=1 process.roles=broker,controller controller.listener.names=Q controller.quorum.voters=1@localhost:9"
 )
 
@@ -62,6 +63,11 @@ func TestCheck(t *testing.T) {
 		{name: "behind ACLs", before: "S://:1" + acls, next: "S://:1,P://:2" + acls},
 		{name: "behind ACLs for all", before: "S://:1" + acls, next: "S://:1,P://:2" + acls, stored: Stored{GrantsAnonymous: true}, want: "listener:P"},
 		{name: "super user", before: "P://:1" + acls, next: "P://:1 super.users=User:ANONYMOUS" + acls, want: "listener:P"},
+		{name: "principal is lost", before: "P://:1,P2://:2 super.users=User:ANONYMOUS listener.name.p2.barnabas.anonymous.principal=User:guest" + acls,
+			next: "P://:1,P2://:2 super.users=User:ANONYMOUS" + acls, want: "listener:P2"},
+		{name: "super user leaves loopback", before: "P://localhost:1,P2://:2,S://:3" + admin + acls, next: "P://:1,P2://:2,S://:3" + admin + acls,
+			want: "listener:P"},
+		{name: "one port for IPv4 and IPv6", before: "S://10.0.0.1:1,P://[::1]:1", next: "S://10.0.0.1:1,P://[::1]:1"},
 		{name: "leaves loopback", before: "P://localhost:1,S://:2", next: "P://:1", want: "listener:P"},
 		{name: "never protected", before: "P://localhost:1", next: "P2://:2"},
 		{name: "first authorizer", before: "P://:1", next: "P://:1,S://:2 super.users=User:ANONYMOUS" + acls + allowAll},
@@ -69,6 +75,8 @@ func TestCheck(t *testing.T) {
 		{name: "first controller listener", before: "S://:1", next: "S://:1,Q://:9" + quorum},
 		{name: "secret", before: "S://:1,Q://:9 barnabas.cluster.secret=0123456789abcdef0123456789abcdef" + quorum, next: "S://:1,Q://:9" + quorum,
 			want: "listener:Q"},
+		{name: "controller listener is replaced", before: "S://:1,S2://:8" + quorum + " controller.listener.names=S2 controller.quorum.voters=1@localhost:8",
+			next: "S://:1,Q://:9" + quorum, want: "listener:Q"},
 		{name: "one of two is allowed", before: "S://:1" + acls, next: "P://:1 " + Key + "=authorizer@x", want: "authorizer@x,listener:P"},
 		{name: "left in the file", before: "P://:1 " + Key + "=authorizer" + acls, next: "P://:1 " + Key + "=authorizer", want: "authorizer@2"},
 	} {
@@ -90,12 +98,15 @@ func TestCheckInCluster(t *testing.T) {
 		name, next, want       string
 		brokers                []string // with the ids 1, 2, ...; the node has the id 2
 		onlyEndpoints, hasLogs bool
+		fenced                 int32
 	}{
 		{name: "first broker", next: "P://:1"},
 		{name: "new", brokers: []string{"S://:1" + acls}, next: "P://:1", want: "authorizer,listener:P"},
 		{name: "ACLs are left over", brokers: []string{"P://:1"}, next: "P://:1"},
 		{name: "new disk", brokers: []string{"P://:1", "P://:1" + acls}, next: "P://:1", want: "authorizer"},
 		{name: "rolling change", brokers: []string{"P://:1" + acls, "", "P://:1"}, next: "P://:1"},
+		{name: "retired broker", brokers: []string{"P://:1" + acls, "", "P://:1"}, fenced: 3, next: "P://:1", want: "authorizer"},
+		{name: "all are down", brokers: []string{"P://:1" + acls}, fenced: 1, next: "P://:1", want: "authorizer"},
 		{name: "new on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, next: "S://:1,P://:2", want: "authorizer,listener:P"},
 		{name: "upgrade on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1,P://:2"},
 		{name: "upgrade", brokers: []string{"", "S://:1"}, onlyEndpoints: true,
@@ -111,6 +122,7 @@ func TestCheckInCluster(t *testing.T) {
 			c := load(t, text)
 			l := c.Broker().Listeners[0]
 			b := metadata.Broker{ID: int32(i + 1), Endpoints: []metadata.Endpoint{{Name: l.Name, SecurityProtocol: metadata.SecurityProtocol(l.Protocol)}}}
+			b.Fenced = b.ID == tt.fenced
 			if !tt.onlyEndpoints {
 				b.Features = []metadata.FeatureRange{Feature(c)}
 			}

@@ -24,7 +24,7 @@ func Feature(c *config.Config) metadata.FeatureRange {
 
 // CheckInCluster is [Check] for a broker whose data directories have no state. It compares the broker with its own last
 // registration. A broker without one that isEmpty is new, and needs the protection of one of the others: they differ during a
-// rolling change.
+// rolling change. Fenced brokers count only if all are fenced, because one may have been retired before the cluster was secured.
 func CheckInCluster(image *metadata.Image, node int32, c *config.Config, isEmpty bool) (fewest []Reduction, err error) {
 	next := Of(c, Stored{GrantsAnonymous: StoredIn(image, node).GrantsAnonymous})
 	if own := image.Broker(node); own != nil && len(own.Endpoints) > 0 {
@@ -34,8 +34,9 @@ func CheckInCluster(image *metadata.Image, node int32, c *config.Config, isEmpty
 	if !isEmpty {
 		return nil, nil
 	}
+	isAnyLive := slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return !b.Fenced && len(b.Endpoints) > 0 })
 	for _, other := range image.Brokers() {
-		if len(other.Endpoints) == 0 {
+		if len(other.Endpoints) == 0 || (other.Fenced && isAnyLive) {
 			continue
 		}
 		before, compared, isComplete := registered(other, c.Broker().Listeners, next)
