@@ -48,4 +48,11 @@ func TestBatchThatIsTooLargeForTheMemoryFailsAlone(t *testing.T) {
 		}
 	}
 	testkit.Eventually(t, "the memory to be released", func() bool { return memory.Accounts(mempool.Incoming)[0].Held() == 0 })
+
+	fixture.SetQuota(t, b, "producer_byte_rate", 100_000)
+	batch, _ := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Value: make([]byte, 2*most)})
+	asked := kmsg.ProduceRequestTopic{Topic: "files-9", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}
+	if w.Call(&kmsg.ProduceRequest{Version: 9, Acks: 1, Topics: []kmsg.ProduceRequestTopic{asked}}).(*kmsg.ProduceResponse).ThrottleMillis == 0 {
+		t.Error("a skipped batch does not count against the quota")
+	}
 }

@@ -128,6 +128,7 @@ type Conn struct {
 	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
 	slowRequest  receiveRateMeter
 	omitted      map[int]error // nil unless the present frame is from readOversized
+	omittedBytes int           // by how much readOversized has shortened the present frame
 	frames       FrameHandler  // nil until Upgrade
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf

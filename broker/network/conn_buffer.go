@@ -246,7 +246,7 @@ func nextBufferSize(have, size int) int {
 // was exhausted. If the pool is still exhausted, it switches to a smaller allocated buffer.
 func (c *Conn) dropLargeBuffer() {
 	if c.omitted != nil {
-		c.omitted = nil
+		c.omitted, c.omittedBytes = nil, 0
 		c.releaseIncomingMemory()
 	}
 	if c.buffer != nil || c.buf == nil {

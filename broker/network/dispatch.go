@@ -44,8 +44,8 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	r.CorrelationID = h.CorrelationID
 	r.ClientID = c.clientID
 	r.Body = frame[h.BodyPos:]
-	r.OmittedBatches = c.omitted
-	r.Outcome.RequestBytes = len(frame)
+	r.OmittedBatches, r.OmittedBytes = c.omitted, c.omittedBytes
+	r.Outcome.RequestBytes = len(frame) + c.omittedBytes
 	r.Arrived = c.arrivedAt
 	r.Received = c.readAt
 	if c.server.timeEach.Load() {

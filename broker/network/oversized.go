@@ -39,7 +39,8 @@ func (c *Conn) readOversized(key int16, size int) ([]byte, error) {
 	s.copyRequest()
 	c.slowRequest.markComplete()
 	c.readAt = time.Now()
-	c.arrivedAt, c.omitted = c.readAt, s.omitted
+	c.arrivedAt = c.readAt
+	c.omitted, c.omittedBytes = s.omitted, size-len(s.out)
 	return s.out, s.err
 }
 

@@ -38,6 +38,7 @@ type Request struct {
 	// OmittedBatches is nil unless a Produce request was too large for the memory. It has the error for each partition of whose
 	// records Body has only the start, by the position of the partition in the request.
 	OmittedBatches map[int]error
+	OmittedBytes   int          // what the client has sent beyond Body
 	Msg            kmsg.Request // the decoded body, for APIs that kmsg decodes
 
 	// The response. Encoded holds the frame, starting with its size. Each attachment is inserted at its position At, and

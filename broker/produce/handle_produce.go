@@ -76,7 +76,7 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		r.HangUp(err)
 		return
 	}
-	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)))
+	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)+r.OmittedBytes))
 	if p.req.Acks == 1 && !h.Replicas.HasLease() {
 		p.awaitProof(memory)
 	}
