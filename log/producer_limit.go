@@ -19,7 +19,7 @@ import (
 // together are limited. A forgotten producer can continue, but a retry of its last batches would be stored twice. Therefore:
 //
 //  1. Above three quarters of the limit, the logs forget producers that have not written for producer.RetryWindow.
-//  2. A new producer waits if its principal has used up its share.
+//  2. A new producer waits if its principal has used up its share. The logs then forget producers whose transaction has ended.
 //  3. Replication and transactions never wait. If they exceed the limit, the logs forget producers whose transaction has ended.
 //     Then followers forget producers that may retry. A leader never does.
 //
@@ -148,6 +148,7 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	p := &m.producerLimit
 	p.mu.Lock()
 	before, added := maps.Clone(p.byOwner), m.opts.ProducerState.Added()
+	isShareUsedUp := p.reserved > 0
 	p.mu.Unlock()
 
 	c, most := takeProducerCensus(m.currentAndFutureLogs(), now), m.maxProducers()
@@ -155,7 +156,9 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	if c.count > most*3/4 {
 		forgotten = c.forget(producer.Idle, most*11/16, 0)
 	}
-	if c.count > most {
+	if isShareUsedUp && c.count > most*3/4 {
+		forgotten += c.forget(producer.BetweenTxns, most*11/16, 0)
+	} else if c.count > most {
 		forgotten += c.forget(producer.BetweenTxns, most*15/16, 0)
 	}
 	if c.count > most {

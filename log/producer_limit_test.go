@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,10 +31,10 @@ func newLimitedProducers(t *testing.T, most int) *limitedProducers {
 	return p
 }
 
-// write appends a record with an old timestamp. The user "flink" writes in transactions, and "" is the broker.
+// write appends a record with an old timestamp. Users that begin with "flink" write in transactions, and "" is the broker.
 func (p *limitedProducers) write(partition int, user string, id int64, sequence int32) (AppendInfo, error) {
 	batch, err := protocol.AppendBatch(nil,
-		protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: id, BaseSequence: sequence}, Transactional: user == "flink"},
+		protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: id, BaseSequence: sequence}, Transactional: strings.HasPrefix(user, "flink")},
 		protocol.Record{Timestamp: time.Now().Add(-time.Hour).UnixMilli(), Value: []byte("x")})
 	if err != nil {
 		p.t.Fatal(err)
@@ -130,6 +131,30 @@ func TestOnlyFollowersForgetActiveProducers(t *testing.T) {
 	if len(leader) != 245 || len(follower) != 55 || follower[0].ProducerID != 145 || p.ProducerUsage().ForgotActive.IsZero() {
 		t.Errorf("the leader has %d producers, and the follower %d: %+v", len(leader), len(follower), p.ProducerUsage())
 	}
+}
+
+// commit writes the markers of count producers.
+func (p *limitedProducers) commit(partition int, firstID, count int64) {
+	p.t.Helper()
+	for i := range count {
+		marker := protocol.AppendEndTxnBatch(nil, firstID+i, 0, time.Now().UnixMilli(), protocol.EndTxnMarker{Commit: true})
+		if _, err := appendAsLeader(p.logs[partition], marker, AppendOptions{RequestVersion: 9, Origin: OriginCoordinator}); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+func TestEndedTransactionsMakeRoomForNewProducers(t *testing.T) {
+	p := newLimitedProducers(t, 320)
+	p.commit(0, 0, p.add(0, "flink", 0, 300))
+	p.pass(1)
+	if !p.ProducerUsage().Forgot.IsZero() {
+		t.Error("producers are forgotten although nobody needs their memory")
+	}
+	if admitted := p.add(1, "ann", 1000, 200); admitted != 200 {
+		t.Errorf("%d of 200 producers are admitted", admitted)
+	}
+	p.wantDuplicate(1, 1000, 0, true)
 }
 
 func TestProducerSizeMatchesHeap(t *testing.T) {
