@@ -20,10 +20,11 @@ import (
 //
 //  1. Above three quarters of the limit, the logs forget producers that have not written for producer.RetryWindow.
 //  2. A new producer waits if its principal has used up its share. The logs then forget producers whose transaction has ended.
-//  3. Replication and transactions never wait. If they exceed the limit, the logs forget producers whose transaction has ended.
+//  3. Replication and transactions may exceed the limit. If they do, the logs forget producers whose transaction has ended.
 //     Then followers forget producers that may retry. A leader never does.
+//  4. Open transactions cannot be forgotten. Far above the limit, a principal that has many cannot begin one in a further partition.
 //
-// Producers that come from replication, a transaction or a load have no owner. So that they cannot lock out every principal, a
+// Producers that come from replication, a transaction or a load are in no share. So that they cannot lock out every principal, a
 // part of the limit is a reserve in which they do not count.
 
 const (
@@ -31,12 +32,15 @@ const (
 	producerSize = 196
 	// producerReserveDivisor gives the part of the limit that is the reserve.
 	producerReserveDivisor = 16
+	// producerCeilingPercent is the part of the node's memory limit from which transactions wait. The pool is always smaller.
+	producerCeilingPercent = 40
 
 	// A census visits every producer, so it is frequent only near the limit.
 	censusInterval        = time.Minute
 	crowdedCensusInterval = 10 * time.Second
 
-	// Each principal has two owners, which differ in their lowest bits.
+	// Each principal has three owners, which differ in their lowest bits.
+	inTxns    producer.Owner = 0
 	inShare   producer.Owner = 1
 	inReserve producer.Owner = 2
 )
@@ -97,13 +101,14 @@ func (m *Manager) ProducerUsage() ProducerUsage {
 	return usage
 }
 
-// admitProducer counts the producer of a prepared batch, which is new in its log, or returns errProducerMustWait.
+// admitProducer counts the producer of a prepared batch, which has no owner in its log, or returns errProducerMustWait.
 func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.RecordBatch, principal *limit.Principal) error {
-	if principal == nil || h.IsTransactional() {
+	if principal == nil {
 		return nil
 	}
 	p, most, now := &m.producerLimit, m.maxProducers(), m.opts.Now()
 	reserve := most / producerReserveDivisor
+	ceiling := m.opts.Memory.LimitBytes() / producerSize * producerCeilingPercent / 100
 	owner := producer.Owner(maphash.Comparable(p.seed, limit.ByPrincipal(*principal))) &^ (inShare | inReserve)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,9 +116,11 @@ func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.Re
 		return int64(own) < limit.Share(int64(size), int64(max(0, all-own)), priority)
 	}
 	switch count := p.usage.Count + m.opts.ProducerState.Added(); {
+	case h.IsTransactional() && (int64(count) < ceiling || p.byOwner[owner|inTxns] < reserve):
+		owner |= inTxns
 	case hasRoom(p.byOwner[owner|inShare], count-p.reserved, most-reserve, limit.Established):
 		owner |= inShare
-	case hasRoom(p.byOwner[owner|inReserve], p.reserved, reserve, limit.CanWait):
+	case !h.IsTransactional() && hasRoom(p.byOwner[owner|inReserve], p.reserved, reserve, limit.CanWait):
 		owner |= inReserve
 		p.reserved++
 	default:

@@ -157,6 +157,29 @@ func TestEndedTransactionsMakeRoomForNewProducers(t *testing.T) {
 	p.wantDuplicate(1, 1000, 0, true)
 }
 
+func TestOpenTransactionsCannotExhaustTheMemory(t *testing.T) {
+	p := newLimitedProducers(t, 320)
+	p.opts.Memory = mempool.New(1000 * producerSize)
+	if admitted := p.add(0, "flink", 0, 1000); admitted != 400 {
+		t.Fatalf("%d transactions are open, want 400", admitted)
+	}
+	p.commit(0, 2000, 1)
+	if _, err := p.write(0, "flink", 2000, 0); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
+		t.Errorf("a producer that is known only from a marker gets %v", err)
+	}
+	if _, err := p.write(0, "flink", 0, 1); err != nil {
+		t.Errorf("an open transaction cannot continue: %v", err)
+	}
+	if p.add(1, "flink-2", 3000, 10) != 10 || p.add(1, "ann", 4000, 10) != 10 {
+		t.Error("another principal has to wait")
+	}
+	p.commit(0, 0, 400)
+	p.pass(1)
+	if p.add(0, "flink", 400, 50) != 50 {
+		t.Error("transactions still wait after the others have ended")
+	}
+}
+
 func TestProducerSizeMatchesHeap(t *testing.T) {
 	for _, count := range []int64{850, 1000} { // before and after the map has grown
 		p := newLimitedProducers(t, 0)

@@ -97,7 +97,13 @@ var errEarlierBatchMissing = protocol.Errorf(protocol.ErrNotEnoughReplicas, "An 
 // checkFirstBatchLocked rejects the batch of an unknown producer if it may overtake an earlier one, or must wait for memory.
 // The caller must pass an error to [Manager.NoteRejected], so that the retry is accepted.
 func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
-	if opts.Origin != OriginClient || !h.HasProducerID() || producers.HasProducer(h.ProducerID) {
+	if opts.Origin != OriginClient || !h.HasProducerID() {
+		return nil
+	}
+	if producers.HasProducer(h.ProducerID) {
+		if h.IsTransactional() && producers.NeedsOwner(h.ProducerID) { // a marker alone makes a producer known
+			return l.manager.admitProducer(producers, h, opts.Principal)
+		}
 		return nil
 	}
 	byName := rejectedKey{partition: l.partition, producerID: h.ProducerID, epoch: h.ProducerEpoch}

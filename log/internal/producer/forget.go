@@ -40,7 +40,13 @@ func (p *producer) risk(now time.Duration) Risk {
 	return MayRetry
 }
 
-// SetOwner sets the owner of a new producer whose batch has been prepared.
+// NeedsOwner reports whether a known producer has neither an owner nor an open transaction.
+func (m *StateManager) NeedsOwner(producerID int64) bool {
+	p := m.table.producers[producerID]
+	return p.owner == 0 && p.txnFirstOffset < 0
+}
+
+// SetOwner sets the owner of a producer whose batch has been prepared.
 func (m *StateManager) SetOwner(producerID int64, owner Owner) {
 	m.pendingFor(producerID).next.owner = owner
 }

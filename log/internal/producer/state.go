@@ -208,7 +208,7 @@ func (p *producer) setEpoch(epoch int16) {
 
 // update applies the changes of an append, which were collected in next.
 func (p *producer) update(next *producer) {
-	p.quietSince = 0
+	p.owner, p.quietSince = next.owner, 0
 	p.setEpoch(next.epoch)
 	for i := range int(next.batchCount) {
 		p.addBatch(next.batch(i))
