@@ -51,6 +51,7 @@ type logLoad struct {
 	segments  segmentList
 	indexed   map[int64]bool // segments that have an offset index
 	orphans   []int64        // the base offsets of offset indexes without a segment
+	lastStart int64          // where the file of leader epochs begins, if this program has written it; else the log's start
 	snapshots []int64
 	epochs    *LeaderEpochCache
 	hasEpochs bool
@@ -373,6 +374,10 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l.firstUnstable.Store(-1)
 	l.lastFlushMs.Store(l.manager.nowMs())
 	r.epochs.TruncateFromEnd(end)
+	r.lastStart = start
+	if entries := r.epochs.Entries(); len(entries) > 0 && r.epochs.WasVerified() {
+		r.lastStart = entries[0].StartOffset
+	}
 	r.epochs.TruncateFromStart(start)
 	l.epochs.Store(r.epochs)
 	if err := r.loadProducers(end); err != nil {

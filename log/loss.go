@@ -29,8 +29,8 @@ func (r *logLoad) safeEnd() int64 {
 	return max(r.recoveryPoint, r.note.logEndOffset)
 }
 
-// findLoss returns what the loaded log lacks, or nil. Before the log's end, the only trace of a segment is its index. That counts
-// only after a clean stop, because a crash can interrupt a deletion.
+// findLoss returns what the loaded log lacks, or nil. Before the log's end, the only traces of a segment are its index and,
+// for the oldest ones, the leader epochs. They count only after a clean stop, because a crash can interrupt a deletion.
 func (r *logLoad) findLoss(safeEnd int64) (loss *Loss) {
 	add := func(from, to int64) {
 		from = max(from, r.logStart)
@@ -43,6 +43,9 @@ func (r *logLoad) findLoss(safeEnd int64) (loss *Loss) {
 		}
 	}
 	add(r.log.LogEndOffset(), safeEnd)
+	if first := r.segments[0].baseOffset; r.clean && first < r.log.LogEndOffset() { // a stop may not write the epochs of an empty log
+		add(r.lastStart, first)
+	}
 	for _, base := range r.orphans {
 		if next := r.segments.floor(base) + 1; r.clean && next < len(r.segments) {
 			add(base, r.segments[next].baseOffset)

@@ -27,3 +27,27 @@ func TestStartFindsRemovedSegments(t *testing.T) {
 		}
 	}
 }
+
+func TestStartFindsOldestSegmentsRemovedWithTheirIndexes(t *testing.T) {
+	dir := t.TempDir()
+	m := testManager(t, dir, nil)
+	l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = 1500 }))
+	for range 3 { // one segment each
+		mustAppend(t, l, testBatch(t, 1, 1000, 1))
+	}
+	for start, want := range [][]Loss{{{testPartition, 0, 2}}, nil} {
+		if err := m.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		files, _ := filepath.Glob(filepath.Join(l.Dir(), "*0[01].*"))
+		for _, file := range files {
+			if err := os.Remove(file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m = testManager(t, dir, nil)
+		if got := m.Losses(); !slices.Equal(got, want) {
+			t.Errorf("start %d finds the losses %v, want %v", start+1, got, want)
+		}
+	}
+}
