@@ -39,6 +39,8 @@ type PasswordEncoder struct {
 	Iterations int    // password.encoder.iterations; 4096
 	// IsPassword reports whether a setting of a broker is a password.
 	IsPassword func(key string) bool
+	// IsRequired reports whether a start must stop if it cannot decrypt a password. If it is nil, none is required.
+	IsRequired func(key string) bool
 }
 
 // The ciphers of Apache Kafka that are supported.
@@ -229,6 +231,32 @@ func (s *Store) decryptPasswords(path string, config map[string]string) map[stri
 	return s.opts.Passwords.decodeAll(config, func(key string, err error) {
 		s.logger.Error("a password in ZooKeeper is ignored", "key", key, "err", err)
 	})
+}
+
+// checkRequiredPasswords returns an error if a required password cannot be decrypted. The value in the broker's file would take its
+// place, and that one may have been revoked.
+func (s *Store) checkRequiredPasswords() error {
+	e := &s.opts.Passwords
+	if e.IsRequired == nil {
+		return nil
+	}
+	path := configPath + "/" + s.ownConfigPath()
+	data, _, err := s.session.get(path)
+	if err != nil || len(data) == 0 {
+		return err
+	}
+	var node configNode
+	if err := decode(path, data, &node); err != nil {
+		return err
+	}
+	var errs []error
+	e.decodeAll(node.Config, func(key string, cause error) {
+		if e.IsRequired(key) {
+			errs = append(errs, fmt.Errorf("cannot decrypt %s in the znode %s: %w. Put the former password.encoder.secret back, "+
+				"or store the value again with Apache Kafka's kafka-configs.sh --zookeeper", key, path, cause))
+		}
+	})
+	return errors.Join(errs...)
 }
 
 // encryptPasswords encrypts the passwords in config, if path is the znode with this broker's own settings.

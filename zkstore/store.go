@@ -304,6 +304,11 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.reencryptPasswords(); err != nil && !isUnusable(err) {
 		return err
 	}
+	if s.Image().ClusterID() == "" { // only in the first session
+		if err := s.checkRequiredPasswords(); err != nil && !isUnusable(err) {
+			return err
+		}
+	}
 	if err := s.apply([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: clusterID}}); err != nil {
 		return err
 	}

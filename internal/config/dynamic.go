@@ -96,17 +96,22 @@ func (c *Config) WithStored(image *metadata.Image, broker int32) *Config {
 // DynamicSecurityKeys returns the sorted keys of the dynamic TLS and SASL settings that apply to a listener.
 func (c *Config) DynamicSecurityKeys(l Listener) (keys []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.perBroker)) {
-		k, listener, _ := lookupPrefixed(name)
-		if k == nil {
-			continue
-		}
-		isOwn := listener == "" || listener == lower(l.Name) || listener == lower(c.KeyStoreListener(l))
-		isUsed := (l.Protocol.TLS() && strings.HasPrefix(k.Name, "ssl.")) || (l.Protocol.SASL() && strings.HasPrefix(k.Name, "sasl."))
-		if isOwn && isUsed {
+		if c.IsSecurityKeyOf(l, name) {
 			keys = append(keys, name)
 		}
 	}
 	return keys
+}
+
+// IsSecurityKeyOf reports whether a key, which may have a listener's prefix, is a TLS or SASL setting that applies to a listener.
+func (c *Config) IsSecurityKeyOf(l Listener, name string) bool {
+	k, listener, _ := lookupPrefixed(name)
+	if k == nil {
+		return false
+	}
+	isOwn := listener == "" || listener == lower(l.Name) || listener == lower(c.KeyStoreListener(l))
+	isUsed := (l.Protocol.TLS() && strings.HasPrefix(k.Name, "ssl.")) || (l.Protocol.SASL() && strings.HasPrefix(k.Name, "sasl."))
+	return isOwn && isUsed
 }
 
 // threadKeys are the keys for thread pool sizes. One change may at most halve or double a size.

@@ -68,6 +68,11 @@ func passwordEncoder(c *config.Config) zkstore.PasswordEncoder {
 			k := config.LookupBroker(key)
 			return k != nil && k.Sensitive()
 		},
+		IsRequired: func(key string) bool {
+			return slices.ContainsFunc(authenticatingListeners(c.Broker(), true), func(l config.Listener) bool {
+				return !l.Controller && c.IsSecurityKeyOf(l, key)
+			})
+		},
 	}
 }
 

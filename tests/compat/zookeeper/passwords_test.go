@@ -53,7 +53,21 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "second"}, "carol", "dave", "2.8.2"},
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "second"}, "dave", "erin", "3.9.2"},
 		{peers.Barnabas, map[string]string{"password.encoder.secret": "second"}, "erin", "", ""},
-		{peers.Barnabas, map[string]string{"password.encoder.secret": "wrong"}, "adminplain", "", ""},
+		{peers.Barnabas, map[string]string{"password.encoder.secret": "third"}, "", "fay", "3.9.2"}, // the second secret is lost
+		{peers.Barnabas, map[string]string{"password.encoder.secret": "third"}, "fay", "", ""},
+	}
+	storeWithTool := func(version, value, secret string) {
+		jars, err := cache.Jars(version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command("java", slices.Concat(peers.ToolJVM,
+			[]string{"-cp", filepath.Join(jars, "*"), "kafka.admin.ConfigCommand", "--zookeeper", zookeeper.Addr + "/kafka",
+				"--alter", "--entity-type", "brokers", "--entity-name", "1",
+				"--add-config", key + "=[" + value + "],password.encoder.secret=" + secret})...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
 	}
 	for i, step := range steps {
 		what := fmt.Sprintf("step %d, %s", i+1, step.kind)
@@ -65,10 +79,18 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 		maps.Copy(config, step.config)
 		broker, err := cache.StartBroker(step.kind, peers.BrokerOptions{Dir: filepath.Join(dir, "broker"), SASLPort: peers.AnyPort, Config: config,
 			JVM: []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}})
+		value := fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="of-%[1]s";`, step.isToKnow)
+		if step.knows == "" && err != nil && strings.Contains(err.Error(), "cannot decrypt "+key) {
+			storeWithTool(step.tool, value, config["password.encoder.secret"])
+			continue
+		}
 		if err != nil {
 			t.Fatal(what, err)
 		}
 		defer broker.Close()
+		if step.knows == "" {
+			t.Fatalf("%s: the broker starts with the passwords of its file", what)
+		}
 		admin := func(user string, timeout time.Duration) *kadm.Client {
 			t.Helper()
 			client, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", broker.Options.SASLPort)), kgo.RetryTimeout(timeout),
@@ -88,7 +110,6 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 		if step.knows != "adminplain" && isKnown("adminplain") {
 			t.Errorf("%s: the password of the file is still in force", what)
 		}
-		value := fmt.Sprintf(`org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="of-%[1]s";`, step.isToKnow)
 		if step.isToKnow != "" && step.tool == "" {
 			results, err := admin(step.knows, time.Minute).AlterBrokerConfigs(context.Background(),
 				[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: key, Value: &value}}, 1)
@@ -100,20 +121,10 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			t.Fatal(what, err)
 		}
 		if step.tool != "" {
-			jars, err := cache.Jars(step.tool)
-			if err != nil {
-				t.Fatal(err)
-			}
-			out, err := exec.Command("java", slices.Concat(peers.ToolJVM,
-				[]string{"-cp", filepath.Join(jars, "*"), "kafka.admin.ConfigCommand", "--zookeeper", zookeeper.Addr + "/kafka",
-					"--alter", "--entity-type", "brokers", "--entity-name", "1", "--add-config", key + "=[" + value + "],password.encoder.secret=second"})...).CombinedOutput()
-			if err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+			storeWithTool(step.tool, value, config["password.encoder.secret"])
 		}
 		log, err := os.ReadFile(broker.LogPath)
-		if isIgnored := strings.Contains(string(log), "a password in ZooKeeper is ignored"); err != nil ||
-			isIgnored != (step.config["password.encoder.secret"] == "wrong") {
+		if err != nil || strings.Contains(string(log), "a password in ZooKeeper is ignored") {
 			t.Errorf("%s: the log has %v\n%s", what, err, log)
 		}
 	}
