@@ -16,6 +16,8 @@ type outcome struct {
 	Waited    time.Duration
 	IsFatal   bool // an error has ended it
 	IsStalled bool // it has no fatal error, and has not resumed after the repair
+	// Paused is its longest time without a record or an acknowledgement, from the fault on. It is reported, and not compared.
+	Paused time.Duration
 }
 
 // The ways in which a cell can be worse.

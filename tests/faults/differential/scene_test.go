@@ -67,6 +67,8 @@ type application struct {
 	lastOK     time.Time
 	err        string
 	waited     time.Duration
+	pauseFrom  time.Time // the latest of its start, the fault and lastOK
+	paused     time.Duration
 	ending     string // the event that has ended it, or ""
 }
 
@@ -199,6 +201,7 @@ func (s *scene) start(moment string) {
 			topic = name
 		}
 		a.endAtStart, a.lastEvent = s.inputEnd.Load(), time.Now()
+		a.pauseFrom = a.lastEvent
 		if err := a.host.Start(a.kind, name, topic); err != nil {
 			a.err, a.ending = "the process has ended", "fatal"
 		}
@@ -219,6 +222,8 @@ func (s *scene) note(name, event, text string) {
 	if event == "ok" {
 		number, _ := strconv.ParseInt(text, 10, 64)
 		a.numbers, a.lastOK = append(a.numbers, number), time.Now()
+		a.paused = max(a.paused, time.Since(a.pauseFrom))
+		a.pauseFrom = a.lastOK
 	} else if event != "end" && a.err == "" {
 		a.err, a.waited = text, time.Since(a.lastEvent)
 	}
@@ -255,6 +260,7 @@ func (s *scene) awaitStart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, a := range s.applications {
+		a.pauseFrom, a.paused = time.Now(), 0
 		if a.err != "" || a.isBehind(began) {
 			s.Logf("%s does not work without a fault: %s", name, a.err)
 			delete(s.applications, name)
@@ -284,6 +290,7 @@ func (s *scene) judge() map[string]outcome {
 		}
 		o.Error, o.Waited, o.IsStalled = a.err, a.waited.Round(time.Millisecond), a.isBehind(repaired)
 		o.IsFatal = a.ending == "fatal"
+		o.Paused = a.paused.Round(time.Millisecond)
 		outcomes[name] = o
 	}
 	return outcomes
