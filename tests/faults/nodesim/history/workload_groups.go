@@ -154,7 +154,7 @@ func (m *member) commit(c *kgo.Client) {
 			if at.offset < before[at.partition] && !hasRejoined && !m.doubtful[position{at.partition, m.began[at.partition]}] {
 				m.world.fail("%s commits %v, although the group had committed %d", m.process.name, at, before[at.partition])
 			}
-			if at.offset < before[at.partition] && hasRejoined {
+			if at.offset < max(before[at.partition], m.committed[at.partition]) && hasRejoined { // the owner may have committed meanwhile
 				m.rewinds = append(m.rewinds, at)
 			}
 			m.committed[at.partition] = at.offset
