@@ -91,16 +91,17 @@ func (h *twoStarts) pick(list []string) string { return list[h.random.IntN(len(l
 func (h *twoStarts) run(choices map[string][]string, arguments func(setup) []string) {
 	t, parts := h.t, slices.Sorted(maps.Keys(choices))
 	before, wasOpen := h.firstStart(choices, arguments)
-	after := maps.Clone(before)
+	after, stored := maps.Clone(before), h.checksums()
+	isSpareUsed := stored["spare/meta.properties"] != ""
 	for changes := h.random.IntN(7); changes > 0; { // without a change, the container must start again
 		part := h.pick(parts)
-		if choice := h.pick(choices[part]); choice != after[part] && (part != "volume" || choice != "") {
+		mustStay := part == "volume" || (part == "spare" && isSpareUsed) // no start can notice that a volume was removed
+		if choice := h.pick(choices[part]); choice != after[part] && (!mustStay || choice != "") {
 			after[part] = choice
 			changes--
 		}
 	}
-	t.Logf("readable without a login: %t\nfirst  %v\nsecond %v", wasOpen, before, after)
-	stored := h.checksums()
+	t.Logf("readable without a login: %t; data in the spare volume: %t\nfirst  %v\nsecond %v", wasOpen, isSpareUsed, before, after)
 	id, log, isUp := h.start(arguments(after))
 	if !isUp {
 		_, message, isExplained := strings.Cut("\n"+log, "\nbarnabas: ")
