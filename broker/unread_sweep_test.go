@@ -70,6 +70,7 @@ func TestUnreadResponsesOfEveryAPIStayWithinTheBudget(t *testing.T) {
 func checkUnread(t *testing.T, b *brokertest.Broker, user string, req kmsg.Request) bool {
 	const connections = 16
 	sockets, size := inspect.Broker(b).Sockets, responseSize(t, b, user, req)
+	testkit.Eventually(t, "earlier connections to drop their responses", func() bool { return sockets.Testing().UnsentBytes() == 0 })
 	frame := new(fixture.Wire).Frame(req)
 	var ended atomic.Int32 // connections that have a response or are closed
 	var idle []*fixture.Wire
