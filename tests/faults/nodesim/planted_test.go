@@ -22,6 +22,7 @@ var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
+	"does not send a consumer back to the leader":           "few histories reach it; the first is number 200",
 	"applies only the first change that a disk has held up": "the reason is not known; a later change may repair the roles",
 }
 
