@@ -157,7 +157,7 @@ func (c *fixture) clusterCommands() []commandLine {
 func (c *fixture) mirrorCommands() []commandLine {
 	return []commandLine{
 		command("mirror list", has(mirrorName)),
-		command("mirror undo "+mirrorName, each(c.failed, 1)),
+		command("mirror undo --save-to given-up "+mirrorName, each(c.failed, 1)),
 		command("mirror describe", each(c.mirrored, 1), each(c.failed, 1)),
 		command("mirror describe -o json", all(c.mirrored, c.failed, c.mirroredGroups)),
 		command("mirror create second "+c.unmirrored.prefix+"*", each(c.unmirrored, 1)).with("--from", c.sourceAddress),
