@@ -45,7 +45,7 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 		shared := &incomingRequest{client: new(incomingShare)}
 		inSlot := &incomingRequest{client: new(incomingShare), fullBytes: pool.memory.Max()}
 		pool.grow(shared, pool.memory.Limit()-4<<20, 0)
-		pool.grow(inSlot, 0, 0)
+		pool.grow(inSlot, 1, 0)
 		return func() {
 			pool.release(shared)
 			pool.release(inSlot)

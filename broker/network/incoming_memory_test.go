@@ -163,11 +163,31 @@ func TestStalledRequestsDoNotBlockOthers(t *testing.T) {
 		if waited := call(t, node, 500_000) + call(t, node, 1_500_000) + call(t, other, bufferSize/2); waited > 0 {
 			t.Errorf("a broker or a small request has waited for %v", waited)
 		}
-		// The pool is full, but clients get the overflow slots in turn.
+		// The pool is full, but clients get the overflow slots in turn. Each of the two stalling clients may have one turn first.
 		for _, body := range []int{500_000, 1_500_000, 500_000} {
-			if waited := call(t, other, body); waited > maxStall+2*time.Second {
+			if waited := call(t, other, body); waited > 2*(maxStall+2*time.Second) {
 				t.Errorf("a request of %d bytes has waited for %v", body, waited)
 			}
+		}
+	})
+}
+
+func TestRequestWaitsForMemoryOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := &incomingPool{memory: mempool.Fixed(poolBytes)}
+		begin := func(fullBytes, bytes int64) *incomingRequest {
+			r := &incomingRequest{client: new(incomingShare), fullBytes: fullBytes}
+			go pool.grow(r, bytes, 0)
+			synctest.Wait()
+			return r
+		}
+		inSlot, filler := begin(poolBytes, 1), begin(0, poolBytes-largeRequest)
+		waiter := begin(2*largeRequest, bufferSize)
+		pool.release(filler)
+		begin(0, poolBytes-2*largeRequest) // takes the room again
+		time.AfterFunc(maxStall, func() { pool.release(inSlot) })
+		if waited := pool.grow(waiter, waiter.fullBytes, 0); waited > 0 {
+			t.Errorf("the request has waited again, for %v", waited)
 		}
 	})
 }

@@ -26,7 +26,8 @@ const (
 // incomingPool limits the memory of requests that do not fit their connection's buffer, until their handlers return.
 //
 // A request pays for its buffer, which grows with the bytes that arrive. It may grow only if the whole rest of it fits its client's
-// share. So the request that has grown last can finish, then the one before it, and half-read requests do not deadlock.
+// share. So the request that has grown last can finish, then the one before it, and half-read requests do not deadlock. A request that
+// had to wait for room gets all that it will need, so it waits only once.
 //
 // A request may never fit, because it is very large or the pool has shrunk. It then needs an overflow slot, in which it grows without
 // waiting. There is one slot for large requests and one for the others, and clients get them in turn.
@@ -44,7 +45,7 @@ type incomingPool struct {
 // incomingShare is what an [incomingPool] knows of one client. The lock of the pool guards it.
 type incomingShare struct {
 	sharedBytes int64
-	lastTurn    int64 // incomingPool.turns when the client last got a slot
+	lastTurn    [2]int64 // incomingPool.turns when the client last got each slot
 }
 
 // incomingRequest is the request that a connection is receiving.
@@ -79,8 +80,8 @@ func (p *incomingPool) grow(r *incomingRequest, bytes, now int64) time.Duration 
 		r.place, r.progressBytes, r.progressAt = p.requests.PushBack(r), r.arrived.Load(), now
 	}
 	r.wantedBytes = bytes
-	if p.hasSlotLocked(r) || p.fitsLocked(r) {
-		p.holdLocked(r, bytes)
+	if bytes <= r.heldBytes || p.hasSlotLocked(r) || p.fitsLocked(r) {
+		p.holdLocked(r, max(bytes, r.heldBytes))
 		p.mu.Unlock()
 		return 0
 	}
@@ -153,6 +154,7 @@ func (p *incomingPool) grantWaitingLocked() {
 	}
 	for r := range p.allLocked {
 		if r.granted != nil && p.fitsLocked(r) {
+			r.wantedBytes = max(r.wantedBytes, r.fullBytes) // or other waiting requests take the room, and it waits at each step
 			p.grantLocked(r)
 		}
 	}
@@ -160,7 +162,7 @@ func (p *incomingPool) grantWaitingLocked() {
 		if next != nil && p.slots[slot] == nil {
 			p.holdLocked(next, 0)
 			p.turns++
-			p.slots[slot], next.client.lastTurn = next, p.turns
+			p.slots[slot], next.client.lastTurn[slot] = next, p.turns
 			p.grantLocked(next)
 		}
 	}
@@ -184,8 +186,9 @@ func (p *incomingPool) nextForSlotsLocked() (next [2]*incomingRequest) {
 			}
 			continue
 		}
-		if best := next[r.slot()]; older[r.client] <= much && (best == nil || r.client.lastTurn < best.client.lastTurn) {
-			next[r.slot()] = r
+		slot := r.slot()
+		if best := next[slot]; older[r.client] <= much && (best == nil || r.client.lastTurn[slot] < best.client.lastTurn[slot]) {
+			next[slot] = r
 		}
 	}
 	return next
