@@ -120,6 +120,9 @@ func (a *StandardAuthorizer) newQuery(s *Snapshot, who auth.Principal, host neti
 	if groups := a.groupsOf(s); len(groups) > 0 {
 		q.groups = listedGroups(groups, who)
 	}
+	if account, isLinked := who.LinkedAccount(); isLinked {
+		q.groups = append(append(q.groups, account), a.groupsOf(s)[account]...)
+	}
 	return q
 }
 

@@ -49,6 +49,39 @@ func upperASCII(c rune) rune {
 // IsAccount reports whether p has the [AccountType].
 func (p Principal) IsAccount() bool { return p.Type == AccountType }
 
+// linkMark begins [Principal.Groups] if its first item is the name of a linked account. The name of a group has no control
+// character, so no token or certificate can claim an account.
+const linkMark = "\t"
+
+// LinkedTo returns p, with its own name, as a login of the person who has this account. It gets the groups of the account beside
+// its own, and the ACLs of the account apply to it as those of a group do.
+func (p Principal) LinkedTo(account Principal) (Principal, error) {
+	linked, err := p.WithGroups(append(p.GroupNames(), account.GroupNames()...))
+	if err == nil && !p.IsAccount() {
+		linked.Groups = linkMark + account.Name + GroupSeparator + linked.Groups
+	}
+	return linked, err
+}
+
+// LinkedAccount returns the account of [Principal.LinkedTo], without groups.
+func (p Principal) LinkedAccount() (Principal, bool) {
+	rest, isLinked := strings.CutPrefix(p.Groups, linkMark)
+	if !isLinked {
+		return Principal{}, false
+	}
+	name, _, _ := strings.Cut(rest, GroupSeparator)
+	return Principal{Type: AccountType, Name: name}, true
+}
+
+// WithForwardedGroups returns p with a value of [Principal.Groups] that another node has sent.
+func (p Principal) WithForwardedGroups(groups string) (Principal, error) {
+	p.Groups = groups
+	if account, isLinked := p.LinkedAccount(); isLinked {
+		return p.LinkedTo(account)
+	}
+	return p.WithGroups(strings.Split(groups, GroupSeparator))
+}
+
 // The sources of the groups of a login.
 const (
 	FromPAC         = "PAC"

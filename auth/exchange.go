@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 )
@@ -50,7 +51,7 @@ func (p *Peer) DoCostly(work func()) {
 type Identity struct {
 	Principal Principal
 	Mechanism string
-	// Validity fails once the password of the login is no longer in force. It is nil if that does not end the session.
+	// Validity fails once the password or the account of the login is no longer in force. It is nil if that does not end the session.
 	Validity Validity
 	// ExpiresAt is when the credential, and with it the session, expires. Zero means never.
 	ExpiresAt time.Time
@@ -119,6 +120,12 @@ func (f *Failure) Error() string {
 		return f.Reason.Error()
 	}
 	return f.Message + ": " + f.Reason.Error()
+}
+
+// IsRetriable reports whether err is a retriable [Failure].
+func IsRetriable(err error) bool {
+	f, ok := errors.AsType[*Failure](err)
+	return ok && f.Retriable
 }
 
 // Unwrap returns the reason.

@@ -173,7 +173,10 @@ func (e *plainExchange) logIn(user string, password []byte) (*Identity, error) {
 
 func (e *plainExchange) logInAtDirectory(user string, password []byte) (*Identity, error) {
 	who, err := e.Directory.LogIn(&e.peer, user, string(password))
-	if failure, ok := errors.AsType[*Failure](err); ok && failure.Retriable {
+	if failure, ok := errors.AsType[*Failure](err); ok {
+		if !failure.Retriable {
+			failure.Message = invalidPassword
+		}
 		return nil, failure
 	}
 	if err == nil {
@@ -185,8 +188,10 @@ func (e *plainExchange) logInAtDirectory(user string, password []byte) (*Identit
 	return who, nil
 }
 
+const invalidPassword = "Authentication failed: Invalid username or password"
+
 func invalidPasswordFailure(reason error) *Failure {
-	return &Failure{Message: "Authentication failed: Invalid username or password", Reason: reason}
+	return &Failure{Message: invalidPassword, Reason: reason}
 }
 
 // differentAuthorizationID is Kafka's message for a client that asks to act as a user other than the one it authenticated

@@ -16,7 +16,7 @@ type Principal struct {
 	Type string // "User" for Kafka's own mechanisms, or [AccountType]
 	Name string
 	// Groups are the groups that the token, the certificate or the directory of the login names, sorted and joined by GroupSeparator.
-	// Only [Principal.WithGroups] builds the value. It is a string so that principals can be compared.
+	// Only [Principal.WithGroups] and [Principal.LinkedTo] build the value. It is a string so that principals can be compared.
 	Groups string
 }
 
@@ -50,10 +50,14 @@ func (p Principal) WithoutGroups() Principal { return Principal{Type: p.Type, Na
 
 // GroupNames returns the names in [Principal.Groups].
 func (p Principal) GroupNames() []string {
-	if p.Groups == "" {
+	names := p.Groups
+	if strings.HasPrefix(names, linkMark) {
+		_, names, _ = strings.Cut(names, GroupSeparator)
+	}
+	if names == "" {
 		return nil
 	}
-	return strings.Split(p.Groups, GroupSeparator)
+	return strings.Split(names, GroupSeparator)
 }
 
 // Anonymous is the principal of an unauthenticated connection: a PLAINTEXT listener, or TLS without a client certificate.

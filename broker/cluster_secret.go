@@ -2,6 +2,7 @@ package broker
 
 import (
 	"crypto/tls"
+	"net/netip"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
@@ -24,10 +25,10 @@ func (l nodeListener) TLS() *tls.Config { return l.secret.Config() }
 // PlaintextAllowed implements network.Authenticator.
 func (l nodeListener) PlaintextAllowed() bool { return true }
 
-// CertificatePrincipal implements network.Authenticator. The TLS handshake has already checked that the other node has the
+// CertificateIdentity implements network.Authenticator. The TLS handshake has already checked that the other node has the
 // secret.
-func (l nodeListener) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
-	return request.NodePrincipal, nil
+func (l nodeListener) CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error) {
+	return auth.Identity{Principal: request.NodePrincipal}, nil
 }
 
 // ExplainHandshake adds a hint to a TLS handshake error if the cluster secret is the cause.

@@ -36,6 +36,9 @@ type Options struct {
 	Rules *Rules
 	// UsesPAC makes the principal the account in the ticket's PAC, with its groups. Rules do not apply then.
 	UsesPAC bool
+	// LookUp completes the identity of a client from a directory, or returns an [auth.Failure]. It may be nil. It is not called for
+	// the other hosts of this service, which are nodes.
+	LookUp func(peer *auth.Peer, client Name, who auth.Identity) (auth.Identity, error)
 	// ClockSkew is how far a client's clock may be off. The default is 5 minutes.
 	ClockSkew time.Duration
 	// PermittedTypes restricts the encryption types of tickets and sessions. If it is empty, all AES types are permitted.
@@ -52,6 +55,7 @@ type Mechanism struct {
 	service Name
 	rules   *Rules
 	usesPAC bool
+	lookUp  func(*auth.Peer, Name, auth.Identity) (auth.Identity, error)
 	skew    time.Duration
 	etypes  []int32
 	now     func() time.Time
@@ -73,7 +77,7 @@ func New(options Options) (*Mechanism, error) {
 		return nil, err
 	}
 	m := &Mechanism{
-		service: service, rules: options.Rules, usesPAC: options.UsesPAC, skew: options.ClockSkew,
+		service: service, rules: options.Rules, usesPAC: options.UsesPAC, lookUp: options.LookUp, skew: options.ClockSkew,
 		etypes:  options.PermittedTypes,
 		now:     options.Now,
 		path:    options.KeytabPath,
@@ -264,6 +268,13 @@ func (e *exchange) handleLayerChoice(token []byte) (auth.Step, error) {
 	}
 	if err := e.peer.CheckAdmission(e.identity.Principal); err != nil {
 		return auth.Step{}, &auth.Failure{Reason: err}
+	}
+	client, own := e.context.client, e.m.service
+	isNode := client.Host != "" && client.Service == own.Service && client.Realm == own.Realm
+	if e.m.lookUp != nil && !isNode {
+		if e.identity, err = e.m.lookUp(&e.peer, client, e.identity); err != nil {
+			return auth.Step{}, err
+		}
 	}
 	return auth.Step{Done: new(e.identity)}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -41,15 +42,23 @@ func (l *link) close() {
 // withLink calls work with an idle link. After an error that is no rejection, it tries a new link to each server, beginning with
 // the one that has worked last. If it gets no link at all, an outage begins. No request of a client can cause that.
 func (d *Directory) withLink(ctx context.Context, work func(*link) error) error {
+	var reasons []string
+	asked := -1 // the server that has responded on the idle link
 	if l := d.takeIdleLink(); l != nil {
-		if err := d.useLink(ctx, l, work); err == nil || isRejection(err) {
+		err := d.useLink(ctx, l, work)
+		if err == nil || isRejection(err) {
 			return err
 		}
+		if isIncomplete(err) {
+			asked, reasons = l.server, []string{fmt.Sprintf("%s: %v", d.servers[l.server].url, err)}
+		}
 	}
-	var reasons []string
-	first, hasConnected := int(d.preferred.Load()), false
+	first, hasConnected := int(d.preferred.Load()), asked >= 0
 	for i := range d.servers {
 		index := (first + i) % len(d.servers)
+		if index == asked {
+			continue
+		}
 		l, err := d.connect(ctx, index)
 		if err == nil {
 			hasConnected = true
@@ -64,8 +73,9 @@ func (d *Directory) withLink(ctx context.Context, work func(*link) error) error 
 	err := fmt.Errorf("no LDAP server can be used: %s", strings.Join(reasons, "; "))
 	if !hasConnected {
 		d.outage.Store(&err)
+		return err
 	}
-	return err
+	return incomplete{err}
 }
 
 func (d *Directory) takeIdleLink() *link {
@@ -87,7 +97,7 @@ func (d *Directory) useLink(ctx context.Context, l *link, work func(*link) error
 	stop := context.AfterFunc(ctx, l.close)
 	err := work(l)
 	isOpen := stop()
-	if isOpen && (err == nil || isRejection(err)) {
+	if isOpen && (err == nil || isRejection(err) || isIncomplete(err)) {
 		l.usedAt = time.Now()
 		select {
 		case d.idle <- l:
@@ -113,8 +123,10 @@ func (d *Directory) connect(ctx context.Context, index int) (*link, error) {
 		_ = l.searches.Close() // no request is pending
 		return nil, err
 	}
-	a := bindAttempt{password: d.digest(password), stamp: stamp}
-	err = d.serviceFailures[index].attempt(&d.options, a, d.now(), func() error { return bind(l.searches, d.options.BindDN, password) })
+	a := bindAttempt{password: d.digest(password), state: bindState{stamp: stamp}}
+	err = d.serviceFailures[index].attempt(&d.options, a, d.now(), func() (bindState, error) {
+		return bindState{}, bind(l.searches, d.options.BindDN, password)
+	})
 	if err != nil {
 		l.close()
 		return nil, fmt.Errorf("bind as barnabas.ldap.bind.dn: %v", err) // not a rejection of the client
@@ -196,14 +208,22 @@ func (c *startTLSConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// accountRestriction matches the codes of Active Directory for a wrong hour or workstation, an expired password, and a disabled,
+// expired or locked account. A wrong password has 52e.
+var accountRestriction = regexp.MustCompile(`, data (53[0-3]|701|773|775),`)
+
 // bind checks a password. A server would take an empty name or password for an anonymous bind, and report a success.
 func bind(c *goldap.Conn, dn, password string) error {
 	if dn == "" || password == "" {
 		return rejectf("the name or the password is empty")
 	}
 	err := c.Bind(dn, password)
-	if goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInappropriateAuthentication,
-		goldap.LDAPResultConstraintViolation, goldap.LDAPResultUnwillingToPerform, goldap.LDAPResultInsufficientAccessRights) {
+	switch {
+	case goldap.IsErrorAnyOf(err, goldap.LDAPResultConstraintViolation, goldap.LDAPResultUnwillingToPerform),
+		goldap.IsErrorWithCode(err, goldap.LDAPResultInvalidCredentials) && accountRestriction.MatchString(err.Error()):
+		return rejectf("%w: %w", errUnchecked, err)
+	case goldap.IsErrorAnyOf(err, goldap.LDAPResultInvalidCredentials, goldap.LDAPResultInappropriateAuthentication,
+		goldap.LDAPResultInsufficientAccessRights):
 		return rejection{err}
 	}
 	return err

@@ -33,9 +33,12 @@ const (
 	maxRemembered = 10_000
 	// rejectionAge is how long the same name and password are rejected again without a search.
 	rejectionAge = 2 * time.Second
+	// faultAge is how long an incomplete response is reported, unless its user logs in.
+	faultAge = 2 * time.Minute
 )
 
-var errTooManyLogins = errors.New("too many logins from this address are waiting for the directory")
+// ErrTooManyLogins is the reason of a retriable failure that is no fault of the directory.
+var ErrTooManyLogins = errors.New("too many logins from this address are waiting for the directory")
 
 // Directory is a set of LDAP servers with the same content.
 type Directory struct {
@@ -49,11 +52,12 @@ type Directory struct {
 	idle      chan *link            // a link that does not fit is closed
 	preferred atomic.Int32          // the index of the server that has worked last
 	outage    atomic.Pointer[error] // while it is set, only Run connects, and no client waits for a timeout
+	fault     atomic.Pointer[recentFault]
 	turns     *limit.FairSemaphore
 	pending   singleflight.Group // equal logins share one check
 
 	logins          loginCache
-	rejections      *lru.Cache[string, recentRejection]
+	rejections      *lru.Cache[credential, recentRejection]
 	failures        *lru.Cache[string, *failedBinds] // by DN
 	serviceFailures []failedBinds                    // for each server, because one may get a new password later than another
 }
@@ -61,6 +65,18 @@ type Directory struct {
 type recentRejection struct {
 	reason error
 	at     time.Time
+}
+
+// recentFault is the last check that no server could complete. Unlike an outage, it may affect only one account.
+type recentFault struct {
+	recentRejection
+	user string
+}
+
+// rejectedPassword is the reason of a rejection whose account exists.
+type rejectedPassword struct {
+	error
+	account auth.Principal
 }
 
 // New checks the options and reads their files. It does not use the network.
@@ -73,7 +89,7 @@ func New(options Options) (*Directory, error) {
 		turns: limit.NewFairSemaphore(clientLinks, maxWaiting), serviceFailures: make([]failedBinds, len(servers))}
 	rand.Read(d.key[:])
 	d.logins = loginCache{options: &d.options, memory: options.Memory.Open(mempool.DirectoryLogins), byUser: map[string][]*login{}}
-	d.rejections, _ = lru.New[string, recentRejection](maxRemembered) // fails only for a size below 1
+	d.rejections, _ = lru.New[credential, recentRejection](maxRemembered) // fails only for a size below 1
 	d.failures, _ = lru.New[string, *failedBinds](maxRemembered)
 	d.trust, err = tlsconf.NewClient(tlsconf.Options{TruststoreType: "PEM", TruststoreLocation: options.Truststore, StrongSuitesOnly: options.IsStrict}, true)
 	if err != nil {
@@ -86,69 +102,119 @@ func New(options Options) (*Directory, error) {
 }
 
 // LogIn returns the identity of the account with this name and password. An error is an [auth.Failure], which is retriable if
-// the directory has not decided. Equal logins share one check, so ctx must not end with a client.
-func (d *Directory) LogIn(ctx context.Context, peer *auth.Peer, user, password string) (*auth.Identity, error) {
-	c := credential{user: user, password: auth.NewSecret(password), digest: d.digest(password)}
-	l := d.logins.find(c, peer.Address, d.now())
-	if l == nil {
-		var result any
-		var err error
-		key := string(c.digest[:]) + user
-		peer.DoCostly(func() {
-			result, err, _ = d.pending.Do(key, func() (any, error) { return d.logInAtServer(ctx, peer, key, c) })
-		})
-		if err != nil {
-			return nil, &auth.Failure{Reason: fmt.Errorf("LDAP user %.128q: %w", user, err), Retriable: !isRejection(err)}
-		}
-		l = result.(*login)
+// the directory has not decided. Equal logins share one check, so ctx must not end with a client. withPrimaryGroup adds the POSIX
+// group with the account's gidNumber.
+func (d *Directory) LogIn(ctx context.Context, peer *auth.Peer, user, password string, withPrimaryGroup bool) (*auth.Identity, error) {
+	who, err := d.logIn(ctx, peer, credential{user: user, digest: d.digest(password), withPrimaryGroup: withPrimaryGroup}, &password)
+	if err == nil {
+		who.Mechanism = auth.MechanismPlain
 	}
-	return &auth.Identity{Principal: l.who, Mechanism: auth.MechanismPlain, Validity: func() error { return d.logins.use(l, d.now()) }}, nil
+	return who, err
 }
 
-func (d *Directory) logInAtServer(ctx context.Context, peer *auth.Peer, key string, c credential) (*login, error) {
+// Identify is like LogIn for a name that a ticket of the realm has proved. Without a realm, a certificate has proved the name,
+// which may be its subject.
+func (d *Directory) Identify(ctx context.Context, peer *auth.Peer, name, realm string) (*auth.Identity, error) {
+	return d.logIn(ctx, peer, credential{user: name, realm: realm, withPrimaryGroup: true}, nil)
+}
+
+func (d *Directory) logIn(ctx context.Context, peer *auth.Peer, c credential, password *string) (*auth.Identity, error) {
+	l := d.logins.find(c, peer.Address, d.now())
+	isDue, isRequired := d.logins.needsCheck(l, d.now())
+	if isDue {
+		var result any
+		var err error
+		peer.DoCostly(func() {
+			result, err, _ = d.pending.Do(fmt.Sprintf("%#v", c), func() (any, error) { return d.logInAtServer(ctx, peer, c, password) })
+		})
+		if err == nil {
+			l = result.(*login)
+		} else if isRequired || d.logins.use(l, d.now()) != nil {
+			wrong, _ := errors.AsType[rejectedPassword](err)
+			return nil, &auth.Failure{Reason: fmt.Errorf("LDAP user %.128q: %w", c.user, err), User: wrong.account, Retriable: !isRejection(err)}
+		}
+	}
+	return &auth.Identity{Principal: l.who, ExpiresAt: d.logins.expiry(l), Validity: func() error { return d.logins.use(l, d.now()) }}, nil
+}
+
+func (d *Directory) logInAtServer(ctx context.Context, peer *auth.Peer, c credential, password *string) (*login, error) {
 	if len(c.user) > maxUserBytes || strings.ContainsFunc(c.user, unicode.IsControl) {
 		return nil, rejectf("the name is too long, or has a control character")
 	}
-	if l := d.logins.find(c, peer.Address, d.now()); l != nil { // an equal login has just finished
-		return l, nil
+	cached := d.logins.find(c, peer.Address, d.now())
+	if isDue, _ := d.logins.needsCheck(cached, d.now()); !isDue { // an equal login has just finished
+		return cached, nil
 	}
-	if r, ok := d.rejections.Get(key); ok && d.now().Sub(r.at) < rejectionAge {
+	if r, ok := d.rejections.Get(c); ok && d.now().Sub(r.at) < rejectionAge {
 		return nil, r.reason
 	}
 	if !d.turns.Acquire(limit.ByNetwork(peer.Listener, peer.Address)) {
-		return nil, errTooManyLogins
+		return nil, ErrTooManyLogins
 	}
 	defer d.turns.Release()
 	began := d.now()
-	who, err := d.verify(ctx, c, false)
-	if isRejection(err) {
-		d.rejections.Add(key, recentRejection{err, began})
+	v, err := d.verify(ctx, c, func(l *link, e entry) error {
+		if password == nil {
+			return nil
+		}
+		return d.checkPassword(l, e, bindAttempt{password: c.digest, state: e.bindState(), wasAccepted: cached != nil}, *password)
+	})
+	if err == nil {
+		return d.logins.add(c, v, peer.Address, began), nil
 	}
-	if err != nil {
-		return nil, err
+	if isRejection(err) || isIncomplete(err) {
+		d.rejections.Add(c, recentRejection{err, began})
 	}
-	return d.logins.add(c, who, peer.Address, began), nil
+	if cached != nil {
+		d.logins.update(cached, v, err, began)
+	}
+	return nil, err
 }
 
-// verify does the three steps of a login. [bindAttempt] explains wasAccepted.
-func (d *Directory) verify(ctx context.Context, c credential, wasAccepted bool) (who auth.Principal, err error) {
+// verify does the three steps of a login. prove is the second one.
+func (d *Directory) verify(ctx context.Context, c credential, prove func(*link, entry) error) (v verdict, err error) {
 	if err := d.Outage(); err != nil {
-		return who, err
+		return v, err
 	}
-	o := &d.options
 	err = d.withLink(ctx, func(l *link) error {
-		e, err := l.findEntry(o, fillFilter(o.UserFilter, c.user, c.user))
+		e, err := l.findAccount(&d.options, c)
 		if err != nil {
 			return err
 		}
-		a := bindAttempt{password: c.digest, stamp: e.stamp, wasAccepted: wasAccepted}
-		if err := d.failuresOf(e.dn).attempt(o, a, d.now(), func() error { return bind(l.binds, e.dn, c.password.Reveal()) }); err != nil {
+		if err := e.checkAccount(c.hasPassword(), d.now()); err != nil {
 			return err
 		}
-		who, err = l.readPrincipal(o, e)
+		v.password = e.passwordState(d.now())
+		if err := prove(l, e); err != nil {
+			return err
+		}
+		v.who, err = l.readPrincipal(&d.options, e, c.withPrimaryGroup)
 		return err
 	})
-	return who, err
+	if last := d.fault.Load(); isIncomplete(err) {
+		d.fault.Store(&recentFault{recentRejection{err, d.now()}, c.user})
+	} else if err == nil && last != nil && last.user == c.user {
+		d.fault.CompareAndSwap(last, nil)
+	}
+	return v, err
+}
+
+// checkPassword binds as an account, within the limit on failed binds.
+func (d *Directory) checkPassword(l *link, e entry, a bindAttempt, password string) error {
+	err := d.failuresOf(e.dn).attempt(&d.options, a, d.now(), func() (after bindState, err error) {
+		if err = bind(l.binds, e.dn, password); !isRejection(err) {
+			return after, err
+		}
+		if found, _ := l.read(e.dn, "(objectClass=*)", stateAttributes...); len(found) == 1 { // without it, the failure counts
+			after = entry{found: found[0]}.bindState()
+		}
+		return after, err
+	})
+	if !isRejection(err) || errors.Is(err, errUnchecked) {
+		return err
+	}
+	account, _ := auth.Account(e.name, domainOf(e.dn), nil) // an invalid name stays out of notices
+	return rejection{rejectedPassword{err, account}}
 }
 
 func (d *Directory) failuresOf(dn string) *failedBinds {
@@ -174,7 +240,15 @@ func (d *Directory) Outage() error {
 	return nil
 }
 
-// Run repeats the checks of the logins in use, and finds the end of an outage. It closes all connections when ctx ends.
+// Problem returns the reason of an outage, or else that of a recent check that no server could complete.
+func (d *Directory) Problem() error {
+	if last := d.fault.Load(); d.Outage() == nil && last != nil && d.now().Sub(last.at) < faultAge {
+		return last.reason
+	}
+	return d.Outage()
+}
+
+// Run repeats the searches for the logins in use, and finds the end of an outage. It closes all connections when ctx ends.
 func (d *Directory) Run(ctx context.Context) {
 	defer d.closeIdleLinks()
 	tick := time.NewTicker(time.Second)
@@ -211,8 +285,8 @@ func (d *Directory) refresh(ctx context.Context) {
 	for _, l := range d.logins.due(d.now()) {
 		checks.Go(func() error {
 			began := d.now()
-			who, err := d.verify(ctx, l.credential, true)
-			d.logins.update(l, who, err, began)
+			v, err := d.verify(ctx, l.credential, func(*link, entry) error { return nil })
+			d.logins.update(l, v, err, began)
 			return nil
 		})
 	}
@@ -244,17 +318,17 @@ func (d *Directory) checkServer(ctx context.Context, index int) error {
 	if err != nil {
 		return err
 	}
-	_, err = l.readPrincipal(&d.options, e)
+	_, err = l.readPrincipal(&d.options, e, false)
 	return err
 }
 
 // LookUp returns the principal that a login of an account would get. It checks no password. The name has no domain.
-func (d *Directory) LookUp(ctx context.Context, name string) (who auth.Principal, err error) {
+func (d *Directory) LookUp(ctx context.Context, name string, withPrimaryGroup bool) (who auth.Principal, err error) {
 	defer d.closeIdleLinks()
 	err = d.withLink(ctx, func(l *link) error {
-		e, err := l.findEntry(&d.options, d.options.nameFilter(name))
+		e, err := l.findAccount(&d.options, credential{user: name})
 		if err == nil {
-			who, err = l.readPrincipal(&d.options, e)
+			who, err = l.readPrincipal(&d.options, e, withPrimaryGroup)
 		}
 		return err
 	})

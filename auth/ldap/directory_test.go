@@ -25,9 +25,10 @@ const (
 // testDirectory is a Directory with a clock that the test moves.
 type testDirectory struct {
 	*Directory
-	t     *testing.T
-	clock time.Time
-	peer  auth.Peer
+	t      *testing.T
+	clock  time.Time
+	peer   auth.Peer
+	isTied bool
 }
 
 func startServer(t *testing.T, more ...string) *peers.OpenLDAP {
@@ -63,7 +64,7 @@ func (d *testDirectory) advance(by time.Duration) {
 
 func (d *testDirectory) accepts(user, password string) *auth.Identity {
 	d.t.Helper()
-	who, err := d.LogIn(d.t.Context(), &d.peer, user, password)
+	who, err := d.LogIn(d.t.Context(), &d.peer, user, password, d.isTied)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -73,7 +74,7 @@ func (d *testDirectory) accepts(user, password string) *auth.Identity {
 // fails expects a failure whose reason has a text. The reason of a retriable one ends with "retry".
 func (d *testDirectory) fails(user, password, want string) {
 	d.t.Helper()
-	_, err := d.LogIn(d.t.Context(), &d.peer, user, password)
+	_, err := d.LogIn(d.t.Context(), &d.peer, user, password, d.isTied)
 	failure, _ := err.(*auth.Failure)
 	text, wantsRetry := strings.CutSuffix(want, "retry")
 	if failure == nil || failure.Retriable != wantsRetry || !strings.Contains(err.Error(), strings.TrimSpace(text)) {
@@ -126,10 +127,10 @@ func TestLoginHasAllGroupsOrIsRejected(t *testing.T) {
 		"tokenGroups":   func(o *Options) { o.GroupFilter = "" },
 		"sees no entry": func(o *Options) { o.BaseDN = "uid=alice" + base },
 	} {
-		open(t, s, change).fails("alice", "alice-secret", want)
+		open(t, s, change).fails("alice", "alice-secret", want+" retry")
 	}
 	s.Modify("dn: ou=far" + base + "\nobjectClass: referral\nobjectClass: extensibleObject\nref: ldap://far.invalid/ou=far" + base + "\n")
-	open(t, s).fails("alice", "alice-secret", "further groups")
+	open(t, s).fails("alice", "alice-secret", "further groups retry")
 }
 
 func TestLoginEndsUnlessConfirmed(t *testing.T) {
@@ -151,7 +152,10 @@ func TestLoginEndsUnlessConfirmed(t *testing.T) {
 			t.Errorf("the login outlives %s", change)
 		}
 	}
-	d.fails("alice", password, "rejected this password before")
+	if binds := s.Binds("uid=alice"); binds != 3 {
+		t.Errorf("three logins have caused %d binds", binds)
+	}
+	d.fails("alice", password, "Invalid Credentials")
 
 	who := d.accepts("alice", "new")
 	s.Kill()

@@ -14,7 +14,7 @@ import (
 
 const (
 	// loginBytes is the size of a login without its strings.
-	loginBytes = 3 << 10
+	loginBytes = 3<<10 + 256
 	// maxLoginsOfAccount keeps an account from filling the cache with spellings of its name.
 	maxLoginsOfAccount = 8
 	maxAddresses       = 64
@@ -31,11 +31,21 @@ var (
 // digest is a keyed hash of a password. Clients do not know the key, so the time of a comparison reveals nothing.
 type digest [sha256.Size]byte
 
-// credential is what a client has sent.
+// credential is what a client has sent or proved.
 type credential struct {
-	user     string
-	password auth.Secret
-	digest   digest
+	user   string
+	digest digest // zero for a ticket or a certificate
+	realm  string // of a ticket
+	// withPrimaryGroup is not an option, because all listeners must share the limits of one Directory.
+	withPrimaryGroup bool
+}
+
+func (c credential) hasPassword() bool { return c.digest != digest{} }
+
+// verdict is the result of a check at the directory.
+type verdict struct {
+	who      auth.Principal
+	password passwordState
 }
 
 // login is a credential that the directory has accepted. Once it has ended, it never becomes valid again.
@@ -46,6 +56,9 @@ type login struct {
 
 	// Guarded by loginCache.mu.
 	checkedAt time.Time // when the last successful check began
+	addedAt   time.Time // when the last one for a client began, which includes a bind
+	retryAt   time.Time // of a check that has failed
+	password  passwordState
 	usedAt    time.Time
 	ended     error
 	guesses   []digest     // other passwords that were tried for the user since checkedAt
@@ -53,7 +66,7 @@ type login struct {
 }
 
 func (l *login) size() int64 {
-	return int64(loginBytes + len(l.user) + len(l.password.Reveal()) + len(l.who.Name) + len(l.who.Groups))
+	return int64(loginBytes + len(l.user) + len(l.realm) + len(l.who.Name) + len(l.who.Groups))
 }
 
 func (l *login) noteUseLocked(address netip.Addr, now time.Time) {
@@ -84,7 +97,8 @@ func (c *loginCache) find(asked credential, address netip.Addr, now time.Time) *
 	l := c.matchLocked(asked)
 	if l == nil {
 		for _, other := range c.byUser[asked.user] {
-			if len(other.guesses) < c.options.MaxFailedBinds && !slices.Contains(other.guesses, asked.digest) {
+			isGuess := asked.hasPassword() && other.hasPassword() && asked.digest != other.digest
+			if isGuess && len(other.guesses) < c.options.MaxFailedBinds && !slices.Contains(other.guesses, asked.digest) {
 				other.guesses = append(other.guesses, asked.digest)
 			}
 		}
@@ -100,12 +114,35 @@ func (c *loginCache) find(asked credential, address netip.Addr, now time.Time) *
 
 func (c *loginCache) matchLocked(asked credential) *login {
 	for _, l := range c.byUser[asked.user] {
-		if l.digest == asked.digest {
+		if l.credential == asked {
 			return l
 		}
 	}
 	return nil
 }
+
+// needsCheck reports whether a new client with this result of find has to be checked at the directory. Its password is due even
+// with a valid login, because no search shows all that a bind checks. Unless that is required, the login serves during an outage.
+func (c *loginCache) needsCheck(l *login, now time.Time) (isDue, isRequired bool) {
+	if l == nil {
+		return true, true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return l.hasPassword() && now.Sub(l.addedAt) >= c.options.MaxAge/2, !l.isConfirmableLocked()
+}
+
+// expiry returns when the clients of a login have to log in again, or the zero time if searches confirm it.
+func (c *loginCache) expiry(l *login) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.isConfirmableLocked() {
+		return time.Time{}
+	}
+	return l.checkedAt.Add(c.options.MaxAge)
+}
+
+func (l *login) isConfirmableLocked() bool { return !l.hasPassword() || l.password.isVisible }
 
 // use returns the reason if a login has ended. Otherwise it keeps the login in the cache.
 func (c *loginCache) use(l *login, now time.Time) error {
@@ -123,40 +160,47 @@ func (c *loginCache) validateLocked(l *login, now time.Time) error {
 }
 
 // add records that the directory has accepted the credential of a client, in a check that began at checkedAt.
-func (c *loginCache) add(accepted credential, who auth.Principal, address netip.Addr, checkedAt time.Time) *login {
+func (c *loginCache) add(accepted credential, v verdict, address netip.Addr, checkedAt time.Time) *login {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := c.matchLocked(accepted)
 	if l != nil {
-		c.confirmLocked(l, who, checkedAt)
+		c.confirmLocked(l, v, checkedAt)
 	}
 	if l == nil || l.ended != nil {
-		l = &login{credential: accepted, who: who, checkedAt: checkedAt}
+		l = &login{credential: accepted, who: v.who, password: v.password, checkedAt: checkedAt}
 		c.makeRoomLocked(l)
 		c.byUser[l.user] = append(c.byUser[l.user], l)
 		c.memory.Add(l.size())
 	}
+	l.addedAt = checkedAt
 	l.noteUseLocked(address, checkedAt)
 	return l
 }
 
 // update records the result of a repeated check. An error that is no rejection changes nothing, so the login gets older.
-func (c *loginCache) update(l *login, who auth.Principal, err error, checkedAt time.Time) {
+func (c *loginCache) update(l *login, v verdict, err error, checkedAt time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil {
-		c.confirmLocked(l, who, checkedAt)
-	} else if isRejection(err) {
+	switch {
+	case isRejection(err):
 		c.endLocked(l, err)
+	case isIncomplete(err):
+		l.retryAt = checkedAt.Add(c.options.MaxAge / 20)
+	case err != nil, checkedAt.Before(l.checkedAt):
+	case l.hasPassword() && (!v.password.isVisible || !v.password.confirms(l.password)):
+		c.endLocked(l, errPasswordInDoubt)
+	default:
+		c.confirmLocked(l, v, checkedAt)
 	}
 }
 
-func (c *loginCache) confirmLocked(l *login, who auth.Principal, checkedAt time.Time) {
-	if who != l.who {
+func (c *loginCache) confirmLocked(l *login, v verdict, checkedAt time.Time) {
+	if v.who != l.who {
 		c.endLocked(l, errChanged)
 		return
 	}
-	l.checkedAt, l.guesses = checkedAt, nil
+	l.checkedAt, l.password, l.guesses = checkedAt, v.password, nil
 }
 
 func (c *loginCache) makeRoomLocked(next *login) {
@@ -179,7 +223,8 @@ func (c *loginCache) due(now time.Time) (due []*login) {
 		if now.Sub(l.usedAt) > keepUnused {
 			c.endLocked(l, errEvicted)
 		}
-		if c.validateLocked(l, now) == nil && now.Sub(l.checkedAt) >= c.options.MaxAge/2 {
+		isDue := now.Sub(l.checkedAt) >= c.options.MaxAge/2 && !now.Before(l.retryAt)
+		if c.validateLocked(l, now) == nil && isDue && l.isConfirmableLocked() {
 			due = append(due, l)
 		}
 	}

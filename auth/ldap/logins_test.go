@@ -18,7 +18,7 @@ func TestCacheIsBounded(t *testing.T) {
 	groups := strings.Repeat("g", auth.MaxGroupsBytes)
 	add := func(user, account string) *login {
 		now = now.Add(time.Millisecond)
-		return c.add(credential{user: user}, auth.Principal{Name: account, Groups: groups}, netip.Addr{}, now)
+		return c.add(credential{user: user}, verdict{who: auth.Principal{Name: account, Groups: groups}}, netip.Addr{}, now)
 	}
 	first := add("first", "first")
 	for i := range 1000 {
@@ -60,7 +60,7 @@ func TestChargeMatchesHeap(t *testing.T) {
 		user := fmt.Sprint("user-", i)
 		who := auth.Principal{Name: user, Groups: strings.Repeat("g", 200)}
 		for n := range byte(maxAddresses) {
-			c.add(credential{user: user}, who, netip.AddrFrom4([4]byte{3: n}), now)
+			c.add(credential{user: user, digest: digest{2}}, verdict{who, passwordState{stamp: strings.Repeat("s", 150)}}, netip.AddrFrom4([4]byte{3: n}), now)
 		}
 		for n := range byte(c.options.MaxFailedBinds) {
 			c.find(credential{user: user, digest: digest{1, n}}, netip.Addr{}, now)

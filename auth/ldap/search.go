@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	goldap "github.com/go-ldap/ldap/v3"
 
@@ -15,35 +16,62 @@ import (
 
 const (
 	membersPerSearch = 100
+	maxDomains       = 100   // that have an account with the same name
 	noAttributes     = "1.1" // RFC 4511, section 4.5.1.8
 )
 
-// stampAttributes change when an administrator repairs an account; see [failedBinds]. They never decide on a login.
-var stampAttributes = []string{"pwdLastSet", "userAccountControl", "lockoutTime", "accountExpires", "pwdChangedTime", "pwdAccountLockedTime", "nsAccountLock"}
-
-// entry is an account at the directory.
-type entry struct{ dn, name, stamp string }
-
-// search finds entries below the base. If there are more than the limit, or than the server's own, the error is a rejection.
+// search finds entries below the base. If there are more than the limit, or than the server's own, the error is [incomplete].
 func (l *link) search(o *Options, filter string, limit int, attributes ...string) (*goldap.SearchResult, error) {
 	result, err := l.searches.Search(&goldap.SearchRequest{BaseDN: o.BaseDN, Scope: goldap.ScopeWholeSubtree, Filter: filter,
 		Attributes: attributes, SizeLimit: limit, EnforceSizeLimit: true})
 	if goldap.IsErrorAnyOf(err, goldap.LDAPResultSizeLimitExceeded, goldap.LDAPResultAdminLimitExceeded) || errors.Is(err, goldap.ErrSizeLimitExceeded) {
-		return result, rejection{err}
+		return result, incomplete{err}
 	}
 	return result, err
 }
 
-// findEntry returns the only entry that matches a filter.
-func (l *link) findEntry(o *Options, filter string) (entry, error) {
-	result, err := l.search(o, filter, 2, append([]string{o.NameAttribute}, stampAttributes...)...)
+// read returns the entry with a DN if it matches a filter, or nothing.
+func (l *link) read(dn, filter string, attributes ...string) ([]*goldap.Entry, error) {
+	result, err := l.searches.Search(&goldap.SearchRequest{BaseDN: dn, Scope: goldap.ScopeBaseObject, Filter: filter, Attributes: attributes})
+	switch {
+	case goldap.IsErrorAnyOf(err, goldap.LDAPResultNoSuchObject, goldap.LDAPResultInvalidDNSyntax):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return result.Entries, nil
+}
+
+// readPolicies completes the entry of an account that has a password policy of OpenLDAP.
+func (l *link) readPolicies(o *Options, e *entry) error {
+	const filter, maxPolicies = "(objectClass=pwdPolicy)", 100
+	if !e.hasAny("pwdChangedTime", "pwdFailureTime", lockedTime) {
+		return nil
+	}
+	// A condition on a hidden attribute is neither true nor false.
+	found, err := l.read(e.dn, "(|("+lockedTime+"=*)(!("+lockedTime+"=*)))", noAttributes)
 	if err != nil {
-		return entry{}, fmt.Errorf("search for the account: %w", err)
+		return err
 	}
-	if len(result.Entries) != 1 {
-		return entry{}, rejectf("barnabas.ldap.user.filter finds %d entries", len(result.Entries))
+	e.hidesLock = len(found) == 0
+	attributes := []string{"pwdLockout", "pwdLockoutDuration", "pwdMaxAge"}
+	if own := e.found.GetEqualFoldAttributeValue("pwdPolicySubentry"); own != "" {
+		found, err = l.read(own, filter, attributes...)
+	} else {
+		var result *goldap.SearchResult
+		if result, err = l.search(o, filter, maxPolicies, attributes...); err == nil {
+			found = result.Entries
+		}
 	}
-	return parseEntry(o, result.Entries[0])
+	if isIncomplete(err) { // as if no policy were visible
+		return nil
+	}
+	for _, values := range found {
+		p := entry{found: values}
+		e.policies = append(e.policies, policy{locks: p.isTrue("pwdLockout"),
+			lockDuration: time.Duration(p.number("pwdLockoutDuration")) * time.Second, passwordAge: time.Duration(p.number("pwdMaxAge")) * time.Second})
+	}
+	return err
 }
 
 func parseEntry(o *Options, found *goldap.Entry) (entry, error) {
@@ -51,15 +79,11 @@ func parseEntry(o *Options, found *goldap.Entry) (entry, error) {
 	if len(names) != 1 {
 		return entry{}, rejectf("%s has %d values of %s, and barnabas.ldap.name.attribute needs one", found.DN, len(names), o.NameAttribute)
 	}
-	e := entry{dn: found.DN, name: names[0]}
-	for _, attribute := range stampAttributes {
-		e.stamp += found.GetEqualFoldAttributeValue(attribute) + "\n"
-	}
-	return e, nil
+	return entry{dn: found.DN, name: names[0], found: found}, nil
 }
 
 // readPrincipal returns the principal of an entry with all its groups, or an error.
-func (l *link) readPrincipal(o *Options, e entry) (auth.Principal, error) {
+func (l *link) readPrincipal(o *Options, e entry, withPrimaryGroup bool) (auth.Principal, error) {
 	domain := domainOf(e.dn)
 	if err := l.checkNameIsUnique(o, e, domain); err != nil {
 		return auth.Principal{}, err
@@ -69,14 +93,14 @@ func (l *link) readPrincipal(o *Options, e entry) (auth.Principal, error) {
 	if o.GroupFilter == "" {
 		groups, err = l.readSIDs(e)
 	} else {
-		groups, err = l.findGroups(o, e)
+		groups, err = l.findGroups(o, e, withPrimaryGroup)
 	}
 	if err != nil {
 		return auth.Principal{}, fmt.Errorf("read the groups of %s: %w", e.dn, err)
 	}
 	who, err := auth.Account(e.name, domain, groups)
 	if err != nil {
-		return auth.Principal{}, rejection{err}
+		return auth.Principal{}, incomplete{err}
 	}
 	return who, nil
 }
@@ -89,7 +113,6 @@ func (o *Options) nameFilter(name string) string {
 // checkNameIsUnique rejects an entry whose principal would also be that of another one. The client may have used another
 // attribute, such as its mail address, and not every directory keeps names unique.
 func (l *link) checkNameIsUnique(o *Options, e entry, domain string) error {
-	const maxDomains = 100
 	result, err := l.search(o, o.nameFilter(e.name), maxDomains, noAttributes)
 	if err != nil {
 		return fmt.Errorf("search for the name of %s: %w", e.dn, err)
@@ -133,7 +156,7 @@ func (l *link) readSIDs(e entry) (sids []string, err error) {
 	for _, attribute := range attributes {
 		values := result.Entries[0].GetEqualFoldRawAttributeValues(attribute)
 		if len(values) == 0 {
-			return nil, rejectf("the service account cannot read %s: add it to the Windows Authorization Access Group, "+
+			return nil, incompletef("the service account cannot read %s: add it to the Windows Authorization Access Group, "+
 				"or set barnabas.ldap.group.filter if this is not Active Directory", attribute)
 		}
 		for _, value := range values {
@@ -152,7 +175,7 @@ func (l *link) readSIDs(e entry) (sids []string, err error) {
 //	revision 1 (1) | count (1) | authority (6, big-endian) | count × part (4, little-endian)
 func formatSID(b []byte) (string, error) {
 	if len(b) < 8 || b[0] != 1 || len(b) != 8+4*int(b[1]) {
-		return "", rejectf("%.80x is not a SID", b)
+		return "", incompletef("%.80x is not a SID", b)
 	}
 	text := fmt.Appendf(nil, "S-1-%d", binary.BigEndian.Uint64(b)&(1<<48-1))
 	for part := range slices.Chunk(b[8:], 4) {
@@ -162,7 +185,7 @@ func formatSID(b []byte) (string, error) {
 }
 
 // findGroups returns the DNs of the groups of an entry, and of the groups of those.
-func (l *link) findGroups(o *Options, e entry) ([]string, error) {
+func (l *link) findGroups(o *Options, e entry, withPrimaryGroup bool) ([]string, error) {
 	found := map[string]bool{}
 	for members := []string{e.dn}; len(members) > 0; {
 		var filters []string
@@ -170,12 +193,16 @@ func (l *link) findGroups(o *Options, e entry) ([]string, error) {
 			filters = append(filters, fillFilter(o.GroupFilter, dn, e.name))
 		}
 		members = members[len(filters):]
+		if gid := e.found.GetEqualFoldAttributeValue("gidNumber"); withPrimaryGroup && gid != "" && len(found) == 0 {
+			filters = append(filters, fillFilter("(&(objectClass=posixGroup)(gidNumber={0}))", gid, ""))
+		}
 		result, err := l.search(o, "(|"+strings.Join(filters, "")+")", auth.MaxGroups, noAttributes)
 		if err != nil {
 			return nil, err
 		}
 		if len(result.Referrals) > 0 {
-			return nil, rejectf("further groups may be at %s; for Active Directory, leave barnabas.ldap.group.filter empty", result.Referrals[0])
+			return nil, incompletef("further groups may be behind the referral to %s: hide it from the service account, or for Active Directory, "+
+				"leave barnabas.ldap.group.filter empty", result.Referrals[0])
 		}
 		for _, group := range result.Entries {
 			if !found[group.DN] {
@@ -184,13 +211,14 @@ func (l *link) findGroups(o *Options, e entry) ([]string, error) {
 			}
 		}
 		if len(found) > auth.MaxGroups {
-			return nil, rejectf("there are more than %d groups", auth.MaxGroups)
+			return nil, incompletef("there are more than %d groups", auth.MaxGroups)
 		}
 	}
-	if len(found) == 0 {
+	if len(found) == 0 || (len(found) == 1 && withPrimaryGroup && e.hasAny("gidNumber")) {
 		// A wrong base or a missing permission gives the same result, and would drop each Deny.
-		_, err := l.findExample(o, "barnabas.ldap.group.filter", o.GroupFilter)
-		return nil, err
+		if _, err := l.findExample(o, "barnabas.ldap.group.filter", o.GroupFilter); err != nil {
+			return nil, err
+		}
 	}
 	return slices.Collect(maps.Keys(found)), nil
 }
@@ -204,5 +232,5 @@ func (l *link) findExample(o *Options, key, filter string) (*goldap.Entry, error
 	case err != nil:
 		return nil, fmt.Errorf("search below barnabas.ldap.base.dn: %w", err)
 	}
-	return nil, rejectf("the service account sees no entry for %s below %s", key, o.BaseDN)
+	return nil, incompletef("the service account sees no entry for %s below %s", key, o.BaseDN)
 }

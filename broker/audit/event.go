@@ -81,11 +81,12 @@ type Event struct {
 // SetGroups adds the groups of a login and their source to an event that has its Mechanism.
 func (e *Event) SetGroups(who auth.Principal) {
 	e.Groups = who.GroupNames()
+	_, isLinked := who.LinkedAccount()
 	switch {
 	case e.Groups == nil, e.Mechanism == "ENVELOPE": // the broker that forwards a client has recorded the source
-	case e.Mechanism == auth.MechanismGSSAPI:
+	case e.Mechanism == auth.MechanismGSSAPI && !isLinked:
 		e.GroupsFrom = auth.FromPAC
-	case who.IsAccount():
+	case who.IsAccount(), isLinked:
 		e.GroupsFrom = auth.FromLDAP
 	case e.Mechanism == "TLS":
 		e.GroupsFrom = auth.FromCertificate

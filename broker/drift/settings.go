@@ -53,14 +53,14 @@ var hiddenKeys = []string{"super.users", "allow.everyone.if.no.acl.found"}
 
 // listenerKeys are compared for each listener whose security protocol contains the map's key.
 var listenerKeys = map[string][]string{
-	"": {"barnabas.anonymous.principal", "barnabas.address.principals"},
+	"": {"barnabas.anonymous.principal", "barnabas.address.principals", config.LDAPLookupKey},
 	"SSL": {"ssl.client.auth", "ssl.principal.mapping.rules", "barnabas.tls.optional.enable", "barnabas.tls.post.quantum.required", config.GroupAttributesKey,
-		config.SPIFFEKey},
+		config.SPIFFEKey, config.LDAPAuthoritiesKey},
 	"SASL": {"sasl.enabled.mechanisms", "sasl.kerberos.principal.to.local.rules", "sasl.oauthbearer.expected.issuer",
 		"sasl.oauthbearer.expected.audience", "sasl.oauthbearer.sub.claim.name", "barnabas.oauthbearer.unsecured.allowed",
 		"barnabas.sasl.anonymous.enable", "barnabas.su.enable", "barnabas.sasl.close.on.password.change", config.GroupClaimsKey, config.CertificateLoginKey,
 		config.PACKey, "barnabas.ldap.base.dn", "barnabas.ldap.user.filter", "barnabas.ldap.name.attribute", "barnabas.ldap.group.filter",
-		"barnabas.ldap.max.age.ms"},
+		"barnabas.ldap.max.age.ms", config.LDAPRealmsKey},
 }
 
 // unorderedKeys are the lists in which the order means nothing, each with its separator.

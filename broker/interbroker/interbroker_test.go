@@ -20,8 +20,8 @@ import (
 type testAuthenticator struct{ gate *auth.GateOptions }
 
 func (testAuthenticator) TLS() *tls.Config { return nil }
-func (testAuthenticator) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
-	return auth.Anonymous, nil
+func (testAuthenticator) CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error) {
+	return auth.Identity{Principal: auth.Anonymous}, nil
 }
 func (a testAuthenticator) Gate() *auth.GateOptions                             { return a.gate }
 func (testAuthenticator) CertificateValidity(tls.ConnectionState) auth.Validity { return nil }

@@ -38,7 +38,7 @@ const (
 // Authenticator defines how other nodes have to authenticate; see server.Authenticator.
 type Authenticator interface {
 	TLS() *tls.Config
-	CertificatePrincipal(tls.ConnectionState) (auth.Principal, error)
+	CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error)
 	Gate() *auth.GateOptions
 	AnonymousPrincipal(address netip.Addr) (p auth.Principal, byAddress bool)
 	CertificateValidity(tls.ConnectionState) auth.Validity
@@ -270,10 +270,12 @@ func (n *Network) authenticate(ctx context.Context, s *stream) (frame []byte, er
 		}
 		// With SASL the login decides on the principal, as on the listeners for clients.
 		if n.opts.Secret == nil && a.Gate() == nil && len(t.ConnectionState().PeerCertificates) > 0 {
-			if s.principal, err = a.CertificatePrincipal(t.ConnectionState()); err != nil {
+			who, err := a.CertificateIdentity(t.ConnectionState(), s.address)
+			if err != nil {
 				n.auditFailedLogin(s, "TLS", err)
 				return nil, err
 			}
+			s.principal, s.password = who.Principal, who.Validity
 		}
 	}
 	if n.opts.Secret == nil && a != nil && a.Gate() != nil {

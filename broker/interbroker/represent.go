@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,7 +80,7 @@ func ReadEnvelope(e *kmsg.EnvelopeRequest) (Represented, error) {
 			return Represented{}, errBadEnvelope
 		}
 		var err error
-		if who, err = who.WithGroups(strings.Split(string(groups), auth.GroupSeparator)); err != nil {
+		if who, err = who.WithForwardedGroups(string(groups)); err != nil {
 			return Represented{}, errBadEnvelope
 		}
 		version = 0 // the rest is the same

@@ -89,9 +89,9 @@ func (representedAuthenticator) PlaintextAllowed() bool  { return true }
 func (representedAuthenticator) Gate() *auth.GateOptions { return nil }
 func (representedAuthenticator) TokenExists(string) bool { return false }
 
-// CertificatePrincipal implements Authenticator. There is no TLS, so nothing calls it.
-func (representedAuthenticator) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
-	return auth.Principal{}, errNotAuthenticated
+// CertificateIdentity implements Authenticator. There is no TLS, so nothing calls it.
+func (representedAuthenticator) CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error) {
+	return auth.Identity{}, errNotAuthenticated
 }
 
 // AnonymousPrincipal implements Authenticator.

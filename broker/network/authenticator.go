@@ -14,9 +14,9 @@ type Authenticator interface {
 	TLS() *tls.Config
 	// PlaintextAllowed reports whether a client of a listener with TLS may connect without it.
 	PlaintextAllowed() bool
-	// CertificatePrincipal returns the principal of a client that has sent a certificate, on
-	// a listener without SASL or with [ListenerOptions.CertificateLogin].
-	CertificatePrincipal(tls.ConnectionState) (auth.Principal, error)
+	// CertificateIdentity returns the identity of a client that has sent a certificate, on
+	// a listener without SASL or with [ListenerOptions.CertificateLogin]. It may wait for a directory.
+	CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error)
 	// Gate returns the options for [auth.Gate], which performs SASL authentication. It returns nil on a listener without
 	// SASL.
 	Gate() *auth.GateOptions

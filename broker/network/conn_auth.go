@@ -57,12 +57,10 @@ func (c *Conn) beginAuthentication() error {
 		if gate == nil {
 			return c.authenticateByCertificate(state)
 		}
-		if p, ok := c.principalWithoutSASL(state); ok {
-			// The gate serves requests at once. As for an anonymous client, a SASL login replaces the principal.
-			optional := *gate
-			optional.Anonymous = true
-			c.gate = c.newGate(&optional, overTLS)
-			return c.setAuthenticated(auth.Identity{Principal: p, Mechanism: ByTLS}, nil)
+		if c.listener.options.CertificateLogin && len(state.VerifiedChains) > 0 {
+			if isDecided, err := c.tryCertificateBeforeSASL(state, gate); isDecided {
+				return err
+			}
 		}
 	}
 	if gate == nil {
@@ -80,18 +78,26 @@ func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
 	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.isClosed})
 }
 
-// principalWithoutSASL returns the principal of the client's certificate, if that lets the client skip SASL. A certificate
-// without a principal is no failure, because the client may be about to use SASL.
-func (c *Conn) principalWithoutSASL(state tls.ConnectionState) (auth.Principal, bool) {
-	if !c.listener.options.CertificateLogin || len(state.VerifiedChains) == 0 {
-		return auth.Principal{}, false
+// tryCertificateBeforeSASL lets a client skip SASL if its certificate gives a principal. A certificate without a principal is no
+// failure, because the client may be about to use SASL.
+func (c *Conn) tryCertificateBeforeSASL(state tls.ConnectionState, gate *auth.GateOptions) (isDecided bool, _ error) {
+	who, err := c.certificateIdentity(state)
+	options := *gate
+	options.Anonymous = err == nil
+	if err == nil {
+		// The gate serves requests at once. As for an anonymous client, a SASL login replaces the principal.
+		c.gate = c.newGate(&options, true)
+		return true, c.setAuthenticated(who, nil)
 	}
-	p, err := c.certificatePrincipal(state)
-	if err != nil {
-		c.reportFault(err)
-		c.logger().Debug("the client's certificate gives no principal", "reason", err)
+	c.reportFault(err)
+	c.logger().Debug("the client's certificate gives no principal", "reason", err)
+	if !auth.IsRetriable(err) {
+		return false, nil
 	}
-	return p, err == nil
+	// The directory is down. The client may use SASL or connect again, but must not become anonymous.
+	c.gate = c.newGate(&options, true)
+	c.startAuthTimer(time.Duration(c.server.authTimeout.Load()))
+	return true, nil
 }
 
 // beginsWithTLS reports whether the first byte is 22, which starts a TLS handshake, without consuming the byte. A Kafka
@@ -157,17 +163,19 @@ func (c *Conn) authenticateByCertificate(state tls.ConnectionState) error {
 		}
 		return c.setSession(auth.Identity{Principal: p, Mechanism: ByTLS}, nil, false)
 	}
-	p, err := c.certificatePrincipal(state)
+	who, err := c.certificateIdentity(state)
 	if err != nil {
-		c.authenticationFailed(auth.Principal{}, Rejection{Step: stepTLS, Mechanism: ByTLS, Reason: err, HasCredentials: true})
+		c.authenticationFailed(auth.Principal{}, Rejection{Step: stepTLS, Mechanism: ByTLS, Reason: err, HasCredentials: !auth.IsRetriable(err)})
 		return errNotAuthenticated
 	}
-	return c.setAuthenticated(auth.Identity{Principal: p, Mechanism: ByTLS}, nil)
+	return c.setAuthenticated(who, nil)
 }
 
-func (c *Conn) certificatePrincipal(state tls.ConnectionState) (_ auth.Principal, err error) {
+func (c *Conn) certificateIdentity(state tls.ConnectionState) (who auth.Identity, err error) {
 	defer fault.Recover(&err)
-	return c.listener.auth.CertificatePrincipal(state)
+	who, err = c.listener.auth.CertificateIdentity(state, c.peer.Addr())
+	who.Mechanism = ByTLS
+	return who, err
 }
 
 // setAuthenticated changes the session to that of an authenticated client.

@@ -23,8 +23,8 @@ func (plaintext) TLS() *tls.Config        { return nil }
 func (plaintext) PlaintextAllowed() bool  { return true }
 func (plaintext) Gate() *auth.GateOptions { return nil }
 func (plaintext) TokenExists(string) bool { return false }
-func (plaintext) CertificatePrincipal(tls.ConnectionState) (auth.Principal, error) {
-	return auth.Principal{}, errors.New("no TLS")
+func (plaintext) CertificateIdentity(tls.ConnectionState, netip.Addr) (auth.Identity, error) {
+	return auth.Identity{}, errors.New("no TLS")
 }
 func (plaintext) CertificateValidity(tls.ConnectionState) auth.Validity { return nil }
 func (plaintext) AnonymousPrincipal(netip.Addr) (auth.Principal, bool) {

@@ -18,6 +18,10 @@ type ListenerCheck struct {
 	// AnonymousErr is the error, if any, in the settings that assign principals to clients that do not authenticate.
 	AnonymousErr error
 
+	// LookupErr and LookupWarnings are those of a listener that is tied to a directory.
+	LookupErr      error
+	LookupWarnings []string
+
 	Mechanisms []MechanismCheck // one entry for each mechanism in sasl.enabled.mechanisms
 	SASLErr    error            // an error that affects all mechanisms
 }
@@ -39,6 +43,13 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 		check.TLS, check.TLSErr = tlsconf.NewServer(tlsOptions(c, l))
 		if check.TLSErr == nil && mapsCertificates(c, l) {
 			_, check.TLSErr = readSSLPrincipalMapper(c, l)
+		}
+	}
+	var lookup *accountLookup
+	if lookup, check.LookupErr = manager.newAccountLookup(c, l.Name); lookup != nil {
+		check.LookupWarnings = lookup.warnings(c, l)
+		if !offline && !hasMechanism(c, l.Name, auth.MechanismPlain) { // PLAIN has the same check
+			check.LookupErr = lookup.directory.servers.Check(ctx)
 		}
 	}
 	if !l.Protocol.SASL() {

@@ -22,11 +22,20 @@ type directories struct {
 	mu        sync.Mutex
 	byOptions map[ldap.Options]*sharedDirectory
 
-	// localNames has the folded names in the JAAS configurations of all listeners. It is nil without a directory.
-	localNames atomic.Pointer[map[string]bool]
+	// localNames is nil without a directory.
+	localNames atomic.Pointer[localNames]
 }
 
-// sharedDirectory implements [auth.Directory].
+// localNames has the names in the JAAS configurations of all listeners, by their folded form.
+type localNames map[string][]string
+
+// passwordDirectory implements [auth.Directory] for one listener.
+type passwordDirectory struct {
+	*sharedDirectory
+	isTied bool
+}
+
+// sharedDirectory is one of the [directories].
 type sharedDirectory struct {
 	manager *Manager
 	servers *ldap.Directory
@@ -62,20 +71,23 @@ func (m *Manager) newPlain(c *config.Config, listener string, file config.JAASFi
 	if c.LDAPServers(listener) == "" {
 		return made, nil
 	}
-	d, err := m.openDirectory(ldapOptions(c, listener))
+	d, err := m.openDirectory(c, listener, file)
 	if err != nil {
 		return preparedMechanism{}, err
 	}
-	m.directories.localNames.CompareAndSwap(nil, readLocalNames(c, file))
-	plain.Directory = d
+	plain.Directory = passwordDirectory{d, c.IsTiedToDirectory(listener)}
 	made.diagnose = d.servers.Check
-	made.run = func(context.Context) {
-		d.started.Do(func() { m.wg.Go(func() { d.servers.Run(m.ctx) }) })
-	}
+	made.run = func(context.Context) { d.start() }
 	return made, nil
 }
 
-func (m *Manager) openDirectory(o ldap.Options) (*sharedDirectory, error) {
+func (d *sharedDirectory) start() {
+	d.started.Do(func() { d.manager.wg.Go(func() { d.servers.Run(d.manager.ctx) }) })
+}
+
+func (m *Manager) openDirectory(c *config.Config, listener string, file config.JAASFile) (*sharedDirectory, error) {
+	m.directories.localNames.CompareAndSwap(nil, readLocalNames(c, file))
+	o := ldapOptions(c, listener)
 	o.Memory = m.opts.Memory
 	all := &m.directories
 	all.mu.Lock()
@@ -96,7 +108,7 @@ func (m *Manager) DirectoryOutages() map[string]error {
 	defer m.directories.mu.Unlock()
 	outages := map[string]error{}
 	for o, d := range m.directories.byOptions {
-		if err := d.servers.Outage(); err != nil {
+		if err := d.servers.Problem(); err != nil {
 			outages[o.URLs] = err
 		}
 	}
@@ -113,17 +125,17 @@ func (all *directories) configure(next *config.Config) {
 	}
 }
 
-func readLocalNames(c *config.Config, file config.JAASFile) *map[string]bool {
-	names := map[string]bool{}
+func readLocalNames(c *config.Config, file config.JAASFile) *localNames {
+	names := localNames{}
 	for _, l := range c.Broker().Listeners {
 		for _, mechanism := range []string{auth.MechanismPlain, auth.MechanismScramSHA256, auth.MechanismScramSHA512} {
 			entries, _ := c.JAASOf(l.Name, mechanism, file) // a listener need not have the mechanism
 			for _, e := range entries {
 				for _, o := range e.Options {
 					if name, isUser := strings.CutPrefix(o.Name, "user_"); isUser {
-						names[foldName(name)] = true
+						names[foldName(name)] = append(names[foldName(name)], name)
 					} else if o.Name == "username" {
-						names[foldName(o.Value)] = true
+						names[foldName(o.Value)] = append(names[foldName(o.Value)], o.Value)
 					}
 				}
 			}
@@ -138,17 +150,17 @@ func foldName(name string) string { return strings.ToLower(strings.TrimSpace(nam
 // IsLocal covers the users of all listeners and mechanisms, because a client can choose the wrong one, and HTTP tries them all.
 func (d *sharedDirectory) IsLocal(user string) bool {
 	image, folded := d.manager.opts.Store.Image(), foldName(user)
-	for _, name := range []string{user, folded} {
-		if image.ScramCredential(name, metadata.ScramSHA256) != nil || image.ScramCredential(name, metadata.ScramSHA512) != nil {
-			return true
-		}
-	}
-	return (*d.manager.directories.localNames.Load())[folded] || image.DelegationToken(user) != nil
+	isInJAAS := (*d.manager.directories.localNames.Load())[folded] != nil
+	return isInJAAS || isScramUser(image, user) || isScramUser(image, folded) || image.DelegationToken(user) != nil
+}
+
+func isScramUser(image *metadata.Image, name string) bool {
+	return image.ScramCredential(name, metadata.ScramSHA256) != nil || image.ScramCredential(name, metadata.ScramSHA512) != nil
 }
 
 // LogIn asks the directory.
-func (d *sharedDirectory) LogIn(peer *auth.Peer, user, password string) (*auth.Identity, error) {
-	return d.servers.LogIn(d.manager.ctx, peer, user, password)
+func (d passwordDirectory) LogIn(peer *auth.Peer, user, password string) (*auth.Identity, error) {
+	return d.servers.LogIn(d.manager.ctx, peer, user, password, d.isTied)
 }
 
 // ErrNoDirectory is the error of [LookUpAccount] for a configuration without LDAP.
@@ -161,7 +173,7 @@ func LookUpAccount(ctx context.Context, c *config.Config, account auth.Principal
 		name = name[:at]
 	}
 	failure := ErrNoDirectory
-	for _, l := range c.Broker().Listeners {
+	for _, l := range c.AllListeners() {
 		if c.LDAPServers(l.Name) == "" {
 			continue
 		}
@@ -169,7 +181,7 @@ func LookUpAccount(ctx context.Context, c *config.Config, account auth.Principal
 		if err != nil {
 			return account, err
 		}
-		switch found, err := d.LookUp(ctx, name); {
+		switch found, err := d.LookUp(ctx, name, c.IsTiedToDirectory(l.Name)); {
 		case err != nil:
 			failure = err
 		case found.Name != account.Name:

@@ -26,8 +26,16 @@ func (l *Listener) Facts(kind, address string) facts.Listener {
 		mechanisms = append(mechanisms, "delegation token")
 	}
 	f := l.describe(kind, address, mechanisms, l.gate.Anonymous)
-	f.GroupsFrom = append(f.GroupsFrom, l.manager.groupSources(l.config.Name, mechanisms...)...)
+	addGroupSources(&f, l.manager.groupSources(l.config.Name, mechanisms...)...)
 	return f
+}
+
+func addGroupSources(f *facts.Listener, sources ...string) {
+	for _, source := range sources {
+		if !slices.Contains(f.GroupsFrom, source) {
+			f.GroupsFrom = append(f.GroupsFrom, source)
+		}
+	}
 }
 
 // groupSources returns where these mechanisms of a listener get the groups of a login.
@@ -38,7 +46,7 @@ func (m *Manager) groupSources(listener string, mechanisms ...string) (sources [
 		switch {
 		case name == auth.MechanismGSSAPI && c.UsesPAC(listener):
 			sources = append(sources, auth.FromPAC)
-		case name == auth.MechanismPlain && c.LDAPServers(listener) != "":
+		case name == auth.MechanismPlain && c.LDAPServers(listener) != "", name == auth.MechanismGSSAPI && c.IsTiedToDirectory(listener):
 			sources = append(sources, auth.FromLDAP)
 		case name == auth.MechanismOAuthBearer && claims != "":
 			sources = append(sources, auth.FromToken)
@@ -61,13 +69,14 @@ func (l *Listener) HTTPFacts(address string, passwords *Passwords, tokens *Beare
 		sources = append(sources, l.manager.groupSources(tokens.listener.config.Name, auth.MechanismOAuthBearer)...)
 	}
 	f := l.describe("HTTP", address, logins, anonymous)
-	f.GroupsFrom = append(f.GroupsFrom, sources...)
+	addGroupSources(&f, sources...)
 	return f
 }
 
 // describe adds what TLS contributes to the logins. anonymous is true if a client may skip those logins.
 func (l *Listener) describe(kind, address string, logins []string, anonymous bool) facts.Listener {
 	f := facts.Listener{Name: l.config.Name, Kind: kind, Address: address, Encryption: "none"}
+	f.WithoutDirectoryGroups = LoginsWithoutDirectoryGroups(l.manager.config.Load(), l.config)
 	clientAuth := tls.NoClientCert
 	if l.files != nil {
 		f.Revoked = l.files.CheckOwnCertificates() != nil
@@ -89,6 +98,9 @@ func (l *Listener) describe(kind, address string, logins []string, anonymous boo
 		f.Logins = append(f.Logins, "certificate")
 		if len(l.mapper.GroupAttributes) > 0 {
 			f.GroupsFrom = []string{auth.FromCertificate}
+		}
+		if l.lookup != nil {
+			addGroupSources(&f, auth.FromLDAP)
 		}
 		anonymous = anonymous && (!required || l.gate != nil) // with SASL, a certificate may give no principal
 	}

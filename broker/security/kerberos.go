@@ -50,8 +50,16 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 	if err != nil {
 		return preparedMechanism{}, err
 	}
-	mechanism, err := kerberos.New(kerberos.Options{Principal: principal, Keytab: keytab, KeytabPath: path, Rules: rules, Replays: m.kerberosReplays,
-		ClockSkew: settings.ClockSkew, PermittedTypes: settings.PermittedTypes, UsesPAC: c.UsesPAC(listener)})
+	o := kerberos.Options{Principal: principal, Keytab: keytab, KeytabPath: path, Rules: rules, Replays: m.kerberosReplays,
+		ClockSkew: settings.ClockSkew, PermittedTypes: settings.PermittedTypes, UsesPAC: c.UsesPAC(listener)}
+	lookup, err := m.newAccountLookup(c, listener)
+	if err != nil {
+		return preparedMechanism{}, err
+	}
+	if lookup != nil {
+		o.LookUp = lookup.byTicket
+	}
+	mechanism, err := kerberos.New(o)
 	if err != nil {
 		return preparedMechanism{}, err
 	}

@@ -24,6 +24,7 @@ type Listener struct {
 	files   *tlsconf.Server   // the key store and trust store; nil on a listener without TLS
 	tls     *tls.Config       // always uses the current contents of the TLS files
 	mapper  *tlsconf.Mapper   // maps certificates to principals; nil unless mapsCertificates
+	lookup  *accountLookup    // nil unless the listener is tied to a directory
 
 	anonymous anonymousPrincipals
 }
@@ -60,6 +61,12 @@ func (m *Manager) newListener(ctx context.Context, cfg config.Listener) (*Listen
 			return nil, err
 		}
 	}
+	if l.lookup, err = m.newAccountLookup(c, cfg.Name); err != nil {
+		return nil, err
+	}
+	if l.lookup != nil {
+		l.lookup.directory.start()
+	}
 	m.listeners = append(m.listeners, l)
 	return l, nil
 }
@@ -91,17 +98,20 @@ func (l *Listener) PlaintextAllowed() bool {
 	return l.anonymous.tlsOptional && !l.manager.config.Load().RequiresCertificate(l.config)
 }
 
-// CertificatePrincipal returns the principal of a client that has sent a certificate, on a
-// listener without SASL or with barnabas.sasl.certificate.enable.
-func (l *Listener) CertificatePrincipal(state tls.ConnectionState) (auth.Principal, error) {
+// CertificateIdentity returns the identity of a client that has sent a certificate, on a
+// listener without SASL or with barnabas.sasl.certificate.enable. It may wait for the directory.
+func (l *Listener) CertificateIdentity(state tls.ConnectionState, address netip.Addr) (auth.Identity, error) {
 	p, err := l.mapper.Principal(state)
-	if err != nil || isBetweenNodes(l.config) {
-		return p, err
+	if err == nil && !isBetweenNodes(l.config) {
+		err = l.manager.rejectNodePrincipal(p)
 	}
-	if err := l.manager.rejectNodePrincipal(p); err != nil {
-		return auth.Principal{}, err
+	if err != nil {
+		return auth.Identity{}, err
 	}
-	return p, nil
+	if l.lookup == nil {
+		return auth.Identity{Principal: p}, nil
+	}
+	return l.lookup.byCertificate(&auth.Peer{Listener: l.config.Name, Address: address, TLS: true}, state, auth.Identity{Principal: p})
 }
 
 // AnonymousPrincipal returns the principal of a client that has not authenticated. byAddress reports whether the principal

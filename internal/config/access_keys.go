@@ -15,6 +15,9 @@ const (
 	PACKey               = "barnabas.kerberos.pac.enable"
 	LDAPURLsKey          = "barnabas.ldap.urls"
 	LDAPPasswordFileKey  = "barnabas.ldap.bind.password.file"
+	LDAPLookupKey        = "barnabas.ldap.lookup.enable"
+	LDAPRealmsKey        = "barnabas.ldap.kerberos.realms"
+	LDAPAuthoritiesKey   = "barnabas.ldap.certificate.authorities"
 	SPIFFEKey            = "barnabas.ssl.spiffe.enable"
 	PasswordMinLengthKey = metadata.PasswordMinLengthKey
 	TokenEndpointKey     = "sasl.oauthbearer.token.endpoint.url"
@@ -38,13 +41,32 @@ func (c *Config) UsesPAC(listener string) bool {
 	return strings.EqualFold(v, "true")
 }
 
-// LDAPServers returns the URLs of the directory that checks the passwords of PLAIN on a listener, or "". A controller listener has
-// none: without an authorizer, each of its users is a node.
+// LDAPServers returns the URLs of the directory that checks the passwords of PLAIN on a listener, or to which it is tied, or "".
+// A controller listener has none: without an authorizer, each of its users is a node.
 func (c *Config) LDAPServers(listener string) string {
 	servesClients := slices.ContainsFunc(c.Broker().Listeners, func(l Listener) bool { return l.Name == listener && l.Protocol.SASL() && !l.Controller })
-	if !servesClients {
+	if !servesClients && !c.IsTiedToDirectory(listener) {
 		return ""
 	}
 	urls, _ := c.ListenerValue(listener, "PLAIN", LDAPURLsKey)
 	return urls
+}
+
+// AllListeners returns the listeners for Kafka's protocol and those for HTTP.
+func (c *Config) AllListeners() Listeners {
+	b := c.Broker()
+	all := slices.Concat(b.Listeners, b.HTTPListeners)
+	for _, l := range []*Listener{b.Console, b.Metrics} {
+		if l != nil {
+			all = append(all, *l)
+		}
+	}
+	return all
+}
+
+// IsTiedToDirectory reports whether a listener looks up its clients at the LDAP directory, also those with a ticket or a certificate.
+func (c *Config) IsTiedToDirectory(listener string) bool {
+	hasLogins := func(l Listener) bool { return l.Name == listener && l.Protocol != Plaintext && !l.Controller }
+	v, _ := c.ListenerValue(listener, "PLAIN", LDAPLookupKey)
+	return strings.EqualFold(v, "true") && slices.ContainsFunc(c.AllListeners(), hasLogins)
 }

@@ -22,7 +22,7 @@ func keyFileWeaknesses(c *config.Config, operatorKeys keys.Ring) (found []config
 		{auditKey, b.Audit.KeyFile},
 		{"barnabas.remote.storage.credentials.file", b.RemoteCredentialsFile},
 	}
-	for _, l := range b.Listeners {
+	for _, l := range c.AllListeners() {
 		path, _ := c.ListenerValue(l.Name, "PLAIN", config.LDAPPasswordFileKey)
 		files = append(files, keyFile{config.LDAPPasswordFileKey, path})
 	}

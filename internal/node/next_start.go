@@ -235,6 +235,8 @@ func checkListener(ctx context.Context, c *config.Config, l config.Listener) err
 	switch {
 	case check.TLSErr != nil:
 		return fmt.Errorf("TLS: %w", withoutContent(check.TLSErr))
+	case check.LookupErr != nil:
+		return fmt.Errorf("LDAP: %w", withoutContent(check.LookupErr))
 	case check.SASLErr != nil:
 		return fmt.Errorf("SASL: %w", withoutContent(check.SASLErr))
 	}

@@ -60,7 +60,7 @@ launch reader by_password -C -t orders -u
 eventually grep from-java reader.log
 fails grep 'credential is no longer valid' broker.log
 samba-tool user disable alice
-eventually grep 'credential is no longer valid.*Invalid Credentials' broker.log
+eventually grep 'credential is no longer valid.*the account is disabled' broker.log
 prints 'Log in' browser /topics
 prints ' 401$' by_http /subjects
 samba-tool user enable alice

@@ -80,6 +80,9 @@ type Listener struct {
 	GroupsFrom      []string         `json:"groupsFrom,omitempty"`      // the sources of the groups of its logins, such as auth.FromLDAP
 	AllowsAnonymous bool             `json:"allowsAnonymous,omitempty"` // it serves a client that has no credentials and no certificate
 	RevocationLists []RevocationList `json:"revocationLists,omitempty"` // the valid ones that its files have now
+
+	// WithoutDirectoryGroups describes the logins on which a Deny for a directory's group has no effect, if the broker has a directory.
+	WithoutDirectoryGroups []string `json:"withoutDirectoryGroups,omitempty"`
 }
 
 // RevocationList is a list of revoked certificates.

@@ -31,6 +31,7 @@ func (x *examination) checkHTTPListener(ctx context.Context, key string, l confi
 		x.add("listener", OK, "", "%s: %s", key, bindAddress(l))
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
+	x.checkDirectoryGroups(l, check)
 	switch {
 	case check.TLSErr != nil:
 		x.add("certificate", Problem, "", "listener %s: %v", l.Name, check.TLSErr)

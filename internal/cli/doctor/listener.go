@@ -36,7 +36,8 @@ func (x *examination) checkListener(ctx context.Context, l config.Listener) {
 	if check.SASLErr != nil {
 		x.add("sasl", Problem, "", "listener %s: %v", l.Name, check.SASLErr)
 	}
-	if x.c.LDAPServers(l.Name) != "" && !slices.ContainsFunc(x.c.Broker().Listeners, x.usesLDAP) {
+	x.checkDirectoryGroups(l, check)
+	if x.c.LDAPServers(l.Name) != "" && !slices.ContainsFunc(x.c.AllListeners(), x.usesLDAP) {
 		x.add("sasl", Problem, "Add PLAIN to sasl.enabled.mechanisms.", "listener %s: %s has no effect without PLAIN", l.Name, config.LDAPURLsKey)
 	}
 	for _, m := range check.Mechanisms {
@@ -59,9 +60,23 @@ func (x *examination) checkListener(ctx context.Context, l config.Listener) {
 	}
 }
 
+// checkDirectoryGroups reports the logins of a listener that do not get the groups of the directory.
+func (x *examination) checkDirectoryGroups(l config.Listener, check security.ListenerCheck) {
+	if check.LookupErr != nil {
+		x.add("security", Problem, "", "listener %s: %v", l.Name, check.LookupErr)
+	}
+	for _, text := range check.LookupWarnings {
+		x.add("security", Warning, "", "listener %s: %s", l.Name, text)
+	}
+	if logins := security.LoginsWithoutDirectoryGroups(x.c, l); len(logins) > 0 {
+		x.add("acl", Warning, config.LDAPLookupKey+" covers tickets, certificates and primary groups. For other logins, allow nothing to User:*.",
+			"listener %s: a Deny for a group of the directory has no effect on %s", l.Name, strings.Join(logins, ", "))
+	}
+}
+
 func (x *examination) usesLDAP(l config.Listener) bool {
 	mechanisms, _ := x.c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
-	return x.c.LDAPServers(l.Name) != "" && slices.Contains(config.SplitCSV(mechanisms), "PLAIN")
+	return x.c.IsTiedToDirectory(l.Name) || (x.c.LDAPServers(l.Name) != "" && slices.Contains(config.SplitCSV(mechanisms), "PLAIN"))
 }
 
 // hasNoPlainUsers reports whether the listener's PlainLoginModule is defined in the configuration and has no users.

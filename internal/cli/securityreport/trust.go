@@ -56,20 +56,17 @@ func (r *Report) checkSafeguards(c *cluster) {
 		for _, l := range b.Listeners {
 			found = append(found, r.revocationFindings(l)...)
 		}
-		return append(found, findLoginsWithoutPAC(b)...)
+		return append(found, findLoginsWithoutGroups(b)...)
 	})
 }
 
-// findLoginsWithoutPAC reports the listeners at which an account of a directory can log in as a user without its groups.
-func findLoginsWithoutPAC(b *facts.Broker) (found []Finding) {
-	if !slices.ContainsFunc(b.Listeners, hasAccounts) {
-		return nil
-	}
+// findLoginsWithoutGroups reports the listeners at which a person can log in without the groups of the directory.
+func findLoginsWithoutGroups(b *facts.Broker) (found []Finding) {
 	for _, l := range b.Listeners {
-		hasKerberos := slices.ContainsFunc(l.Logins, func(login string) bool { return strings.HasPrefix(login, auth.MechanismGSSAPI) })
-		if hasKerberos && !slices.Contains(l.GroupsFrom, auth.FromPAC) {
-			found = append(found, Finding{Kind: "directory", Advice: "Set barnabas.kerberos.pac.enable there, or allow nothing to User:*.",
-				Text: "a Kerberos login at listener " + l.Name + " escapes each Deny for an account or for a group of the directory"})
+		if len(l.WithoutDirectoryGroups) > 0 {
+			found = append(found, Finding{Kind: "directory",
+				Advice: "barnabas.ldap.lookup.enable covers tickets, certificates and primary groups. For other logins, allow nothing to User:*.",
+				Text:   "at listener " + l.Name + ", a Deny for a group of the directory has no effect on " + strings.Join(l.WithoutDirectoryGroups, ", ")})
 		}
 	}
 	return found

@@ -48,6 +48,7 @@ func TestEachWayToASuperUserIsAFinding(t *testing.T) {
 		{login("OAUTHBEARER with certificate"), KindTrusted, "the issuer of access tokens"},
 		{login("access token"), KindTrusted, "the issuer of access tokens"},
 		{login("GSSAPI"), KindTrusted, "the Kerberos KDC"},
+		{broker(func(b *facts.Broker) { b.Listeners[0].WithoutDirectoryGroups = []string{"certificates"} }), "directory", "no effect on certificates"},
 		{login("certificate"), "revocation", "no revocation list"},
 		{broker(func(b *facts.Broker) {
 			b.Listeners[0].RevocationLists = []facts.RevocationList{{Issuer: "CN=ca", NextUpdate: now.Add(-time.Hour)}}
@@ -78,15 +79,5 @@ func TestEachWayToASuperUserIsAFinding(t *testing.T) {
 	allow(acl.DescribeTokens, acl.User("*"))(c)
 	if r := c.report(now, Limits{}); r.NeedsAction() || len(r.OtherACLs) != 1 {
 		t.Errorf("a safe cluster has %+v, and the ACLs %q", r.Findings, r.OtherACLs)
-	}
-}
-
-func TestKerberosWithoutPACBesideADirectoryIsAFinding(t *testing.T) {
-	for source, want := range map[string]int{"certificate": 0, "PAC": 0, "LDAP": 1} {
-		b := new(facts.Broker)
-		b.Listeners = []facts.Listener{{Logins: []string{"GSSAPI", "PLAIN"}, GroupsFrom: []string{source}}}
-		if found := findLoginsWithoutPAC(b); len(found) != want {
-			t.Errorf("with groups from %s: %v", source, found)
-		}
 	}
 }

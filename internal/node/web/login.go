@@ -93,12 +93,16 @@ func (s *Server) brokerHasLogins() bool {
 // has to log in.
 func (s *Server) passwordlessCaller(r *http.Request, c *connection) (*request.Caller, *httpError) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
+		who, err := s.opts.Security.CertificateIdentity(*r.TLS, c.address)
 		if err != nil {
 			s.recordFailedLogin(c, "TLS", err)
+			if auth.IsRetriable(err) {
+				return nil, &httpError{status: http.StatusServiceUnavailable, message: "the groups of the certificate cannot be read now", retry: true}
+			}
 			return nil, &httpError{status: http.StatusForbidden, message: "the certificate does not map to a principal", retry: false}
 		}
-		return s.newCaller(r, c, who), s.auditLogin(c, "TLS", security.Login{Principal: who})
+		c.account = who.Validity
+		return s.newCaller(r, c, who.Principal), s.auditLogin(c, "TLS", security.Login{Principal: who.Principal})
 	}
 	if !s.opts.Anonymous {
 		return nil, nil

@@ -231,11 +231,13 @@ type connection struct {
 	security *security.Listener
 
 	certificate auth.CertificateID // that the peer has sent; set by connectionOf
+	account     auth.Validity      // of the current request, if its certificate names an account of a directory
 }
 
 // connectionOf returns the connection of a request that begins to be served.
 func connectionOf(r *http.Request) *connection {
 	c := r.Context().Value(connectionKey{}).(*connection)
+	c.account = nil
 	if r.TLS != nil && c.certificate.Serial == "" {
 		c.certificate = tlsconf.PeerCertificateID(*r.TLS)
 	}
@@ -274,15 +276,15 @@ func CertificateValidity(r *http.Request) auth.Validity {
 	return r.Context().Value(connectionKey{}).(*connection).security.CertificateValidity(*r.TLS)
 }
 
-// IsLoginValid reports whether the password or the token of a request is still in force. It is true for a request with neither,
+// IsLoginValid reports whether the password, the token or the account of a request is still in force. It is true for a request with none,
 // and always false on a stale broker.
 // A request that lasts must call it before each action, in the goroutine of its handler.
 func IsLoginValid(r *http.Request) bool {
-	if CallerOf(r).Context.IsStale() {
+	c := r.Context().Value(connectionKey{}).(*connection)
+	if CallerOf(r).Context.IsStale() || c.account.Err() != nil {
 		return false
 	}
-	login := &r.Context().Value(connectionKey{}).(*connection).login
-	return r.Header.Get("Authorization") == "" || login.IsValid == nil || login.IsValid()
+	return r.Header.Get("Authorization") == "" || c.login.IsValid == nil || c.login.IsValid()
 }
 
 var errStale = &httpError{status: http.StatusServiceUnavailable, message: "the metadata of this broker stays behind; ask another broker", retry: true}

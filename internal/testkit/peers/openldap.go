@@ -32,6 +32,7 @@ include /etc/ldap/schema/inetorgperson.schema
 include /etc/ldap/schema/nis.schema
 modulepath /usr/lib/ldap
 moduleload back_mdb
+moduleload ppolicy
 TLSCertificateFile cert.pem
 TLSCertificateKeyFile key.pem
 database mdb
@@ -71,6 +72,15 @@ func (s *OpenLDAP) Start() {
 	failOn(s.t, err)
 	s.t.Cleanup(s.Kill)
 	failOn(s.t, s.waitForPort(strings.TrimPrefix(s.StartTLSURL, "ldap://"), time.Minute))
+}
+
+// Restart starts the server again, with these lines before the access rules of its database.
+func (s *OpenLDAP) Restart(lines ...string) {
+	s.t.Helper()
+	s.Kill()
+	conf := strings.Replace(slapdConf, "access to", strings.Join(lines, "\n")+"\naccess to", 1)
+	failOn(s.t, os.WriteFile(s.dir+"/slapd.conf", []byte(conf), 0o600))
+	s.Start()
 }
 
 // Modify applies changes in LDIF as the administrator. An entry without a changetype is added.
