@@ -76,6 +76,8 @@ func (f *failedBinds) attempt(o *Options, a bindAttempt, now time.Time, bind fun
 		f.last, f.state.version = now, ""
 		if after == a.state {
 			f.state.version = after.version
+		} else if after.lock != "" {
+			f.forgetLocked(after, now)
 		}
 	}
 	return err
@@ -83,14 +85,14 @@ func (f *failedBinds) attempt(o *Options, a bindAttempt, now time.Time, bind fun
 
 // forgetLocked drops the failures whose cause may have ended.
 func (f *failedBinds) forgetLocked(s bindState, now time.Time) {
-	isUnlocked := f.state.lock != "" && s.lock == ""
+	isUnlocked := f.state.lock != "" && s.lock == "" && s.failures == "" // a failed bind also removes a lock that has ended
 	isEdited := f.state.version != "" && s.version != "" && s.version != f.state.version
 	hasExpired := len(f.wrong) > 0 && now.Sub(f.last) > failureWindow
 	if f.wrong == nil || s.stamp != f.state.stamp || isUnlocked || isEdited || hasExpired {
 		f.count, f.wrong, f.unchecked, f.state = 0, map[digest]int{}, map[digest]time.Time{}, s
 	}
 	// The right password must get through when a new lock ends. The wrong ones stay, or they would lock the account again at once.
-	if s.lock != f.state.lock && len(f.wrong) < maxWrongPasswords {
+	if s.lock != "" && s.lock != f.state.lock && len(f.wrong) < maxWrongPasswords {
 		f.count = 0
 	}
 	f.state.lock = s.lock

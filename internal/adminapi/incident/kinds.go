@@ -198,7 +198,7 @@ var table = []Row{
 	{Kind: KindConnections, Severity: Warning, BeginsAfter: 2 * time.Second,
 		Meaning: "A broker is at its limit of connections, so new ones wait."},
 	{Kind: KindLDAP, Severity: Warning, NamesBroker: true,
-		Meaning: "No LDAP server can be used, so the logins of its accounts end. Local users are not affected.",
+		Meaning: "No LDAP server can be used, or none returns all groups of an account, so logins fail. Local users are not affected.",
 		Guide:   "guides/directory.md#when-a-change-takes-effect"},
 	{Kind: KindUnreadable, Severity: Warning,
 		Meaning: "Znodes with ACLs, users or quotas cannot be read.",
