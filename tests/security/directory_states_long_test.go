@@ -5,6 +5,7 @@ package security
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -26,7 +27,8 @@ func TestNamesAndStatesOfActiveDirectory(t *testing.T) {
 	set := func(dn, attribute, value string) {
 		samba.Modify(fmt.Sprintf("dn: %s\nchangetype: modify\nreplace: %s\n%[2]s: %s\n", dn+domain, attribute, value))
 	}
-	reasons := map[string]string{"disabled": "is disabled", "expired": "has expired", "locked": "is locked", "reset": "has to be changed", "changed": "log in again"}
+	reasons := map[string]string{"disabled": "is disabled", "expired": "has expired", "locked": "is locked",
+		"reset": "has to be changed", "changed": "log in again"}
 	for _, user := range []string{"svc", "jdoe", "disabled", "expired", "locked", "reset", "changed"} {
 		samba.Run("", "samba-tool", "user", "create", user, password)
 	}
@@ -87,4 +89,47 @@ func TestNamesAndStatesOfActiveDirectory(t *testing.T) {
 		_, err := logIn("locked", password)
 		return err == nil
 	})
+}
+
+func TestTicketWithPACPassesTheUserFilterUnlessTheDirectoryIsDown(t *testing.T) {
+	samba := cluster.StartSamba(t)
+	if samba == nil {
+		return
+	}
+	const password = "Secret-password-1"
+	for _, user := range []string{"svc", "ann", "guest1"} {
+		samba.Run("", "samba-tool", "user", "create", user, password)
+	}
+	samba.Modify("dn: CN=svc,CN=Users,DC=example,DC=com\nchangetype: modify\nreplace: servicePrincipalName\nservicePrincipalName: kafka/localhost\n-\n" +
+		"replace: msDS-SupportedEncryptionTypes\nmsDS-SupportedEncryptionTypes: 24\n")
+	samba.Run("", "samba-tool", "group", "addmembers", "Windows Authorization Access Group", "svc")
+	samba.Run("", "samba-tool", "domain", "exportkeytab", samba.Dir+"/keytab", "--principal", "kafka/localhost")
+	os.WriteFile(samba.Dir+"/password", []byte(password), 0o600)
+	t.Setenv("KRB5_CONFIG", samba.Conf)
+	const module = "com.sun.security.auth.module.Krb5LoginModule required "
+	for url, admitsAll := range map[string]bool{"ldaps://localhost": false, "ldaps://localhost:1": true} {
+		c := cluster.NewForTest(t, cluster.Options{Brokers: 1, Standalone: true,
+			Config: map[string]string{"listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT",
+				"listener.name.plaintext.gssapi.sasl.jaas.config": module + `isInitiator=false principal="kafka/localhost" keyTab="` + samba.Dir + `/keytab";`,
+				"sasl.kerberos.service.name":                      "kafka", "barnabas.kerberos.pac.enable": "true", "barnabas.ldap.lookup.enable": "true",
+				"barnabas.ldap.kerberos.realms": peers.SambaRealm, "barnabas.ldap.urls": url, "barnabas.ldap.truststore.location": samba.Dir + "/ca.pem",
+				"barnabas.ldap.bind.dn": "svc@example.com", "barnabas.ldap.bind.password.file": samba.Dir + "/password",
+				"barnabas.ldap.base.dn": "dc=example,dc=com", "barnabas.ldap.user.filter": "(&(sAMAccountName={0})(!(cn=guest*)))"},
+			Configure: func(n *cluster.Node, o *peers.BrokerOptions) error {
+				o.Config["advertised.listeners"] = fmt.Sprint("PLAINTEXT://localhost:", n.Port)
+				return nil
+			}})
+		if err := c.StartAll(); err != nil {
+			t.Fatal(err)
+		}
+		for user, want := range map[string]bool{"ann": true, "guest1": admitsAll} {
+			samba.Run(password+"\n", "kinit", user)
+			list := exec.Command(c.Program, "topic", "list", "-b", fmt.Sprint("localhost:", c.Nodes()[0].Port), "-X", "security.protocol=SASL_PLAINTEXT",
+				"-X", "sasl.kerberos.service.name=kafka", "-X", "sasl.jaas.config="+module+"useTicketCache=true;")
+			list.Env = append(os.Environ(), samba.Env...)
+			if out, err := list.CombinedOutput(); (err == nil) != want {
+				t.Errorf("%s with %s: %v\n%s", user, url, err, out)
+			}
+		}
+	}
 }
