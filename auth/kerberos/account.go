@@ -25,16 +25,14 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 )
 
-const (
-	// maxKeysTried limits the keys that one login shows to the KDC, which counts each wrong one towards a lockout.
-	maxKeysTried = 3
-	maxReferrals = 6
-)
+// maxKeysTried limits the keys that one login shows to the KDC, which counts each wrong one towards a lockout.
+const maxKeysTried = 3
 
 // account is what a client's files held at one time. It is immutable. Its methods ask the KDC, and keep no ticket.
 type account struct {
 	name     types.PrincipalName
 	realm    string
+	conf     *Conf
 	settings *config.Config
 
 	keys   *keytab.Keytab     // only the account's, the most likely first; nil with a ticket cache
@@ -72,7 +70,7 @@ func readTicketCache(conf *Conf, path string) (*account, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the ticket cache %s (it must be a file; kinit -c FILE:PATH creates one): %w", path, err)
 	}
-	a := &account{name: cache.GetClientPrincipalName(), realm: cache.GetClientRealm(), cached: map[string]*ticket{}}
+	a := &account{name: cache.GetClientPrincipalName(), realm: cache.GetClientRealm(), conf: conf, cached: map[string]*ticket{}}
 	for _, e := range cache.GetEntries() {
 		t := &ticket{client: a.name, realm: a.realm, key: e.Key, replaceAt: e.EndTime, end: e.EndTime}
 		if err := t.sealed.Unmarshal(e.Ticket); err != nil {
@@ -118,7 +116,7 @@ func newKeytabAccount(conf *Conf, name Name, path string, data []byte) (*account
 	}
 	slices.SortStableFunc(settings.LibDefaults.DefaultTktEnctypeIDs, func(a, b int32) int { return cmp.Compare(rank[b], rank[a]) })
 	return &account{name: types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name.withoutRealm()), realm: name.Realm,
-		settings: settings, keys: table, digest: sha256.Sum256(data)}, nil
+		conf: conf, settings: settings, keys: table, digest: sha256.Sum256(data)}, nil
 }
 
 // logIn returns a ticket-granting ticket.
@@ -223,51 +221,4 @@ func (a *account) requestTGT(proof types.PADataSequence) (*ticket, error) {
 		return newTicket(&response.KDCRepFields), nil
 	}
 	return nil, fmt.Errorf("%w: none decrypts its response, which has encryption type %d", ErrKeyRejected, response.EncPart.EType)
-}
-
-// requestServiceTicket returns a ticket for service/host in a realm.
-func (a *account) requestServiceTicket(tgt *ticket, service, realm string) (t *ticket, err error) {
-	if realm != a.realm {
-		if tgt, err = a.requestTicket(tgt, types.NewPrincipalName(nametype.KRB_NT_SRV_INST, "krbtgt/"+realm), a.realm); err != nil {
-			return nil, err
-		}
-	}
-	if t, err = a.requestTicket(tgt, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, service), realm); err != nil {
-		return nil, err
-	}
-	if err := checkSessionKey(t.key); err != nil {
-		return nil, err
-	}
-	return t, nil
-}
-
-// requestTicket does a TGS exchange, and follows referrals to other realms (RFC 6806 §8).
-func (a *account) requestTicket(tgt *ticket, service types.PrincipalName, realm string) (*ticket, error) {
-	for range maxReferrals {
-		request, err := messages.NewTGSReq(tgt.client, realm, a.settings, tgt.sealed, tgt.key, service, false)
-		if err != nil {
-			return nil, err
-		}
-		der, err := askKDC(a.settings, realm, &request)
-		if err != nil {
-			return nil, err
-		}
-		var response messages.TGSRep
-		if err := response.Unmarshal(der); err != nil {
-			return nil, err
-		}
-		if err := response.DecryptEncPart(tgt.key); err != nil {
-			return nil, err
-		}
-		if _, err := response.Verify(a.settings, request); err != nil {
-			return nil, err
-		}
-		t, issuedFor := newTicket(&response.KDCRepFields), response.DecryptedEncPart.SName
-		next, isReferral := strings.CutPrefix(issuedFor.PrincipalNameString(), "krbtgt/")
-		if !isReferral || issuedFor.Equal(service) {
-			return t, nil
-		}
-		tgt, realm = t, next
-	}
-	return nil, errors.New("too many referrals to other realms")
 }

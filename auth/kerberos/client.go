@@ -194,7 +194,7 @@ func (c *Client) requestTicket(host string, afresh bool) (t *ticket, err error) 
 	if loginErr != nil && !tgt.isValid(time.Now()) {
 		return nil, loginErr
 	}
-	t, err = a.requestServiceTicket(tgt, c.options.ServiceName+"/"+host, cmp.Or(a.settings.ResolveRealm(host), a.realm))
+	t, err = a.requestHostTicket(tgt, c.options.ServiceName, host)
 	switch {
 	case err == nil, errors.Is(err, ErrNoKDC), errors.Is(err, ErrUnknownService):
 		return t, err

@@ -242,3 +242,29 @@ func TestTicketForAServiceOfATrustingRealm(t *testing.T) {
 		return err
 	})
 }
+
+func TestTicketOverSeveralTrusts(t *testing.T) {
+	s := newSite(t, "")
+	// Each realm trusts the one before it. The last one is outside the hierarchy, and [domain_realm] has none of the hosts.
+	realms := []string{kerberostest.Realm, "A." + kerberostest.Realm, "B.A." + kerberostest.Realm, "FAR.TEST"}
+	for i, realm := range realms[1:] {
+		s.editConf("[domain_realm]", fmt.Sprintf(" %s = {\n kdc = %s\n kdc_tcp_listen = %[2]s\n database_name = %s/db\n key_stash_file = %[3]s/stash\n"+
+			" reject_bad_transit = false\n }\n[domain_realm]", realm, peers.HoldAddress(t), t.TempDir()))
+		s.kdc.Run("kdb5_util", "create", "-s", "-r", realm, "-P", "master")
+		for _, side := range []string{realms[i], realm} {
+			s.kdc.Run("kadmin.local", "-r", side, "addprinc", "-pw", "shared", "krbtgt/"+realm+"@"+realms[i])
+		}
+		s.kdc.Run("kadmin.local", "-r", realm, "addprinc", "-randkey", "kafka/host."+strings.ToLower(realm)+"@"+realm)
+		kdc := exec.CommandContext(t.Context(), "krb5kdc", "-n", "-r", realm)
+		kdc.Env = s.kdc.Env()
+		s.must(kdc.Start())
+		t.Cleanup(func() { kdc.Wait() })
+	}
+	s.editConf("[domain_realm]", fmt.Sprintf("[capaths]\n %s = {\n FAR.TEST = %s\n FAR.TEST = %s\n }\n[domain_realm]", realms[0], realms[1], realms[2]))
+	for _, realm := range realms[1:] {
+		testkit.Eventually(t, "a ticket in "+realm, func() error {
+			_, _, err := s.client.Authenticate(t.Context(), "host."+strings.ToLower(realm))
+			return err
+		})
+	}
+}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
 	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/barnabas-broker/barnabas/auth"
 )
@@ -30,7 +32,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	t, err := a.requestServiceTicket(tgt, m.service.withoutRealm(), m.service.Realm)
+	t, err := a.requestServiceTicket(tgt, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, m.service.withoutRealm()), m.service.Realm)
 	if err != nil {
 		return fmt.Errorf("get a ticket for %v: %w", m.service, err)
 	}
