@@ -41,7 +41,7 @@ func ParseGroups(text string) (map[auth.Principal][]auth.Principal, error) {
 }
 
 // GroupPrincipalType is the principal type with which an ACL names a group of principals, as in Group:ops.
-const GroupPrincipalType = "Group"
+const GroupPrincipalType = auth.GroupType
 
 // WithGroups returns a copy of s in which groups take the place of [Options.Groups]; with nil, the options apply again.
 // The groups are a part of the snapshot so that they change together with the ACLs, and a change empties every [Cache].

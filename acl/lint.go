@@ -3,8 +3,6 @@ package acl
 import (
 	"slices"
 	"strings"
-
-	"github.com/barnabas-broker/barnabas/auth"
 )
 
 // Finding is one thing about an ACL that its author may not want.
@@ -75,16 +73,8 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 	} else if h.address.Is6() && HostText(h.address) != b.Host {
 		add(Inert, nil, "Apache Kafka matches this address only if it is written as "+HostText(h.address)+"; Barnabas accepts any notation")
 	}
-	who, ok := parsePrincipal(b.Principal)
-	switch {
-	case !ok || who.Name == "" || who.Type == "":
-		add(Inert, nil, "its principal is not of the form Type:name, so it matches no client")
-	case who.Name == Wildcard && who.Type != "User":
-		add(Inert, nil, "only User:* matches all principals")
-	case strings.HasSuffix(who.Name, "*") && who != wildcardPrincipal:
-		add(Inert, nil, "a * at the end of a principal is not a wildcard")
-	case who.IsAccount() && !auth.IsAccountName(who.Name):
-		add(Inert, nil, "an account has its domain in upper case, as in Account:alice@EXAMPLE.COM")
+	if mistake := PrincipalMistake(b.Principal); mistake != "" {
+		add(Inert, nil, mistake)
 	}
 	if b.PatternType == Literal && strings.HasSuffix(b.ResourceName, "*") && b.ResourceName != Wildcard && b.ResourceType != UserResource {
 		add(Inert, nil, "a * at the end of a literal name is not a wildcard: did you mean a prefixed ACL?")
@@ -102,7 +92,7 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 	changes := slices.Contains([]Operation{All, Write, Delete, Alter, AlterConfigs}, b.Operation)
 	readsTopics := b.ResourceType == TopicResource && b.Operation == Read
 	switch gain := b.privilegeEscalation(o); {
-	case who == wildcardPrincipal && b.Operation != Describe && b.Operation != DescribeConfigs:
+	case b.Principal == WildcardPrincipal && b.Operation != Describe && b.Operation != DescribeConfigs:
 		add(TooWide, nil, "allows "+b.Operation.Name()+" to all principals, including anonymous connections")
 	case gain != "":
 		add(TooWide, nil, gain)

@@ -93,10 +93,9 @@ func (r Resource) String() string { return r.Type.Name() + ":" + Literal.String(
 
 // parsePrincipal splits Type:name at the first colon.
 func parsePrincipal(text string) (auth.Principal, bool) {
-	kind, name, ok := strings.Cut(text, ":")
-	if !ok {
+	if !strings.Contains(text, ":") {
 		// The empty type ensures that this never matches, because every connection's principal has a type.
 		return auth.Principal{Name: text}, false
 	}
-	return auth.Principal{Type: kind, Name: name}, true
+	return auth.ParsePrincipal(text), true
 }

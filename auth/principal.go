@@ -30,14 +30,17 @@ const (
 )
 
 // WithGroups returns p with the named groups in the place of its own. It fails if there are too many or a name is invalid.
-// It never leaves a group out, because an ACL may deny something to that group.
+// It never leaves a group out, because an ACL may deny something to that group. Each gets its [NormalGroupName].
 func (p Principal) WithGroups(names []string) (Principal, error) {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	for _, name := range names {
+	names = slices.Clone(names)
+	for i, name := range names {
 		if name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 			return Principal{}, fmt.Errorf("%.100q is not a valid name of a group", name)
 		}
+		names[i] = NormalGroupName(name)
 	}
+	slices.Sort(names)
+	names = slices.Compact(names)
 	p.Groups = strings.Join(names, GroupSeparator)
 	if len(names) > MaxGroups || len(p.Groups) > MaxGroupsBytes {
 		return Principal{}, fmt.Errorf("there are %d groups with %d bytes; the limits are %d and %d", len(names), len(p.Groups), MaxGroups, MaxGroupsBytes)
@@ -69,8 +72,15 @@ func (p Principal) String() string { return p.Type + ":" + p.Name }
 // User returns the principal of a user's name.
 func User(name string) Principal { return Principal{Type: "User", Name: name} }
 
-// ParsePrincipal is the inverse of [Principal.String]. Text without a colon becomes the Type, with an empty Name.
+// ParsePrincipal is the inverse of [Principal.String]. Text without a colon becomes the Type, with an empty Name. A group gets its
+// [NormalGroupName].
 func ParsePrincipal(text string) Principal {
 	kind, name, _ := strings.Cut(text, ":")
+	if kind == GroupType {
+		name = NormalGroupName(name)
+	}
 	return Principal{Type: kind, Name: name}
 }
+
+// IsUserOrAccount reports whether p has a type that a login can give.
+func (p Principal) IsUserOrAccount() bool { return p.Type == "User" || p.IsAccount() }
