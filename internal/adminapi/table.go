@@ -21,7 +21,7 @@ func Methods() []*Info {
 		Clients.Info(), TopicTraffic.Info,
 		LagSeconds.Info, Backlogs.Info,
 		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info,
-		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
+		SecurityFacts.Info, CheckNames.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
 		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
@@ -204,6 +204,12 @@ var (
 	SecurityFacts = newMethod[None, *facts.Broker](Info{
 		Name: "security.facts", Doc: "the broker's listeners, certificates, authorizer and weak settings",
 		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+	}, nil)
+
+	// CheckNames also needs one of the permissions in Filters.
+	CheckNames = newMethod[facts.NameQuestion, map[string]facts.NameFinding](Info{
+		Name: "security.check-names", Doc: "the principals of a list that no login can have, with their right spelling",
+		OnCluster: all(acl.Describe), Filters: []Permission{{acl.DescribeConfigs, acl.ClusterResource}, {acl.Alter, acl.ClusterResource}},
 	}, nil)
 
 	UnusedACLs = newPaged[None](Info{

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/aclflags"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
@@ -97,9 +100,22 @@ For example:
 				if err := a.CreateACLs(ctx, list); err != nil {
 					return err
 				}
+				e.warnOfDeniedNames(ctx, a, list)
 				return e.showACLs(list)
 			})
 		},
+	}
+}
+
+// warnOfDeniedNames comes after the creation, because a slow directory must not delay a Deny.
+func (e *env) warnOfDeniedNames(ctx context.Context, a *admin, list []acl.Binding) {
+	var q facts.NameQuestion
+	for i := range list {
+		q.Add(&list[i])
+	}
+	found := a.CheckDeniedNames(ctx, q)
+	for _, principal := range slices.Sorted(maps.Keys(found)) {
+		printLine(e.Stderr, "warning: %s", found[principal].Warning(principal))
 	}
 }
 

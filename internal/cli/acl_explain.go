@@ -92,7 +92,7 @@ func parseExplainAction(args []string, host string) (q acl.Action, err error) {
 	if !ok || kind == "" || name == "" {
 		return q, cmdline.Usagef("%q is not a principal such as User:alice", args[0])
 	}
-	q.Principal = auth.Principal{Type: kind, Name: name}
+	q.Principal = auth.ParsePrincipal(args[0])
 	if q.Operation, err = aclflags.ParseOperation(args[1]); err != nil {
 		return q, err
 	}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -37,6 +39,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 					return err
 				}
 				found := authorizer.Snapshot().Lint(acl.LintOptions{TopicExists: func(name string) bool { return m.Topics.Has(name) }})
+				found = e.lintDeniedNames(ctx, a, authorizer.Snapshot(), found)
 				if adminURL != "" {
 					unused, err := unusedACLs(ctx, adminURL)
 					if err != nil {
@@ -57,6 +60,27 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 			})
 		},
 	}
+}
+
+// lintDeniedNames adds the denials that match no client. They replace the findings on their spelling, which know no directory.
+func (e *env) lintDeniedNames(ctx context.Context, a *admin, acls *acl.Snapshot, found []acl.Finding) []acl.Finding {
+	var q facts.NameQuestion
+	for b := range acls.Bindings() {
+		q.Add(b)
+	}
+	names := a.CheckDeniedNames(ctx, q)
+	found = slices.DeleteFunc(found, func(f acl.Finding) bool {
+		return f.Binding.Permission == acl.Deny && f.Text == acl.PrincipalMistake(f.Binding.Principal)
+	})
+	for _, b := range acls.Matching(&acl.Everything) {
+		if f := names[b.Principal]; f.IsUnchecked {
+			printLine(e.Stderr, "warning: %s", f.Warning(b.Principal))
+			delete(names, b.Principal)
+		} else if f.IsCertain() && b.Permission == acl.Deny {
+			found = append(found, acl.Finding{Kind: acl.Inert, Binding: b, Text: f.Warning(b.Principal)})
+		}
+	}
+	return found
 }
 
 // lintFinding is one line of lint's result.

@@ -180,9 +180,6 @@ func addChoiceFlag[T ~string](f *cmdline.FlagSet, p *T, name string, choices ...
 }
 
 func (s *auditFilter) run(e *env, paths []string) error {
-	if s.principal != "" && !strings.Contains(s.principal, ":") {
-		s.principal = "User:" + s.principal
-	}
 	w := bufio.NewWriter(e.Stdout)
 	defer w.Flush() //nolint:errcheck // matters only after another error
 	for _, path := range paths {
@@ -210,7 +207,7 @@ func (s *auditFilter) run(e *env, paths []string) error {
 }
 
 func (s *auditFilter) matches(e *audit.Event) bool {
-	return cmp.Or(s.principal, e.Principal) == e.Principal && cmp.Or(s.peer, e.Peer) == e.Peer && s.matchesCredential(e) &&
+	return s.matchesPrincipal(e.Principal) && cmp.Or(s.peer, e.Peer) == e.Peer && s.matchesCredential(e) &&
 		cmp.Or(s.kind, e.Kind) == e.Kind && cmp.Or(s.outcome, e.Outcome) == e.Outcome &&
 		strings.EqualFold(cmp.Or(s.api, e.API), e.API) && strings.EqualFold(cmp.Or(s.operation, e.Operation), e.Operation) &&
 		!e.Time.Before(s.since) && (s.until.IsZero() || e.Time.Before(s.until)) &&
@@ -269,4 +266,12 @@ func formatAuditEntry(e *audit.Entry) string {
 		words = append(words, fmt.Sprintf("(and %d like it)", e.Repeated))
 	}
 	return session.EscapeControls(strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " "))
+}
+
+// matchesPrincipal takes a name without a type for that of a user or an account.
+func (s *auditFilter) matchesPrincipal(principal string) bool {
+	if strings.Contains(s.principal, ":") {
+		return principal == s.principal
+	}
+	return s.principal == "" || principal == "User:"+s.principal || principal == "Account:"+s.principal
 }

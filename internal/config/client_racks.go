@@ -86,11 +86,11 @@ func parseRackConsumers(value string) (c RackConsumers, _ error) {
 		kind, name, _ := strings.Cut(entry, ":")
 		switch {
 		case entry == "":
-		case strings.Contains(name, "User:"), strings.Contains(name, "ClientId:"):
+		case strings.Contains(name, "User:"), strings.Contains(name, "Account:"), strings.Contains(name, "ClientId:"):
 			return RackConsumers{}, fmt.Errorf("%q needs semicolons between its entries", entry)
 		case strings.Contains(strings.TrimSuffix(name, "*"), "*"):
 			return RackConsumers{}, fmt.Errorf("%q may have a * only at its end", entry)
-		case kind == "User" && name != "":
+		case (kind == "User" || kind == "Account") && name != "":
 			c.users = append(c.users, name)
 		case kind == "ClientId" && name != "":
 			c.clientIDs = append(c.clientIDs, name)

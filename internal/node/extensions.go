@@ -39,8 +39,9 @@ type Host struct {
 	NamedLogger   func(name string) *slog.Logger
 	InCharge      func() bool // reports whether this broker does the work that only one may do
 	IsQuorumLost  func() bool
-	Controller    func() int32 // returns the broker that takes requests for the controller
-	EnableHistory func()       // starts to record the figures for the console's charts
+	Controller    func() int32          // returns the broker that takes requests for the controller
+	EnableHistory func()                // starts to record the figures for the console's charts
+	Security      func() *facts.Summary // describes the authorizer and all listeners
 }
 
 // HTTPListeners are those of barnabas.http.listeners, barnabas.console.listener and barnabas.metrics.listener, with the schema registry.
@@ -81,7 +82,7 @@ type HTTPServer interface {
 
 func (n *Node) host() Host {
 	return Host{Network: n.opts.Env.Network, Broker: n.broker, Monitored: brokerMonitorSource{n}, NamedLogger: n.namedLogger, InCharge: n.hasLowestLiveID,
-		IsQuorumLost: n.watch.IsQuorumLost, Controller: n.controllerForRequests, EnableHistory: n.recorder.EnableHistory}
+		IsQuorumLost: n.watch.IsQuorumLost, Controller: n.controllerForRequests, EnableHistory: n.recorder.EnableHistory, Security: n.securitySummary}
 }
 
 // controllerForRequests returns the broker that takes requests for the controller. Each broker forwards them, except on ZooKeeper.

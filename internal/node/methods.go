@@ -3,14 +3,17 @@ package node
 import (
 	"context"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // registerMethods adds the methods whose responses come from several parts of the node.
 func (n *Node) registerMethods(mux *adminapi.Mux) {
 	adminapi.Handle(mux, adminapi.SecurityFacts, n.securityFacts)
+	adminapi.Handle(mux, adminapi.CheckNames, n.checkNames)
 	adminapi.Handle(mux, adminapi.UnappliedBrokers, n.unappliedBrokers)
 	adminapi.Handle(mux, adminapi.KeyStatus, n.keyStatus)
 	adminapi.Handle(mux, adminapi.RotateOperatorKey,
@@ -52,6 +55,21 @@ func (n *Node) securityFacts(context.Context, adminapi.Filter, adminapi.None) (*
 		f.Mirrors = append(f.Mirrors, facts.Mirror{Name: m.Name, From: m.From, CopiesACLs: m.ACLs && !m.Closed})
 	}
 	return f, nil
+}
+
+// checkNames reveals names of the directory and of the list of groups, so Describe alone is not enough.
+func (n *Node) checkNames(_ context.Context, may adminapi.Filter, q facts.NameQuestion) (map[string]facts.NameFinding, error) {
+	if may(acl.DescribeConfigs, acl.Cluster()) || may(acl.Alter, acl.Cluster()) {
+		return n.broker.Parts().Security.CheckNames(n.securitySummary(), q), nil
+	}
+	return nil, protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "this user lacks DescribeConfigs on the cluster")
+}
+
+// securitySummary describes the authorizer and all listeners.
+func (n *Node) securitySummary() *facts.Summary {
+	s := n.broker.SecurityFacts().Summary
+	s.Listeners = append(s.Listeners, n.listenerFacts()...)
+	return &s
 }
 
 // listenerFacts describes the protection of the controller listener, the HTTP listeners and the administration port.

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -103,6 +104,7 @@ func (c *fixture) calls() []call {
 		paged(adminapi.Clients, none, has("requestsPerSecond")),
 		forTopics(adminapi.TopicTraffic, c.topics.names(), each(c.topics, brokerCount)),
 		single(adminapi.SecurityFacts, none, has("CLIENTS")),
+		single(adminapi.CheckNames, facts.NameQuestion{Principals: []string{"Group:absent"}}, has("Group:absent")),
 		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
 		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),
 		single(adminapi.KeyStatus, none),

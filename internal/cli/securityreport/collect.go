@@ -26,6 +26,7 @@ type cluster struct {
 	allResponded bool
 	acls         *acl.Snapshot // nil if they could not be read
 	topics       []Topic       // by name
+	deniedNames  map[string]facts.NameFinding
 	notSeen      []string
 	incidents    []incident.Incident // the open ones of all brokers
 }
@@ -54,6 +55,11 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 	c.readEncryption(ctx, nodes.Newest)
 	if list, err := nodes.Newest.DescribeACLs(ctx, &acl.Everything); err == nil {
 		c.acls = acl.NewSnapshot(slices.Values(list))
+		var q facts.NameQuestion
+		for i := range list {
+			q.Add(&list[i])
+		}
+		c.deniedNames = nodes.Newest.CheckDeniedNames(ctx, q)
 	} else if !errors.Is(err, kerr.SecurityDisabled) {
 		c.addMissing("ACLs, for which Describe on the cluster is needed: %v", err)
 	}

@@ -3,6 +3,7 @@ package securityreport
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -102,6 +103,13 @@ func (r *Report) checkCertificates() {
 func (r *Report) checkACLs(c *cluster) {
 	if c.acls == nil || c.acls.Len() == 0 {
 		return
+	}
+	for _, principal := range slices.Sorted(maps.Keys(c.deniedNames)) {
+		if f := c.deniedNames[principal]; f.IsUnchecked {
+			r.addMissing("Whether the Deny for %s matches a client: %s", principal, f.Reason)
+		} else {
+			r.add(Finding{Kind: "inert-deny", Text: "No effect: " + f.Warning(principal) + ".", Advice: "Correct the name; barnabas acl lint lists its ACLs."})
+		}
 	}
 	broad := map[acl.Binding]bool{}
 	revealsSecrets := func(b *facts.Broker) bool { return !b.HidesTokenSecrets }

@@ -13,15 +13,14 @@ import (
 // useless denial does not show, so the rules for denials are stricter.
 
 const (
-	principalForm = "a principal is written as User:alice, with a capital U and no space after the colon"
-	topicForm     = "the name of a topic has only ASCII letters, digits, '.', '_' and '-', so this ACL matches no topic; it is no regular expression"
-	hostForm      = "hosts are IP addresses or networks, such as 10.0.0.0/8; brokers do not look up names"
+	topicForm = "the name of a topic has only ASCII letters, digits, '.', '_' and '-', so this ACL matches no topic; it is no regular expression"
+	hostForm  = "hosts are IP addresses or networks, such as 10.0.0.0/8; brokers do not look up names"
 )
 
 // neverMatches returns why an entry can match no request, or "".
 func (e *aclEntry) neverMatches() string {
 	if isMisspelledUser(e.Principal) {
-		return principalForm
+		return acl.PrincipalMistake(e.Principal)
 	}
 	for _, topic := range slices.Concat(e.Topics, e.OutputTopics) {
 		switch name := strings.TrimSuffix(topic, "*"); {
@@ -50,8 +49,6 @@ func deniesNothing(b *acl.Binding) string {
 	switch {
 	case b.Permission != acl.Deny:
 		return ""
-	case strings.HasSuffix(b.Principal, "*") && b.Principal != acl.WildcardPrincipal:
-		return "a * in a principal is no wildcard, except in User:*"
 	case isNamedTopic && !canBeginTopic(b.ResourceName):
 		return topicForm
 	case b.PatternType == acl.Prefixed && b.ResourceName == acl.Wildcard:
@@ -59,7 +56,7 @@ func deniesNothing(b *acl.Binding) string {
 	case !isHost(b.Host):
 		return hostForm
 	}
-	return ""
+	return acl.PrincipalMistake(b.Principal)
 }
 
 // checkDeniedOperations rejects a denial if no request needs one of its operations on that type of resource.

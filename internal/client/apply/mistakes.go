@@ -1,12 +1,15 @@
 package apply
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // noteLikelyMistakes notes entries that a cluster accepts, and that are often typing errors.
@@ -26,6 +29,9 @@ func (p *planner) noteLikelyMistakes() {
 		users[login.User] = true
 	}
 	for _, a := range p.declared.ACLs {
+		if found, ok := p.state.DeniedNames[a.Principal]; ok && a.Permission == acl.Deny {
+			notes = append(notes, fmt.Sprintf("%s: %s", a.At, found.Warning(a.Principal)))
+		}
 		if p.state.ACLs[a.Binding] {
 			continue
 		}
@@ -42,4 +48,16 @@ func (p *planner) noteLikelyMistakes() {
 	}
 	slices.Sort(notes)
 	p.Notes = append(p.Notes, slices.Compact(notes)...)
+}
+
+// checkDeniedNames checks the principals of the declared denials, with the groups that the cluster has after the plan.
+func (c *Cluster) checkDeniedNames(ctx context.Context, d *Declaration) map[string]facts.NameFinding {
+	var q facts.NameQuestion
+	for _, a := range d.ACLs {
+		q.Add(&a.Binding)
+	}
+	if v, isDeclared := d.Settings[metadata.PrincipalGroupsKey]; isDeclared {
+		q.Groups = parseMembers(v.Text)
+	}
+	return c.Admin.CheckDeniedNames(ctx, q)
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
@@ -101,12 +101,17 @@ func (p *planner) planACLs() {
 // planSurplusACL deletes an ACL that the files lack, or reports it. It returns false if neither the resource nor the
 // principal belongs to the files. principals has those of the declared ACLs.
 func (p *planner) planSurplusACL(b *acl.Binding, principals map[string]bool) bool {
-	user, isUser := strings.CutPrefix(b.Principal, "User:")
+	who := auth.ParsePrincipal(b.Principal)
+	user, isUser := who.Name, who.IsUserOrAccount()
 	_, isDeclared := p.declared.Users[user]
+	if who.IsAccount() {
+		isDeclared = principals[b.Principal] // it has no password here, so its ACLs declare it
+	}
 	isOfDeclaredUser := isUser && isDeclared
-	mayPruneUser := p.options.Prune.hasUser(user) && len(p.options.Confine) == 0 && user != p.options.User
+	// The name of a login does not show which account runs the plan, so an account loses no ACL outside the prefixes.
+	mayPruneUser := p.options.Prune.hasUser(user) && len(p.options.Confine) == 0 && user != p.options.User && !who.IsAccount()
 	isInside := p.options.Prune.hasACL(b)
-	isOfDeletedUser := isUser && !isDeclared && p.losesPassword[user]
+	isOfDeletedUser := who.Type == "User" && !isDeclared && p.losesPassword[user]
 	// A user has no password to delete if it has a certificate, or if an earlier run has deleted the password.
 	isOfAbsentUser := isUser && !isDeclared && p.options.Prune.hasUser(user) && !principals[b.Principal] && user != p.options.User
 	// Other files may own the resource, and a denial must stay for a user that can log in by another mechanism.

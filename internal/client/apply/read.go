@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -329,8 +330,8 @@ func (r *reader) addUser(u userEntry) {
 
 // checkUserName rejects a principal in the place of a name. Brokers would accept it as the name of another user.
 func (r *reader) checkUserName(at Position, name string) {
-	if strings.HasPrefix(name, "User:") {
-		r.problems.Add(at, "only the principal of an ACL begins with User:; write the name without it")
+	if who := auth.ParsePrincipal(name); who.IsUserOrAccount() && who.Type != name {
+		r.problems.Add(at, "only the principal of an ACL begins with %s:; write the name without it", who.Type)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -89,14 +90,17 @@ func (p *planner) membersAfter() map[string][]string {
 	return p.state.Authorizers.Members
 }
 
-// principalsOf returns the principals whose ACLs apply to one of the users: their own, User:* and their groups.
-func principalsOf(users []string, members map[string][]string) map[string]bool {
+// principalsOf returns the principals whose ACLs apply to one of the users or accounts: their own, User:* and their groups.
+func principalsOf(users []string, members map[string][]string, accounts ...string) map[string]bool {
 	own := map[string]bool{}
+	for _, principal := range accounts {
+		own[principal] = true
+	}
 	for _, name := range users {
 		own["User:"+name] = true
 	}
 	all := maps.Clone(own)
-	all[acl.WildcardPrincipal] = len(users) > 0
+	all[acl.WildcardPrincipal] = len(own) > 0
 	for group, principals := range members {
 		all[group] = slices.ContainsFunc(principals, func(principal string) bool { return own[principal] })
 	}
@@ -114,14 +118,21 @@ func (p *planner) planSuperUsers() {
 			p.Notes = append(p.Notes, "user "+name+" is not in super.users; only the settings of the brokers can change that")
 		}
 	}
-	if len(p.declared.Users) > 0 {
+	accounts := p.declared.accounts()
+	for _, account := range accounts {
+		if known.SuperUsers[account] { // the files have no mark for it
+			p.noteUnknownPermissions(account + " has all permissions, because it is in super.users")
+		}
+	}
+	if len(p.declared.Users)+len(accounts) > 0 {
 		p.noteUnknownPermissions(known.Gaps...)
 	}
 }
 
 // planSharedACLs reports those of the kept ACLs that allow a declared user something, and are for another principal.
 func (p *planner) planSharedACLs(kept []acl.Binding) {
-	applies := principalsOf(slices.Collect(maps.Keys(p.declared.Users)), p.membersAfter())
+	accounts := p.declared.accounts()
+	applies := principalsOf(slices.Collect(maps.Keys(p.declared.Users)), p.membersAfter(), accounts...)
 	hasOtherGroup := false
 	for i := range kept {
 		switch b := &kept[i]; {
@@ -139,6 +150,20 @@ func (p *planner) planSharedACLs(kept []acl.Binding) {
 	if hasOtherGroup && len(withPassword) < len(p.declared.Users) {
 		p.noteUnknownPermissions("the groups that a user gets from its certificate or access token are not compared")
 	}
+	if hasOtherGroup && len(accounts) > 0 {
+		p.noteUnknownPermissions("the groups that an account has in its directory are not compared")
+	}
+}
+
+// accounts returns the principals of the accounts that the ACLs name.
+func (d *Declaration) accounts() (all []string) {
+	for _, a := range d.ACLs {
+		if auth.ParsePrincipal(a.Principal).IsAccount() {
+			all = append(all, a.Principal)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 func (p *planner) noteUnknownPermissions(notes ...string) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	schemadoc "github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -51,6 +52,7 @@ type State struct {
 
 	HasNoAuthorizer bool
 	Authorizers     Authorizers
+	DeniedNames     map[string]facts.NameFinding // for the principals of the declared denials
 
 	brokers []int32 // the live ones
 }
@@ -104,11 +106,12 @@ func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State,
 		acls:     len(d.ACLs)+len(d.Users) > 0 || prunes || declaresGroups,
 		quotas:   len(d.Quotas) > 0 || prunes,
 
-		authorizers: len(d.Users) > 0 || declaresGroups,
+		authorizers: len(d.Users)+len(d.accounts()) > 0 || declaresGroups,
 	})
 	if err != nil {
 		return nil, err
 	}
+	s.DeniedNames = c.checkDeniedNames(ctx, d)
 	doomed := map[string]*TopicState{}
 	for name, t := range s.Topics {
 		if o.Prune.has(name) && !declared[name] {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -147,4 +148,9 @@ func LacksAlterOnCluster(ctx context.Context, to kmsg.Requestor) bool {
 // down. Only the controllers of Barnabas know them.
 func (a *Admin) UnappliedBrokers(ctx context.Context) ([]int32, error) {
 	return adminapi.UnappliedBrokers.Call(ctx, a.target, adminapi.None{})
+}
+
+// CheckDeniedNames is [adminapi.CheckDeniedNames] at the broker that gets the requests.
+func (a *Admin) CheckDeniedNames(ctx context.Context, q facts.NameQuestion) map[string]facts.NameFinding {
+	return adminapi.CheckDeniedNames(ctx, a.target, q)
 }

@@ -107,7 +107,8 @@ func (w *httpListeners) Open(ctx context.Context, host node.Host) error {
 // listenConsole opens the listener of the console.
 func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, host node.Host) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger, Memory: w.broker.Memory,
-		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: host.IsQuorumLost, Controller: host.Controller})
+		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: host.IsQuorumLost, Controller: host.Controller,
+		WithDirectoryGroups: w.broker.Parts().Security.WithDirectoryGroups})
 	provider, err := w.oidcProvider(l)
 	if err != nil {
 		return err

@@ -116,14 +116,15 @@ type explainAccessPage struct {
 	MemberOf                               string // the groups of a login, separated by |
 	Operations, Types                      []string
 
-	Verdict string // empty until the form has been submitted
-	Allowed bool
-	ACLs    []evaluatedACLRow // the ACLs that cover the resource
-	More    int               // number of further ACLs that are not shown
-	Remedy  *denialRemedy
-	Note    string
-	Command string
-	Failure *displayedError
+	Verdict  string // empty until the form has been submitted
+	Allowed  bool
+	ACLs     []evaluatedACLRow // the ACLs that cover the resource
+	More     int               // number of further ACLs that are not shown
+	Remedy   *denialRemedy
+	Note     string
+	Warnings []string
+	Command  string
+	Failure  *displayedError
 }
 
 type evaluatedACLRow struct {
@@ -146,7 +147,7 @@ func (v *pageRequest) serveExplainAccess() error {
 // action parses the form's fields into the action to be authorized.
 func (p *explainAccessPage) action() (a acl.Action, err error) {
 	kind, name, _ := strings.Cut(p.Principal, ":")
-	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation),
+	a = acl.Action{Principal: auth.ParsePrincipal(p.Principal), Operation: acl.ParseOperation(p.Operation),
 		Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}
 	if a.Resource.Type == acl.ClusterResource {
 		a.Resource = acl.Cluster()
@@ -188,10 +189,14 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 	if err != nil {
 		return err
 	}
+	knowsGroups := p.MemberOf != ""
 	options := acl.Options{ProtectedTopics: v.who.Context.Config().Broker().Authorization.ProtectedTopics}
 	if own := v.who.Context.ACLs; own != nil && v.who.MayQuietly(acl.Alter, acl.Cluster()) {
 		options = own.Options()
 		options.Groups = own.Groups()
+		if !knowsGroups && a.Principal.IsAccount() {
+			a.Principal, knowsGroups = v.h.options.WithDirectoryGroups(a.Principal)
+		}
 	} else {
 		p.Note = "This is what the ACLs say. Super users, " +
 			"groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."
@@ -209,6 +214,10 @@ func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 		p.Note = "barnabas.acl.dry.run is on: the broker reports this denial, and lets the request pass."
 	}
 	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
+	if !knowsGroups && x.HasOtherGroups() && x.Decision.Reason != acl.SuperUser {
+		p.Verdict += " This does not count the groups from its directory, token or certificate, which can change the result: enter them as “member of”."
+	}
+	p.Warnings = v.checkDeniedNames(covering[:min(len(covering), aclsOnPage)])
 	for _, c := range x.ACLs {
 		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow: aclRow{*c.Binding}, Decides: c.Binding == x.Decision.Binding, Why: c.Why})
 	}

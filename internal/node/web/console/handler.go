@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
@@ -44,6 +45,8 @@ type Options struct {
 	Controller func() int32
 	// IsQuorumLost reports whether this node is cut off from the metadata. Every page then says that it may be old.
 	IsQuorumLost func() bool
+	// WithDirectoryGroups adds the groups of an account, and reports whether it could read them.
+	WithDirectoryGroups func(auth.Principal) (auth.Principal, bool)
 }
 
 // Handler serves the pages.

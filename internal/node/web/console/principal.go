@@ -7,16 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // principalPage shows the passwords, ACLs and quotas of one principal.
 type principalPage struct {
 	Principal  string
-	User       string // the name after User:; empty for another type of principal, and for all users
+	User       string // the name after User: or Account:; empty for another type of principal, and for all users
 	Mechanisms []string
 	ACLs       []aclGroup // its own, then those of all users
 	More       int
+	Warnings   []string
 	Quotas     []quotaRow
 	Hidden     []displayedError
 }
@@ -27,9 +29,9 @@ func (v *pageRequest) principalPage() error {
 	if !strings.Contains(p.Principal, ":") {
 		return inputError("the URL does not specify a principal, such as User:alice")
 	}
-	names := []string{p.Principal}
-	if user, ok := strings.CutPrefix(p.Principal, "User:"); ok && p.Principal != allUsers {
-		p.User, names = user, append(names, allUsers)
+	who, names := auth.ParsePrincipal(p.Principal), []string{p.Principal}
+	if who.IsUserOrAccount() && p.Principal != allUsers {
+		p.User, names = who.Name, append(names, allUsers)
 	}
 	var all []aclRow
 	for _, name := range names {
@@ -43,9 +45,13 @@ func (v *pageRequest) principalPage() error {
 	}
 	p.More = max(0, len(all)-aclsOnPage)
 	p.ACLs = groupACLs(all[:len(all)-p.More])
+	p.Warnings = v.checkDeniedNames(all[:len(all)-p.More])
 	if p.User != "" {
 		var err error
-		if p.Mechanisms, err = v.mechanismsOf(p.User); err != nil {
+		if !who.IsAccount() {
+			p.Mechanisms, err = v.mechanismsOf(p.User)
+		}
+		if err != nil {
 			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 		}
 		if err = v.checkQuietly(acl.DescribeConfigs, acl.Cluster()); err == nil {

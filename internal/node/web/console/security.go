@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 )
 
 // aclsOnPage is the number of ACLs that a page lists.
@@ -21,6 +23,7 @@ type securityPage struct {
 	ACLs      []aclGroup
 	Shown     int // number of ACLs in ACLs
 	Total     int // number of ACLs that match Find
+	Warnings  []string
 	Hidden    []displayedError
 }
 
@@ -90,8 +93,26 @@ func (v *pageRequest) securityPage() error {
 	p.MoreUsers = max(0, len(p.Users)-aclsOnPage)
 	p.Users = p.Users[:len(p.Users)-p.MoreUsers]
 	p.Total, p.Shown = len(all), min(len(all), aclsOnPage)
-	p.ACLs = groupACLs(all[:p.Shown])
+	p.ACLs, p.Warnings = groupACLs(all[:p.Shown]), v.checkDeniedNames(all[:p.Shown])
 	return v.showPage("security", "Security", "security", p)
+}
+
+// checkDeniedNames returns a sentence for each principal whose Deny matches no client.
+func (v *pageRequest) checkDeniedNames(rows []aclRow) (warnings []string) {
+	if !v.who.MayQuietly(acl.DescribeConfigs, acl.Cluster()) && !v.who.MayQuietly(acl.Alter, acl.Cluster()) {
+		return nil
+	}
+	var q facts.NameQuestion
+	for i := range rows {
+		q.Add(&rows[i].Binding)
+	}
+	for principal, f := range adminapi.CheckDeniedNames(v.ctx, brokerRequestor{v.cluster, anyBroker}, q) {
+		if f.IsCertain() {
+			warnings = append(warnings, toSentence(f.Warning(principal)))
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
 }
 
 // users returns the users with SCRAM credentials.
