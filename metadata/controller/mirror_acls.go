@@ -140,10 +140,15 @@ func (d *mirrorDecision) syncACLs(wanted []metadata.ACL, withGroups bool) ([]met
 // denyAll returns the mirror's ACL that closes the resource of another ACL. A resource without any ACL would be open under
 // allow.everyone.if.no.acl.found.
 func (d *mirrorDecision) denyAll(a *metadata.ACL) metadata.ACL {
-	closing := metadata.ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: acl.Literal,
-		Principal: "User:*", Host: acl.Wildcard, Operation: acl.All, Permission: acl.Deny}
+	closing := DenyAll(a)
 	closing.ID = d.aclID(closing)
 	return closing
+}
+
+// DenyAll returns an ACL without an id that denies everything on the resource of a literal ACL.
+func DenyAll(a *metadata.ACL) metadata.ACL {
+	return metadata.ACL{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: acl.Literal,
+		Principal: acl.WildcardPrincipal, Host: acl.Wildcard, Operation: acl.All, Permission: acl.Deny}
 }
 
 // aclResource is the topic or group of a literal ACL.

@@ -21,7 +21,7 @@ type Report struct {
 	LeftOut         []string          `json:"leftOut,omitempty"`  // the topics of the source that the patterns do not select
 	Uncopied        []string          `json:"uncopied,omitempty"` // selected topics of the source whose copies were deleted here
 	Holds           []Hold            `json:"holds,omitempty"`
-	Problems        []string          `json:"problems,omitempty"` // they name no topic and no group
+	Problems        []string          `json:"problems,omitempty"` // in the status, they name no topic and no group
 	Notes           []string          `json:"notes,omitempty"`
 	// Differences is set in the plans and the results of switches and failbacks.
 	Differences []Difference `json:"differences,omitempty"`
@@ -32,6 +32,9 @@ type Report struct {
 	Coordinators int     `json:"coordinators,omitempty"`
 	Coordinated  []int32 `json:"coordinated,omitempty"`
 }
+
+// ACLProblem begins each of Report.Problems which says that permissions differ from those at the source. Plans show these.
+const ACLProblem = "ACLs: "
 
 // Hold says that offsets or positions of the source do not count here yet, because a topic lacks records.
 type Hold struct {

@@ -40,20 +40,21 @@ func (All) OpenAdminPort(ctx context.Context, opts *node.Options) (node.AdminPor
 func (All) Services(host node.Host) []node.Service {
 	b, parts := host.Broker, host.Broker.Parts()
 	mirrors := &mirror.Service{Options: mirror.Options{
-		NodeID:       b.NodeID,
-		Metadata:     b.Metadata,
-		Config:       b.Config,
-		Clock:        b.Clock,
-		Network:      host.Network,
-		Replicas:     b.Replicas,
-		Groups:       parts.Groups,
-		Peers:        parts.Peers,
-		EnsureTopic:  parts.EnsureTopic,
-		EnforcesACLs: b.ACLs != nil,
-		Audit:        func() *audit.Log { return b.Audit },
-		FullTenants:  b.FullTenants.Load,
-		InCharge:     host.InCharge,
-		Logger:       host.NamedLogger("mirror"),
+		NodeID:      b.NodeID,
+		Metadata:    b.Metadata,
+		Config:      b.Config,
+		Clock:       b.Clock,
+		Network:     host.Network,
+		Replicas:    b.Replicas,
+		Groups:      parts.Groups,
+		Peers:       parts.Peers,
+		EnsureTopic: parts.EnsureTopic,
+		Security:    host.Security,
+		CheckNames:  parts.Security.CheckNames,
+		Audit:       func() *audit.Log { return b.Audit },
+		FullTenants: b.FullTenants.Load,
+		InCharge:    host.InCharge,
+		Logger:      host.NamedLogger("mirror"),
 	}}
 	return []node.Service{mirrors}
 }

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -37,9 +39,17 @@ func (s *source) describeACLs(ctx context.Context, v *view) ([]kmsg.DescribeACLs
 func (l *link) syncACLs(ctx context.Context, v *view) error {
 	m := l.mirror.Load()
 	if !m.ACLs || m.Closed {
+		l.setACLProblems(nil)
 		return nil
 	}
 	resources, err := l.source.describeACLs(ctx, v)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	wasUnmatched := l.unmatched
+	l.mu.Unlock()
+	principals, err := l.readPrincipals(ctx, sourceBroker{l.source, v.from}, resources, wasUnmatched)
 	if err != nil {
 		return err
 	}
@@ -54,22 +64,24 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	}
 	slices.Sort(names[acl.TopicResource])
 	l.mu.Lock()
-	l.aclVersions = versions
+	l.aclVersions, l.unmatched = versions, principals.unmatched
 	l.mu.Unlock()
 
 	// The controller gets the whole wanted set, and finds the difference itself. Two brokers in charge then do no harm.
 	send := func(op metadata.MirrorOp) (err error) {
 		c := changeOf(op, l.name, nil)
-		if c.ACLs, err = expandACLs(resources, names); err != nil {
+		var problems aclProblems
+		if c.ACLs, problems, err = copiedACLs(resources, names, *principals); err != nil {
 			return err
 		}
+		l.setACLProblems(problems)
 		return l.changeACLs(ctx, c)
 	}
 
 	// A list that lacks groups would remove their ACLs, and a removed DENY grants a permission.
 	groups, err := l.source.listGroups(ctx, v, m.Groups)
 	if err == nil {
-		names[acl.GroupResource] = groupsWithACLs(m, l.Metadata.Image(), resources, groups)
+		names[acl.GroupResource] = groupsWithACLs(m, l.Metadata.Image(), resources, groups, principals)
 		err = send(metadata.SyncACLs)
 	}
 	if err == nil {
@@ -80,6 +92,12 @@ func (l *link) syncACLs(ctx context.Context, v *view) error {
 	delete(names, acl.GroupResource)
 	topicsErr := send(metadata.SyncTopicACLs)
 	return cmp.Or(topicsErr, err)
+}
+
+func (l *link) setACLProblems(problems aclProblems) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.aclProblems = problems
 }
 
 // areACLsDue reports whether a topic is new or has another state since the mirror last read the source's ACLs. A topic
@@ -102,7 +120,7 @@ const maxAbsentGroups = 1000
 // Connect's workers, some minutes after it is stopped for a switch. So a group also counts if an ACL of the source has
 // its full name, or if it has a permission here that the source still grants.
 func groupsWithACLs(m *metadata.Mirror, image *metadata.Image, resources []kmsg.DescribeACLsResponseResource,
-	listed map[string]sourceGroup) []string {
+	listed map[string]sourceGroup, principals *principalMap) []string {
 	isAbsent := func(name string) bool {
 		_, isListed := listed[name]
 		return !isListed && name != acl.Wildcard && mirrorapi.Matches(m.Groups, name)
@@ -124,7 +142,7 @@ func groupsWithACLs(m *metadata.Mirror, image *metadata.Image, resources []kmsg.
 		}
 	}
 	candidates := sortedKeys(absent)[:min(len(absent), maxAbsentGroups)]
-	granted, _ := expandACLs(resources, map[acl.ResourceType][]string{acl.GroupResource: candidates}) // none if too many
+	granted, _, _ := copiedACLs(resources, map[acl.ResourceType][]string{acl.GroupResource: candidates}, *principals) // none if too many
 	for _, a := range granted {
 		if allowed[a] {
 			names = append(names, a.ResourceName)
@@ -135,6 +153,58 @@ func groupsWithACLs(m *metadata.Mirror, image *metadata.Image, resources []kmsg.
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || len(name) > maxNameBytes })
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// copiedACLs returns the ACLs that this cluster needs for the sorted names.
+func copiedACLs(resources []kmsg.DescribeACLsResponseResource, names map[acl.ResourceType][]string, m principalMap) ([]metadata.ACL, aclProblems, error) {
+	literal, err := expandACLs(resources, names)
+	if err != nil {
+		return nil, nil, err
+	}
+	copied, problems, fits := translateACLs(literal, &m)
+	if fits {
+		return copied, problems, nil
+	}
+
+	// Any user of the source can create consumer groups, and that must close no topic. The caller tries again without them.
+	if len(names[acl.GroupResource]) > 0 {
+		return nil, nil, errors.New(largeList)
+	}
+	m.listProblem = largeList
+	copied, problems, _ = translateACLs(literal, &m)
+	return copied, problems, nil
+}
+
+// translateACLs gives literal ACLs their principals in this cluster. It reports false if the members of groups exceed the limits.
+func translateACLs(literal []metadata.ACL, m *principalMap) (copied []metadata.ACL, problems aclProblems, fits bool) {
+	type translation struct {
+		principals []string
+		problem    string
+	}
+	wanted, known, size := map[metadata.ACL]bool{}, map[metadata.ACL]translation{}, 0
+	problems = aclProblems{}
+	for _, a := range literal {
+		key := metadata.ACL{Principal: a.Principal, Permission: a.Permission}
+		t, ok := known[key]
+		if !ok {
+			t.principals, t.problem = m.translate(a.Principal, a.Permission)
+			known[key] = t
+		}
+		if t.problem != "" {
+			problems.add(a, t.problem)
+			if a.Permission == acl.Deny {
+				wanted[controller.DenyAll(&a)] = true
+			}
+		}
+		for _, a.Principal = range t.principals {
+			wanted[a] = true
+			size += len(a.ResourceName) + len(a.Principal) + len(a.Host)
+		}
+		if m.listProblem == "" && (len(wanted) > maxACLs || size > maxACLBytes) {
+			return nil, nil, false
+		}
+	}
+	return slices.Collect(maps.Keys(wanted)), problems, true
 }
 
 // expandACLs gives each ACL the full names to which it applies, because a prefix or a wildcard would also apply to the

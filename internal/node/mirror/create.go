@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
@@ -208,15 +210,46 @@ func (c *creation) planACLs(ctx context.Context) error {
 	if !c.Mirror.ACLs {
 		return nil
 	}
-	if !c.EnforcesACLs {
+	authorizer := c.Security().Authorizer
+	if authorizer == nil {
 		return errors.New("this cluster has no authorizer, so copied ACLs would have no effect")
 	}
-	if _, err := c.source.describeACLs(ctx, c.view); err != nil {
+	resources, err := c.source.describeACLs(ctx, c.view)
+	if err != nil {
 		return fmt.Errorf("cannot read the ACLs of the source, which needs an authorizer there and Describe on the cluster: %w", err)
 	}
 	c.notef("users, and ACLs on the cluster and on transactional ids, are not copied")
 	if c.Reverse {
 		c.notef("this cluster's own ACLs stay in force, unless the source has the same: compare `barnabas acl list` of both")
+	}
+	if authorizer.DryRun {
+		c.report.Problems = append(c.report.Problems, mirrorapi.ACLProblem+"none has an effect here: set barnabas.acl.dry.run=false")
+	}
+	return c.planPrincipals(ctx, resources)
+}
+
+// planPrincipals reports the ACLs that cannot have their effect here.
+func (c *creation) planPrincipals(ctx context.Context, resources []kmsg.DescribeACLsResponseResource) error {
+	principals, err := c.readPrincipals(ctx, sourceBroker{c.source, c.view.from}, resources, nil)
+	if err != nil || principals.here == nil {
+		return err
+	}
+	if principals.source != nil && principals.source.Authorizer != nil && len(principals.source.Authorizer.Groups) > 0 {
+		c.notef("an ACL for a group of %s is copied for each member, unless the group has the same members here", metadata.PrincipalGroupsKey)
+	}
+	groups, err := c.source.listGroups(ctx, c.view, c.Mirror.Groups)
+	if err != nil {
+		return fmt.Errorf("cannot list the groups of the source: %w", err)
+	}
+	_, problems, err := copiedACLs(resources, map[acl.ResourceType][]string{
+		acl.TopicResource: slices.DeleteFunc(sortedKeys(c.view.topics), func(name string) bool { return !selects(&c.Mirror, name) }),
+		acl.GroupResource: groupsWithACLs(&c.Mirror, c.image, resources, groups, principals),
+	}, *principals)
+	if err != nil {
+		c.report.Problems = append(c.report.Problems, mirrorapi.ACLProblem+err.Error())
+	}
+	for _, text := range sortedKeys(problems) {
+		c.report.Problems = append(c.report.Problems, fmt.Sprintf("%s (such as for %.300s)", text, problems[text]))
 	}
 	return nil
 }

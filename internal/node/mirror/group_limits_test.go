@@ -81,13 +81,13 @@ func TestACLsAreKeptFor1000AbsentGroupsAndNamesOf255Bytes(t *testing.T) {
 			return &metadata.ACLRecord{ACL: metadata.ACL{ID: protocol.NewUUID(), ResourceType: acl.GroupResource, ResourceName: group,
 				PatternType: acl.Literal, Principal: "User:app", Host: "*", Operation: acl.Read, Permission: acl.Allow}}
 		})
-		if kept := len(groupsWithACLs(m, image, wildcard, nil)); kept != min(absent, 1000) {
+		if kept := len(groupsWithACLs(m, image, wildcard, nil, new(principalMap))); kept != min(absent, 1000) {
 			t.Errorf("%d of %d absent groups keep their ACLs", kept, absent)
 		}
 	}
 	longest := strings.Repeat("g", 255)
 	listed := map[string]sourceGroup{longest: {}, longest + "g": {}}
-	if got := groupsWithACLs(m, metadata.EmptyImage(), wildcard, listed); !slices.Equal(got, []string{longest}) {
+	if got := groupsWithACLs(m, metadata.EmptyImage(), wildcard, listed, new(principalMap)); !slices.Equal(got, []string{longest}) {
 		t.Errorf("these groups get ACLs: %q", got)
 	}
 }

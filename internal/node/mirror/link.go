@@ -74,6 +74,8 @@ type link struct {
 	groupSettings map[string]described
 	lastOffsets   map[string]map[string][]sourceOffset // by topic and group; replaced whole
 	aclVersions   map[string]int64                     // of the topics, at the last syncACLs; replaced whole
+	unmatched     map[string]bool                      // principalMap.unmatched at that time; replaced whole
+	aclProblems   aclProblems                          // at that time
 	lastRound     completeRound
 	failures      map[string]failure // by task
 	holds         map[rank]hold      // by what waits
@@ -239,6 +241,7 @@ func (l *link) refresh(ctx context.Context, withSettings bool) bool {
 		l.setSkipped(nil)
 		l.note(copyTopics, nil)
 		l.note(copyACLs, nil)
+		l.setACLProblems(nil)
 		return false
 	}
 	if err != nil {

@@ -95,7 +95,9 @@ func (s *Service) list(_ context.Context, in mirrorapi.Name) ([]mirrorapi.Part, 
 	if err != nil {
 		return nil, err
 	}
-	return mirrorapi.Split(l.fullReport(image)), nil
+	r := l.fullReport(image)
+	r.Problems = append(r.Problems, closedResources(image, &r.Mirror)...)
+	return mirrorapi.Split(r), nil
 }
 
 // syncNow does the work of the broker in charge at once, and returns the topics that it has skipped.

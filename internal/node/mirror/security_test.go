@@ -366,3 +366,36 @@ func TestGroupThatTheSourceForgetsKeepsItsPermissions(t *testing.T) {
 	source.run("acl delete --force --operation Read --group work --resource-pattern-type prefixed --allow-principal User:connect")
 	target.awaitACLs("User:connect", "")
 }
+
+func TestGroupsOfPrincipalsTravelAsTheirMembers(t *testing.T) {
+	source, target := startWithPermissions(t)
+	const define = "config set cluster barnabas.acl.principal.groups="
+	target.run(define + "guests=User:own;ops=User:own")
+	source.run(define + "guests=User:bob;ops=User:alice|User:*")
+	source.run("acl create --operation Read --topic orders --deny-principal Group:guests --allow-principal Group:ops")
+	target.awaitACLs("User:bob", "DENY READ")
+	target.awaitACLs("User:alice", "ALLOW READ")
+	equal(t, "other ACLs", target.aclsOf("Group:ops")+target.aclsOf("Group:guests")+target.aclsOf("User:*"), "")
+
+	source.run(define + "guests=User:alice")
+	target.awaitACLs("User:alice", "DENY READ")
+	equal(t, "a former member, and a former group", target.aclsOf("User:bob")+target.aclsOf("Group:ops"), "")
+}
+
+func TestDenyWithoutEffectClosesItsTopic(t *testing.T) {
+	source, target := startWithPermissions(t)
+	source.run("config set cluster barnabas.acl.principal.groups=guests=User:bob")
+	source.allow(anonymous, acl.ClusterResource, "kafka-cluster", acl.Alter) // the list is hidden from now on
+	source.run("acl create --operation Read --topic orders --deny-principal Group:guests")
+	target.awaitACLs("User:*", "DENY ALL")
+	const repair = "DescribeConfigs on the source cluster"
+	target.awaitIncident(repair)
+	contains(t, target.run("mirror create m orders --replace"), repair)
+	target.pause()
+	contains(t, target.run("mirror failover m"), "Deny for Group:guests")
+
+	source.allow(anonymous, acl.ClusterResource, "kafka-cluster", acl.DescribeConfigs)
+	target.run("mirror resume m")
+	target.awaitACLs("User:*", "")
+	equal(t, "the member", target.aclsOf("User:bob"), "DENY READ")
+}

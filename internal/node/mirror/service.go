@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
@@ -44,8 +45,9 @@ type Options struct {
 	Groups      *group.Coordinator
 	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates an internal topic
-	// EnforcesACLs is true if the broker has an authorizer that uses ACLs.
-	EnforcesACLs bool
+	// Security describes the broker's authorizer and listeners, and CheckNames finds the principals that no login there can have.
+	Security   func() *facts.Summary
+	CheckNames func(*facts.Summary, facts.NameQuestion) map[string]facts.NameFinding
 	// Audit returns the audit log. The broker opens it when it starts, which is after the Service is built.
 	Audit func() *audit.Log
 	// FullTenants returns the tenants that have reached max.stored.bytes, or nil.

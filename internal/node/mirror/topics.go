@@ -57,6 +57,8 @@ func (s *source) topicStates(ctx context.Context, address string,
 	return all, nil
 }
 
+var errLongResponse = errors.New("the response of the source is too long")
+
 // sourceBroker calls methods of package adminapi at a broker of the source.
 type sourceBroker struct {
 	source  *source
@@ -67,7 +69,7 @@ type sourceBroker struct {
 func (b sourceBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := ask[*protocol.AdminResponse](ctx, b.source, b.address, req)
 	if err == nil && len(resp.Body) > adminapi.PageBytes {
-		return nil, errors.New("the response of the source is too long")
+		return nil, errLongResponse
 	}
 	return resp, err
 }
