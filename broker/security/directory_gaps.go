@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
@@ -41,7 +42,7 @@ func LoginsWithoutDirectoryGroups(c *config.Config, l config.Listener) (logins [
 	add(isKafka && hasMechanism(c, l.Name, "SCRAM") && newTokens(c).Enabled(), "delegation tokens")
 	add(isOpen && (!c.RequiresCertificate(l) || l.Protocol.SASL()), "clients without a login")
 	hasPeople := hasAccounts || hasTickets || takesCertificates(c, l)
-	add(logins == nil && !hasPeople && !l.InterBroker, "its local users")
+	add(logins == nil && !hasPeople && !l.InterBroker, facts.LocalUsers)
 	return logins
 }
 
