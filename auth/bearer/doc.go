@@ -9,5 +9,7 @@
 // KeySource's Load and Run read files or the network. [Unsecured] accepts tokens without a
 // signature and is for tests.
 //
+// A [StrimziValidator] has the options and the rules of Strimzi's OAuth in place of Apache Kafka's.
+//
 // [Login] is the other side: it gets the tokens with which a node or a tool logs in.
 package bearer

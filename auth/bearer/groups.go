@@ -2,25 +2,72 @@ package bearer
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/internal/claimpath"
 )
+
+// GroupClaim is a claim that names groups.
+type GroupClaim struct {
+	name      string
+	path      *claimpath.Path // if it is not nil, name is the top-level claim at which it begins
+	delimiter string          // separates the groups in a string; only oauth.groups.claim has one
+}
+
+// ParseGroupClaims reads barnabas.oauthbearer.groups.claims. An entry that begins with $ or [ is a JSONPath.
+func ParseGroupClaims(names []string) (claims []GroupClaim, _ error) {
+	for _, name := range names {
+		if strings.IndexAny(name, "$[") != 0 {
+			claims = append(claims, GroupClaim{name: name})
+			continue
+		}
+		path, err := claimpath.Parse(name)
+		if err != nil {
+			return nil, err
+		}
+		claims = append(claims, GroupClaim{name: path.Claim, path: path})
+	}
+	return claims, nil
+}
+
+// read returns the groups in the claim.
+func (g GroupClaim) read(claims map[string]any, scopeClaim string) (groups []string, err error) {
+	value := findClaim(claims, g.name)
+	if g.path != nil {
+		if value, err = g.path.Value(claims); err != nil {
+			return nil, err
+		}
+	}
+	if text, ok := value.(string); ok && g.delimiter != "" {
+		value = strings.Split(text, g.delimiter)
+	}
+	names, err := parseStringList(value)
+	for _, name := range names {
+		switch {
+		case g.delimiter == "" && g.name == scopeClaim:
+			groups = append(groups, strings.Fields(name)...)
+		case g.delimiter == "":
+			groups = append(groups, name)
+		case javaTrim(name) != "":
+			groups = append(groups, javaTrim(name))
+		}
+	}
+	return groups, err
+}
 
 // addGroups returns the token with the groups in the named claims. A string is one group, except in the claim for scopes,
 // where spaces separate names. An absent claim gives no groups. A claim that cannot be read is an error, because an ACL may
 // deny something to one of its groups.
-func addGroups(token auth.BearerToken, claims map[string]any, names []string, scopeClaim string) (auth.BearerToken, error) {
-	for _, name := range names {
-		if name == scopeClaim && claims[name] != nil {
-			token.Groups = append(token.Groups, token.Scope...)
-			continue
-		}
+func addGroups(token auth.BearerToken, claims map[string]any, sources []GroupClaim, scopeClaim string) (auth.BearerToken, error) {
+	for _, source := range sources {
+		name := source.name
 		// OpenID Connect Core 1.0, section 5.6.2. Microsoft Entra ID does this for a user with many groups.
 		elsewhere, _ := claims["_claim_names"].(map[string]any)
 		if elsewhere[name] != nil || (name == "groups" && claims["hasgroups"] != nil && claims[name] == nil) {
 			return auth.BearerToken{}, fmt.Errorf("the issuer has left the %s claim out of the token; the user may have too many groups", name)
 		}
-		groups, err := parseStringList(findClaim(claims, name))
+		groups, err := source.read(claims, scopeClaim)
 		if err != nil {
 			return auth.BearerToken{}, fmt.Errorf("the token's %s claim is neither a string nor a list of strings", name)
 		}

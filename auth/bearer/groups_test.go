@@ -20,6 +20,8 @@ func TestGroupsFromClaims(t *testing.T) {
 		{"groups", `"roles":["a"]`, ""},
 		{"groups roles", `"groups":["b","a"],"roles":["a","c"]`, "a|b|c"},
 		{"groups", `"groups":"CN=Not ops,O=x"`, "CN=Not ops,O=x"},
+		{"$.groups $.a.*.roles[*]", `"groups":["a"],"a":{"x":{"roles":["b"]},"y":{"roles":["c"]}}`, "a|b|c"},
+		{"$.groups", `"hasgroups":true`, "rejected"},
 		{"scope", `"scope":"a b"`, "a|b"},
 		{"resource_access.my.app.roles", `"resource_access":{"my.app":{"roles":["a"]}}`, "a"},
 		{"https://example.com/roles", `"https://example.com/roles":["a"]`, "a"},
@@ -33,7 +35,11 @@ func TestGroupsFromClaims(t *testing.T) {
 	} {
 		part := base64.RawURLEncoding.EncodeToString
 		text := part([]byte(`{"alg":"none"}`)) + "." + part(fmt.Appendf(nil, `{"sub":"u","exp":%d,%s}`, time.Now().Unix()+3600, tt.claims)) + "."
-		exchange := auth.NewOAuthBearer(Unsecured{GroupClaims: strings.Fields(tt.names)}).Start(auth.Peer{})
+		claims, err := ParseGroupClaims(strings.Fields(tt.names))
+		if err != nil {
+			t.Fatal(err)
+		}
+		exchange := auth.NewOAuthBearer(Unsecured{GroupClaims: claims}).Start(auth.Peer{})
 		step, err := exchange.Step([]byte("n,,\x01auth=Bearer " + text + "\x01\x01"))
 		got := "rejected"
 		if step.Done != nil {

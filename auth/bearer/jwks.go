@@ -24,13 +24,17 @@ const (
 )
 
 // KeySet is an issuer's public keys. It is immutable.
-type KeySet struct{ keys []publicKey }
+type KeySet struct {
+	keys       []publicKey
+	needsKeyID bool // a token without a key id matches only a key without one
+}
 
 type publicKey struct {
 	id        string
 	algorithm string // the only algorithm allowed for this key; "" allows every algorithm for the key's type
 	kind      string
 	curve     string
+	hasUse    bool // the key has the member "use"
 	key       crypto.PublicKey
 }
 
@@ -80,7 +84,7 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 			bad = fmt.Errorf("key %d of the key set: %w", i, err)
 		}
 		if err == nil && key != nil {
-			out.keys = append(out.keys, publicKey{id: k.ID, algorithm: k.Algorithm, kind: k.Kind, curve: k.Curve, key: key})
+			out.keys = append(out.keys, publicKey{id: k.ID, algorithm: k.Algorithm, kind: k.Kind, curve: k.Curve, hasUse: k.Use != nil, key: key})
 		}
 	}
 	switch {
@@ -191,7 +195,7 @@ func (s *KeySet) candidateKeys(t *token, a algorithm) []publicKey {
 		if k.kind != a.kind || hasOtherCurve || hasOtherAlgorithm {
 			continue
 		}
-		if t.keyID != "" && k.id != t.keyID {
+		if (t.keyID != "" || s.needsKeyID) && k.id != t.keyID {
 			continue
 		}
 		if out = append(out, k); len(out) == maxCandidates {

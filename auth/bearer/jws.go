@@ -1,10 +1,12 @@
 package bearer
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/fips140"
 	"crypto/rsa"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -137,11 +139,16 @@ func (a algorithm) digest(b []byte) []byte {
 	return h.Sum(nil)
 }
 
-// parseClaims reads a payload, which must be one JSON object.
+// parseClaims reads a payload, which must be one JSON object without duplicate members. Numbers are of type [json.Number].
 func parseClaims(payload []byte) (map[string]any, error) {
 	var claims map[string]any
 	if err := josejson.Unmarshal(payload, &claims); err != nil || claims == nil {
 		return nil, errors.New("the token's claims are malformed")
 	}
-	return claims, nil
+	// The second pass keeps the digits of large numbers, which can be the names of users.
+	decoder := json.NewDecoder(bytes.NewReader(payload))
+	decoder.UseNumber()
+	var exact map[string]any
+	err := decoder.Decode(&exact)
+	return exact, err
 }

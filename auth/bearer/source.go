@@ -34,6 +34,8 @@ const (
 type SourceOptions struct {
 	// URL is sasl.oauthbearer.jwks.endpoint.url. Its scheme must be https or file; http is allowed only for a loopback host.
 	URL string
+	// AllowsHTTP allows http for any host. The caller has checked that the operator permits it.
+	AllowsHTTP bool
 	// Refresh is sasl.oauthbearer.jwks.endpoint.refresh.ms (default 1 hour). RetryBackoff and RetryBackoffMax are
 	// retry.backoff.ms (default 100 ms) and retry.backoff.max.ms (default 10 s) with the same prefix.
 	Refresh, RetryBackoff, RetryBackoffMax time.Duration
@@ -42,6 +44,12 @@ type SourceOptions struct {
 	Logger    *slog.Logger
 	// Now defaults to time.Now.
 	Now func() time.Time
+
+	// Only Strimzi's options set these fields.
+	maxAge                time.Duration // keys are not used for longer after their fetch; 0 means no limit
+	missingPause, timeout time.Duration // the defaults are missingPause and fetchTimeout
+	setHeaders            func(http.Header) error
+	narrow                func(*KeySet) (*KeySet, error) // returns the keys to use, also with an error
 }
 
 // KeySource keeps an issuer's keys. If they cannot be fetched, the last ones stay in use.
@@ -69,20 +77,22 @@ type requestedKeyID struct {
 func NewKeySource(o SourceOptions) (*KeySource, error) {
 	u, err := url.Parse(o.URL)
 	if err != nil {
-		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is not a URL") // err would quote a password in the URL
+		return nil, errors.New("the address of the issuer's keys is not a URL") // err would quote a password in the URL
 	}
 	s := &KeySource{o: o, missing: make(chan struct{}, 1)}
 	switch {
 	case u.Scheme == "file" && (u.Host == "" || u.Host == "localhost") && u.Path != "":
 		s.file = u.Path
 	case u.Scheme == "https" && u.Host != "":
-	case u.Scheme == "http" && isLoopback(u.Hostname()):
+	case u.Scheme == "http" && u.Host != "" && (o.AllowsHTTP || isLoopback(u.Hostname())):
 	default:
-		return nil, errors.New("sasl.oauthbearer.jwks.endpoint.url is neither https nor a file")
+		return nil, errors.New("the address of the issuer's keys is neither https nor a file")
 	}
 	setDefault(&s.o.Refresh, time.Hour)
 	setDefault(&s.o.RetryBackoff, 100*time.Millisecond)
 	setDefault(&s.o.RetryBackoffMax, 10*time.Second)
+	setDefault(&s.o.missingPause, missingPause)
+	setDefault(&s.o.timeout, fetchTimeout)
 	if s.o.Logger == nil {
 		s.o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -90,7 +100,7 @@ func NewKeySource(o SourceOptions) (*KeySource, error) {
 		s.o.Now = time.Now
 	}
 	s.client = &http.Client{
-		Transport: o.Transport, Timeout: fetchTimeout,
+		Transport: o.Transport, Timeout: s.o.timeout,
 		CheckRedirect: func(r *http.Request, via []*http.Request) error {
 			if len(via) > 3 || r.URL.Host != u.Host || r.URL.Scheme != u.Scheme {
 				return errors.New("too many redirects, or a redirect to another host or scheme")
@@ -115,8 +125,13 @@ func isLoopback(host string) bool {
 	return err == nil && a.IsLoopback()
 }
 
-// KeySet returns the keys that were fetched last, nil before the first fetch.
-func (s *KeySource) KeySet() *KeySet { return s.keys.Load() }
+// KeySet returns the keys that were fetched last. It returns nil before the first fetch, and if they have expired.
+func (s *KeySource) KeySet() *KeySet {
+	if s.o.maxAge > 0 && s.o.Now().Sub(s.FetchedAt()) >= s.o.maxAge {
+		return nil
+	}
+	return s.keys.Load()
+}
 
 // FetchedAt returns when the keys were last fetched, or the zero time if they never were. It is used for metrics.
 func (s *KeySource) FetchedAt() time.Time {
@@ -136,9 +151,12 @@ func (s *KeySource) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.o.narrow != nil {
+		set, err = s.o.narrow(set)
+	}
 	s.keys.Store(set)
 	s.fetched.Store(s.o.Now().Unix())
-	return nil
+	return err
 }
 
 func (s *KeySource) read(ctx context.Context) ([]byte, error) {
@@ -151,6 +169,11 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 	}
 	// The API server of Kubernetes offers only the type of RFC 7517.
 	r.Header.Set("Accept", "application/jwk-set+json, application/json, */*;q=0.1")
+	if s.o.setHeaders != nil {
+		if err := s.o.setHeaders(r.Header); err != nil {
+			return nil, err
+		}
+	}
 	response, err := s.client.Do(r)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // the outer error quotes the URL, whose user or query may be a secret
@@ -170,7 +193,7 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 func (s *KeySource) Run(ctx context.Context) {
 	backoff := pace.Backoff{First: s.o.RetryBackoff, Max: s.o.RetryBackoffMax}
 	wait, failures := s.o.Refresh, 0
-	if s.keys.Load() == nil {
+	if set := s.keys.Load(); set == nil || len(set.keys) == 0 {
 		wait = 0
 	}
 	for {
@@ -221,7 +244,7 @@ func (s *KeySource) RequestRefresh(keyID string) {
 		s.asked = append(s.asked[:0], s.asked[1:]...)
 	}
 	s.asked = append(s.asked, requestedKeyID{keyID, now})
-	s.paused = now.Add(missingPause)
+	s.paused = now.Add(s.o.missingPause)
 	select {
 	case s.missing <- struct{}{}:
 	default:

@@ -18,7 +18,11 @@ func Transport(login map[string]string, hostRule tlsconf.HostRule) (http.RoundTr
 	if err != nil {
 		return nil, err
 	}
-	return hostRule.Apply(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}), nil
+	return newTransport(&tls.Config{RootCAs: roots}, hostRule), nil
+}
+
+func newTransport(settings *tls.Config, hostRule tlsconf.HostRule) http.RoundTripper {
+	return hostRule.Apply(&http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: settings})
 }
 
 // issuerAuthorities reads the trust store of a login module. It returns nil if there is none.

@@ -19,7 +19,7 @@ type Unsecured struct {
 	RequiredScope  []string
 	ClockSkew      time.Duration
 	// GroupClaims is like [Options.GroupClaims].
-	GroupClaims []string
+	GroupClaims []GroupClaim
 	// Now defaults to time.Now.
 	Now func() time.Time
 }

@@ -2,6 +2,7 @@ package bearer
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,7 +38,7 @@ type Options struct {
 	// ScopeClaim and SubClaim are the names of claims. The defaults are "scope" and "sub".
 	ScopeClaim, SubClaim string
 	// GroupClaims is barnabas.oauthbearer.groups.claims. Without it a token gives no groups.
-	GroupClaims []string
+	GroupClaims []GroupClaim
 	// Now defaults to time.Now.
 	Now func() time.Time
 }
@@ -109,9 +110,9 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 	set := v.o.Keys.KeySet()
 	if set == nil {
 		v.o.Keys.RequestRefresh(t.keyID)
-		return nil, errors.New("the issuer's keys have not been fetched yet")
+		return nil, errors.New("the issuer's keys have not been fetched yet, or have expired")
 	}
-	if t.keyID != "" && !set.hasKey(t.keyID) {
+	if (t.keyID != "" || set.needsKeyID) && !set.hasKey(t.keyID) {
 		v.o.Keys.RequestRefresh(t.keyID)
 		return nil, fmt.Errorf("the issuer has no key %.100q", t.keyID)
 	}
@@ -137,30 +138,38 @@ func (v *Validator) checkIssuerAndAudience(claims map[string]any) error {
 	return nil
 }
 
-// checkTimeClaims checks the time claims (exp, iat, nbf) and returns the token with its subject and scope.
-func checkTimeClaims(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
+// checkLifetime checks the claims exp, iat and nbf, and returns the first.
+func checkLifetime(claims map[string]any, now time.Time, skew time.Duration, needIssuedAt bool) (time.Time, error) {
 	expires, hasExpires, err := parseNumericDate(claims, "exp")
 	if err != nil || !hasExpires {
-		return auth.BearerToken{}, errors.New("the token's exp claim is missing or invalid")
+		return time.Time{}, errors.New("the token's exp claim is missing or invalid")
 	}
 	issued, hasIssued, err := parseNumericDate(claims, "iat")
 	if err != nil || (needIssuedAt && !hasIssued) {
-		return auth.BearerToken{}, errors.New("the token's iat claim is invalid")
+		return time.Time{}, errors.New("the token's iat claim is invalid")
 	}
 	notBefore, hasNotBefore, err := parseNumericDate(claims, "nbf")
 	switch {
 	case err != nil:
-		return auth.BearerToken{}, errors.New("the token's nbf claim is invalid")
+		return time.Time{}, errors.New("the token's nbf claim is invalid")
 	case !now.Add(-skew).Before(expires):
-		return auth.BearerToken{}, fmt.Errorf("the token expired at %v", expires)
+		return time.Time{}, fmt.Errorf("the token expired at %v", expires)
 	case hasIssued && issued.After(expires), hasNotBefore && notBefore.After(expires):
-		return auth.BearerToken{}, errors.New("the token's iat or nbf is later than its exp")
+		return time.Time{}, errors.New("the token's iat or nbf is later than its exp")
 	case hasNotBefore && now.Add(skew).Before(notBefore):
-		return auth.BearerToken{}, fmt.Errorf("the token is not valid before %v", notBefore)
+		return time.Time{}, fmt.Errorf("the token is not valid before %v", notBefore)
+	}
+	return expires, nil
+}
+
+// checkTimeClaims checks the time claims (exp, iat, nbf) and returns the token with its subject and scope.
+func checkTimeClaims(claims map[string]any, subClaim, scopeClaim string, now time.Time, skew time.Duration, needIssuedAt bool) (auth.BearerToken, error) {
+	expires, err := checkLifetime(claims, now, skew, needIssuedAt)
+	if err != nil {
+		return auth.BearerToken{}, err
 	}
 	sub, ok := claims[subClaim].(string)
-	// Trim like Java's String.trim, which keeps non-ASCII white space.
-	sub = strings.TrimFunc(sub, func(c rune) bool { return c <= ' ' })
+	sub = javaTrim(sub)
 	if !ok || sub == "" || strings.ContainsFunc(sub, unicode.IsControl) {
 		return auth.BearerToken{}, fmt.Errorf("the token's %s claim is missing or invalid", subClaim)
 	}
@@ -175,14 +184,20 @@ func checkTimeClaims(claims map[string]any, subClaim, scopeClaim string, now tim
 	return auth.BearerToken{Principal: sub, ExpiresAt: expires, Scope: scopes}, nil
 }
 
+// javaTrim is Java's String.trim, which keeps non-ASCII white space.
+func javaTrim(text string) string {
+	return strings.TrimFunc(text, func(c rune) bool { return c <= ' ' })
+}
+
 // parseNumericDate reads a NumericDate: seconds since 1970, whose fraction is dropped as Kafka does.
 func parseNumericDate(claims map[string]any, name string) (time.Time, bool, error) {
 	value, ok := claims[name]
 	if !ok {
 		return time.Time{}, false, nil
 	}
-	seconds, ok := value.(float64)
-	if !ok {
+	number, _ := value.(json.Number)
+	seconds, err := number.Float64()
+	if err != nil {
 		return time.Time{}, false, errors.New("not a number")
 	}
 	if seconds < 0 || seconds > 253_402_300_799 { // the year 9999
@@ -198,6 +213,8 @@ func parseStringList(value any) ([]string, error) {
 		return nil, nil
 	case string:
 		return []string{v}, nil
+	case []string:
+		return v, nil
 	case []any:
 		var out []string
 		for _, e := range v {

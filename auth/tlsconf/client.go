@@ -121,12 +121,17 @@ func (o *Options) loadForClient(verifyHost bool) (*loadedStores, error) {
 	}
 	config.ClientAuth, config.RootCAs = tls.NoClientCert, m.roots // nil means the system's CAs
 	if !verifyHost {
-		config.InsecureSkipVerify = true
-		config.VerifyConnection = func(state tls.ConnectionState) error {
-			_, err := verifyChain(state.PeerCertificates, m.roots, x509.ExtKeyUsageServerAuth)
-			return err
-		}
+		SkipHostName(config)
 	}
 	m.config = config
 	return m, nil
+}
+
+// SkipHostName makes a client accept a certificate for any host, if it comes from one of config.RootCAs.
+func SkipHostName(config *tls.Config) {
+	config.InsecureSkipVerify = true
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		_, err := verifyChain(state.PeerCertificates, config.RootCAs, x509.ExtKeyUsageServerAuth)
+		return err
+	}
 }

@@ -45,6 +45,9 @@ func newSASLClientMechanism(c *config.Config, listener string) (sasl.Mechanism, 
 		}
 		return scramclient.New(name, scramclient.Login{User: user, Password: password}), nil
 	case auth.MechanismOAuthBearer:
+		if class, _ := c.ListenerValue(listener, name, "sasl.login.callback.handler.class"); class == bearer.StrimziLoginClass {
+			return newStrimziLogin(c, listener, file)
+		}
 		return newBearerLogin(c, listener, entries)
 	case auth.MechanismGSSAPI:
 		service, _ := c.ListenerValue(listener, name, "sasl.kerberos.service.name")
@@ -53,20 +56,34 @@ func newSASLClientMechanism(c *config.Config, listener string) (sasl.Mechanism, 
 	return nil, fmt.Errorf("%s=%s: nodes log in to each other by PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", key, name)
 }
 
+// newStrimziLogin makes the client's side of OAUTHBEARER from the options of Strimzi's OAuth.
+func newStrimziLogin(c *config.Config, listener string, file config.JAASFile) (sasl.Mechanism, error) {
+	options, err := c.StrimziOptions(listener, file)
+	if err != nil {
+		return nil, err
+	}
+	settings, module, err := options.ForLogin()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.CheckIssuerURL("oauth.token.endpoint.uri", options["token.endpoint.uri"]); err != nil {
+		return nil, err
+	}
+	return bearer.NewLogin(func(key string) string { return settings[key] }, module, tlsconf.HostRuleOf(c.IsStrict()))
+}
+
 // newBearerLogin makes the client's side of OAUTHBEARER.
 func newBearerLogin(c *config.Config, listener string, entries []config.JAASEntry) (sasl.Mechanism, error) {
 	setting := func(key string) string {
 		v, _ := c.ListenerValue(listener, auth.MechanismOAuthBearer, key)
 		return v
 	}
-	const property = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
-	switch url := setting(config.TokenEndpointKey); {
-	case url == "" && !c.ListenerSwitch(listener, "barnabas.oauthbearer.unsecured.allowed"):
+	url := setting(config.TokenEndpointKey)
+	if url == "" && !c.ListenerSwitch(listener, "barnabas.oauthbearer.unsecured.allowed") {
 		return nil, errors.New(config.TokenEndpointKey + " is not set, and an unsigned token needs barnabas.oauthbearer.unsecured.allowed=true")
-	case url != "" && !c.JVMAllows(property, url):
-		return nil, errors.New(config.TokenEndpointKey + " is not among the URLs of the JVM property " + property)
-	case strings.HasPrefix(strings.ToLower(url), "http:") && !config.IsProtectedURL(url):
-		return nil, errors.New(config.TokenEndpointKey + " is not https, so the client secret would be sent to another machine in clear text")
+	}
+	if err := c.CheckIssuerURL(config.TokenEndpointKey, url); err != nil {
+		return nil, err
 	}
 	options := map[string]string{}
 	for _, e := range entries {

@@ -75,6 +75,13 @@ func (b *Bearer) Transport() (http.RoundTripper, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.UsesStrimziValidator(b.listener.config.Name) {
+		options, err := c.StrimziOptions(b.listener.config.Name, file)
+		if err != nil {
+			return nil, err
+		}
+		return options.Transport(tlsconf.HostRuleOf(c.IsStrict()))
+	}
 	options, err := loginModuleOptions(c, b.listener.config.Name, auth.MechanismOAuthBearer, bearerLoginModule, file)
 	if err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func (m *Manager) groupSources(listener string, mechanisms ...string) (sources [
 			sources = append(sources, auth.FromPAC)
 		case name == auth.MechanismPlain && c.LDAPServers(listener) != "", name == auth.MechanismGSSAPI && c.IsTiedToDirectory(listener):
 			sources = append(sources, auth.FromLDAP)
-		case name == auth.MechanismOAuthBearer && claims != "":
+		case name == auth.MechanismOAuthBearer && (claims != "" || hasStrimziGroups(c, listener)):
 			sources = append(sources, auth.FromToken)
 		}
 	}

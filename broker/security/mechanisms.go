@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -19,9 +20,10 @@ const (
 	bearerLoginModule = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 )
 
-// bearerHandlers are Apache Kafka's Java classes that validate signed access tokens. Barnabas has that validation built in,
+// bearerHandlers are the Java classes that validate signed access tokens. Barnabas has that validation built in,
 // so it accepts these names in sasl.server.callback.handler.class.
 var bearerHandlers = map[string]bool{
+	bearer.StrimziValidatorClass: true,
 	"org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler":         true,
 	"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler": true,
 }
@@ -128,7 +130,7 @@ func (m *Manager) scramCredential(user string, mechanism metadata.ScramMechanism
 	return credential, true
 }
 
-// loginModuleOptions returns the options of a mechanism's login module.
+// loginModuleOptions returns the options of a mechanism's login module. An unsupported option is an error.
 func loginModuleOptions(c *config.Config, listener, mechanism, module string, file config.JAASFile) (map[string]string, error) {
 	entries, err := c.JAASOf(listener, mechanism, file)
 	if err != nil {
@@ -140,6 +142,9 @@ func loginModuleOptions(c *config.Config, listener, mechanism, module string, fi
 		}
 		options := map[string]string{}
 		for _, o := range e.Options {
+			if err := checkModuleOption(mechanism, o.Name); err != nil {
+				return nil, err
+			}
 			options[o.Name] = o.Value
 		}
 		return options, nil

@@ -22,6 +22,23 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	if err != nil {
 		return preparedMechanism{}, err
 	}
+	names, _ := c.ListenerValue(listener, auth.MechanismOAuthBearer, config.GroupClaimsKey)
+	groupClaims, err := bearer.ParseGroupClaims(config.SplitCSV(names))
+	if err != nil {
+		return preparedMechanism{}, fmt.Errorf("%s: %w", config.GroupClaimsKey, err)
+	}
+	const urlKey = "sasl.oauthbearer.jwks.endpoint.url"
+	url, _ := c.ListenerValue(listener, auth.MechanismOAuthBearer, urlKey)
+	isUnsecured := unsecuredBearerHandlers[class] || (class == "" && url == "")
+	if options[requiredScopeOption] != "" && !isUnsecured {
+		return preparedMechanism{}, errors.New("the option " + requiredScopeOption + " would have no effect on signed tokens: remove it to start without it")
+	}
+	if class == bearer.StrimziValidatorClass {
+		return m.newStrimziBearer(c, listener, file, groupClaims)
+	}
+	if err := rejectStrimziRestrictions(c, listener, file); err != nil {
+		return preparedMechanism{}, err
+	}
 	transport, err := bearer.Transport(options, tlsconf.HostRuleOf(c.IsStrict()))
 	if err != nil {
 		return preparedMechanism{}, err
@@ -34,25 +51,23 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 		n, _ := strconv.ParseInt(text(key), 10, 64) // already validated by package config
 		return time.Duration(n) * unit
 	}
-	groupClaims, _ := c.ListenerValue(listener, auth.MechanismOAuthBearer, config.GroupClaimsKey)
-	url := text("jwks.endpoint.url")
 	allowed := c.ListenerSwitch(listener, "barnabas.oauthbearer.unsecured.allowed")
 	if unsecuredBearerHandlers[class] && !allowed {
 		return preparedMechanism{},
 			fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
 	}
-	if unsecuredBearerHandlers[class] || (class == "" && url == "" && allowed) {
-		return m.unsecuredBearer(listener, options, config.SplitCSV(groupClaims))
+	if isUnsecured && allowed {
+		return m.unsecuredBearer(listener, options, groupClaims)
 	}
 	if url == "" {
 		return preparedMechanism{}, errors.New(
 			"sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
 	}
-	if property := "org.apache.kafka.sasl.oauthbearer.allowed.urls"; !c.JVMAllows(property, url) {
-		return preparedMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not among the URLs of the JVM property " + property)
+	if err := c.CheckIssuerURL(urlKey, url); err != nil {
+		return preparedMechanism{}, err
 	}
 	o := bearer.Options{Issuer: text("expected.issuer"), Audience: config.SplitCSV(text("expected.audience")),
-		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name"), GroupClaims: config.SplitCSV(groupClaims), Now: m.opts.Clock.Now}
+		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name"), GroupClaims: groupClaims, Now: m.opts.Clock.Now}
 	unverified := func(claim string) bool { return strings.EqualFold(text("allow.unverified."+claim), "true") }
 	o.AnyIssuer, o.AnyAudience = unverified("issuer"), unverified("audience")
 	if len(o.Audience) == 0 && !o.AnyAudience {
@@ -63,13 +78,13 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	}
 	skew := number("clock.skew.seconds", time.Second)
 	o.ClockSkew = &skew
-	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: url, Refresh: number("jwks.endpoint.refresh.ms", time.Millisecond),
+	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: url, AllowsHTTP: true, Refresh: number("jwks.endpoint.refresh.ms", time.Millisecond),
 		RetryBackoff:    number("jwks.endpoint.retry.backoff.ms", time.Millisecond),
 		RetryBackoffMax: number("jwks.endpoint.retry.backoff.max.ms", time.Millisecond),
 		Transport:       transport,
 		Logger:          m.logger.With("listener", listener)})
 	if err != nil {
-		return preparedMechanism{}, err
+		return preparedMechanism{}, fmt.Errorf("%s: %w", urlKey, err)
 	}
 	o.Keys = keys
 	v, err := bearer.New(o)
@@ -87,7 +102,7 @@ func noExpectedClaimError(claim string) error {
 
 // unsecuredBearer makes OAUTHBEARER as Kafka does without any configuration: it accepts unsigned tokens. It is for tests
 // and first steps only.
-func (m *Manager) unsecuredBearer(listener string, options map[string]string, groupClaims []string) (preparedMechanism, error) {
+func (m *Manager) unsecuredBearer(listener string, options map[string]string, groupClaims []bearer.GroupClaim) (preparedMechanism, error) {
 	const prefix = "unsecuredValidator"
 	skewMs := int64(0)
 	if text := options[prefix+"AllowableClockSkewMs"]; text != "" {
@@ -97,7 +112,7 @@ func (m *Manager) unsecuredBearer(listener string, options map[string]string, gr
 		}
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"], GroupClaims: groupClaims,
-		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
+		RequiredScope: strings.Fields(options[requiredScopeOption]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
 	m.logger.Warn("unsigned OAUTHBEARER tokens are accepted, so a client can claim to be any user",
 		"listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
 	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil

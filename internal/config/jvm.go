@@ -2,7 +2,9 @@ package config
 
 import (
 	"crypto/fips140"
+	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -95,6 +97,23 @@ func (l *loader) listenerWithoutTrustStore() string {
 func (c *Config) JVMAllows(property, value string) bool {
 	allowed, isSet := c.jvm[property]
 	return !isSet || slices.Contains(SplitCSV(allowed.Value), value)
+}
+
+// CheckIssuerURL returns an error if the node may not ask an issuer of tokens at an address, which is the value of a key. Plain HTTP
+// to another machine needs an entry in Apache Kafka's list of allowed URLs.
+func (c *Config) CheckIssuerURL(key, address string) error {
+	const property = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+	u, err := url.Parse(address)
+	isExposed := err == nil && u.Scheme == "http" && !isLoopback(u.Hostname())
+	switch {
+	case address != "" && !c.JVMAllows(property, address):
+		return fmt.Errorf("%s is not among the URLs of the JVM property %s", key, property)
+	case isExposed && c.IsStrict():
+		return fmt.Errorf("%s is not https, which security.profile=strict requires", key)
+	case isExposed && c.JVMProperty(property) == "":
+		return fmt.Errorf("%s is not https, so keys and secrets would cross the network in clear text. To allow that, add -D%s=URL to KAFKA_OPTS", key, property)
+	}
+	return nil
 }
 
 // checkLoginModules returns an error if the JVM properties with which Apache Kafka limits login modules exclude an entry.

@@ -255,6 +255,14 @@ func (c *Config) reportBearerWeaknesses(l *Listener, at string, add func(key, fo
 	if c.ListenerSwitch(l.Name, "barnabas.oauthbearer.unsecured.allowed") {
 		add("barnabas.oauthbearer.unsecured.allowed", "listener %s may accept unsigned tokens, so a client can claim to be any user", at)
 	}
+	if c.UsesStrimziValidator(l.Name) {
+		if options, err := c.StrimziOptions(l.Name, nil); err == nil {
+			for _, weakness := range options.Weaknesses() {
+				add(bearerJAASKey(l.Name), "listener %s %s", at, weakness)
+			}
+		}
+		return
+	}
 	for _, claim := range []string{"audience", "issuer"} {
 		if value("expected."+claim) == "" && strings.EqualFold(value("allow.unverified."+claim), "true") {
 			add("sasl.oauthbearer.allow.unverified."+claim, "listener %s accepts tokens of any "+claim, at)

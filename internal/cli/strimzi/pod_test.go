@@ -107,10 +107,10 @@ func TestOldOperatorIsNamed(t *testing.T) {
 // The class of a login is checked when its listener opens.
 func TestPluginOfAListenerStopsThePod(t *testing.T) {
 	p := newOperator(t, "broker,controller").pods[0]
-	const prefix, class = "listener.name.scram-9093.", "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler"
-	p.settings[prefix+"sasl.enabled.mechanisms"] = "OAUTHBEARER"
-	p.settings[prefix+"oauthbearer.sasl.server.callback.handler.class"] = class
-	p.settings[prefix+"oauthbearer.sasl.jaas.config"] = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;"
+	const prefix, class = "listener.name.scram-9093.", "io.strimzi.kafka.oauth.server.plain.JaasServerOauthOverPlainValidatorCallbackHandler"
+	p.settings[prefix+"sasl.enabled.mechanisms"] = "PLAIN"
+	p.settings[prefix+"plain.sasl.server.callback.handler.class"] = class
+	p.settings[prefix+"plain.sasl.jaas.config"] = "org.apache.kafka.common.security.plain.PlainLoginModule required;"
 	p.writeSettings()
 	c := must(p.Begin(filepath.Join(p.Home, startScript), t.Output()))
 	err := p.Run(t.Context(), node.Options{Config: c, Extensions: extensions.All{}, Logger: slog.New(slog.DiscardHandler), NoSync: true})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -281,14 +282,14 @@ func settingObstacles(settings map[string]string) (lines []string) {
 			if i := slices.IndexFunc(problems, func(p *config.Problem) bool { return p.Name == name }); i >= 0 {
 				lines = append(lines, name+": "+problems[i].Reason)
 			}
-		case k.Name == "sasl.server.callback.handler.class" && !strings.HasPrefix(value, apacheBearerPackage):
+		case k.Name == "sasl.server.callback.handler.class" && !strings.HasPrefix(value, apacheBearerPackage) && value != bearer.StrimziValidatorClass:
 			lines = append(lines, name+": Barnabas cannot run the class "+value)
 		}
 	}
 	return lines
 }
 
-// apacheBearerPackage has the only classes for checking logins that Barnabas has an equivalent of.
+// apacheBearerPackage has Apache Kafka's classes for checking logins that Barnabas has an equivalent of.
 const apacheBearerPackage = "org.apache.kafka.common.security.oauthbearer."
 
 // ignoredSettingLines returns the settings that Barnabas starts with, but ignores.
