@@ -25,9 +25,10 @@ const (
 
 // Pod is what surrounds a node under Strimzi.
 type Pod struct {
-	Home    string // has the scripts, and the operator's files in custom-config
-	Environ []string
-	Account secrets.Account
+	Home     string // has the scripts, and the operator's files in custom-config
+	StoreDir string // where the operator expects the trust stores that the start script makes
+	Environ  []string
+	Account  secrets.Account
 
 	ReadyAddress   string // serves the readiness probe
 	StateAddress   string // serves the node's state to the operator
@@ -36,7 +37,7 @@ type Pod struct {
 
 // ThisPod returns the pod that has called a script.
 func ThisPod(script string) Pod {
-	return Pod{Home: filepath.Dir(script), Environ: os.Environ(), Account: secrets.ThisAccount(),
+	return Pod{Home: filepath.Dir(script), StoreDir: "/tmp/kafka", Environ: os.Environ(), Account: secrets.ThisAccount(),
 		ReadyAddress: "127.0.0.1:8080", StateAddress: ":8443", MetricsAddress: ":9404"}
 }
 
@@ -86,6 +87,9 @@ func (p Pod) prepare(stdout io.Writer) (*config.Config, error) {
 	}
 	release, err := p.readWord(releaseFile)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.writeIssuerTrustStores(c); err != nil {
 		return nil, err
 	}
 	return c, storage.FormatNew(c.Broker(), clusterID, release, stdout)
