@@ -91,6 +91,7 @@ type UndeletePlan struct {
 	AbsentBrokers []int32              `json:"absentBrokers"` // they have replicas, and have not responded
 	// AbortsTransactions is true if the outcomes of some transactions are not known.
 	AbortsTransactions bool `json:"abortsTransactions,omitempty"`
+	IsCompacted        bool `json:"compacted,omitempty"`
 }
 
 // UndeletedPartition says what one partition gets back.

@@ -59,6 +59,7 @@ Within one run, equal values get equal replacements, so related records stay rel
 			f.Bool(&c.options.Groups, "groups", 0, "copy the committed offsets of consumer groups too")
 			f.Bool(&c.options.Append, "append", 0, "write to topics that have records already")
 			f.Bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
+			f.Bool(&c.options.InClear, "in-clear", 0, "copy an encrypted topic also to an existing one that is not encrypted")
 			f.Int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: the target cluster's default)")
 			f.Bool(&c.dryRun, "dry-run", 0, "check everything and show what would be copied, but write nothing")
 		},

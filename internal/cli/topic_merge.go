@@ -11,12 +11,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/cli/backup"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // `topic undelete --merge` saves the records of the topic that has taken the name, exchanges the two topics in one change of the
-// metadata, and appends the records. The other topic is kept as a deleted one until then. Each step can be repeated.
+// metadata, and appends the records. The other topic stays as a deleted one until it expires. Each step can be repeated.
 
 // takenName describes the topic that has taken the name of a deleted one.
 type takenName struct {
@@ -25,10 +26,12 @@ type takenName struct {
 	Offsets    int64               `json:"offsets"`
 	Creator    *trafficapi.Creator `json:"creator,omitempty"`
 	Users      []string            `json:"users,omitempty"`
+	// IsUndeleted is true if the topic has come back itself. Only one that has not is known to be newer than all deleted ones.
+	IsUndeleted bool `json:"undeleted,omitempty"`
 }
 
 func describeTakenName(ctx context.Context, a *admin, live kadm.TopicDetail, users ops.TopicUsers) (*takenName, error) {
-	t := &takenName{ID: ops.FormatTopicID(live.ID), Partitions: len(live.Partitions), Creator: users.Creator, Users: users.Names()}
+	t := &takenName{ID: ops.FormatTopicID(live.ID), Partitions: len(live.Partitions), Creator: users.Creator, Users: users.Names(), IsUndeleted: users.IsUndeleted}
 	starts, startErr := ops.WithErrors(a.ListStartOffsets(ctx, live.Topic))
 	ends, endErr := ops.WithErrors(a.ListEndOffsets(ctx, live.Topic))
 	if err := errors.Join(startErr, endErr); err != nil {
@@ -49,7 +52,39 @@ func (t *takenName) writeTo(w io.Writer) {
 		fmt.Fprintln(w, "  no running broker remembers who created it; see the brokers' logs")
 	}
 	printUsers(w, t.Users)
-	fmt.Fprintln(w, "--merge appends its committed records and then purges it, with its settings and offsets. Groups that have read these records get them again.")
+}
+
+// mayReplaceTaken reports whether the live topic is known to be the newer one. A merge that has begun may have undeleted it; see checkSaved.
+func (u *topicUndeletion) mayReplaceTaken() bool {
+	return !u.Taken.IsUndeleted || (u.merge.HasBegun() && u.merge.TakenID == u.Taken.ID)
+}
+
+const partitionerAdvice = "--partitioner and that of the producers: murmur2_random for Java, consistent_random for librdkafka, fnv1a_random for Sarama"
+
+func (u *topicUndeletion) writeMergePlan(w io.Writer) {
+	fmt.Fprintln(w, "--merge saves its committed records and deletes it. Of its settings, only encryption and other protections carry over.")
+	rule := backup.MergeRule{From: int32(u.Taken.Partitions), To: int32(len(u.Partitions)), IsCompacted: u.IsCompacted, Partitioner: u.flags.partitioner}
+	switch {
+	case rule.IsCompacted:
+		fmt.Fprintln(w, "No record is appended, because the deleted topic is compacted: they would replace its values.")
+	case rule.NeedsPartitioner():
+		printLine(w, "Only records without a key are appended, because the numbers of partitions differ. To append all, add %s.", partitionerAdvice)
+	default:
+		fmt.Fprintln(w, "The records are appended. Groups that have read them get them again.")
+	}
+}
+
+func writeMergeResult(w io.Writer, r *backup.MergeResult) {
+	printLine(w, "appended %s of the topic that had taken the name", ops.FormatCount(int(r.Appended), "record"))
+	if r.OnlySaved == 0 {
+		return
+	}
+	printLine(w, "only saved %s, in the backup %s", ops.FormatCount(int(r.OnlySaved), "record"), r.Backup)
+	if r.NeedsPartitioner {
+		printLine(w, "To append them, run the command again before the clients start, with %s.", partitionerAdvice)
+	} else {
+		fmt.Fprintln(w, "docs/guides/undelete.md says how to write them back, and when not to.")
+	}
 }
 
 func (u *topicUndeletion) saveTaken(a *admin) error {
@@ -57,6 +92,7 @@ func (u *topicUndeletion) saveTaken(a *admin) error {
 	for _, p := range u.Partitions {
 		ends = append(ends, p.To)
 	}
+	u.merge.IsCompacted = u.IsCompacted
 	return backupFailure(u.merge.Save(a.env.Ctx, u.Taken.ID, u.Deleted.ID, ends))
 }
 
@@ -66,22 +102,18 @@ func (u *topicUndeletion) finishMerge(a *admin) error {
 	if err != nil {
 		return err
 	}
-	if err := u.merge.Append(a.env.Ctx); err != nil {
+	result, err := u.merge.Finish(a.env.Ctx, u.flags.partitioner)
+	if err != nil {
 		return errors.Join(backupFailure(err), &session.Failure{What: "topic " + u.Name + " is undeleted, but the merge is not finished",
 			Advice: "Run the command again. " + u.flags.mergeDir + " has the records."})
 	}
-	if isProven {
-		ctx, cancel := a.stepContext()
-		defer cancel()
-		if _, err := a.PurgeTopic(ctx, adminapi.TopicPurge{ID: u.merge.TakenID, Name: u.Name}); err != nil {
-			return err
-		}
-	} else {
+	if !isProven {
 		printLine(a.env.Stderr, "warning: no running broker has all files of the topic %s, so it is not known whether it got records during the merge",
 			u.merge.TakenID)
 	}
 	u.Others = slices.DeleteFunc(u.Others, func(d adminapi.DeletedTopic) bool { return d.ID == u.merge.TakenID })
-	return u.merge.Remove()
+	u.Merged = &result
+	return nil
 }
 
 // checkSaved compares the saved records with the replaced topic, which can no longer grow. If a client has written in between, it

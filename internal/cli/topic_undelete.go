@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -28,6 +29,7 @@ type undeleteFlags struct {
 	id, since, mergeDir   string
 	regex, acceptLoss, do bool
 	key                   keyFlags
+	partitioner           replay.Partitioner
 }
 
 func topicUndeleteCommand() *command {
@@ -43,8 +45,12 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 			f.String(&o.id, "id", 0, "ID", "the id of the deleted topic, if several have its name")
 			f.NotEmpty()
 			f.Bool(&o.acceptLoss, "accept-loss", 0, "also if a partition may lack records")
-			f.String(&o.mergeDir, "merge", 0, "DIR", "replace a topic that has taken the name, and append its records; DIR holds them until then")
+			f.String(&o.mergeDir, "merge", 0, "DIR", "replace a topic that has taken the name, save its records in DIR, and append those that the plan names")
 			f.NotEmpty()
+			f.Add("partitioner", 0, "NAME", "how the producers choose the partition of a key, if the two topics differ in partitions", func(s string) (err error) {
+				o.partitioner, err = replay.ParsePartitioner(s)
+				return err
+			})
 			o.key.addTo(f, "encrypt the records in DIR with the first key of this file; needed for encrypted topics")
 			f.String(&o.since, "since", 0, "TIME", "bring back the remote records that a live topic has dropped after this time (2026-01-31T12:00:00Z, -1h)")
 			f.NotEmpty()
@@ -62,6 +68,10 @@ the topic. --merge also needs Read, Write, Delete and DescribeConfigs on the top
 				return cmdline.Usagef("--id needs the name of exactly one topic")
 			case o.key != keyFlags{} && o.mergeDir == "":
 				return cmdline.Usagef("only --merge needs a key")
+			case o.partitioner != "" && o.mergeDir == "":
+				return cmdline.Usagef("only --merge needs a partitioner")
+			case o.partitioner == replay.Keep || o.partitioner == "random":
+				return cmdline.Usagef("--merge needs a partitioner that goes by the key")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				plan := o.planTopics
@@ -139,6 +149,7 @@ type topicUndeletion struct {
 	Deleted adminapi.DeletedTopic   `json:"deleted,omitzero"`       // zero if the topic has come back already
 	Others  []adminapi.DeletedTopic `json:"otherDeleted,omitempty"` // they have the name too, and stay deleted
 	Taken   *takenName              `json:"nameTakenBy,omitempty"`
+	Merged  *backup.MergeResult     `json:"merged,omitempty"`
 	adminapi.UndeletePlan
 	Groups   []adminapi.KeptPosition `json:"groups"`
 	Access   []string                `json:"access"` // who may read the topic
@@ -186,6 +197,8 @@ func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string
 	return all, nil
 }
 
+const otherDeletedAdvice = "docs/guides/undelete.md says how to get the records of a second deleted topic."
+
 // choose moves the topic that comes back from Others to Deleted. It takes none if the live topic is that one, so a second run
 // does nothing else than the first. liveID is empty if no topic has the name.
 func (u *topicUndeletion) choose(liveID string, isUndeleted bool) error {
@@ -205,7 +218,7 @@ func (u *topicUndeletion) choose(liveID string, isUndeleted bool) error {
 			Advice: "`barnabas topic list --deleted` shows what can come back. The dropped records of a tiered topic need --since."}
 	case id == "" && len(u.Others) > 1:
 		return &session.Failure{What: fmt.Sprintf("%d deleted topics have the name %s", len(u.Others), u.Name),
-			Advice: "Choose one with --id; `barnabas topic list --deleted` shows them. To keep the records of all, go from the newest to the oldest, with --merge DIR."}
+			Advice: "Choose one with --id; `barnabas topic list --deleted` shows them. " + otherDeletedAdvice}
 	}
 	u.Deleted = u.Others[i]
 	u.Others = slices.Delete(u.Others, i, i+1)
@@ -257,6 +270,8 @@ func (u *topicUndeletion) obstacle() error {
 	case u.Taken == nil && u.merge.HasBegun() && len(u.users) > 0:
 		return &session.Failure{What: "cannot finish the merge of topic " + u.Name, Why: "clients are using it", Advice: "Stop those that the plan names."}
 	case u.Taken == nil:
+	case !u.mayReplaceTaken():
+		return &session.Failure{What: what, Why: "the topic that has the name was undeleted itself, so it may be the older one", Advice: otherDeletedAdvice}
 	case u.Name == metadata.SchemasTopic && u.Taken.Offsets > 0:
 		return &session.Failure{What: what, Why: "the new topic has records, and the ids of its schemas may be those of others"}
 	case u.merge == nil:
@@ -337,14 +352,10 @@ func (u *topicUndeletion) writeTo(w io.Writer) error {
 		printLine(w, "Another deleted topic has this name and up to %s: id %s; %s.", ops.FormatCount(int(d.Offsets), "record"), d.ID, describeKeeping(d))
 	}
 	if len(u.Others) > 0 {
-		fmt.Fprintln(w, "To keep the records of all, undelete them from the newest to the oldest, with --id and --merge. Run an interrupted merge again.")
+		fmt.Fprintln(w, "If a merge was interrupted, run it again. "+otherDeletedAdvice)
 	}
-	if u.Executed && u.merge.HasBegun() {
-		printLine(w, "appended %s of the topic that had taken the name%s", ops.FormatCount(int(u.merge.Saved.Records-u.merge.Outdated), "record"),
-			textIf(u.merge.Hash != "", ", with keys partitioned by "+u.merge.Hash))
-		if n := u.merge.Outdated; n > 0 {
-			printLine(w, "left out %s, because the topic is compacted and clients have written these keys since", ops.FormatCount(int(n), "record"))
-		}
+	if u.Merged != nil {
+		writeMergeResult(w, u.Merged)
 	}
 	if u.Executed {
 		printLine(w, "undeleted topic %s", u.Name)
@@ -384,6 +395,10 @@ func (u *topicUndeletion) writeGroups(w io.Writer) error {
 
 func (u *topicUndeletion) writePlan(w io.Writer) error {
 	printLine(w, "topic %s, id %s, deleted at %s", u.Deleted.Name, u.Deleted.ID, formatTimestamp(u.Deleted.DeletedMs))
+	if d := u.Deleted; !u.Executed {
+		printLine(w, "The window ends at %s%s. A rejected undelete does not extend it.", formatTimestamp(d.LocalExpiryMs),
+			textIf(d.IsTiered, ", and for remote records at "+formatTimestamp(d.ExpiryMs)))
+	}
 	t := newTable(">PARTITION", ">START", ">END", ">OFFSETS", ">ONLY REMOTE", "FROM BROKERS", "")
 	for _, p := range u.Partitions {
 		t.addRow(formatNumber(p.Partition), formatNumber(p.From), formatNumber(p.To), formatNumber(p.To-p.From), formatNumber(p.Remote),
@@ -411,6 +426,9 @@ func (u *topicUndeletion) writePlan(w io.Writer) error {
 	}
 	if u.Taken != nil {
 		u.Taken.writeTo(w)
+		if u.mayReplaceTaken() {
+			u.writeMergePlan(w)
+		}
 	}
 	return nil
 }

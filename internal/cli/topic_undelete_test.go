@@ -121,7 +121,7 @@ func TestUndeleteKeepsOffsetsSettingsAndKeys(t *testing.T) {
 	o.expect("keeps the keys of these deleted topics: orders", o.run(0, "key", "rotate", "-x"))
 	b.Restart()
 	plan := squeezeSpaces(o.run(1, "topic", "undelete", "orders", "-x"))
-	for _, text := range []string{"BROKERS 0 1 3 2 0 ", "every client, because", "up to 1 record.", "remembers who created it", "add --merge DIR"} {
+	for _, text := range []string{"BROKERS 0 1 3 2 0 ", "every client, because", "up to 1 record.", "remembers who created it", "add --merge DIR", "The window ends at 20"} {
 		o.expect(text, plan)
 	}
 	dir := t.TempDir()
@@ -244,22 +244,28 @@ func TestMergeKeepsTheRecordsOfATakenName(t *testing.T) {
 	shop = startProducer(t, o, &kgo.Record{Topic: "orders", Key: old.Key, Value: []byte("new")})
 	large := strings.Repeat("x", 2000)
 	o.run(0, "produce", "orders", "-k", "alice", large)
+	o.run(0, "produce", "orders", "keyless")
 	o.run(2, "topic", "undelete", "orders", "--as", "old", "-x")
 	out = o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x")
-	for _, text := range []string{"1 partition, up to 2 records", "created automatically", "Z by shop (", "in use by producer shop", "Stop those"} {
+	for _, text := range []string{"1 partition, up to 3 records", "created automatically", "Z by shop (", "in use by producer shop", "Stop those"} {
 		o.expect(text, out)
 	}
 	shop.Close()
 
-	// The large record interrupts the merge.
-	o.expect("the merge is not finished", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
-	o.run(0, "topic", "alter", "orders", "-c", "max.message.bytes=10000")
-	o.expect("partitioned by CRC32", o.run(0, "topic", "undelete", "orders", "--merge", dir, "-x"))
+	for range 2 {
+		o.expect("only saved 2 records", o.run(0, "topic", "undelete", "orders", "--merge", dir, "-x"))
+	}
+	byKey := []string{"topic", "undelete", "orders", "--merge", dir, "--partitioner", "consistent_random", "-x"}
+	o.expect("-c max.message.bytes=2095", o.run(1, byKey...))
+	o.expect("found 0 of 2 records", o.run(0, "consume", "orders", "--exit", "--contains", "new"))
+	o.run(0, "topic", "alter", "orders", "-c", "max.message.bytes=2095")
+	o.expect("appended 3 records", o.run(0, byKey...))
+	o.expect("found 1 of 4 records", o.run(0, "consume", "orders", "--exit", "--contains", "keyless"))
 	o.expect("undeleted already", o.run(0, "topic", "undelete", "orders", "--merge", dir, "-x"))
 	if got := o.run(0, "consume", "orders", "-p", fmt.Sprint(old.Partition), "--from-beginning", "--exit"); got != "old\nnew\n"+large+"\n" {
 		t.Errorf("the partition of the key has %q", got)
 	}
-	if files, _ := os.ReadDir(dir); len(files)+len(o.deletedTopics()) > 0 {
+	if files, _ := os.ReadDir(dir); len(files) > 0 || len(o.deletedTopics()) != 1 {
 		t.Errorf("the merge has left %v and %v", files, o.deletedTopics())
 	}
 }
@@ -277,38 +283,28 @@ func TestMergeWaitsForARetentionThatKeepsItsRecords(t *testing.T) {
 	o.expectCommitted("orders", "0=new")
 }
 
-func TestResumedMergeKeepsTheNewestValueOfEachKey(t *testing.T) {
-	o, dir := newOperator(t, []*brokertest.Broker{brokertest.Start(t, keepsDeleted(t))}), t.TempDir()
-	o.run(0, "topic", "create", "orders", "-p", "1", "-c", "cleanup.policy=compact", "-c", "max.message.bytes=1000")
-	o.run(0, "topic", "delete", "orders")
-	now := time.Now()
-	write := func(values ...string) {
-		for _, v := range values {
-			startProducer(t, o, &kgo.Record{Topic: "orders", Key: []byte(v[:1]), Value: []byte(v), Timestamp: now}).Close()
+func TestMergeOnlySavesForACompactedTopicAndKeepsProtections(t *testing.T) {
+	keyFile, dir := filepath.Join(t.TempDir(), "key"), t.TempDir()
+	(&operator{t: t}).run(0, "key", "create", keyFile)
+	b := brokertest.Start(t, keepsDeleted(t), "barnabas.encryption.key.file="+keyFile)
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "counts", "-p", "1", "-c", "cleanup.policy=compact")
+	o.run(0, "produce", "counts", "-k", "a", "1000")
+	o.run(0, "topic", "delete", "counts")
+	o.run(0, "topic", "create", "counts", "-p", "1", "-c", "barnabas.encryption=true", "-c", "barnabas.compression.disable=true")
+	o.run(0, "produce", "counts", "-k", "a", "1")
+	merge := []string{"topic", "undelete", "counts", "--merge", dir, "--key-file", keyFile}
+	o.expect("No record is appended", o.run(0, merge...))
+	o.expect("only saved 1 record", o.run(0, append(merge, "-x")...))
+	o.expect("undeleted already", o.run(0, append(merge, "-x")...))
+	o.run(0, "restore", filepath.Join(dir, "counts-"+o.deletedTopics()[0].ID), "counts", "--as", "saved", "--key-file", keyFile, "-x")
+	image := inspect.Store(b).Image()
+	for topic, want := range map[string]string{"counts": "1000\n", "saved": "1\n"} {
+		if got := o.values(topic); got != want || !image.Topic(topic).IsEncrypted() {
+			t.Errorf("%s has %q, want %q and encryption", topic, got, want)
 		}
+		o.expect("barnabas.compression.disable true", squeezeSpaces(o.run(0, "config", "describe", "topic", topic)))
 	}
-	write(strings.Repeat("a", 2000), "a2", "b1", "b2", "c1", "d1", "e1")
-	o.expect("the merge is not finished", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
-	o.run(0, "topic", "alter", "orders", "-c", "max.message.bytes=10000")
-	write("a2", "b1") // what compaction leaves of three appended records
-	write("c2")
-	producer := newTransactionalProducer(t, o, "shop")
-	for _, v := range []string{"d2", "e2"} {
-		if err := producer.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte(v[:1]), Value: []byte(v)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		endTransaction(t, producer, v == "d2")
-	}
-	o.expect("in use by producer", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
-	producer.Close()
-	out := o.run(0, "topic", "undelete", "orders", "--merge", dir, "-x")
-	if got := squeezeSpaces(o.run(0, "consume", "orders", "--from-beginning", "--exit", "--read-committed")); got != "a2 b1 c2 d2 b2 e1" {
-		t.Errorf("the topic has %.100q", got)
-	}
-	o.expect("left out 2 records", out)
 }
 
 func TestMergeNoticesARecordThatArrivesBeforeTheExchange(t *testing.T) {
@@ -345,6 +341,7 @@ func TestPurgeAndASecondUndeleteSpareTheLiveTopic(t *testing.T) {
 	}
 	o.expect("Another deleted topic has this name and up to 1 record", o.run(0, "topic", "undelete", "orders", "--id="+o.deletedTopics()[0].ID, "-x"))
 	o.expect("undeleted already", o.run(0, "topic", "undelete", "orders", "--merge", t.TempDir(), "-x"))
+	o.expect("may be the older one", o.run(1, "topic", "undelete", "orders", "--id="+o.deletedTopics()[0].ID, "--merge", t.TempDir(), "-x"))
 	o.expect("nothing was changed", o.run(0, "topic", "delete", "--purge", "orders"))
 	o.expect("purged topic orders", o.run(0, "topic", "delete", "--purge", "ord*", "-x"))
 	o.expect("only deleted topics", o.run(1, "topic", "delete", "--purge", "orders", "-x"))

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -123,6 +124,11 @@ func (c *Controller) UndeleteTopic(m *metadata.Image, cmd metadata.UndeleteTopic
 	case !cmd.Replaces.IsZero():
 		return c.replaceByDeleted(m, cmd)
 	}
+	return c.undelete(m, d, cmd)
+}
+
+// undelete returns the records that bring d back under its name, which must be free.
+func (c *Controller) undelete(m *metadata.Image, d *metadata.DeletedTopic, cmd metadata.UndeleteTopic) ([]metadata.Record, error) {
 	maker := c.newTopicMaker(m, len(d.Topic.Partitions))
 	if err := maker.checkName(cmd.Name); err != nil {
 		return nil, err
@@ -150,7 +156,7 @@ func (c *Controller) UndeleteTopic(m *metadata.Image, cmd metadata.UndeleteTopic
 	}
 
 	records := []metadata.Record{&metadata.UndeleteTopicRecord{Name: cmd.Name, ID: cmd.ID, LeaderEpoch: epoch}}
-	if m.OperatorKey() != "" && m.WantsEncryption(d.Config) && !d.Topic.IsEncrypted() { // the default has changed since
+	if m.OperatorKey() != "" && m.WantsEncryption(d.Config) && !d.Topic.IsEncrypted() { // by a new default, or by withProtectionsOf
 		records = append(records, &metadata.TopicKeysRecord{TopicID: cmd.ID, Keys: keys.Ring{c.opts.NewKey()}})
 	}
 	if cmd.MayLackRecords && !d.HasMarker(metadata.AnyProducer) {
@@ -183,12 +189,25 @@ func (c *Controller) replaceByDeleted(m *metadata.Image, cmd metadata.UndeleteTo
 	if after.DeletedTopic(cmd.Replaces) == nil || after.DeletedTopic(cmd.ID) == nil {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The cluster cannot keep both topics: %s is 0, or it keeps too many.", metadata.UndeleteWindowKey)
 	}
-	cmd.Replaces = protocol.UUID{}
-	records, err := c.UndeleteTopic(after, cmd)
+	records, err := c.undelete(after, withProtectionsOf(after.DeletedTopic(cmd.Replaces), *after.DeletedTopic(cmd.ID)), cmd)
 	if err != nil || cmd.ValidateOnly {
 		return nil, err
 	}
 	return append(deletion, records...), nil
+}
+
+// withProtectionsOf returns d with the protections of the topic that it replaces, because it gets that topic's records and clients.
+func withProtectionsOf(replaced *metadata.DeletedTopic, d metadata.DeletedTopic) *metadata.DeletedTopic {
+	d.Config = maps.Collect(maps.All(d.Config))
+	for _, key := range metadata.ProtectiveKeys(metadata.TopicResource) {
+		if metadata.IsTrue(replaced.Config[key]) {
+			d.Config[key] = "true"
+		}
+	}
+	if replaced.Topic.IsEncrypted() && !d.Topic.IsEncrypted() { // also by the cluster's default
+		d.Config[metadata.EncryptionKey] = "true"
+	}
+	return &d
 }
 
 // KeepMarker decides on a [metadata.KeepMarker]. If there is no room, one last marker aborts the remaining transactions.

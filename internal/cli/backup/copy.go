@@ -21,6 +21,7 @@ type CopyOptions struct {
 	Append    bool      // write to topics that have records
 	Replicas  int16     // the replication factor of new topics; -1 for the target's default
 	NoSchemas bool      // neither check nor import schemas
+	InClear   bool      // write the records of encrypted topics also to topics that are not encrypted
 }
 
 // PlanCopy reads and masks all records that are to be copied, and asks the target whether it would take them. The plan reads
@@ -67,7 +68,14 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 		}
 		transfers = append(transfers, t)
 	}
-	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
+	if err := p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas); err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(transfers, (*transfer).losesEncryption); i >= 0 && !options.InClear {
+		return nil, &Error{What: "cannot copy " + transfers[i].Name, Why: "it is encrypted in the source and not in the target",
+			Advice: "Encrypt it there, or add --in-clear."}
+	}
+	return p, nil
 }
 
 // scanTopicToCopy reads a topic of the source with its offsets and schemas.
@@ -100,6 +108,7 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
+	t.Codec = t.summary.codecs.mostUsed()
 	if err := t.masker.checkAllRulesMatched(); err != nil {
 		return nil, err
 	}

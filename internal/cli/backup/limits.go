@@ -50,6 +50,10 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 	if t.summary.records == 0 {
 		return nil
 	}
+	if limit, err := strconv.Atoi(t.settings["segment.bytes"]); err == nil && t.Codec == "" && t.summary.batchBytes > limit {
+		return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has segment.bytes=%d, and a record needs %d", limit, t.summary.batchBytes),
+			Advice: "Give the topic a higher value in the target first, or create it with one."}
+	}
 	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
 	for _, l := range t.summary.neededLimits(time.Now()) {
 		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)

@@ -50,6 +50,7 @@ type Topic struct {
 	File    string   `json:"file,omitempty"`
 	SHA256  string   `json:"sha256,omitempty"`
 	Records int64    `json:"records"`
+	Codec   string   `json:"codec,omitempty"`   // that most of the records had; empty for none
 	Largest int      `json:"largest,omitempty"` // only in version 1, and not used
 	Offsets []Offset `json:"offsets,omitempty"`
 	Schemas []Schema `json:"schemas,omitempty"` // each comes after those that it refers to

@@ -10,18 +10,18 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/base/privatefile"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Merge carries the records of a topic that has taken a name over to the deleted topic that gets the name back. A directory has
@@ -32,13 +32,24 @@ type Merge struct {
 	Saved     Topic   `json:"saved"`
 	SumOfEnds int64   `json:"sumOfEnds"` // of the saved partitions
 	From      []int64 `json:"from"`      // by partition of the deleted topic: no appended record has a lower offset
-	Hash      string  `json:"-"`         // by which Append has partitioned keys, if it has
-	Outdated  int64   `json:"-"`         // the records that Append has left out, because a compacted topic has newer ones with their keys
+	Folder    string  `json:"folder"`    // in the directory; it has the file of Saved
+	// IsCompacted is what the plan has said of the deleted topic. A broker that lags may still describe the other one.
+	IsCompacted bool `json:"compacted"`
 
 	cluster    *Cluster
 	dir, topic string
 	ring       keys.Ring
 	cipher     *keys.Cipher
+}
+
+// MergeResult says what has become of the saved records.
+type MergeResult struct {
+	Appended  int64 `json:"appended"` // also by earlier runs
+	OnlySaved int64 `json:"onlySaved"`
+	// Backup is the directory of a backup with all saved records. It is empty if all are appended.
+	Backup string `json:"backup,omitempty"`
+	// NeedsPartitioner is true if another run with a partitioner would append the rest.
+	NeedsPartitioner bool `json:"needsPartitioner,omitempty"`
 }
 
 // OpenMerge returns the merge of a topic, with what an earlier run has left in dir. ring is nil for files in clear.
@@ -58,14 +69,16 @@ func OpenMerge(cluster *Cluster, dir, topic string, ring keys.Ring) (*Merge, err
 }
 
 const (
-	stateSuffix   = ".merge.json"
-	recordsSuffix = ".records.json.gz"
+	stateSuffix = ".merge.json"
+	recordsName = "records.json.gz"
 )
 
 // path has a checksum of the name, for long names and for file systems that ignore case.
 func (m *Merge) path(suffix string) string {
 	return filepath.Join(m.dir, fmt.Sprintf("%.100s-%08x%s", m.topic, crc32.ChecksumIEEE([]byte(m.topic)), suffix))
 }
+
+func (m *Merge) inFolder(name string) string { return filepath.Join(m.dir, m.Folder, name) }
 
 // HasBegun reports whether records have been saved. m may be nil.
 func (m *Merge) HasBegun() bool { return m != nil && m.TakenID != "" }
@@ -97,11 +110,18 @@ func (m *Merge) Save(ctx context.Context, takenID, deletedID string, ends []int6
 	if !m.HasBegun() {
 		m.TakenID, m.DeletedID, m.From = takenID, deletedID, ends
 	}
+	// The settings are those of a topic that is restored from the saved records.
+	m.Saved = Topic{Name: m.topic, Partitions: int32(len(ranges)), Replicas: -1, File: recordsName, Settings: map[string]string{"retention.ms": "-1"}}
+	for _, key := range metadata.ProtectiveKeys(metadata.TopicResource) {
+		if metadata.IsTrue(topics[0].Settings[key]) {
+			m.Saved.Settings[key] = "true"
+		}
+	}
 	return m.writeFiles(ctx, ranges)
 }
 
 func (m *Merge) writeFiles(ctx context.Context, ranges []records.Range) error {
-	m.Saved = Topic{Name: m.topic, Partitions: int32(len(ranges)), File: filepath.Base(m.path(recordsSuffix))}
+	m.Folder = fmt.Sprintf("%.100s-%s", m.topic, m.TakenID)
 	m.SumOfEnds = 0
 	for _, r := range ranges {
 		m.SumOfEnds += r.End
@@ -109,56 +129,178 @@ func (m *Merge) writeFiles(ctx context.Context, ranges []records.Range) error {
 	if m.ring != nil {
 		m.cipher = keys.NewCipher(backupPurpose, keys.New())
 	}
-	if err := os.MkdirAll(m.dir, 0o700); err != nil {
+	if err := os.MkdirAll(m.inFolder(""), 0o700); err != nil {
 		return err
 	}
-	_ = os.Remove(m.path(recordsSuffix)) // of an earlier attempt; if it stays, the next step fails
-	s := &saver{source: m.cluster, dir: m.dir}
+	_ = os.Remove(m.inFolder(recordsName)) // of an earlier attempt; if it stays, the next step fails
+	s := &saver{source: m.cluster, dir: m.inFolder("")}
 	if err := s.saveRecords(ctx, &m.Saved, m.cipher, ranges, new(schemaIDs)); err != nil {
 		return err
 	}
-	content, err := json.Marshal(m)
+	if err := platform.SyncDir(s.dir); err != nil {
+		return err
+	}
+	return m.writeJSON(m.path(stateSuffix), m)
+}
+
+func (m *Merge) writeJSON(path string, value any) error {
+	content, err := json.Marshal(value)
 	if err == nil && m.cipher != nil {
 		content, err = sealManifest(content, m.ring[0], m.cipher)
 	}
 	if err != nil {
 		return err
 	}
-	return privatefile.Replace(m.path(stateSuffix), content, privatefile.Options{})
+	return privatefile.Replace(path, content, privatefile.Options{})
 }
 
-// Append writes the saved records to the undeleted topic, except those that an earlier run has written.
-func (m *Merge) Append(ctx context.Context) error {
-	dir, err := os.OpenRoot(m.dir)
+// Finish appends the saved records that [MergeRule] allows, except those that an earlier run has written. If that leaves
+// any, the files stay as a backup. partitioner may be empty.
+func (m *Merge) Finish(ctx context.Context, partitioner replay.Partitioner) (result MergeResult, err error) {
+	if m.Saved.Records > 0 {
+		if result, err = m.appendSaved(ctx, partitioner); err != nil {
+			return result, err
+		}
+	}
+	if result.OnlySaved == 0 {
+		err = errors.Join(os.Remove(m.path(stateSuffix)), os.Remove(m.inFolder(m.Saved.File)))
+		_ = os.Remove(m.inFolder(manifestName)) // of an earlier run without a partitioner
+		_ = os.Remove(m.inFolder(""))
+		return result, err
+	}
+	result.Backup = m.inFolder("")
+	err = m.writeJSON(m.inFolder(manifestName), Manifest{Version: manifestVersion, Time: time.Now().UTC(), Topics: []Topic{m.Saved}})
+	if err != nil || result.NeedsPartitioner {
+		return result, err
+	}
+	return result, os.Remove(m.path(stateSuffix))
+}
+
+// MergeRule decides which records a merge appends, and where.
+type MergeRule struct {
+	From, To    int32              // the numbers of partitions of the replaced topic, and of the undeleted one
+	IsCompacted bool               // the undeleted topic gets no record then, because each would replace a value that its producer did not know
+	Partitioner replay.Partitioner // empty unless the operator has named one
+}
+
+// NeedsPartitioner reports whether records with keys are left out only because their partitions are not known.
+func (m MergeRule) NeedsPartitioner() bool {
+	return !m.IsCompacted && m.movesKeys() && m.Partitioner == ""
+}
+
+func (m MergeRule) movesKeys() bool { return m.From != m.To && m.To > 1 }
+
+// place returns the partition of a saved record in the undeleted topic.
+func (m MergeRule) place(r *kgo.Record) (partition int32, isAppended bool) {
+	if m.IsCompacted || (r.Key != nil && m.NeedsPartitioner()) {
+		return 0, false
+	}
+	if p := m.Partitioner.Partition(r.Key, m.To); m.movesKeys() && p != replay.AnyPartition {
+		return p, true
+	}
+	return r.Partition % m.To, true
+}
+
+func (m *Merge) appendSaved(ctx context.Context, partitioner replay.Partitioner) (result MergeResult, _ error) {
+	dir, err := os.OpenRoot(m.inFolder(""))
 	if err != nil {
-		return err
+		return result, err
 	}
 	defer dir.Close() //nolint:errcheck // read only
-	source := fileRecordSource(dir, m.Saved, m.cipher)
-	if err := source(ctx, func(*kgo.Record) error { return nil }); err != nil || m.Saved.Records == 0 {
-		return err
-	}
 	// The old client may still know the other topic by this name.
 	target := *m.cluster
 	if target.Client, err = kgo.NewClient(m.cluster.Client.Opts()...); err != nil {
-		return err
+		return result, err
 	}
 	defer target.Client.Close()
-	found, err := m.survey(ctx, &target)
+	t := &transfer{Topic: m.Saved}
+	if t.settings, err = target.topicSettings(ctx, m.topic); err != nil {
+		return result, err
+	}
+	rule := MergeRule{From: m.Saved.Partitions, To: int32(len(m.From)), IsCompacted: m.IsCompacted || t.isCompacted(), Partitioner: partitioner}
+	t.source = func(ctx context.Context, each func(*kgo.Record) error) error {
+		return fileRecordSource(dir, m.Saved, m.cipher)(ctx, func(r *kgo.Record) error {
+			partition, isAppended := rule.place(r)
+			if !isAppended {
+				return nil
+			}
+			r.Partition = partition
+			return each(r)
+		})
+	}
+	if err := t.scanSource(ctx); err != nil {
+		return result, err
+	}
+	result = MergeResult{Appended: t.summary.records, OnlySaved: m.Saved.Records - t.summary.records}
+	result.NeedsPartitioner = result.OnlySaved > 0 && rule.NeedsPartitioner()
+	if result.Appended == 0 {
+		return result, nil
+	}
+	if err := checkKeepsAll(ctx, t); err != nil {
+		return result, err
+	}
+	return result, m.writeMissing(ctx, &target, t)
+}
+
+// checkKeepsAll fails if the undeleted topic would reject a record, drop it at once, or store it in clear.
+func checkKeepsAll(ctx context.Context, t *transfer) error {
+	reject := func(setting, effect string, value any) error {
+		return &Error{What: "cannot append to " + t.Name, Why: "its " + setting + " would " + effect,
+			Advice: fmt.Sprintf("Change it, for example with `barnabas topic alter %s -c %s=%v`.", t.Name, setting, value)}
+	}
+	exceeds := func(setting string, value int64) bool {
+		limit, err := strconv.ParseInt(t.settings[setting], 10, 64)
+		return err == nil && limit >= 0 && value > limit
+	}
+	if t.losesEncryption() {
+		return reject(metadata.EncryptionKey, "store the records in clear", true)
+	}
+	for _, setting := range []string{maxMessageBytes, "segment.bytes"} {
+		if exceeds(setting, int64(t.summary.batchBytes)) {
+			return reject(setting, "reject a record", t.summary.batchBytes)
+		}
+	}
+	if !strings.Contains(t.settings["cleanup.policy"], "delete") {
+		return nil
+	}
+	sizes := map[int32]int64{}
+	return t.source(ctx, func(r *kgo.Record) error {
+		sizes[r.Partition] += int64(records.BatchBytes(r))
+		keepsTimestamp := !t.targetReplacesTimestamps() && r.Timestamp.UnixMilli() >= 0
+		switch {
+		case keepsTimestamp && exceeds("retention.ms", time.Since(r.Timestamp).Milliseconds()):
+			return reject("retention.ms", "drop the records at once", -1)
+		case exceeds("retention.bytes", sizes[r.Partition]):
+			return reject("retention.bytes", "drop the records at once", -1)
+		}
+		return nil
+	})
+}
+
+// writeMissing writes the records of t that the topic does not have from m.From on.
+func (m *Merge) writeMissing(ctx context.Context, target *Cluster, t *transfer) error {
+	ranges, err := m.rangesSinceExchange(ctx, target)
 	if err != nil {
 		return err
 	}
-	if err := source(ctx, m.retentionCheck(found)); err != nil {
+	present := map[[sha256.Size]byte]int{}
+	err = target.readRecords(ctx, ranges, records.ReadOptions{FixedEnd: true}, func(r *kgo.Record) error {
+		if !r.Attrs.IsTransactional() {
+			present[t.contentDigest(r)]++
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	w, err := newWriter(&target, m.topic, found.batchLimit)
+	w, err := newWriter(target, &t.Topic, t.maxBatchBytes())
 	if err != nil {
 		return err
 	}
 	defer w.close()
-	err = source(ctx, func(r *kgo.Record) error {
-		m.setPartition(r, found.hash)
-		if isSkipped := found.skip(r); isSkipped {
+	err = t.source(ctx, func(r *kgo.Record) error {
+		if sum := t.contentDigest(r); present[sum] > 0 {
+			present[sum]--
 			return nil
 		}
 		return w.write(ctx, r)
@@ -166,108 +308,11 @@ func (m *Merge) Append(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, last := range found.lastOfKey {
-		m.Outdated += last.skipped
-	}
 	return w.flush(ctx)
 }
 
-// setPartition gives a saved record its partition in the undeleted topic.
-func (m *Merge) setPartition(r *kgo.Record, hash keyHash) {
-	if r.Key != nil && int(m.Saved.Partitions) != len(m.From) {
-		r.Partition, m.Hash = hash.Partition(r.Key, int32(len(m.From))), hash.name
-	}
-	r.Partition %= int32(len(m.From))
-}
-
-// retentionCheck returns a function that takes each saved record, and fails if the undeleted topic would not keep them all.
-func (m *Merge) retentionCheck(t *mergeTarget) func(*kgo.Record) error {
-	sizes := make([]int64, len(m.From))
-	reject := func(setting string) error {
-		return &Error{What: "cannot append to " + m.topic, Why: "its " + setting + " would drop the records at once",
-			Advice: "Raise it until the groups have read them, for example with `barnabas topic alter " + m.topic + " -c " + setting + "=-1`."}
-	}
-	return func(r *kgo.Record) error {
-		m.setPartition(r, t.hash)
-		sizes[r.Partition] += int64(records.BatchBytes(r))
-		keepsTimestamp := !t.replacesTimestamps && r.Timestamp.UnixMilli() >= 0
-		switch {
-		case !t.hasRetention:
-		case t.retentionMs >= 0 && keepsTimestamp && time.Since(r.Timestamp).Milliseconds() >= t.retentionMs:
-			return reject("retention.ms")
-		case t.retentionBytes >= 0 && sizes[r.Partition] > t.retentionBytes:
-			return reject("retention.bytes")
-		}
-		return nil
-	}
-}
-
-// Remove deletes the files of a finished merge.
-func (m *Merge) Remove() error {
-	return errors.Join(os.Remove(m.path(stateSuffix)), os.Remove(m.path(recordsSuffix)))
-}
-
-// mergeTarget is what Append has to know of the undeleted topic.
-type mergeTarget struct {
-	batchLimit         int32
-	replacesTimestamps bool
-	appended           map[[sha256.Size]byte]int // the records from Merge.From on
-	hash               keyHash                   // the one that explains most of the last keys before Merge.From
-
-	isCompacted, hasRetention   bool
-	retentionMs, retentionBytes int64
-	lastOfKey                   map[partitionKey]*lastRecord // in place of appended, if the topic is compacted
-}
-
-type partitionKey struct {
-	partition int32
-	key       string
-}
-
-type lastRecord struct {
-	offset  int64
-	digest  [sha256.Size]byte
-	skipped int64 // saved records with its key
-}
-
-// note takes a committed record from Merge.From on.
-func (t *mergeTarget) note(r *kgo.Record) {
-	if !t.isCompacted {
-		t.appended[t.digest(r)]++
-		return
-	}
-	key := partitionKey{r.Partition, string(r.Key)}
-	if last := t.lastOfKey[key]; last == nil || last.offset < r.Offset {
-		t.lastOfKey[key] = &lastRecord{offset: r.Offset, digest: t.digest(r)}
-	}
-}
-
-// skip takes each saved record in order, and reports whether it must not be written. In a compacted topic, a key continues after
-// its last record there, because an older value would replace that one. If a client has written that record, all saved ones are older.
-func (t *mergeTarget) skip(r *kgo.Record) bool {
-	sum, key := t.digest(r), partitionKey{r.Partition, string(r.Key)}
-	switch last := t.lastOfKey[key]; {
-	case t.appended[sum] > 0:
-		t.appended[sum]--
-	case last == nil:
-		return false
-	case last.digest == sum:
-		delete(t.lastOfKey, key)
-	default:
-		last.skipped++
-	}
-	return true
-}
-
-// sampledOffsets is about how many old records show how the topic's producers partition keys.
-const sampledOffsets = 1000
-
-func (m *Merge) survey(ctx context.Context, target *Cluster) (*mergeTarget, error) {
-	t := &mergeTarget{appended: map[[sha256.Size]byte]int{}, lastOfKey: map[partitionKey]*lastRecord{}}
-	if err := t.readSettings(ctx, target, m.topic); err != nil {
-		return nil, err
-	}
-	ranges, err := target.stableOffsetRanges(ctx, m.topic, time.Time{})
+func (m *Merge) rangesSinceExchange(ctx context.Context, target *Cluster) (ranges []records.Range, _ error) {
+	starts, err := target.listPartitionOffsets(ctx, m.topic, target.admin().ListStartOffsets)
 	if err != nil {
 		return nil, err
 	}
@@ -275,94 +320,21 @@ func (m *Merge) survey(ctx context.Context, target *Cluster) (*mergeTarget, erro
 	if err != nil {
 		return nil, err
 	}
-	if min(len(ranges), len(ends)) < len(m.From) {
+	if min(len(starts), len(ends)) < len(m.From) {
 		return nil, &Error{What: "cannot read " + m.topic, Why: "a broker does not know all its partitions yet"}
 	}
-	ranges = ranges[:len(m.From)]
-	if t.isCompacted {
-		if err := m.noteCommitted(ctx, target, t, slices.Clone(ranges)); err != nil {
-			return nil, err
-		}
+	for p, from := range m.From {
+		ranges = append(ranges, records.Range{Topic: m.topic, Partition: int32(p), Start: max(starts[p], from), End: ends[p]})
 	}
-	for p := range ranges {
-		ranges[p].Start, ranges[p].End = max(ranges[p].Start, m.From[p]-2-int64(sampledOffsets/len(ranges))), ends[p]
-	}
-	hashes := keyHashes()
-	err = target.readRecords(ctx, ranges, records.ReadOptions{FixedEnd: true}, func(r *kgo.Record) error {
-		switch {
-		case r.Offset >= m.From[r.Partition] && !r.Attrs.IsTransactional():
-			t.note(r)
-		case r.Key != nil:
-			for i := range hashes {
-				if hashes[i].Partition(r.Key, int32(len(ranges))) == r.Partition {
-					hashes[i].matches++
-				}
-			}
-		}
-		return nil
-	})
-	t.hash = slices.MaxFunc(hashes, func(a, b keyHash) int { return a.matches - b.matches })
-	return t, err
+	return ranges, nil
 }
 
-// noteCommitted finds the records that transactions have written since the exchange. It changes stable.
-func (m *Merge) noteCommitted(ctx context.Context, target *Cluster, t *mergeTarget, stable []records.Range) error {
-	for p, r := range stable {
-		stable[p].Start = min(max(r.Start, m.From[p]), r.End)
-	}
-	return target.readRecords(ctx, stable, records.ReadOptions{Committed: true, FixedEnd: true}, func(r *kgo.Record) error {
-		t.note(r)
-		return nil
-	})
-}
-
-func (t *mergeTarget) readSettings(ctx context.Context, target *Cluster, topic string) error {
-	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
-	defer cancel()
-	described, err := target.admin().DescribeTopicConfigs(ctx, topic)
-	var own kadm.ResourceConfig
-	if err == nil {
-		own, err = described.On(topic, func(r *kadm.ResourceConfig) error { return r.Err })
-	}
-	for _, c := range own.Configs {
-		switch c.Key {
-		case "max.message.bytes":
-			limit, _ := strconv.ParseInt(c.MaybeValue(), 10, 32)
-			t.batchLimit = int32(min(max(limit, 512), 64<<20)) // within what the client library accepts
-		case "cleanup.policy":
-			t.isCompacted, t.hasRetention = strings.Contains(c.MaybeValue(), "compact"), strings.Contains(c.MaybeValue(), "delete")
-		case "retention.ms":
-			t.retentionMs, _ = strconv.ParseInt(c.MaybeValue(), 10, 64)
-		case "retention.bytes":
-			t.retentionBytes, _ = strconv.ParseInt(c.MaybeValue(), 10, 64)
-		case "message.timestamp.type":
-			t.replacesTimestamps = c.MaybeValue() == "LogAppendTime"
-		}
-	}
-	return wrapError(err, "cannot read the settings of %s", topic)
-}
-
-// digest covers all that an append keeps of a record.
-func (t *mergeTarget) digest(r *kgo.Record) [sha256.Size]byte {
+// contentDigest covers all that an append keeps of a record.
+func (t *transfer) contentDigest(r *kgo.Record) [sha256.Size]byte {
 	content := kgo.Record{Key: r.Key, Value: r.Value, Headers: r.Headers}
-	if !t.replacesTimestamps {
+	if !t.targetReplacesTimestamps() {
 		content.Timestamp = r.Timestamp
 	}
 	line, _ := json.Marshal(records.NewJSON(&content)) // cannot fail: it has only strings and numbers
 	return sha256.Sum256(line)
-}
-
-// keyHash is the default partitioner of some client libraries.
-type keyHash struct {
-	name string
-	replay.Partitioner
-	matches int
-}
-
-func keyHashes() []keyHash {
-	return []keyHash{
-		{name: "murmur2, as in Java", Partitioner: "murmur2"},
-		{name: "CRC32, as in librdkafka", Partitioner: "consistent"},
-		{name: "FNV-1a, as in Sarama", Partitioner: "fnv1a"},
-	}
 }

@@ -79,7 +79,7 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 		if err != nil {
 			return err
 		}
-		if t.source != nil && t.isEncrypted() && !metadata.IsTrue(t.settings[metadata.EncryptionKey]) {
+		if t.losesEncryption() {
 			p.Warnings = append(p.Warnings, t.Name+" is encrypted in the source and not in the target, where its records will be in clear")
 		}
 		p.Warnings = append(p.Warnings, t.retentionWarnings(p.Settings, time.Now())...)

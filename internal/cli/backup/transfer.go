@@ -49,6 +49,7 @@ type sourceSummary struct {
 	oldest, newest int64 // timestamps in milliseconds
 	hasNullKey     bool
 	ids            schemaIDs
+	codecs         codecBytes // only of a cluster: the records in a file have none
 }
 
 // scanSource reads all records of the source once.
@@ -67,6 +68,7 @@ func (t *transfer) scanSource(ctx context.Context) error {
 		s.newest = max(s.newest, ms)
 		s.hasNullKey = s.hasNullKey || r.Key == nil
 		s.ids.add(r)
+		s.codecs.add(r)
 		return nil
 	})
 }
@@ -106,6 +108,11 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 		return err
 	}
 	return checkGroupsEmpty(&t.Topic, listGroups)
+}
+
+// losesEncryption reports whether records of an encrypted topic would be stored in clear.
+func (t *transfer) losesEncryption() bool {
+	return t.source != nil && t.isEncrypted() && !metadata.IsTrue(t.settings[metadata.EncryptionKey])
 }
 
 func (t *transfer) isCompacted() bool {
@@ -153,7 +160,7 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	if err != nil {
 		return report, false, err
 	}
-	w, err := newWriter(target, t.Name, t.maxBatchBytes())
+	w, err := newWriter(target, &t.Topic, t.maxBatchBytes())
 	if err != nil {
 		return report, false, err
 	}

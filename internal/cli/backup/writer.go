@@ -57,21 +57,36 @@ func (g *responseGate) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _
 	}
 }
 
-func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error) {
+// codecBytes counts the uncompressed bytes of a source's records. The index is the number of a codec in a batch.
+type codecBytes [8]int64
+
+func (c *codecBytes) add(r *kgo.Record) { c[r.Attrs.CompressionType()] += int64(records.BatchBytes(r)) }
+
+// mostUsed returns the codec for a copy. Consumers may lack any codec that the source did not have, and a copy without the
+// source's codec could exceed a disk or retention.bytes.
+func (c *codecBytes) mostUsed() string {
+	names := [len(c)]string{1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
+	return names[slices.Index(c[:], slices.Max(c[:]))]
+}
+
+// newWriter returns a writer for the name and the codec of t.
+func newWriter(target *Cluster, t *Topic, batchLimit int32) (*writer, error) {
+	codec, _ := records.ParseCodec(t.Codec)
 	responses := new(responseGate)
 	responses.Lock()
 	client, err := kgo.NewClient(append(slices.Clone(target.Client.Opts()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(batchLimit),
+		kgo.ProducerBatchCompression(codec, kgo.NoCompression()), // the second is for a broker that lacks the first
 		kgo.ManualFlushing(),
 		kgo.WithHooks(responses),
 		kgo.MaxBufferedRecords(flushRecords+1),
 		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
 	)...)
 	if err != nil {
-		return nil, wrapError(err, "cannot write to %s", topic)
+		return nil, wrapError(err, "cannot write to %s", t.Name)
 	}
-	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
+	return &writer{client: client, topic: t.Name, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
 		responses: responses, contiguousEnd: map[int32]int64{}}, nil
 }
 

@@ -149,6 +149,7 @@ func (s *Service) undeleteTopic(ctx context.Context, may adminapi.Filter, in adm
 		return plan, err
 	}
 	plan = planTopic(d, askBrokers(ctx, s, adminapi.KeptLogs, s.reportKeptLogs, adminapi.KeptLogsQuestion{ID: in.ID, Holds: !in.ValidateOnly}))
+	plan.IsCompacted = s.Config().Topic(d.Config).Compact
 	command := metadata.UndeleteTopic{ID: id, DeletedMs: d.DeletedMs, Name: in.Name, Replaces: replaces, ValidateOnly: in.ValidateOnly}
 	for _, p := range plan.Partitions {
 		if !p.IsComplete && !in.AcceptLoss && !in.ValidateOnly {
