@@ -33,6 +33,8 @@ type consumeFlags struct {
 	proto                   protoFlags
 	query                   search.Query
 	keys, raw               bool
+
+	abortedWarning sync.Once
 }
 
 func consumeCommand() *command {
@@ -248,6 +250,7 @@ func (c *consumeFlags) newPrinter(schemas *schemaSource, file *serde.ProtoFile, 
 		if write == nil {
 			return records.AppendJSON(b, r, c.options.PartitionCounts[r.Topic], key, value), schemas.failure()
 		}
+		c.warnOfAborted(schemas.e, r)
 		shown = *r
 		if key.JSON != nil {
 			shown.Key = key.JSON
@@ -258,6 +261,17 @@ func (c *consumeFlags) newPrinter(schemas *schemaSource, file *serde.ProtoFile, 
 		return write(b, &shown), schemas.failure()
 	}
 	return p
+}
+
+// warnOfAborted names one aborted record, because the formats other than JSON have no place for a mark.
+func (c *consumeFlags) warnOfAborted(e *env, r *kgo.Record) {
+	if records.OutcomeOf(r) != records.Aborted || c.options.Quiet {
+		return
+	}
+	c.abortedWarning.Do(func() {
+		fmt.Fprintf(e.Stderr, "barnabas: warning: offset %d of %s-%d belongs to an aborted transaction; "+
+			"-o json marks all such records, and --read-committed leaves them out\n", r.Offset, r.Topic, r.Partition)
+	})
 }
 
 // formatter returns a function that formats a record and appends it to a buffer, or nil for -o json.

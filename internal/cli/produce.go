@@ -52,6 +52,8 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 			f.String(&o.Acks, "acks", 0, "all|1|0", "acknowledgements to wait for (default: all)")
 			f.SetCompletion("all|1|0")
 			f.Bool(&o.JSON, "json", 'j', "parse each line as a JSON object")
+			f.Bool(&o.Uncommitted, "uncommitted", 0, "also write the JSON lines of aborted and open transactions, as committed records")
+			f.Bool(&o.InClear, "in-clear", 0, "write the JSON lines of an encrypted topic also to one that is not encrypted")
 			f.String(&o.Null, "null", 0, "TEXT", "text that stands for a null key or value; in a compacted topic a null value deletes its key")
 			f.Bool(&o.EmptyIsNull, "tombstone", 'Z', "write an empty value as null, and with -K an empty key too")
 			f.String(&o.File, "file", 'f', "FILE", "read this file instead of standard input")

@@ -78,6 +78,17 @@ func searchInSteps(o *operator, random *rand.Rand, flags ...string) (places []st
 	}
 }
 
+// unmarkedMatches returns the places of the matches that -o json does not mark as aborted.
+func unmarkedMatches(o *operator) (places []string) {
+	place := regexp.MustCompile(`"partition":(\d+),"offset":(\d+)`)
+	for line := range strings.Lines(o.lines("t", "--filter", "value.n==3")) {
+		if !strings.Contains(line, `"transaction":"aborted"`) {
+			places = append(places, strings.Join(place.FindStringSubmatch(line)[1:], "/"))
+		}
+	}
+	return places
+}
+
 // searchInPages follows the links of the console.
 func searchInPages(t *testing.T, b *brokertest.Broker, from string, limit int) (places []string) {
 	for query := fmt.Sprintf("?where=value.n%%3D%%3D3&from=%s&limit=%d", from, limit); ; {
@@ -128,6 +139,7 @@ func TestContinuedSearchFindsWhatAPlainReadFinds(t *testing.T) {
 			for way, tt := range map[string]struct{ got, want []string }{
 				"consume":           {searchInSteps(o, random), all},
 				"consume committed": {searchInSteps(o, random, "--read-committed"), committed},
+				"consume unmarked":  {unmarkedMatches(o), committed},
 				"console, newest":   {searchInPages(t, b, "newest", 3+random.IntN(20)), all},
 				"console, oldest":   {searchInPages(t, b, "oldest", 3+random.IntN(20)), all},
 			} {

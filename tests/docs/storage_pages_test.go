@@ -209,7 +209,20 @@ barnabas topic delete orders
 barnabas topic create orders -p 1
 barnabas produce orders three
 `),
+		walk.Before("barnabas restore rescue", `
+barnabas topic create users -p 1 -c cleanup.policy=compact
+barnabas produce users --key a old
+barnabas topic delete users
+RIGHT=$(barnabas topic list --deleted | awk '$1 == "users" { print $2 }')
+barnabas topic create users -p 1
+barnabas produce users --key b new
+barnabas topic undelete users --merge rescue --execute
+OTHER=$(barnabas topic list --deleted | awk '$1 == "users" { print $2 }')
+holds old users
+`),
+		walk.Before("barnabas topic undelete users --id", "barnabas topic delete users --execute\n"),
 		walk.Before("barnabas topic undelete orders --since", `
+holds "old new" users
 holds "one two three" orders
 eventually test ! -e server-data/orders-0/00000000000000000002.log
 barnabas topic delete-records orders --all --execute

@@ -77,7 +77,9 @@ func (a *orderApplications) run(creates bool) {
 			a.Fatalf("the plan: %v", err)
 		}
 		// Kafka Streams stays in its group until its session ends.
-		a.await("the merge", func() error { return a.followGuide("topic undelete orders --merge rescue --execute") })
+		a.await("the merge", func() error {
+			return a.followGuide("topic undelete orders --merge rescue --partitioner murmur2_random --execute")
+		})
 		job = "rebuilt"
 	} else {
 		a.must(a.followGuide("topic undelete orders"))

@@ -23,16 +23,23 @@ type Chunk struct {
 	Batches   []byte
 	FinalEnd  int64 // the end of the whole range, which compaction can move; see [Read]
 	IsDeleted bool  // the offsets were below the log start offset when their turn came
+
+	isStable bool    // the outcomes of its transactions are known
+	aborted  []int64 // the base offsets of the aborted ones among Batches
 }
 
 // decode returns the records of the chunk. The library gets one batch at a time, because it hides the error of a later one.
 func (c *Chunk) decode(decompressor kgo.Decompressor) (all []*kgo.Record, _ error) {
 	options := kgo.ProcessFetchPartitionOpts{Topic: c.Topic, Partition: c.Partition, Offset: c.Start, DisableCRCValidation: true}
 	for rest := c.Batches; len(rest) > 0; {
-		_, _, size, _ := protocol.PeekBatch(rest)
+		h, _ := protocol.ParseBatch(rest)
+		size := h.Size()
 		read, _ := kgo.ProcessFetchPartition(options, &kmsg.FetchResponseTopicPartition{Partition: c.Partition, RecordBatches: rest[:size]}, decompressor, nil)
 		if read.Err != nil {
 			return nil, &ReadError{Topic: c.Topic, Partition: c.Partition, Err: read.Err}
+		}
+		for _, r := range read.Records {
+			c.Mark(r, h.BaseOffset)
 		}
 		all, rest = append(all, read.Records...), rest[size:]
 	}
@@ -52,11 +59,14 @@ func (r *reader) splitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) er
 	slices.SortFunc(p.AbortedTransactions, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	aborted := abortedProducers{later: p.AbortedTransactions}
 	rest, kept, next := p.RecordBatches, p.RecordBatches[:0], c.Start
+	var keptAborted []int64
 	flush := func() {
 		if next > c.Start {
-			r.chunks = append(r.chunks, c.advance(next, kept))
+			chunk := c.advance(next, kept)
+			chunk.isStable, chunk.aborted = r.isStableRound, keptAborted
+			r.chunks = append(r.chunks, chunk)
 		}
-		kept = rest[:0]
+		kept, keptAborted = rest[:0], nil
 	}
 	defer flush()
 	for next < c.End {
@@ -68,7 +78,7 @@ func (r *reader) splitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) er
 			err = protocol.CheckCRC(rest[:h.Size()])
 		}
 		isAborted := false
-		if err == nil && r.options.Committed {
+		if err == nil && r.isStableRound {
 			isAborted, err = aborted.includes(rest, &h)
 		}
 		if err != nil {
@@ -77,8 +87,11 @@ func (r *reader) splitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) er
 		if !r.options.FixedEnd && lacksOffsets(rest, &h, next) {
 			c.End = max(c.End, r.readableEnd(p))
 		}
-		if !isAborted && !h.IsControl() {
+		if isHidden := isAborted && r.options.Committed; !isHidden && !h.IsControl() {
 			kept = append(kept, rest[:h.Size()]...)
+			if isAborted {
+				keptAborted = append(keptAborted, h.BaseOffset)
+			}
 		}
 		rest, next, c.epoch = rest[h.Size():], max(next, h.NextOffset()), h.LeaderEpoch
 		if len(kept) >= chunkBytes {

@@ -39,6 +39,8 @@ type JSON struct {
 	ValueChecksum string `json:"valueChecksum,omitempty"`
 
 	PartitionCount int32 `json:"partitionCount,omitempty"` // of Topic
+
+	Transaction Outcome `json:"transaction,omitempty"`
 }
 
 // HeaderJSON is a header of a [JSON] record.

@@ -24,6 +24,9 @@ func AppendJSON(b []byte, r *kgo.Record, partitionCount int32, key, value Decode
 	b = strconv.AppendInt(append(b, `,"partition":`...), int64(r.Partition), 10)
 	b = strconv.AppendInt(append(b, `,"offset":`...), r.Offset, 10)
 	b = strconv.AppendInt(append(b, `,"timestamp":`...), r.Timestamp.UnixMilli(), 10)
+	if outcome := OutcomeOf(r); outcome != Committed {
+		b = appendString(append(b, `,"transaction":`...), []byte(outcome))
+	}
 	switch r.Attrs.TimestampType() {
 	case 0:
 		b = append(b, `,"timestampType":"CreateTime"`...)

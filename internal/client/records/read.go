@@ -43,6 +43,9 @@ type ReadOptions struct {
 	FetchBytes  int  // the size of the fetches from all leaders together; 0 is fetchBytes for each
 	NoRetries   bool // the first error of a request ends the read
 	PassDeleted bool // offsets below the log start offset give a chunk with IsDeleted, and no error; only for ReadChunks
+	// MarksAborted finds the [Outcome] of records without Committed too. A broker names aborted transactions only to a fetch
+	// of committed records. So each fetch is one, and a second fetch reads what that has withheld above the last stable offset.
+	MarksAborted bool
 }
 
 // Cluster sends the requests of [ReadChunks].
@@ -130,7 +133,7 @@ func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options Re
 			return r.unread[0].failure(r.unread[0].err)
 		case time.Since(progressed) >= options.Timeout:
 			return r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded))
-		default:
+		case !r.hasUnstable():
 			time.Sleep(retryPause)
 		}
 	}
@@ -146,6 +149,7 @@ type cursor struct {
 	err     error        // why the last fetch failed, or nil
 
 	hasAdvanced bool // by the response that is being handled
+	isUnstable  bool // the last fetch has stopped at the last stable offset; only with MarksAborted
 }
 
 func (c *cursor) failure(err error) error {
@@ -168,6 +172,12 @@ type reader struct {
 	options ReadOptions
 	chunks  []Chunk // of the current round
 	unread  []*cursor
+
+	isStableRound bool // the current round fetches committed records
+}
+
+func (r *reader) hasUnstable() bool {
+	return slices.ContainsFunc(r.unread, func(c *cursor) bool { return c.isUnstable })
 }
 
 // fetchOnce sends one fetch to each leader, and reports whether any partition has advanced.
@@ -177,11 +187,14 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	if err := r.findLeaders(limited); err != nil {
 		return false, err
 	}
+	hasUnstable := r.hasUnstable()
+	r.isStableRound = r.options.Committed || (r.options.MarksAborted && !hasUnstable)
 	byLeader := map[int32][]*cursor{}
 	for _, c := range r.unread {
-		if c.leader >= 0 {
+		if c.leader >= 0 && c.isUnstable == hasUnstable {
 			byLeader[c.leader] = append(byLeader[c.leader], c)
 		}
+		c.isUnstable = false
 	}
 	leaders := slices.Sorted(maps.Keys(byLeader))
 	responses := make([]*kmsg.FetchResponse, len(leaders))
@@ -274,7 +287,7 @@ func (r *reader) buildFetchRequest(cursors []*cursor, leaders int) *kmsg.FetchRe
 		req.MaxBytes = int32(max(r.options.FetchBytes/leaders, partitionBytes))
 	}
 	req.MaxWaitMillis = remoteWaitMs
-	if r.options.Committed {
+	if r.isStableRound {
 		req.IsolationLevel = 1
 	}
 	for i, c := range cursors {
@@ -327,6 +340,8 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		case len(p.RecordBatches) > 0:
 			fatal = r.splitBatches(c, p)
 		case resp.Version >= 11 && p.PreferredReadReplica >= 0: // no sign of an empty range; the leader serves the next fetch
+		case r.endsAboveStable(c, p):
+			c.isUnstable = c.Start >= p.LastStableOffset || !mayWithhold
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
 			fatal = r.handleEmptyFetch(ctx, c)
 		}
@@ -337,6 +352,11 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 		moved = moved || c.hasAdvanced
 	}
 	return moved, nil
+}
+
+// endsAboveStable reports whether a range has wanted records that the fetches of this round cannot get.
+func (r *reader) endsAboveStable(c *cursor, p *kmsg.FetchResponseTopicPartition) bool {
+	return r.isStableRound && !r.options.Committed && p.LastStableOffset >= 0 && p.LastStableOffset < c.End
 }
 
 // handleEmptyFetch ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed

@@ -123,6 +123,7 @@ func (s *Scanner) Scan(ctx context.Context, chunk *records.Chunk, found func(*Re
 		h, err := protocol.ParseBatch(rest)
 		if err == nil {
 			s.loadBatch(&h)
+			chunk.Mark(&s.record.Record, h.BaseOffset)
 			err = s.walk(rest[:h.Size()], h, visit)
 		}
 		if stop != nil || errors.Is(err, errChunkEnd) {

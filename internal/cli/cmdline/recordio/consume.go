@@ -195,6 +195,9 @@ func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 		if c.read == c.o.Max {
 			break
 		}
+		if c.o.ReadCommitted {
+			records.MarkCommitted(r)
+		}
 		tested.Record = *r
 		if !r.Attrs.IsControl() && c.printer.Matches(&tested) {
 			c.read++

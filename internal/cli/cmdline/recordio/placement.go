@@ -3,6 +3,7 @@ package recordio
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // placer chooses the partitions for one run of produce, and warns of records that may not have the intended effect.
@@ -24,15 +26,16 @@ type placer struct {
 	o      *ProduceOptions
 	client *kgo.Client
 
-	target    replay.Target    // its PartitionCount is 0 until the first record needs it
-	counts    map[string]int32 // of other topics
+	target    replay.Target                // its PartitionCount is 0 until the first record needs it
+	counts    map[string]int32             // of other topics
+	settings  map[string]map[string]string // by topic; see settingsOf
 	retention func() time.Duration
 
-	warnedOfTombstone, warnedOfAge bool
+	warnedOfTombstone, warnedOfAge, warnedOfAttempts bool
 }
 
 func newPlacer(e *session.Env, o *ProduceOptions, client *kgo.Client) *placer {
-	p := &placer{e: e, o: o, client: client, counts: map[string]int32{}}
+	p := &placer{e: e, o: o, client: client, counts: map[string]int32{}, settings: map[string]map[string]string{}}
 	p.target = replay.Target{Topic: o.Topic, Choice: o.Choice, CountOf: p.countOf}
 	p.retention = sync.OnceValue(p.readRetention)
 	return p
@@ -46,6 +49,12 @@ func (p *placer) place(r *kgo.Record, from replay.Source) (err error) {
 		if p.target.PartitionCount, err = p.partitionCount(p.o.Topic, true); err != nil {
 			return session.WrapFailure(err, "cannot write to topic %s", p.o.Topic)
 		}
+	}
+	if err := p.checkEncryption(from.Topic); err != nil {
+		return err
+	}
+	if p.o.JSON && p.target.IsOriginOf(r, from.Topic) {
+		p.dropAttempts(r)
 	}
 	if p.o.JSON && r.Partition < 0 {
 		if r.Partition, err = p.target.Place(r, from); err != nil {
@@ -63,6 +72,49 @@ func (p *placer) place(r *kgo.Record, from replay.Source) (err error) {
 	return nil
 }
 
+// checkEncryption fails if a line names an encrypted topic of this cluster, and the target is not known to be encrypted.
+func (p *placer) checkEncryption(source string) error {
+	if source == "" || source == p.o.Topic || p.o.InClear {
+		return nil
+	}
+	from, err := p.settingsOf(source)
+	if err != nil || !metadata.IsTrue(from[metadata.EncryptionKey]) {
+		return err
+	}
+	to, err := p.settingsOf(p.o.Topic)
+	if err != nil || metadata.IsTrue(to[metadata.EncryptionKey]) {
+		return err
+	}
+	return fmt.Errorf("%s is encrypted, and %s is not known to be: encrypt it, or add --in-clear", source, p.o.Topic)
+}
+
+func (p *placer) dropAttempts(r *kgo.Record) {
+	if dropped := replay.DropAttempts(r); len(dropped) > 0 && !p.warnedOfAttempts {
+		p.warnedOfAttempts = true
+		fmt.Fprintf(p.e.Stderr, "barnabas: dead letters return without the headers that count their attempts: %s\n", strings.Join(dropped, ", "))
+	}
+}
+
+// settingsOf returns the settings of a topic. There are none if it does not exist, or if the user may not read them.
+func (p *placer) settingsOf(topic string) (map[string]string, error) {
+	if settings, isRead := p.settings[topic]; isRead {
+		return settings, nil
+	}
+	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)
+	defer cancel()
+	described, err := kadm.NewClient(p.client).DescribeTopicConfigs(ctx, topic)
+	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil, session.WrapFailure(err, "cannot read the settings of %s", topic)
+	}
+	p.settings[topic] = map[string]string{}
+	for _, d := range described {
+		for _, c := range d.Configs {
+			p.settings[topic][c.Key] = c.MaybeValue()
+		}
+	}
+	return p.settings[topic], nil
+}
+
 func (p *placer) warnOfAge(timestamp time.Time) {
 	if age := time.Since(timestamp); age > time.Second && age > p.retention() {
 		p.warnedOfAge = true
@@ -75,15 +127,9 @@ func (p *placer) warnOfAge(timestamp time.Time) {
 // settings, that is Kafka's default.
 func (p *placer) readRetention() time.Duration {
 	const defaultRetention, never = 7 * 24 * time.Hour, time.Duration(math.MaxInt64)
-	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)
-	defer cancel()
-	described, err := kadm.NewClient(p.client).DescribeTopicConfigs(ctx, p.o.Topic)
-	if err != nil || len(described) != 1 || described[0].Err != nil {
+	settings, _ := p.settingsOf(p.o.Topic)
+	if len(settings) == 0 {
 		return defaultRetention
-	}
-	settings := map[string]string{}
-	for _, c := range described[0].Configs {
-		settings[c.Key] = c.MaybeValue()
 	}
 	retention, err := time.ParseDuration(settings["retention.ms"] + "ms")
 	expires := strings.Contains(settings["cleanup.policy"], "delete") && settings["message.timestamp.type"] != "LogAppendTime"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 )
@@ -44,6 +45,9 @@ type ProduceOptions struct {
 
 	Partitioner replay.Partitioner // for records that name no partition
 	Choice      replay.Partitioner // the partitioner, if the command line names it: it then overrides the partitions of JSON lines
+
+	Uncommitted bool // also write the JSON lines whose transactions are not known to be committed
+	InClear     bool // also write the JSON lines of an encrypted topic to one that is not
 
 	// Only the tools of Kafka set these.
 	Overrides   []kgo.Opt                              // client options that override those from the fields above
@@ -104,6 +108,9 @@ func (o *ProduceOptions) lineToRecord(line []byte, p *placer) (*kgo.Record, erro
 		if r, err = j.Record(); err != nil {
 			return nil, err
 		}
+		if err := o.checkOutcome(j.Transaction); err != nil {
+			return nil, err
+		}
 		from.Topic, from.PartitionCount = j.Topic, j.PartitionCount
 		if j.Partition != nil {
 			from.Partition = *j.Partition
@@ -134,6 +141,19 @@ func (o *ProduceOptions) lineToRecord(line []byte, p *placer) (*kgo.Record, erro
 		return nil, err
 	}
 	return r, p.place(r, from)
+}
+
+var errAborted = errors.New("its transaction was aborted")
+
+// checkOutcome returns errAborted for a line that is left out. To leave out one with an unknown outcome could lose a committed record.
+func (o *ProduceOptions) checkOutcome(outcome records.Outcome) error {
+	switch {
+	case outcome == records.Committed || o.Uncommitted:
+		return nil
+	case outcome == records.Aborted:
+		return errAborted
+	}
+	return errors.New("the outcome of its transaction is not known: consume with --read-committed, or add --uncommitted")
 }
 
 func (o *ProduceOptions) nilIfNullMarker(b []byte) []byte {
@@ -186,6 +206,7 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 		end = 0
 	}
 	var readErr error
+	aborted := 0
 	for n := 1; ctx.Err() == nil; n++ {
 		line, err := lines.ReadBytes(end)
 		if ctx.Err() != nil {
@@ -198,6 +219,10 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 			break
 		}
 		r, err := o.lineToRecord(bytes.TrimSuffix(line, []byte{end}), places)
+		if errors.Is(err, errAborted) {
+			aborted++
+			continue
+		}
 		if err != nil {
 			readErr = lineFailure(n, err)
 			break
@@ -233,6 +258,9 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 		})
 	}
 	flushErr := cl.Flush(delivering)
+	if aborted > 0 {
+		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(aborted, "record"))
+	}
 	return result.finish(e, o.Topic, errors.Is(context.Cause(delivering), errNoAcknowledgement), cmp.Or(readErr, flushErr))
 }
 

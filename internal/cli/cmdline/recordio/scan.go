@@ -44,7 +44,7 @@ func (c *consumer) scan() error {
 	status := c.newProgress()
 	defer status.clear()
 	options := records.ReadOptions{Committed: c.o.ReadCommitted, Timeout: max(c.e.Timeout, 2*c.o.Wait), FetchBytes: scanFetchBytes,
-		FixedEnd: !c.o.Exit || c.o.UntilOffset != search.NoEnd, PassDeleted: true}
+		FixedEnd: !c.o.Exit || c.o.UntilOffset != search.NoEnd, PassDeleted: true, MarksAborted: true}
 	err := search.Stream(ctx, ops.NewClient(c.cl), slices.Clone(c.ranges), options, printers, func(p *search.Printed) error {
 		idle.Stop()
 		defer idle.Reset(wait)

@@ -57,6 +57,7 @@ type Handler struct {
 	routes   *http.ServeMux
 	reads    activeReads
 	scans    scanSlots
+	previews openPreviews
 	provider bool // users can log in through an identity provider
 }
 

@@ -130,7 +130,7 @@ func (r *reader) read(wanted records.Range, found func(*search.Record) error) (r
 	defer fault.Recover(&err)
 	defer r.releaseFetchSlot()
 	r.partition, reached = wanted.Partition, wanted.Start
-	options := records.ReadOptions{FixedEnd: true, Timeout: pageTimeout / 2, FetchBytes: fetchBytes, NoRetries: true, PassDeleted: true}
+	options := records.ReadOptions{FixedEnd: true, Timeout: pageTimeout / 2, FetchBytes: fetchBytes, NoRetries: true, PassDeleted: true, MarksAborted: true}
 	for err = errTurnOver; errors.Is(err, errTurnOver); wanted.Start = reached {
 		err = records.ReadChunks(r.visit.ctx, r, []records.Range{wanted}, options, func(chunks []records.Chunk) (err error) {
 			reached, err = r.scanTurn(chunks, found)

@@ -29,6 +29,7 @@ type recordRow struct {
 	Value     displayedData
 	Headers   []headerRow
 	Size      int
+	Outcome   records.Outcome
 
 	HeadersLeftOut  int  // number of further headers that are not in Headers
 	HeadersTooLarge bool // the headers exceed headerBytes, so none is shown
@@ -47,7 +48,7 @@ const headersShown = 100
 
 // rowOf returns a record in the form for a list, without its headers.
 func (d *decoder) rowOf(r *search.Record) recordRow {
-	return recordRow{Partition: r.Partition, Offset: r.Offset, Time: r.Timestamp, Size: r.Size,
+	return recordRow{Partition: r.Partition, Offset: r.Offset, Time: r.Timestamp, Size: r.Size, Outcome: records.OutcomeOf(&r.Record),
 		Key: d.decodeForDisplay(serde.KeyOf(&r.Record), shownInList, false), Value: d.decodeForDisplay(serde.ValueOf(&r.Record), shownInList, false)}
 }
 

@@ -3,8 +3,8 @@ package console
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"net/url"
 	"slices"
@@ -30,27 +30,43 @@ type replayPage struct {
 	KeepsTime     bool
 	Edit          *editForm // only for a single record
 	Rows          []*replayRow
-	Plan          string // a digest of the preview; empty if there is none
-	IsOutdated    bool   // the submitted digest was that of another preview
+	Notes         []string // of the preview
+	Plan          string   // the token that confirms the preview; empty if there is none
+	IsOutdated    bool     // the submitted token was that of another preview
 	Command       string
 	Failure       *displayedError
 
-	isEdited bool
+	HasUncommitted, TakesUncommitted bool
+
+	isEdited, losesEncryption bool
+	digest                    [sha256.Size]byte // of the preview
 }
 
 // Partitioners returns the choices of the form.
 func (p *replayPage) Partitioners() []string { return replay.Partitioners() }
 
+// Replayed returns the rows that are not left out.
+func (p *replayPage) Replayed() []*replayRow {
+	return slices.DeleteFunc(slices.Clone(p.Rows), func(r *replayRow) bool { return r.IsLeftOut })
+}
+
 type replayRow struct {
 	recordRow       // with the place of the original
 	To        int32 // the partition in the target
 	IsWritten bool
+	IsLeftOut bool // for the outcome of its transaction
 
 	record kgo.Record
 }
 
-// serveReplay writes records only if they are exactly those of the preview that the person has seen.
+// serveReplay writes records only if they are exactly those of the preview that the person has seen, and only once.
 func (v *pageRequest) serveReplay() error {
+	isConfirmed := v.r.PostFormValue("do") == "execute"
+	if isConfirmed { // a second click makes the browser drop this request, which must not end halfway then
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), pageTimeout)
+		defer cancel()
+		v.ctx = ctx
+	}
 	s, err := v.readSelection("record")
 	if err != nil {
 		return err
@@ -61,7 +77,7 @@ func (v *pageRequest) serveReplay() error {
 	}
 	defer end()
 	p := &replayPage{Topic: s.topic.name, Target: v.trimmedFormValue("target"), Partitioner: v.trimmedFormValue("partitioner"),
-		KeepsTime: v.trimmedFormValue("keep-time") != ""}
+		KeepsTime: v.trimmedFormValue("keep-time") != "", TakesUncommitted: v.trimmedFormValue("uncommitted") != ""}
 	from := v.newReader(s.topic, search.Query{})
 	if err := p.readRows(s, from); err != nil {
 		return err
@@ -71,20 +87,37 @@ func (v *pageRequest) serveReplay() error {
 	if err = p.edit(&from.decoder, v.r.PostForm); err == nil {
 		target, err = v.planReplay(p, s)
 	}
-	isConfirmed := err == nil && v.r.PostFormValue("do") == "execute"
-	p.IsOutdated = isConfirmed && v.r.PostFormValue("plan") != p.Plan
-	if isConfirmed && !p.IsOutdated {
-		what := "replay " + s.String()
-		if p.isEdited {
-			what += ", edited"
+	if err == nil && isConfirmed {
+		if err = v.confirmReplay(p, s, target); err == nil && !p.IsOutdated {
+			return v.seeOther("/topics/"+target.name+"/records", "replayed", strconv.Itoa(len(p.Replayed())))
 		}
-		if err = v.who.Administer("Topic:"+target.name, what, func() error { return v.writeReplay(p, target) }); err == nil {
-			return v.seeOther("/topics/"+target.name+"/records", "replayed", strconv.Itoa(len(p.Rows)))
-		}
-		p.Plan, p.Command = "", ""
 	}
-	p.Failure = v.toDisplayedError(err)
+	if err == nil {
+		p.Plan = v.h.previews.add(v.who.Principal, p.digest)
+	} else {
+		p.Command, p.Failure = "", v.toDisplayedError(err)
+	}
 	return v.showPage("replay", p.Topic+": replay", "topics", p)
+}
+
+// confirmReplay writes the records, or sets p.IsOutdated.
+func (v *pageRequest) confirmReplay(p *replayPage, s selection, target *topicMetadata) error {
+	seen, isOpen := v.h.previews.take(v.who.Principal, v.r.PostFormValue("plan"))
+	if !isOpen {
+		return inputError("this preview was confirmed already, or has expired: look at the records of " + target.name + " before you replay again")
+	}
+	p.IsOutdated = seen != p.digest
+	if p.IsOutdated {
+		return nil
+	}
+	what := "replay " + s.String()
+	if p.isEdited {
+		what += ", edited"
+	}
+	if leftOut := len(p.Rows) - len(p.Replayed()); leftOut > 0 {
+		what += fmt.Sprintf(", without %d uncommitted", leftOut)
+	}
+	return v.who.Administer("Topic:"+target.name, what, func() error { return v.writeReplay(p, target) })
 }
 
 func (p *replayPage) readRows(s selection, from *reader) error {
@@ -99,6 +132,9 @@ func (p *replayPage) readRows(s selection, from *reader) error {
 		row.record.Key, row.record.Value, row.record.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), slices.Clone(r.Headers)
 		for i, h := range r.Headers {
 			row.record.Headers[i].Value = bytes.Clone(h.Value)
+		}
+		if row.Outcome != records.Committed {
+			p.HasUncommitted, row.IsLeftOut = true, !p.TakesUncommitted
 		}
 		p.Rows = append(p.Rows, row)
 		return nil
@@ -150,6 +186,9 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 	if p.Target == "" {
 		return nil, inputError("the records do not name one topic that they come from: enter a topic")
 	}
+	if len(p.Replayed()) == 0 {
+		return nil, inputError("no selected record is known to be committed")
+	}
 	t, err := v.cluster.topic(p.Target)
 	if err != nil {
 		return nil, err
@@ -160,8 +199,11 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 		}
 		return 0
 	}}
+	v.noteEncryption(p)
+	isSameInCommand := p.applyHeaders(&target)
 	digest := sha256.New()
-	for _, row := range p.Rows {
+	fmt.Fprintln(digest, p.Notes)
+	for _, row := range p.Replayed() {
 		row.To, err = target.Place(&row.record, replay.Source{Topic: p.Topic, Partition: row.Partition, PartitionCount: int32(len(s.topic.partitions))})
 		if err != nil {
 			return nil, inputError(fmt.Sprintf("offset %d of partition %d: %v", row.Offset, row.Partition, err))
@@ -178,14 +220,55 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 			digest.Write(part)
 		}
 	}
-	p.Plan, p.Command = hex.EncodeToString(digest.Sum(nil)), p.commandLine(s)
+	p.digest = [sha256.Size]byte(digest.Sum(nil))
+	if isSameInCommand {
+		p.Command = p.commandLine(s)
+	}
 	return t, nil
+}
+
+func (v *pageRequest) noteEncryption(p *replayPage) {
+	marks := v.marksOf(p.Topic, p.Target)
+	switch source, isKnown := marks[p.Topic]; {
+	case p.Topic == p.Target || marks[p.Target].Encrypted:
+	case source.Encrypted:
+		p.losesEncryption = true
+		p.Notes = append(p.Notes, p.Topic+" is encrypted, and "+p.Target+" is not known to be. Expect the records to be stored in clear.")
+	case !isKnown:
+		p.Notes = append(p.Notes, "The settings of "+p.Topic+" are not known. If it is encrypted, the records may be stored in clear.")
+	}
+}
+
+// applyHeaders drops the counts of attempts, and notes what the headers do. It reports whether produce would drop the same.
+func (p *replayPage) applyHeaders(target *replay.Target) (isSameInCommand bool) {
+	var all []string
+	isFromHeader, isSameInCommand := false, true
+	for _, row := range p.Replayed() {
+		returns, dropped := target.IsOriginOf(&row.record, p.Topic), replay.DropAttempts(&row.record)
+		isFromHeader = isFromHeader || returns
+		isSameInCommand = isSameInCommand && (returns || len(dropped) == 0)
+		all = append(all, dropped...)
+	}
+	if isFromHeader {
+		p.Notes = append(p.Notes, "The target "+p.Target+" comes from a header, which any producer of "+p.Topic+" can set. Check that the records belong there.")
+	}
+	if len(all) > 0 {
+		slices.Sort(all)
+		p.Notes = append(p.Notes, "The headers that count attempts are dropped: "+strings.Join(slices.Compact(all), ", ")+".")
+	}
+	return isSameInCommand
 }
 
 func (p *replayPage) commandLine(s selection) string {
 	words := []string{"--json"}
 	if !p.KeepsTime {
 		words = append(words, "--timestamp", "now")
+	}
+	if p.TakesUncommitted {
+		words = append(words, "--uncommitted")
+	}
+	if p.losesEncryption {
+		words = append(words, "--in-clear")
 	}
 	if p.isEdited {
 		return commandLineWithArgs("produce", []string{p.Target, p.Rows[0].line()}, append(words, "-p", fmt.Sprint(p.Rows[0].To))...)
@@ -198,7 +281,7 @@ func (p *replayPage) commandLine(s selection) string {
 
 // writeReplay stops at the first error, so that the records of a partition keep their order.
 func (v *pageRequest) writeReplay(p *replayPage, target *topicMetadata) error {
-	rest := slices.SortedStableFunc(slices.Values(p.Rows), func(a, b *replayRow) int { return cmp.Compare(a.To, b.To) })
+	rest := slices.SortedStableFunc(slices.Values(p.Replayed()), func(a, b *replayRow) int { return cmp.Compare(a.To, b.To) })
 	for len(rest) > 0 {
 		var batch []protocol.Record
 		size := 0
