@@ -63,7 +63,7 @@ func (r *reader) splitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) er
 	flush := func() {
 		if next > c.Start {
 			chunk := c.advance(next, kept)
-			chunk.isStable, chunk.aborted = r.isStableRound, keptAborted
+			chunk.isStable, chunk.aborted = r.round == stableRound, keptAborted
 			r.chunks = append(r.chunks, chunk)
 		}
 		kept, keptAborted = rest[:0], nil
@@ -78,11 +78,15 @@ func (r *reader) splitBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) er
 			err = protocol.CheckCRC(rest[:h.Size()])
 		}
 		isAborted := false
-		if err == nil && r.isStableRound {
+		if err == nil && r.round == stableRound {
 			isAborted, err = aborted.includes(rest, &h)
 		}
 		if err != nil {
 			return c.failure(fmt.Errorf("offset %d: %w", next, err))
+		}
+		if needsOutcome := r.options.MarksAborted && h.IsTransactional(); needsOutcome && r.round == plainRound {
+			r.hasTransactions = true
+			return nil
 		}
 		if !r.options.FixedEnd && lacksOffsets(rest, &h, next) {
 			c.End = max(c.End, r.readableEnd(p))

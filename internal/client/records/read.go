@@ -44,7 +44,8 @@ type ReadOptions struct {
 	NoRetries   bool // the first error of a request ends the read
 	PassDeleted bool // offsets below the log start offset give a chunk with IsDeleted, and no error; only for ReadChunks
 	// MarksAborted finds the [Outcome] of records without Committed too. A broker names aborted transactions only to a fetch
-	// of committed records. So each fetch is one, and a second fetch reads what that has withheld above the last stable offset.
+	// of committed records. So from the first transactional batch on, each fetch is one, and a second fetch reads what that
+	// has withheld above the last stable offset. Not before, because such a fetch can be far slower in remote storage.
 	MarksAborted bool
 }
 
@@ -133,7 +134,7 @@ func ReadChunks(ctx context.Context, cluster Cluster, ranges []Range, options Re
 			return r.unread[0].failure(r.unread[0].err)
 		case time.Since(progressed) >= options.Timeout:
 			return r.unread[0].failure(cmp.Or(r.unread[0].err, context.DeadlineExceeded))
-		case !r.hasUnstable():
+		case r.nextRound() == r.round || r.round == unstableRound:
 			time.Sleep(retryPause)
 		}
 	}
@@ -173,11 +174,27 @@ type reader struct {
 	chunks  []Chunk // of the current round
 	unread  []*cursor
 
-	isStableRound bool // the current round fetches committed records
+	round           roundKind
+	hasTransactions bool // a plainRound has stopped at a transactional batch; only with MarksAborted
 }
 
-func (r *reader) hasUnstable() bool {
-	return slices.ContainsFunc(r.unread, func(c *cursor) bool { return c.isUnstable })
+// roundKind says what the fetches of one round ask for.
+type roundKind int
+
+const (
+	plainRound    roundKind = iota // all records
+	stableRound                    // the records below the last stable offset, with the aborted transactions
+	unstableRound                  // all records, only for the cursors with isUnstable
+)
+
+func (r *reader) nextRound() roundKind {
+	switch {
+	case slices.ContainsFunc(r.unread, func(c *cursor) bool { return c.isUnstable }):
+		return unstableRound
+	case r.options.Committed || r.hasTransactions:
+		return stableRound
+	}
+	return plainRound
 }
 
 // fetchOnce sends one fetch to each leader, and reports whether any partition has advanced.
@@ -187,11 +204,10 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	if err := r.findLeaders(limited); err != nil {
 		return false, err
 	}
-	hasUnstable := r.hasUnstable()
-	r.isStableRound = r.options.Committed || (r.options.MarksAborted && !hasUnstable)
+	r.round = r.nextRound()
 	byLeader := map[int32][]*cursor{}
 	for _, c := range r.unread {
-		if c.leader >= 0 && c.isUnstable == hasUnstable {
+		if c.leader >= 0 && (c.isUnstable || r.round != unstableRound) {
 			byLeader[c.leader] = append(byLeader[c.leader], c)
 		}
 		c.isUnstable = false
@@ -287,7 +303,7 @@ func (r *reader) buildFetchRequest(cursors []*cursor, leaders int) *kmsg.FetchRe
 		req.MaxBytes = int32(max(r.options.FetchBytes/leaders, partitionBytes))
 	}
 	req.MaxWaitMillis = remoteWaitMs
-	if r.isStableRound {
+	if r.round == stableRound {
 		req.IsolationLevel = 1
 	}
 	for i, c := range cursors {
@@ -356,7 +372,7 @@ func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, res
 
 // endsAboveStable reports whether a range has wanted records that the fetches of this round cannot get.
 func (r *reader) endsAboveStable(c *cursor, p *kmsg.FetchResponseTopicPartition) bool {
-	return r.isStableRound && !r.options.Committed && p.LastStableOffset >= 0 && p.LastStableOffset < c.End
+	return r.round == stableRound && !r.options.Committed && p.LastStableOffset >= 0 && p.LastStableOffset < c.End
 }
 
 // handleEmptyFetch ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed
