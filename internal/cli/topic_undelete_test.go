@@ -121,9 +121,10 @@ func TestUndeleteKeepsOffsetsSettingsAndKeys(t *testing.T) {
 	o.expect("keeps the keys of these deleted topics: orders", o.run(0, "key", "rotate", "-x"))
 	b.Restart()
 	plan := squeezeSpaces(o.run(1, "topic", "undelete", "orders", "-x"))
-	for _, text := range []string{"BROKERS 0 1 3 2 0 ", "every client, because", "up to 1 record.", "remembers who created it", "add --merge DIR", "The window ends at 20"} {
+	for _, text := range []string{"BROKERS 0 1 3 2 0 ", "every client, because", "up to 1 record.", "remembers who created it", "add --merge DIR"} {
 		o.expect(text, plan)
 	}
+	o.expect("The window ends at 20", plan)
 	dir := t.TempDir()
 	o.expect("the topic is encrypted", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
 	o.run(0, "topic", "undelete", "orders", "--merge", dir, "--key-file", keyFile, "-x")
@@ -279,8 +280,11 @@ func TestMergeWaitsForARetentionThatKeepsItsRecords(t *testing.T) {
 		o.expect(setting+" would drop", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
 		o.run(0, "topic", "alter", "orders", "-c", setting+"=-1")
 	}
+	shop := startProducer(t, o, &kgo.Record{Topic: "orders", Value: []byte("early")})
+	o.expect("in use by producer", o.run(1, "topic", "undelete", "orders", "--merge", dir, "-x"))
+	shop.Close()
 	o.run(0, "topic", "undelete", "orders", "--merge", dir, "-x")
-	o.expectCommitted("orders", "0=new")
+	o.expectCommitted("orders", "0=early 1=new")
 }
 
 func TestMergeOnlySavesForACompactedTopicAndKeepsProtections(t *testing.T) {
