@@ -395,7 +395,8 @@ func (u *topicUndeletion) writeGroups(w io.Writer) error {
 
 func (u *topicUndeletion) writePlan(w io.Writer) error {
 	printLine(w, "topic %s, id %s, deleted at %s", u.Deleted.Name, u.Deleted.ID, formatTimestamp(u.Deleted.DeletedMs))
-	if d := u.Deleted; !u.Executed {
+	if !u.Executed {
+		d := u.Deleted
 		printLine(w, "The window ends at %s%s. A rejected undelete does not extend it.", formatTimestamp(d.LocalExpiryMs),
 			textIf(d.IsTiered, ", and for remote records at "+formatTimestamp(d.ExpiryMs)))
 	}

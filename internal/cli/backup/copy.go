@@ -108,7 +108,6 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
-	t.Codec = t.summary.codecs.mostUsed()
 	if err := t.masker.checkAllRulesMatched(); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
@@ -50,7 +51,8 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 	if t.summary.records == 0 {
 		return nil
 	}
-	if limit, err := strconv.Atoi(t.settings["segment.bytes"]); err == nil && t.Codec == "" && t.summary.batchBytes > limit {
+	isCompressed := t.summary.codecs.mostUsed() != kgo.NoCompression()
+	if limit, err := strconv.Atoi(t.settings["segment.bytes"]); err == nil && !isCompressed && t.summary.batchBytes > limit {
 		return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has segment.bytes=%d, and a record needs %d", limit, t.summary.batchBytes),
 			Advice: "Give the topic a higher value in the target first, or create it with one."}
 	}

@@ -46,11 +46,10 @@ type Topic struct {
 	Partitions int32             `json:"partitions"`
 	Replicas   int16             `json:"replicas"`
 	Settings   map[string]string `json:"settings"` // only those that are set for the topic itself
-	// File names the gzip file with one [records.JSON] on each line. It is empty if the records were not saved.
+	// File names the gzip file with one [savedRecord] on each line. It is empty if the records were not saved.
 	File    string   `json:"file,omitempty"`
 	SHA256  string   `json:"sha256,omitempty"`
 	Records int64    `json:"records"`
-	Codec   string   `json:"codec,omitempty"`   // that most of the records had; empty for none
 	Largest int      `json:"largest,omitempty"` // only in version 1, and not used
 	Offsets []Offset `json:"offsets,omitempty"`
 	Schemas []Schema `json:"schemas,omitempty"` // each comes after those that it refers to
@@ -137,8 +136,14 @@ func fileRecordSource(dir *os.Root, t Topic, c *keys.Cipher) recordSource {
 	}
 }
 
+// savedRecord is a line in the file of a topic.
+type savedRecord struct {
+	records.JSON
+	Codec uint8 `json:"codec,omitempty"` // as in the attributes of its batch
+}
+
 func decodeRecord(decoder *json.Decoder, partitions int32) (*kgo.Record, error) {
-	var line records.JSON
+	var line savedRecord
 	if err := decoder.Decode(&line); err != nil {
 		return nil, err
 	}
@@ -150,5 +155,6 @@ func decodeRecord(decoder *json.Decoder, partitions int32) (*kgo.Record, error) 
 		return nil, errors.New("it has no valid partition and offset")
 	}
 	r.Offset = *line.Offset
+	r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Codec: kgo.CompressionCodecType(line.Codec)})
 	return r, nil
 }

@@ -65,7 +65,10 @@ func OpenMerge(cluster *Cluster, dir, topic string, ring keys.Ring) (*Merge, err
 	if err != nil {
 		return nil, err
 	}
-	return m, wrapError(json.Unmarshal(content, m), "cannot read %s", m.path(stateSuffix))
+	if err = json.Unmarshal(content, m); err == nil && m.Folder == "" {
+		err = errors.New("an earlier version of this program has begun the merge, and has to finish it")
+	}
+	return m, wrapError(err, "cannot read %s", m.path(stateSuffix))
 }
 
 const (
@@ -293,7 +296,7 @@ func (m *Merge) writeMissing(ctx context.Context, target *Cluster, t *transfer) 
 	if err != nil {
 		return err
 	}
-	w, err := newWriter(target, &t.Topic, t.maxBatchBytes())
+	w, err := newWriter(target, t.Name, t.maxBatchBytes(), t.summary.codecs.mostUsed())
 	if err != nil {
 		return err
 	}

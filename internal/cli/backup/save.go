@@ -137,10 +137,9 @@ func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) (err er
 	return nil
 }
 
-// saveRecords writes the committed records of ranges to the file of a topic, and notes their number, codec, checksum and schemas.
+// saveRecords writes the committed records of ranges to the file of a topic, and notes their number, checksum and schemas.
 func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, ranges []records.Range, ids *schemaIDs) error {
 	sum := sha256.New()
-	var codecs codecBytes
 	err := writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) error {
 		file := newFileWriter(io.MultiWriter(w, sum), c, t.File)
 		compressed, _ := gzip.NewWriterLevel(file, gzip.BestSpeed) // cannot fail: the level is valid
@@ -148,8 +147,7 @@ func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, range
 		err := s.source.readRecords(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 			t.Records++
 			ids.add(r)
-			codecs.add(r)
-			return encoder.Encode(records.NewJSON(r))
+			return encoder.Encode(savedRecord{JSON: records.NewJSON(r), Codec: r.Attrs.CompressionType()})
 		})
 		if err != nil {
 			return err
@@ -159,7 +157,6 @@ func (s *saver) saveRecords(ctx context.Context, t *Topic, c *keys.Cipher, range
 		}
 		return file.Flush()
 	})
-	t.Codec = codecs.mostUsed()
 	t.SHA256 = hex.EncodeToString(sum.Sum(nil))
 	return err
 }

@@ -49,7 +49,7 @@ type sourceSummary struct {
 	oldest, newest int64 // timestamps in milliseconds
 	hasNullKey     bool
 	ids            schemaIDs
-	codecs         codecBytes // only of a cluster: the records in a file have none
+	codecs         codecBytes
 }
 
 // scanSource reads all records of the source once.
@@ -160,7 +160,7 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	if err != nil {
 		return report, false, err
 	}
-	w, err := newWriter(target, &t.Topic, t.maxBatchBytes())
+	w, err := newWriter(target, t.Name, t.maxBatchBytes(), t.summary.codecs.mostUsed())
 	if err != nil {
 		return report, false, err
 	}

@@ -64,14 +64,12 @@ func (c *codecBytes) add(r *kgo.Record) { c[r.Attrs.CompressionType()] += int64(
 
 // mostUsed returns the codec for a copy. Consumers may lack any codec that the source did not have, and a copy without the
 // source's codec could exceed a disk or retention.bytes.
-func (c *codecBytes) mostUsed() string {
-	names := [len(c)]string{1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
-	return names[slices.Index(c[:], slices.Max(c[:]))]
+func (c *codecBytes) mostUsed() kgo.CompressionCodec {
+	all := [len(c)]kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
+	return all[slices.Index(c[:], slices.Max(c[:]))]
 }
 
-// newWriter returns a writer for the name and the codec of t.
-func newWriter(target *Cluster, t *Topic, batchLimit int32) (*writer, error) {
-	codec, _ := records.ParseCodec(t.Codec)
+func newWriter(target *Cluster, topic string, batchLimit int32, codec kgo.CompressionCodec) (*writer, error) {
 	responses := new(responseGate)
 	responses.Lock()
 	client, err := kgo.NewClient(append(slices.Clone(target.Client.Opts()),
@@ -84,9 +82,9 @@ func newWriter(target *Cluster, t *Topic, batchLimit int32) (*writer, error) {
 		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
 	)...)
 	if err != nil {
-		return nil, wrapError(err, "cannot write to %s", t.Name)
+		return nil, wrapError(err, "cannot write to %s", topic)
 	}
-	return &writer{client: client, topic: t.Name, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
+	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: cmp.Or(target.WriteTimeout, flushTimeout),
 		responses: responses, contiguousEnd: map[int32]int64{}}, nil
 }
 

@@ -22,18 +22,3 @@ func BatchBytes(r *kgo.Record) int {
 	}
 	return size
 }
-
-// ParseCodec returns the codec of a name. An empty name gives no compression, and so does one that is not known.
-func ParseCodec(name string) (_ kgo.CompressionCodec, isKnown bool) {
-	switch name {
-	case "gzip":
-		return kgo.GzipCompression(), true
-	case "snappy":
-		return kgo.SnappyCompression(), true
-	case "lz4":
-		return kgo.Lz4Compression(), true
-	case "zstd":
-		return kgo.ZstdCompression(), true
-	}
-	return kgo.NoCompression(), name == "" || name == "none"
-}

@@ -70,7 +70,8 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 	if !o.hasTimestamps() {
 		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the library's minimum is one second
 	}
-	codec, known := records.ParseCodec(o.Codec)
+	codec, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
+		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.Codec]
 	if !known {
 		return nil, cmdline.Usagef("--compression must be none, gzip, snappy, lz4 or zstd, not %q", o.Codec)
 	}
