@@ -180,6 +180,8 @@ func (c *core) step(now eventTime, event any) actions {
 		c.deleteMirrored(e)
 	case mirroredCommitEvent:
 		c.commitMirrored(e)
+	case lowerEvent:
+		c.lower(e)
 	case zooKeeperCommitEvent:
 		c.zooKeeperCommit(e)
 	case deleteOffsetsEvent:

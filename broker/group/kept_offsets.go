@@ -409,12 +409,15 @@ func (k *keptTopic) sortedKeys() []keptKey {
 	return slices.SortedFunc(maps.Keys(k.offsets), func(a, b keptKey) int { return cmp.Compare(a.partition, b.partition) })
 }
 
-func encodeKeptKey(groupID string, id protocol.UUID, key keptKey) []byte {
-	version := keyKeptOffset
-	if key.isZooKeeper {
-		version = keyKeptZooKeeperOffset
+func (k keptKey) version() int16 {
+	if k.isZooKeeper {
+		return keyKeptZooKeeperOffset
 	}
-	b := binary.BigEndian.AppendUint16(make([]byte, 0, 2+2+len(groupID)+len(id)+4), uint16(version))
+	return keyKeptOffset
+}
+
+func encodeKeptKey(groupID string, id protocol.UUID, key keptKey) []byte {
+	b := binary.BigEndian.AppendUint16(make([]byte, 0, 2+2+len(groupID)+len(id)+4), uint16(key.version()))
 	b = append(protocol.AppendString(b, false, groupID), id[:]...)
 	return binary.BigEndian.AppendUint32(b, uint32(key.partition))
 }

@@ -38,10 +38,7 @@ var keptPartition = partitionKey{topic: "orders"}
 
 func TestOffsetsFollowTheirTopicThroughRandomHistories(t *testing.T) {
 	for seed := range uint64(11_000) {
-		h := &keptHistory{t: t, random: rand.New(rand.NewPCG(seed, 0)), image: metadata.EmptyImage(), want: map[protocol.UUID]int64{}}
-		h.cfg = Config{TopicIDs: true, Image: func() *metadata.Image { return h.image }}.withDefaults()
-		h.note("seed", seed)
-		h.reload()
+		h := newKeptHistory(t, seed)
 		for range 80 {
 			h.act()
 			h.check()

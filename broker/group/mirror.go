@@ -24,8 +24,6 @@ type MirroredOffset struct {
 	Metadata string
 	// SinceMs is when the topic became a mirror. An offset that a client has committed here since then is not replaced.
 	SinceMs int64
-	// IsLimit means that Offset is not the source's, but the end of the log. A higher committed offset is lowered to it, in any group.
-	IsLimit bool
 	// OnlyForward keeps a higher mirrored offset. After a promotion the source may mirror this cluster, and have offsets
 	// that it has lowered.
 	OnlyForward bool
@@ -75,11 +73,6 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 		isMirrored := exists && old.expireTimestampMs == mirroredExpiry
 		next := offsetAndMetadata{metadata: o.Metadata, commitTimestampMs: c.now.wallMs, expireTimestampMs: mirroredExpiry}
 		switch {
-		case o.IsLimit && (!exists || old.offset <= o.Offset):
-			continue
-		case o.IsLimit:
-			next = old.offsetAndMetadata
-			next.metadata = "" // it may name finished offsets, which new records will get
 		case g.usesOffset(key, o.SinceMs):
 			inUse = true
 			continue

@@ -17,7 +17,7 @@ func Methods() []*Info {
 		RemoteSummaries.Info, OpenReplicaStream.Info, Multiplex.Info, DescribeCompaction.Info, Latency.Info,
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
-		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
+		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info, LowerKeptPositions.Info, GroupsBeyondEnds.Info(),
 		Clients.Info(), TopicTraffic.Info,
 		LagSeconds.Info, Backlogs.Info,
 		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info,
@@ -163,6 +163,16 @@ var (
 		Name: "topic.kept-positions", Doc: "the positions that the broker's groups have in a deleted topic",
 		OnCluster: all(acl.Describe), Filters: []Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}},
 	}, nil, func(p KeptPosition) string { return p.Group })
+
+	LowerKeptPositions = newMethod[KeptEnds, Coverage](Info{
+		Name: "topic.lower-positions", Doc: "lowers the broker's groups for another broker, before a deleted topic comes back shorter",
+		OnCluster: all(acl.ClusterAction), MaxBytes: maxLogEndsBytes,
+	}, nil)
+
+	GroupsBeyondEnds = newPaged[GroupsQuestion](Info{
+		Name: "topic.groups-beyond", Doc: "the broker's groups that an undelete or a step of a mirror would lower, and the members that must stop",
+		OnCluster: all(acl.Alter), Filters: []Permission{{acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource}}, MaxBytes: maxLogEndsBytes,
+	}, nil, GroupNote.key)
 
 	UsersOfTopics = newMethod[Topics, map[string]TopicUsers](Info{
 		Name: "topic.users", Doc: "the clients and groups that are using topics, and for how long a deletion would keep the files",

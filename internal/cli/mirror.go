@@ -219,6 +219,9 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 	if c.command.Mirror.ChangesOnlyPace(c.command.Keeps) {
 		return e.showMirrorResult(r, writeMirrorCreation, c.execute, "changed the mirror "+r.Name, nil, err)
 	}
+	if c.command.Reverse && !c.execute {
+		r.Notes = append(r.Notes, e.describeGroupsBeyond(client, r, true)...)
+	}
 	logs := e.logFactsFor(client, r, !c.execute)
 	if len(r.Skipped) > 0 {
 		err = errors.New("some topics cannot be copied: fix that, or leave them out with --exclude")

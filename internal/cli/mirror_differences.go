@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
@@ -63,6 +65,27 @@ func (l logFacts) describe(topic string, p mirrorapi.Partition, given mirrorapi.
 		return facts.Describe(given.OffsetRange)
 	}
 	return ops.DroppedRange(topic, p.Partition, given.OffsetRange)
+}
+
+// describeGroupsBeyond returns the notes of a plan on the groups that a switch or a failback lowers.
+func (e *env) describeGroupsBeyond(c *mirrorctl.Client, r mirrorapi.Report, isFailback bool) []string {
+	question := adminapi.GroupsQuestion{Ends: adminapi.LogEnds{}, WereServed: isFailback}
+	for _, t := range r.TopicStates {
+		for _, p := range t.Led {
+			switch {
+			case p.Problem != "":
+			case !isFailback:
+				question.Ends.Set(t.ID, p.Partition, p.End)
+			case p.Truncation.Anew: // its offsets are deleted, so only the members count
+				question.Ends.Set(t.ID, p.Partition, math.MaxInt64)
+			case p.Truncation.Offset < p.End:
+				question.Ends.Set(t.ID, p.Partition, p.Truncation.Offset)
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+	defer cancel()
+	return ops.DescribeGroupsBeyond(ctx, ops.NewClient(c.Kafka), question)
 }
 
 func writeFailback(w io.Writer, r mirrorapi.Report, logs logFacts) {

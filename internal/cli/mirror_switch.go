@@ -69,6 +69,9 @@ again. Later it shows what the failover has lost.`,
 					run = c.Failover
 				}
 				r, err := run(e.Ctx, o)
+				if !m.execute {
+					r.Notes = append(r.Notes, e.describeGroupsBeyond(c, r, false)...)
+				}
 				return e.showMirrorResult(r, writeFailover, m.execute, mirrorSwitched, nil, err)
 			})
 		},
@@ -103,6 +106,9 @@ The command is rejected if a topic of the source would not be copied afterwards,
 				done := "the topics follow the source again"
 				if len(r.TopicStates) == 0 {
 					done = "there was nothing to do"
+				}
+				if !m.execute {
+					r.Notes = append(r.Notes, e.describeGroupsBeyond(c, r, true)...)
 				}
 				logs := e.logFactsFor(c, r, !m.execute)
 				obstacle := mirrorctl.CheckFailback(r, o.Accept, o.SaveOptions)

@@ -152,6 +152,7 @@ type topicUndeletion struct {
 	Merged  *backup.MergeResult     `json:"merged,omitempty"`
 	adminapi.UndeletePlan
 	Groups   []adminapi.KeptPosition `json:"groups"`
+	Lowered  []string                `json:"lowered,omitempty"`
 	Access   []string                `json:"access"` // who may read the topic
 	Executed bool                    `json:"executed"`
 
@@ -247,6 +248,7 @@ func (u *topicUndeletion) plan(a *admin, live kadm.TopicDetail, users ops.TopicU
 	if err := unreported.Err(); err != nil {
 		printLine(a.env.Stderr, "warning: the plan may lack groups, whose positions come back too: %v", err)
 	}
+	u.Lowered = ops.DescribeGroupsBeyond(ctx, a.AsClient(), adminapi.GroupsQuestion{Ends: u.ShortenedEnds(u.Deleted.ID), WereServed: true})
 	u.Groups, u.Access = groups, describeReadAccess(ctx, a, u.Name)
 	return nil
 }
@@ -378,6 +380,9 @@ func (u *topicUndeletion) writeGroups(w io.Writer) error {
 			if offset < 0 {
 				continue
 			}
+			if !u.Partitions[n].IsComplete {
+				offset = min(offset, u.Partitions[n].To)
+			}
 			lag += max(0, u.Partitions[n].To-offset)
 			isAhead = isAhead || offset > u.Partitions[n].To
 			count++
@@ -414,6 +419,9 @@ func (u *topicUndeletion) writePlan(w io.Writer) error {
 	}
 	if u.incompleteCount() > 0 {
 		fmt.Fprintln(w, "No running broker has all records of the marked partitions. With --accept-loss, new records get the offsets from END on.")
+	}
+	for _, line := range u.Lowered {
+		printLine(w, "  %s", line)
 	}
 	if len(u.AbsentBrokers) > 0 {
 		printLine(w, "No response from %s.", incident.NameBrokers(u.AbsentBrokers))

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/cruisecontrol"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/internal/node/latency"
+	"github.com/barnabas-broker/barnabas/internal/node/positions"
 	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/traffic"
 	"github.com/barnabas-broker/barnabas/internal/node/undelete"
@@ -64,6 +65,7 @@ func (n *Node) openServices() {
 
 	deletions := &undelete.Service{NodeID: b.NodeID, Store: n.store, Logs: n.logs, Tiering: n.tiering, Peers: parts.Peers,
 		Config: b.Config, Clients: b.Clients, Creators: &b.Creators, Groups: parts.Groups, Shares: parts.Shares,
+		Positions:   positions.Coordinators{Groups: parts.Groups, Shares: parts.Shares.Coordinator(), Image: b.Metadata.Image, Logger: b.Logger},
 		TopicConfig: tieringCluster{n: n}.TopicConfig, ProtectedTopics: b.Config().Broker().Authorization.ProtectedTopics,
 		InCharge: n.hasLowestLiveID, Now: time.Now, Logger: n.namedLogger("undelete")}
 

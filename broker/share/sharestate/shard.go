@@ -111,6 +111,8 @@ func (s *shard) Step(event any) actions {
 	switch e := event.(type) {
 	case request:
 		return s.handleRequest(e)
+	case lowerEvent:
+		return s.lower(e)
 	case topicsDeleted:
 		return s.removeTopics(e)
 	case pruneEvent:

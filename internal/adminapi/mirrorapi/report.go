@@ -31,6 +31,9 @@ type Report struct {
 	// covered.
 	Coordinators int     `json:"coordinators,omitempty"`
 	Coordinated  []int32 `json:"coordinated,omitempty"`
+	// These two say the same of __share_group_state, for a step that lowers groups.
+	ShareCoordinators int     `json:"shareCoordinators,omitempty"`
+	ShareCoordinated  []int32 `json:"shareCoordinated,omitempty"`
 }
 
 // ACLProblem begins each of Report.Problems which says that permissions differ from those at the source. Plans show these.
@@ -401,6 +404,8 @@ func mergeOne(reports []Report) Report {
 		all.Notes = union(all.Notes, r.Notes)
 		all.Coordinators = max(all.Coordinators, r.Coordinators)
 		all.Coordinated = union(all.Coordinated, r.Coordinated)
+		all.ShareCoordinators = max(all.ShareCoordinators, r.ShareCoordinators)
+		all.ShareCoordinated = union(all.ShareCoordinated, r.ShareCoordinated)
 	}
 	all.Differences = inOrder(all.Differences)
 	all.TopicStates = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })

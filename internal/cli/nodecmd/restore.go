@@ -79,6 +79,9 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 		return err
 	}
 	writeContents(s.Stdout, contents)
+	if !f.execute { // the download would delay the restore
+		writeLoweredGroups(ctx, s.Stdout, r, contents)
+	}
 	expiry, err := r.FindExpiryByFile(ctx, contents)
 	if err != nil {
 		return err
@@ -167,8 +170,19 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 	} else {
 		fmt.Fprintf(w, ", and so do the credentials of users (%d).\n", len(slices.Collect(image.ScramCredentials())))
 	}
-	fmt.Fprintln(w, "Committed offsets are lowered to what is there, and open transactions are aborted.")
+	fmt.Fprintln(w, "Committed offsets and share groups are lowered to what is there, and open transactions are aborted.")
+	fmt.Fprintln(w, "All running consumers must stop, or they can skip new records.")
 	fmt.Fprintf(w, "Except in a drill with one node, the brokers need the ids %v.\n", slices.Sorted(maps.Keys(brokers)))
+}
+
+func writeLoweredGroups(ctx context.Context, w io.Writer, r *node.Restore, c *tiering.Contents) {
+	groups, err := r.FindLoweredGroups(ctx, c)
+	if err != nil {
+		fmt.Fprintf(w, "warning: it is not known which groups are lowered: %v\n", err)
+	}
+	for _, group := range groups {
+		fmt.Fprintf(w, "The group %q is beyond the restored end of a partition, and is lowered to it.\n", group)
+	}
 }
 
 // describeBound says what a topic gets back, from the times up to which the remote logs of its partitions are complete.

@@ -50,6 +50,7 @@ barnabas.cluster.secret=the secret of the cluster of a test
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:ANONYMOUS
 controlled.shutdown.enable=false
+share.coordinator.state.topic.num.partitions=1
 offsets.topic.num.partitions=2
 transaction.state.log.num.partitions=1
 group.initial.rebalance.delay.ms=0
@@ -127,6 +128,18 @@ func (s *site) restore(flags ...string) (output string, code int) {
 	return out.String(), code
 }
 
+// awaitOutput repeats a command until it succeeds and prints a text.
+func (s *site) awaitOutput(text, line string) {
+	testkit.Eventually(s.t, line, func() error {
+		var out strings.Builder
+		code := cli.Run(strings.Fields(line+" -b "+s.broker), cli.Streams{Stdout: &out, Stderr: &out, Getenv: os.Getenv})
+		if code != 0 || !strings.Contains(out.String(), text) {
+			return errors.New(out.String())
+		}
+		return nil
+	}, testkit.Within(2*time.Minute), testkit.Every(200*time.Millisecond))
+}
+
 // values returns the committed records of a partition.
 func (s *site) values(topic string, partition int32) (values []string) {
 	c := s.client()
@@ -178,9 +191,11 @@ func (s *site) fill() {
 	testkit.Eventually(s.t, "the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil },
 		testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
 
+	s.awaitOutput("", "group reset-offsets workers --share -t plain --to-latest -x")
+
 	// An open transaction holds back the backup of committed offsets.
 	testkit.Eventually(s.t, "the backup of the commit", func() bool {
-		ends, err := admin.ListEndOffsets(ctx, metadata.OffsetsTopic)
+		ends, err := admin.ListEndOffsets(ctx, metadata.OffsetsTopic, metadata.ShareStateTopic)
 		hasAll := err == nil && ends.Error() == nil
 		ends.Each(func(end kadm.ListedOffset) {
 			image := s.image()
@@ -200,7 +215,8 @@ func (s *site) hasCheckpointOfAll() bool {
 	r, err := node.NewRestore(s.t.Context(), s.config(0), s3store.Open)
 	s.must(err)
 	contents, err := r.Inspect(s.t.Context())
-	ends, listErr := kadm.NewClient(s.client()).ListEndOffsets(s.t.Context(), "orders", "prices", metadata.OffsetsTopic, metadata.SchemasTopic)
+	ends, listErr := kadm.NewClient(s.client()).ListEndOffsets(s.t.Context(), "orders", "prices",
+		metadata.OffsetsTopic, metadata.ShareStateTopic, metadata.SchemasTopic)
 	hasAll := errors.Join(err, listErr, ends.Error()) == nil
 	ends.Each(func(end kadm.ListedOffset) {
 		if end.Topic == "orders" {
@@ -260,6 +276,9 @@ func TestClusterComesBackFromItsStore(t *testing.T) {
 			if out, code := old.restore("--execute", "--take-over"); code == 0 || !strings.Contains(out, "is not empty") {
 				t.Fatalf("over the data of a node: %s", out)
 			}
+			if plan, _ := restored.restore("--take-over"); !strings.Contains(plan, `"billing" is beyond`) || !strings.Contains(plan, `"workers" is beyond`) {
+				t.Errorf("the plan lacks a group: %s", plan)
+			}
 			out, code := restored.restore("--execute", "--take-over")
 			t.Log(out)
 			if code != 0 || strings.Contains(out, "MISSING") == hasKey {
@@ -270,6 +289,7 @@ func TestClusterComesBackFromItsStore(t *testing.T) {
 			}
 			restored.start()
 			restored.checkRecords(out, acknowledged)
+			restored.awaitOutput("total lag 1", "group describe workers")
 			restored.postSchema("/subjects/orders-value")
 			if image := restored.image(); len(slices.Collect(image.ACLs())) != 1 || (len(slices.Collect(image.ScramCredentials())) == 1) != hasKey ||
 				image.NextProducerID() <= old.image().NextProducerID() || image.ClusterID() == old.image().ClusterID() {

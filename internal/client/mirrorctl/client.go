@@ -222,6 +222,8 @@ func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, e
 		return r, errors.New("the state of a topic has changed")
 	case len(r.Coordinated) < r.Coordinators:
 		return r, errCoordinatorMissing
+	case len(r.ShareCoordinated) < r.ShareCoordinators:
+		return r, errors.New("a partition of __share_group_state has no leader")
 	}
 	return r, nil
 }

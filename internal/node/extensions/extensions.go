@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore/s3store"
+	"github.com/barnabas-broker/barnabas/internal/node/positions"
 	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 )
 
@@ -47,6 +48,7 @@ func (All) Services(host node.Host) []node.Service {
 		Network:     host.Network,
 		Replicas:    b.Replicas,
 		Groups:      parts.Groups,
+		Positions:   positions.Coordinators{Groups: parts.Groups, Shares: parts.Shares.Coordinator(), Image: b.Metadata.Image, Logger: b.Logger},
 		Peers:       parts.Peers,
 		EnsureTopic: parts.EnsureTopic,
 		Security:    host.Security,

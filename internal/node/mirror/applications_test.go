@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -80,6 +81,28 @@ func TestStartOffsetOfAShareGroupIsLowered(t *testing.T) {
 	target.awaitPrinted("mirror describe", "failed-read-only")
 	target.change(mirrorctl.LowerOffsets, map[int32]int64{0: 0})
 	target.awaitPrinted("group describe workers", "total lag 3")
+}
+
+func TestFailbackLowersGroupsThatTheMirrorHasNotCopied(t *testing.T) {
+	for _, isUndo := range []bool{false, true} {
+		t.Run(fmt.Sprint("undo=", isUndo), func(t *testing.T) {
+			here, source := startOutage(t)
+			line, from, lag := strings.Replace(createLine(source, "* --reverse"), " -x", "", 1), 4, 2
+			if isUndo {
+				here, source, line, from, lag = source, here, "mirror undo m", 5, 1
+			}
+			here.run("group reset-offsets workers --share -t orders --to-latest -x")
+			here.commit("own", int64(from))
+			line += " --save-to " + t.TempDir()
+			plan := here.run(line)
+			contains(t, plan, fmt.Sprintf("share group workers in orders-0 is lowered from %d to 3", from))
+			contains(t, plan, fmt.Sprintf("group own in orders-0 is lowered from %d to 3", from))
+			here.run(line + " -x")
+			here.awaitEqual(source)
+			here.awaitPrinted("group describe workers", fmt.Sprint("total lag ", lag))
+			equal(t, "the offset", here.committed("own"), 3)
+		})
+	}
 }
 
 func TestTopicsKeepTheirNumberOfReplicas(t *testing.T) {

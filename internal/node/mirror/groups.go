@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -24,7 +23,7 @@ const (
 	commitsAtOnce = 32
 	// offsetsInCommit keeps the records of a commit without metadata within a batch of the default size.
 	offsetsInCommit = 1000
-	// maxLoweredNotes bounds the response of a step. The log has all lowered offsets.
+	// maxLoweredNotes bounds the response of a step. The log has all lowered groups.
 	maxLoweredNotes = 100
 	// maxGroupsWithSettings and maxNameBytes bound what a source can add to the metadata through its groups. No
 	// settings are copied to a further group once the cluster has so many. A group with a longer name gets no settings
@@ -478,7 +477,7 @@ func (l *link) commitShareOffsets(name string, offsets []group.MirroredOffset,
 	last *copiedShare) (inUse bool, err error) {
 	next := copiedShare{offsets: map[protocol.TopicPartition]copiedStart{}, epoch: l.Groups.ShareGroupEpoch(name)}
 	if next.epoch == last.epoch {
-		maps.Copy(next.offsets, last.offsets) // a failed topic is not in the reading, and its offsets may have to be lowered
+		maps.Copy(next.offsets, last.offsets) // a failed topic is not in the reading, and the plan of a failover needs its offsets
 	}
 	image := l.Metadata.Image()
 	maps.DeleteFunc(next.offsets, func(_ protocol.TopicPartition, c copiedStart) bool {
@@ -548,61 +547,6 @@ func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error
 		}
 	}
 	return err
-}
-
-// lowerOffsets lowers the committed offsets that lie beyond the given ends, in all groups that this broker coordinates.
-// Those groups would skip the next records.
-//
-// It goes by the committed offsets and not by the mirror's patterns, so it also covers groups that have run here.
-func (l *link) lowerOffsets(image *metadata.Image, ends map[string]map[int32]int64) (notes []string, err error) {
-	l.committing.Lock()
-	defer l.committing.Unlock()
-	limits, count := map[string][]group.MirroredOffset{}, 0
-	for o := range l.Groups.CommittedOffsets() {
-		end, ok := ends[o.Topic][o.Partition]
-		if !ok || o.Offset <= end {
-			continue
-		}
-		tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-		limit := group.MirroredOffset{TopicPartition: tp, TopicID: image.Topic(o.Topic).ID, Offset: end, IsLimit: true}
-		limits[o.Group] = append(limits[o.Group], limit)
-		l.Logger.Warn("a mirror lowers a committed offset to the end of the log", "mirror", l.name, "group", o.Group,
-			"topic", o.Topic, "partition", o.Partition, "from", o.Offset, "offset", end)
-		count++
-		if count <= maxLoweredNotes {
-			notes = append(notes, fmt.Sprintf("the offset of group %s in %v was lowered from %d to %d",
-				o.Group, tp, o.Offset, end))
-		}
-	}
-	if count > maxLoweredNotes {
-		notes = append(notes, fmt.Sprintf("the log of broker %d has %d more lowered offsets",
-			l.NodeID, count-maxLoweredNotes))
-	}
-	names := sortedKeys(limits)
-	errs := make([]error, len(names))
-	inParallel(len(names), commitsAtOnce, func(i int) { _, errs[i] = l.commitOffsets(names[i], limits[names[i]]) })
-	sharesErr := l.lowerShareOffsets(ends)
-	return notes, cmp.Or(cmp.Or(errs...), sharesErr)
-}
-
-// lowerShareOffsets does the same for the start offsets that this broker has copied. The caller holds link.committing.
-func (l *link) lowerShareOffsets(ends map[string]map[int32]int64) error {
-	for name, share := range l.shares {
-		var offsets []group.MirroredOffset
-		for tp, c := range share.offsets {
-			if end, ok := ends[tp.Topic][tp.Partition]; ok && c.StartOffset > end {
-				offsets = append(offsets, group.MirroredOffset{TopicPartition: tp, TopicID: c.TopicID, Offset: end})
-			}
-		}
-		if len(offsets) == 0 {
-			continue
-		}
-		if _, err := l.commitShareOffsets(name, offsets, &share); err != nil {
-			return err
-		}
-		l.shares[name] = share
-	}
-	return nil
 }
 
 // inspectGroups returns the groups that this broker coordinates, with what they would read up to the given ends. It

@@ -42,7 +42,7 @@ var plantedBugs = []plantedBug{
 		"TestChangelogsWaitForResultsAndPositionsForChangelogs"},
 	{"failover: a lowered offset keeps its metadata", "groups.go", `min(o.offset, end), ""`, "min(o.offset, end), o.metadata",
 		"TestLoweredOffsetLosesItsMetadata"},
-	{"failover: offsets are not lowered", "groups.go", "!ok || o.Offset <= end", "!ok || o.Offset <= end+100",
+	{"failover: offsets are not lowered", "steps.go", "return now.BelongsTo(s.name) &&", "return !now.BelongsTo(s.name) &&",
 		"TestInterruptedFailoverAbortsTransactionsAndLowersOffsets"},
 	{"promote: a second run does not copy", switchFile, "err != nil || len(names) == 0", "err != nil || len(names) >= 0",
 		"TestSecondPromotionCopiesWhatIsNew"},

@@ -127,6 +127,7 @@ func (c *creation) describeReversed(row *mirrorapi.Topic, change metadata.Mirror
 	}
 	count := len(c.image.Topic(row.Name).Partitions)
 	isCompacted := c.Config().Topic(c.image.Config(metadata.TopicResource, row.Name)).Compact || row.Name == metadata.SchemasTopic
+	row.ID = here.ID.String()
 	row.Reason, row.KeepsOlder = "it becomes read-only here", change.KeepsOlder
 	switch {
 	case count > int(change.Partitions):

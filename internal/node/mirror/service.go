@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node/positions"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -43,6 +44,7 @@ type Options struct {
 	Network     env.Network           // carries the connections to sources
 	Replicas    *replication.Manager
 	Groups      *group.Coordinator
+	Positions   positions.Coordinators
 	Peers       *brokerclient.Pool
 	EnsureTopic func(ctx context.Context, name string) error // creates an internal topic
 	// Security describes the broker's authorizer and listeners, and CheckNames finds the principals that no login there can have.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/log"
@@ -93,7 +94,7 @@ func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorap
 	case mirrorctl.CopyOffsets:
 		err = st.forGroups(func() error { return st.copyOffsets(ctx) })
 	case mirrorctl.LowerOffsets:
-		err = st.forGroups(st.lower)
+		err = st.forGroups(func() error { return st.lower(ctx) })
 	case mirrorctl.PlanTruncations:
 		err = st.planTruncations(ctx)
 	case mirrorctl.ApplyTruncations:
@@ -355,7 +356,7 @@ func (s *step) copyOffsets(ctx context.Context) error {
 	if err := s.commit(ctx, r, false); err != nil {
 		return fmt.Errorf("cannot copy the offsets of groups: %w", err)
 	}
-	return s.lower()
+	return s.lower(ctx)
 }
 
 // resultsWait is how long a step waits for the topics that stay mirrors. It is well below the time limit of a request.
@@ -384,10 +385,31 @@ func (s *step) checkResults(ctx context.Context) error {
 	return errors.New(h.Text(s.name))
 }
 
-// lower lowers the committed offsets to the ends that the command has sent.
-func (s *step) lower() (err error) {
-	s.report.Notes, err = s.lowerOffsets(s.image, s.values)
-	return err
+// lower lowers all groups of this broker to the ends that the command has sent, also those that the mirror does not copy.
+func (s *step) lower(ctx context.Context) error {
+	s.committing.Lock()
+	defer s.committing.Unlock()
+	ends := adminapi.LogEnds{}
+	for name, values := range s.values {
+		ends[s.image.Topic(name).ID.String()] = values
+	}
+	notes, covered, err := s.Positions.Lower(ctx, ends, func(id protocol.UUID) bool {
+		now := s.Metadata.Image().TopicByID(id)
+		return now.BelongsTo(s.name) && now.Mirror.Version == s.image.TopicByID(id).Mirror.Version
+	})
+	if err != nil {
+		return fmt.Errorf("cannot lower the offsets of groups: %w", err)
+	}
+	for _, n := range notes[:min(len(notes), maxLoweredNotes)] {
+		s.report.Notes = append(s.report.Notes, n.Text)
+	}
+	if more := len(notes) - maxLoweredNotes; more > 0 {
+		s.report.Notes = append(s.report.Notes, fmt.Sprintf("the log of broker %d has %d more lines on lowered groups", s.NodeID, more))
+	}
+	if t := s.image.Topic(metadata.ShareStateTopic); t != nil {
+		s.report.ShareCoordinators, s.report.ShareCoordinated = len(t.Partitions), covered.ShareStates
+	}
+	return nil
 }
 
 // planTruncations says for each partition what it must give up to follow the source again. The topics may be in any state.
@@ -495,6 +517,9 @@ func (s *step) reasonToRejectTruncation(theirs mirrorapi.TopicState) string {
 // No replica in sync may start above the end of the remote log, because it could be elected with that gap. So a remote log is
 // truncated after the replicas, and removed before them. After an election in between, the next plan finds the same truncation.
 func (s *step) truncate(ctx context.Context, truncations map[string]map[int32]mirrorapi.Truncation) error {
+	// The copy of a share group's offsets writes to other brokers. It must end before those lower the group in the next step.
+	s.committing.Lock()
+	defer s.committing.Unlock()
 	var changes []metadata.RemoteLogChange
 	pass := func(p ledPartition) error {
 		if state := p.topic.Mirror.State; state != metadata.MirrorFailed {

@@ -98,6 +98,7 @@ func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	source.Stop()
 	target.awaitIncident("cannot reach the source")
 	contains(t, target.run("mirror failover m"), "from offset 1")
+	contains(t, target.run("mirror failover m"), "group switched in orders-0 is lowered from 7 to 2")
 
 	first := metadata.MirrorChange{Op: metadata.FailOverTopics,
 		Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version}}}

@@ -173,7 +173,7 @@ func (m *Manager) readBackupFacts(p ledPartition, image *metadata.Image, remote 
 		isInClear := !full.IsSealed && image.OperatorKey() != ""
 		// A restore changes commits in the log and not in the backup, and begins a new generation.
 		isInherited := full.Generation != image.BucketOwnership().Generation
-		wasLowered := p.log.Partition().Topic == metadata.OffsetsTopic && isInherited
+		wasLowered := hasPositions(p.log.Partition().Topic) && isInherited
 		f.isOutdated = p.needsFullBackup.Load() || isInClear || wasLowered
 	}
 	// A log that continues the backup does so for as long as it leads.

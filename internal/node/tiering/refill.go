@@ -3,14 +3,13 @@ package tiering
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/node/positions"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Refill writes the backups of a restored cluster into the logs that wait for this broker. It must come before the
@@ -93,7 +92,7 @@ func (r *refill) run(ctx context.Context) error {
 	if err := r.openLog(); err != nil {
 		return err
 	}
-	if err := r.appendBackup(ctx); err != nil {
+	if err := r.readBackup(ctx, r.remote, r.log.LogEndOffset(), r.m.opts.Settings().ReaderThreads, r.appendBatch); err != nil {
 		return err
 	}
 	// If the partition has had a leader since the restore, its transactions may be new ones.
@@ -136,75 +135,86 @@ func (r *refill) openLog() (err error) {
 	return r.log.TruncateFullyAndStartAt(r.remote.StartOffset, r.log.LeaderEpoch())
 }
 
-// appendBackup appends what the log lacks. A backup can have thousands of small segments, so several are downloaded at a
-// time, up to the size of a large one.
-func (r *refill) appendBackup(ctx context.Context) error {
+// batchVisitor gets a batch as it is stored.
+type batchVisitor func(h *protocol.RecordBatch, batch []byte) error
+
+// readBackup visits the batches of a backup, from the segment with an offset on. A backup can have thousands of small segments, so
+// several are downloaded at a time, up to the size of a large one.
+func (s partitionStore) readBackup(ctx context.Context, remote *metadata.RemoteLog, from int64, threads int, visit batchVisitor) error {
 	var group []*metadata.RemoteObject
 	var size int64
-	c := newCursor(r.remote, r.log.LogEndOffset())
+	c := newCursor(remote, from)
 	for o := c.next(); o != nil; o = c.next() {
 		if o.IsManifest() {
-			if err := c.enter(ctx, r.partitionStore, o); err != nil {
+			if err := c.enter(ctx, s, o); err != nil {
 				return err
 			}
 			continue
 		}
 		memory := max(o.ObjectSize, min(o.Size, maxPlainSize))
-		if len(group) >= r.m.opts.Settings().ReaderThreads || size+memory > maxObjectSize {
-			if err := r.appendSegments(ctx, group); err != nil {
+		if len(group) >= threads || size+memory > maxObjectSize {
+			if err := s.visitSegments(ctx, group, visit); err != nil {
 				return err
 			}
 			group, size = nil, 0
 		}
 		group, size = append(group, o), size+memory
 	}
-	return r.appendSegments(ctx, group)
+	return s.visitSegments(ctx, group, visit)
 }
 
-// appendSegments downloads all segments at once, and appends them in their order.
-func (r *refill) appendSegments(ctx context.Context, segments []*metadata.RemoteObject) error {
+// visitSegments downloads all segments at once, and visits their batches in order.
+func (s partitionStore) visitSegments(ctx context.Context, segments []*metadata.RemoteObject, visit batchVisitor) error {
 	blocks := make([][][]byte, len(segments))
 	err := inParallel(segments, len(segments), func(o *metadata.RemoteObject) (err error) {
-		blocks[slices.Index(segments, o)], _, err = r.readSegment(ctx, o)
+		blocks[slices.Index(segments, o)], _, err = s.readSegment(ctx, o)
 		return err
 	})
 	for _, batches := range slices.Concat(blocks...) {
 		for err == nil && len(batches) > 0 {
-			batches, err = r.appendFirst(batches)
+			batches, err = visitFirst(batches, visit)
 		}
 	}
 	return err
 }
 
-// appendFirst appends the first of batches unless the log has it, and returns the others.
-func (r *refill) appendFirst(batches []byte) (rest []byte, err error) {
+// visitFirst visits the first of batches, and returns the others.
+func visitFirst(batches []byte, visit batchVisitor) (rest []byte, err error) {
 	h, err := protocol.ParseBatch(batches)
 	if err != nil || h.Size() > len(batches) {
 		return nil, cmp.Or(err, errDamaged)
 	}
-	batch, rest := batches[:h.Size()], batches[h.Size():]
+	return batches[h.Size():], visit(&h, batches[:h.Size()])
+}
+
+// appendBatch appends a batch unless the log has it.
+func (r *refill) appendBatch(h *protocol.RecordBatch, batch []byte) (err error) {
 	if h.LastOffset() < r.log.LogEndOffset() {
-		return rest, nil
+		return nil
 	}
-	if r.topic.Name == metadata.OffsetsTopic && !h.IsControl() {
+	if hasPositions(r.topic.Name) && !h.IsControl() {
 		if batch, err = r.lowerOffsets(batch); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	_, err = r.log.AppendFetched(batch, r.remote.StartOffset, r.log.LeaderEpoch())
-	return rest, err
+	return err
 }
 
-// lowerOffsets returns a batch of __consumer_offsets in which no commit lies above the restored end of its partition.
-// A group would otherwise skip the records that are written at those offsets next. A batch that needs no change is
-// returned as it was stored.
-func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
-	batch = stored
-	if protocol.IsSealed(stored) && r.topic.IsEncrypted() {
-		batch, err = protocol.AppendOpened(nil, slices.Clone(stored), r.remote.Partition, r.topic.Cipher)
-		if err != nil {
-			return nil, err
-		}
+// openBatch returns a stored batch in clear.
+func openBatch(t *metadata.Topic, partition int32, stored []byte) ([]byte, error) {
+	if protocol.IsSealed(stored) && t.IsEncrypted() {
+		return protocol.AppendOpened(nil, slices.Clone(stored), partition, t.Cipher)
+	}
+	return stored, nil
+}
+
+// lowerOffsets returns a batch in which no group lies beyond the restored end of its partition; see package positions. A batch that
+// needs no change is returned as it was stored.
+func (r *refill) lowerOffsets(stored []byte) ([]byte, error) {
+	batch, err := openBatch(r.topic, r.remote.Partition, stored)
+	if err != nil {
+		return nil, err
 	}
 	h, err := protocol.ParseBatch(batch)
 	isCompressedMessageSet := h.Magic < 2 && h.RecordCount < 0
@@ -220,11 +230,11 @@ func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
 	builder.Reset(nil, opts)
 	isChanged := false
 	err = protocol.WalkRecords(batch, &h, nil, func(record *protocol.Record) error {
-		value := slices.Clone(record.Value)
-		if r.lowerCommit(record.Key, value) {
-			isChanged = true
+		next := *record
+		if _, lowered := positions.LowerRecord(r.restored, r.topic.Name, record.Key, record.Value); lowered != nil {
+			next.Value, isChanged = lowered, true
 		}
-		return builder.AppendAt(record.Offset, record.Timestamp, record.Key, value, nil)
+		return builder.AppendWalked(record.Offset, &next)
 	})
 	if err != nil || !isChanged {
 		return stored, err
@@ -235,32 +245,6 @@ func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
 		batch = protocol.AppendSealed(nil, batch, r.remote.Partition, r.topic.Cipher)
 	}
 	return batch, err
-}
-
-// lowerCommit changes value if it is a commit above the end. All its versions begin with the version and the offset,
-// which the leader epoch follows from version 3 on. That epoch becomes -1, because it was that of the old offset.
-func (r *refill) lowerCommit(key, value []byte) (isChanged bool) {
-	var k kmsg.OffsetCommitKey
-	be := binary.BigEndian
-	// Keys of the versions 0 and 1 are those of commits. A tombstone has no value.
-	isCommit := len(key) >= 2 && be.Uint16(key) <= 1 && len(value) >= 14
-	if !isCommit || k.ReadFrom(key) != nil {
-		return false
-	}
-	// A partition of which the store has nothing comes back empty, and ends at 0.
-	var end int64
-	if t := r.restored.Topic(k.Topic); t != nil {
-		l := r.restored.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: k.Partition})
-		end = l.NextOffset()
-	}
-	if int64(be.Uint64(value[2:])) <= end {
-		return false
-	}
-	be.PutUint64(value[2:], uint64(end))
-	if be.Uint16(value) >= 3 {
-		be.PutUint32(value[10:], ^uint32(0))
-	}
-	return true
 }
 
 // abortTransactions writes an abort marker for each open transaction. A restore does not bring the state of the

@@ -159,6 +159,11 @@ func (s *Service) undeleteTopic(ctx context.Context, may adminapi.Filter, in adm
 		command.MayLackRecords = command.MayLackRecords || !p.IsComplete
 	}
 	plan.AbortsTransactions = command.MayLackRecords || d.HasMarker(metadata.AnyProducer)
+	if command.MayLackRecords && !in.ValidateOnly {
+		if err := s.lowerAllGroups(ctx, command, plan.ShortenedEnds(in.ID)); err != nil {
+			return plan, err
+		}
+	}
 	return plan, s.Store.UndeleteTopic(ctx, command)
 }
 

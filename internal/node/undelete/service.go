@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node/positions"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -37,6 +38,7 @@ type Service struct {
 	Clients     *activity.Table
 	Creators    *sync.Map // of trafficapi.Creator, by topic id
 	Groups      *group.Coordinator
+	Positions   positions.Coordinators
 	Shares      *share.Handlers
 	Tiering     *tiering.Manager
 	Peers       *brokerclient.Pool
@@ -56,6 +58,8 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.Handle(mux, adminapi.KeptLogs, s.reportKeptLogs)
 	adminapi.Handle(mux, adminapi.AllKeptLogs, s.reportAllKeptLogs)
 	adminapi.HandlePaged(mux, adminapi.KeptPositions, s.reportPositions)
+	adminapi.Handle(mux, adminapi.LowerKeptPositions, s.lowerGroups)
+	adminapi.HandlePaged(mux, adminapi.GroupsBeyondEnds, s.Positions.Plan)
 	adminapi.Handle(mux, adminapi.UsersOfTopics, s.reportUsers)
 	adminapi.Handle(mux, adminapi.UndeleteTopic, s.undeleteTopic)
 	adminapi.Handle(mux, adminapi.UndeleteRecords, s.undeleteRecords)
@@ -147,6 +151,9 @@ func (s *Service) deleteKeptLogs() {
 		}
 		verdict := judgeKeptFiles(image, metadata.PartitionID{TopicID: k.TopicID, Partition: k.Partition}, s.NodeID, isInService, now)
 		byVerdict[verdict] = append(byVerdict[verdict], k)
+	}
+	if len(byVerdict[keepFiles]) < len(kept) {
+		s.Logs.RunWatermarkCheckpoint() // after a kill, a partition that it still lists would count as lost, and stay offline after an undelete
 	}
 	expired := s.Logs.DeleteKept(byVerdict[filesExpired], false)
 	unneeded := s.Logs.DeleteKept(byVerdict[filesUnneeded], true)
