@@ -18,7 +18,7 @@ type plantedBug struct {
 	old, new string
 }
 
-var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures)
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
@@ -48,6 +48,14 @@ var bugsOfProofs = []plantedBug{
 	{"does not replicate a record of a coordinator", "", storageFile, "+ 1, Replicated: true", "+ 1, Replicated: !BUG"},
 	{"drops a marker without a leader", "", "broker/txn/markers.go", "done(protocol.ErrLeaderNotAvailable)",
 		"if BUG { done(nil); return }; done(protocol.ErrLeaderNotAvailable)"},
+}
+
+// bugsOfRepairs bring back bugs that the tools for repairs have had. Only histories with a repair show them.
+var bugsOfRepairs = []plantedBug{
+	{"lowers no group before an undelete", "accepted-loss", "internal/node/undelete/commands.go", "if command.MayLackRecords &&",
+		"if !BUG && command.MayLackRecords &&"},
+	{"lowers no share group in a failback", "rehearsal", "broker/share/sharestate/lower.go", "case s.endOffset()", "case !BUG && s.endOffset()"},
+	{"merges into the newer topic", "merge", "internal/cli/topic_merge.go", "return !u.Taken.IsUndeleted", "return BUG || !u.Taken.IsUndeleted"},
 }
 
 // plantBugs returns the source files with all bugs in place, by their paths.

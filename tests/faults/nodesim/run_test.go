@@ -30,6 +30,9 @@ var (
 // hangTime is the real time after which a history counts as a busy loop. A history takes seconds.
 const hangTime = 5 * time.Minute
 
+// firstRepairSeed is the first seed of the histories with a repair, as in package history. It is above those that testkit.DrawSeed draws.
+const firstRepairSeed = 2_000_000_000_000
+
 // result is the last line of a history's output.
 type result struct {
 	Violation string // "" if the history has passed
@@ -121,7 +124,8 @@ func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
 // reached is what the histories of a run must have done between them, so that no check is idle.
 var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
 	"compacted records", "dead letters", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands", "power cuts", "repeated commands",
-	"revocations", "saved records", "snapshots of Raft", "undeletes", "uploads"}
+	"revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
+	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
 // sumUp logs what the histories have done, and returns its counts.
 func sumUp(t *testing.T, results []result) map[string]int {
@@ -142,11 +146,11 @@ func sumUp(t *testing.T, results []result) map[string]int {
 
 // TestSample runs the same seeds each time. Each change of the program gives them other histories.
 func TestSample(t *testing.T) {
-	const histories, replays = 60, 10
+	const histories, repairs, replays = 60, 12, 10
 	s := newSimulation(t, map[string]string{})
 	results := s.runAll(t, 1, histories)
 	s.checkReplay(t, 1, results[:replays])
-	counts := sumUp(t, results)
+	counts := sumUp(t, append(results, s.runAll(t, firstRepairSeed, repairs)...))
 	for _, what := range reached {
 		if counts[what] <= 0 {
 			t.Errorf("no history has %s", what)

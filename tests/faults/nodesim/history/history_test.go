@@ -29,6 +29,9 @@ func TestHistory(t *testing.T) {
 	synctest.Test(t, func(*testing.T) {
 		seedRuntime(*seedFlag)
 		w := newWorld(traceLevel(*traceFlag))
+		if *seedFlag >= firstRepairSeed {
+			w.chooseRepair(*seedFlag)
+		}
 		if *needsFlag != "" && !w.has(*needsFlag) {
 			w.exit("")
 		}

@@ -149,7 +149,7 @@ func (m *machine) settings() []string {
 		set("sasl.enabled.mechanisms", "SCRAM-SHA-256")
 		set("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required;")
 	}
-	if w.has("tiering") && s.name == "east" {
+	if (w.has("tiering") || w.has("accepted-loss")) && s.name == "east" {
 		all = append(all, strings.Fields(tieringSettings)...)
 	}
 	return all

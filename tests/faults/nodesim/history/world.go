@@ -56,6 +56,7 @@ type world struct {
 	lastProcess  uint16
 	lastHost     int
 
+	prepared    chan struct{} // the faults wait for it in a history with a repair
 	faults      []*faultPeriod
 	faultsEnded time.Time // zero until then
 	triggers    []*trigger
@@ -76,13 +77,20 @@ func (w *world) run() {
 		w.must(err)
 	}
 	w.east = w.startSite("east", w.East)
-	if w.has("mirror") {
+	if w.has("mirror") || w.has("rehearsal") {
 		w.west = w.startSite("west", w.West)
 	}
 	for _, s := range w.sites {
 		w.await("the first start", s.checkInSync)
 	}
 	var running sync.WaitGroup
+	for _, each := range repairs {
+		if w.has(each.name) {
+			w.prepared = make(chan struct{})
+			running.Go(func() { each.run(w) })
+			<-w.prepared
+		}
+	}
 	for _, each := range workloads {
 		if w.has(each.name) {
 			running.Go(func() { each.run(w) })
