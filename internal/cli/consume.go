@@ -53,7 +53,9 @@ Keys and values that name a schema of the registry are shown as JSON; -o json ad
 --key, --contains and --filter search. With --exit or an end, they begin at the first record unless a start is given;
 otherwise they follow new records. A filter has key, value, headers, topic, partition, offset and timestamp, the operators
 == != < <= > >= && || ! + - * / % ?? in contains startsWith endsWith matches, and len, lower, upper, any, all and none.
-A missing field is null. A search counts the records that it cannot decode, and says how to continue if it ends early.
+Times and durations compare by value: "2026-01-31 12:00" (UTC), "2026-01-31T12:00:00+01:00", "1h30m". A list contains its
+elements. Binary data of 2, 4 or 8 bytes is an integer. A missing field is null. A search reports fields that no record
+had, counts the records that it cannot decode or test, and says how to continue if it ends early.
 
 The exit code is 3 if --wait ends before --max records were read.`,
 		complete: []string{"topic"}, flags: c.addFlags, otherOutput: c.setPosition, run: c.run,

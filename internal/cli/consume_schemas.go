@@ -80,7 +80,8 @@ func (s *schemaSource) failure() error {
 // decode returns the JSON of a key or a value, or the zero value if the data is to be shown unchanged.
 func (s *schemaSource) decode(p *search.Printer, r *kgo.Record, isValue bool) records.Decoded {
 	decoded, err := p.Decode(r, isValue)
-	if err != nil && s.failure() == nil && !errors.Is(err, errNoRegistry) {
+	isLongKey := !isValue && errors.Is(err, serde.ErrLong)
+	if err != nil && s.failure() == nil && !isLongKey && !errors.Is(err, errNoRegistry) {
 		s.warning.Do(func() {
 			fmt.Fprintf(s.e.Stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n",
 				r.Offset, r.Topic, r.Partition, session.EscapeControls(err.Error()))

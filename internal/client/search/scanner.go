@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/search/condition"
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
@@ -24,8 +24,8 @@ import (
 
 // Query selects the records that meet all of its parts. The zero value selects all.
 type Query struct {
-	Key       []byte // the whole key, as bytes or decoded; nil for any
-	Text      []byte // in the key, the value or a header, as bytes or decoded
+	Key       []byte // the whole key, in any form that an output shows; nil for any
+	Text      []byte // in the key, the value or a header, in any form that an output shows
 	Condition *condition.Condition
 	// Since and Until bound the timestamp, without Until. Each record is tested, because timestamps need not rise with the offsets.
 	Since, Until time.Time
@@ -42,6 +42,8 @@ type Counts struct {
 	Untested int64  // those of them for which the query has no result, mostly because they cannot be decoded
 	Example  string // the place of one of these, and the reason
 	Deleted  int64  // offsets that were deleted before the search came to them
+
+	Fields condition.Fields
 }
 
 // Add adds the counts of another part of the search.
@@ -49,6 +51,7 @@ func (c *Counts) Add(more Counts) {
 	c.Searched += more.Searched
 	c.Untested += more.Untested
 	c.Deleted += more.Deleted
+	c.Fields.Add(more.Fields)
 	c.Example = cmp.Or(c.Example, more.Example)
 }
 
@@ -83,7 +86,9 @@ type Scanner struct {
 	record    Record
 	headers   []protocol.Header
 	plain     []byte // for the next decompressed batch
+	name      []byte // for the key of a header
 	evaluator condition.Evaluator
+	key, text *pasted // of the query; made when they are first needed
 }
 
 var (
@@ -99,6 +104,7 @@ func (s *Scanner) Scan(ctx context.Context, chunk *records.Chunk, found func(*Re
 	}
 	s.record = Record{Record: kgo.Record{Topic: chunk.Topic, Partition: chunk.Partition}}
 	defer func() { s.record, s.headers, s.evaluator = Record{}, nil, condition.Evaluator{} }() // they point into the chunk
+	defer func() { s.key, s.text = nil, nil }()                                                // their buffers can be as large as a record
 	var stop error
 	visit := func(r *protocol.Record) error {
 		if s.Pause != nil {
@@ -223,6 +229,7 @@ func (s *Scanner) Matches(r *Record) bool {
 			s.evaluator.Decode = s.decodeForCondition
 		}
 		matches, err = s.evaluator.Test(s.Condition, &r.Record)
+		s.Counts.Fields.Add(s.evaluator.Fields)
 	}
 	if r.LacksHeaders {
 		err = errLargeHeaders
@@ -237,52 +244,101 @@ func (s *Scanner) Matches(r *Record) bool {
 }
 
 func (s *Scanner) hasKey(r *kgo.Record) (bool, error) {
-	if r.Key != nil && bytes.Equal(r.Key, s.Key) {
+	if s.key == nil {
+		s.key = newPasted(s.Key, bytes.Equal)
+	}
+	if s.key.matches(r.Key) {
 		return true, nil
 	}
-	key, err := s.Decode(r, false)
-	if key.JSON == nil || bytes.Equal(key.JSON, s.Key) {
-		return key.JSON != nil, err
-	}
-	text, err := jsontext.AppendUnquote(nil, key.JSON)
-	return err == nil && bytes.Equal(text, s.Key), nil
+	return s.matchesDecoded(s.key, r, false)
 }
 
 func (s *Scanner) hasText(r *kgo.Record) (bool, error) {
-	has := func(b []byte) bool { return bytes.Contains(b, s.Text) }
-	if has(r.Value) || has(r.Key) || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return has(h.Value) || has([]byte(h.Key)) }) {
+	if s.text == nil {
+		s.text = newPasted(s.Text, bytes.Contains)
+	}
+	p := s.text
+	inHeader := func(h kgo.RecordHeader) bool {
+		s.name = append(s.name[:0], h.Key...)
+		return p.matches(h.Value) || p.matches(s.name) || p.matchesBinary(h.Value) || p.matchesBinary(s.name)
+	}
+	if p.matches(r.Value) || p.matches(r.Key) || slices.ContainsFunc(r.Headers, inHeader) {
 		return true, nil
 	}
-	key, keyErr := s.Decode(r, false)
-	value, valueErr := s.Decode(r, true)
-	return has(key.JSON) || has(value.JSON), cmp.Or(valueErr, keyErr)
+	inKey, keyErr := s.matchesDecoded(p, r, false)
+	inValue, valueErr := s.matchesDecoded(p, r, true)
+	return inKey || inValue, cmp.Or(valueErr, keyErr)
+}
+
+// matchesDecoded tests the forms in which the outputs show a key or a value that is no text.
+func (s *Scanner) matchesDecoded(p *pasted, r *kgo.Record, isValue bool) (bool, error) {
+	part := partOf(r, isValue)
+	text, codec, err := s.decode(part, isValue)
+	if text == nil {
+		if err != nil && (p.isNumber || !isValue) {
+			err = exceptLong(err)
+		}
+		return p.matchesBinary(part.Data), err
+	}
+	// A long can fit a schema by chance, so its number is tested too. But one key does not have two numbers.
+	areNumbers := p.isNumber && jsontext.Value(text).Kind() == '0'
+	if p.matches(text) || (!areNumbers && p.matchesBinary(part.Data)) {
+		return true, nil
+	}
+	maySpanUnion := p == s.key || bytes.ContainsAny(s.Text, punctuation)
+	if maySpanUnion && codec != nil && codec.Type == sr.TypeAvro {
+		if text, err = codec.DecodeBare(part, s.JSONBytes); err != nil || p.matches(text) {
+			return err == nil, err
+		}
+	}
+	return text[0] == '"' && p.matches(records.AppendUnescaped([]byte{}, text[1:len(text)-1], 0)), nil
 }
 
 // Decode returns the key or the value of a record as JSON, or the zero value if it has no schema.
 func (s *Scanner) Decode(r *kgo.Record, isValue bool) (records.Decoded, error) {
 	part := partOf(r, isValue)
-	text, _, err := s.decode(part, isValue, (*serde.Codec).Decode)
+	text, _, err := s.decode(part, isValue)
 	return records.Decoded{JSON: text, SchemaID: part.Schema.ID, SchemaGUID: part.Schema.GUID}, err
 }
 
-func (s *Scanner) decodeForCondition(r *kgo.Record, isValue bool) ([]byte, sr.SchemaType, error) {
-	return s.decode(partOf(r, isValue), isValue, (*serde.Codec).DecodeMarked)
+func (s *Scanner) decodeForCondition(r *kgo.Record, isValue bool) ([]byte, document.Type, error) {
+	part := partOf(r, isValue)
+	switch text, codec, err := s.decode(part, isValue); {
+	case text == nil:
+		return nil, nil, exceptLong(err)
+	case codec == nil:
+		return text, s.File.TypeOf(part), nil
+	default:
+		return text, codec.TypeOf(part), nil
+	}
 }
 
-func (s *Scanner) decode(part serde.Part, isValue bool, with func(*serde.Codec, serde.Part, int) (json.RawMessage, error)) ([]byte, sr.SchemaType, error) {
+// decode returns no codec if it has used s.File.
+func (s *Scanner) decode(part serde.Part, isValue bool) ([]byte, *serde.Codec, error) {
 	if isValue && s.File != nil && part.Data != nil {
 		text, err := s.File.Decode(part, s.JSONBytes)
-		return text, sr.TypeProtobuf, err
+		return text, nil, err
 	}
 	if s.CodecOf == nil || !part.HasSchema() {
-		return nil, 0, nil
+		return nil, nil, nil
 	}
 	codec, err := s.CodecOf(part)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
-	text, err := with(codec, part, s.JSONBytes)
-	return text, codec.Type, err
+	text, err := codec.Decode(part, s.JSONBytes)
+	if err != nil && part.MayBeLong() {
+		err = serde.ErrLong
+	}
+	return text, codec, err
+}
+
+// exceptLong drops the error for data that can be tested as an integer.
+func exceptLong(err error) error {
+	if errors.Is(err, serde.ErrLong) {
+		return nil
+	}
+	return err
 }
 
 func partOf(r *kgo.Record, isValue bool) serde.Part {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
@@ -34,6 +35,12 @@ func (s *Schema) DecodeAs(style Style, data []byte, maxBytes int) ([]byte, error
 	return d.out.Bytes(), nil
 }
 
+// BinaryFields calls each for the values in data that Readable shows as strings although they are no text.
+func (s *Schema) BinaryFields(data []byte, each func([]byte)) error {
+	d := decoder{style: Readable, rest: data, maxBytes: document.MaxDataBytes, onBinary: each}
+	return d.value(s.root, 0)
+}
+
 // decoder converts Avro's binary encoding to JSON. It limits the number of values as well as bytes, because an encoded value
 // can be zero bytes long.
 type decoder struct {
@@ -43,6 +50,7 @@ type decoder struct {
 	out      bytes.Buffer
 	maxBytes int
 	values   int
+	onBinary func([]byte) // may be nil
 }
 
 var errTruncated = errors.New("the data ends within a value")
@@ -140,6 +148,9 @@ func (d *decoder) decodeStringOrBytes(b []byte, isBinary bool) error {
 	if d.out.Len()+len(b) > d.maxBytes {
 		return document.ErrDataTooLarge
 	}
+	if d.onBinary != nil && (isBinary || bytes.ContainsRune(b, utf8.RuneError)) {
+		d.onBinary(b)
+	}
 	if isBinary {
 		characters := bytes.NewBuffer(make([]byte, 0, len(b)))
 		for _, c := range b {
@@ -174,10 +185,10 @@ func (d *decoder) decodeUnion(n *node, depth int) error {
 		d.out.WriteString("null")
 		return d.err
 	}
-	d.out.WriteByte('{')
-	if d.style == Marked {
-		d.out.WriteByte(' ')
+	if d.style == Bare {
+		return d.value(branch, depth+1)
 	}
+	d.out.WriteByte('{')
 	document.AppendText(&d.out, branch.fullName().String())
 	d.out.WriteByte(':')
 	err := d.value(branch, depth+1)

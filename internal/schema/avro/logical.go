@@ -20,8 +20,8 @@ const (
 	Standard Style = iota
 	// Readable has decimals as numbers, and dates, times and UUIDs as their usual texts. Encode rounds none of them.
 	Readable
-	// Marked is Readable with a space after the opening brace of each union, so that a program can tell it from a record.
-	Marked
+	// Bare is Readable without the objects that name the branches of unions. It is for display: Encode may choose another branch.
+	Bare
 )
 
 // maxDecimalDigits bounds the work for one decimal.

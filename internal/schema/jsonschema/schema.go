@@ -46,6 +46,8 @@ type node struct {
 	hasDefault      bool
 	isOnlyReference bool // the one schema in the field all is its only condition
 
+	format document.Meaning // no condition
+
 	types     typeSet         // never empty
 	enum      map[string]bool // the values that enum or const allows, as JSON with sorted keys
 	enumTypes typeSet         // the types of the values in enum
@@ -387,6 +389,9 @@ func (p *parser) read(l location) error {
 	l, err := p.subschemaLocation(l.v, l.base)
 	if err != nil {
 		return err
+	}
+	if format := l.v.Get("format"); format != nil {
+		n.format = meaningsByFormat[format.Text]
 	}
 	k := keywordReader{p: p, l: l}
 	if reference := k.text("$ref"); reference != nil {

@@ -138,6 +138,20 @@ func (s *Schema) HasUnknownFields(data []byte) bool {
 	return md != nil && w.measureMessage(md, data, 0) == nil && w.sawUnknown
 }
 
+// BinaryFields calls each for the values in data that Decode shows in base64.
+func (s *Schema) BinaryFields(data []byte, each func([]byte)) error {
+	d, err := s.dataTypes()
+	if err != nil {
+		return err
+	}
+	md, data := d.readMessageType(data)
+	if md == nil {
+		return errNoMessage
+	}
+	w := costEstimator{types: d.types, maxBytes: document.MaxDataBytes, onBinary: each}
+	return w.measureMessage(md, data, 0)
+}
+
 func (d *dataTypes) appendMessage(dst []byte, md protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
 	v, err := document.ParseData(text)
 	if err != nil {
@@ -209,6 +223,8 @@ type costEstimator struct {
 	steps           int
 	bytes, maxBytes int  // the size of the names and strings in the JSON so far, and its limit
 	sawUnknown      bool // the data has a field that the schema lacks
+
+	onBinary func([]byte) // may be nil
 }
 
 func (w *costEstimator) spend(steps, bytes int) error {
@@ -313,6 +329,9 @@ func (w *costEstimator) measureField(fd protoreflect.FieldDescriptor, wire proto
 	case fd.Message() != nil && (wire == protowire.BytesType || wire == protowire.StartGroupType):
 		return w.measureMessage(fd.Message(), value, depth+1)
 	case fd.Kind() == protoreflect.StringKind || fd.Kind() == protoreflect.BytesKind:
+		if w.onBinary != nil && fd.Kind() == protoreflect.BytesKind && fd.FullName() != "google.protobuf.Any.value" {
+			w.onBinary(value)
+		}
 		return w.spend(1, len(value))
 	}
 	for len(value) > 0 { // one number, or a packed list

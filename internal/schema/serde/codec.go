@@ -50,6 +50,7 @@ type parsedSchema struct {
 	avro      *avro.Schema
 	protobuf  *protobuf.Schema
 	validator *jsonschema.Validator // made by the first Encode
+	jsonType  document.Type         // made by the first TypeOf
 }
 
 func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err error) {
@@ -85,9 +86,9 @@ func (c *Codec) Decode(part Part, maxBytes int) (json.RawMessage, error) {
 	return c.decodeAs(c.style, part, maxBytes)
 }
 
-// DecodeMarked is Decode with Avro in the style [avro.Marked].
-func (c *Codec) DecodeMarked(part Part, maxBytes int) (json.RawMessage, error) {
-	return c.decodeAs(avro.Marked, part, maxBytes)
+// DecodeBare is Decode with Avro in the style [avro.Bare].
+func (c *Codec) DecodeBare(part Part, maxBytes int) (json.RawMessage, error) {
+	return c.decodeAs(avro.Bare, part, maxBytes)
 }
 
 func (c *Codec) decodeAs(style avro.Style, part Part, maxBytes int) (text json.RawMessage, err error) {
@@ -173,6 +174,38 @@ func (c *Codec) Replace(part Part, text []byte) (data []byte, err error) {
 func (c *Codec) HidesFields(part Part) bool {
 	p, err := c.parsed()
 	return err == nil && p.protobuf != nil && p.protobuf.HasUnknownFields(part.body(true))
+}
+
+// BinaryFields calls each for the fields of a part that are strings in its JSON, but no text.
+func (c *Codec) BinaryFields(part Part, each func([]byte)) error {
+	switch p, err := c.parsed(); {
+	case err != nil:
+		return err
+	case p.avro != nil:
+		return p.avro.BinaryFields(part.body(false), each)
+	case p.protobuf != nil:
+		return p.protobuf.BinaryFields(part.body(true), each)
+	}
+	return nil
+}
+
+// TypeOf returns the type of the JSON that Decode has returned for a part.
+func (c *Codec) TypeOf(part Part) document.Type {
+	p, err := c.parsed()
+	switch {
+	case err != nil:
+		return nil
+	case p.avro != nil:
+		return p.avro.Type()
+	case p.protobuf != nil:
+		return p.protobuf.TypeOf(part.body(true))
+	case p.jsonType == nil:
+		p.jsonType = document.Plain // the data can be read without its schema
+		if s, err := jsonschema.ParseWith(document.Stored(), c.text, c.imports...); err == nil {
+			p.jsonType = s.Type()
+		}
+	}
+	return p.jsonType
 }
 
 // replaceMessage keeps what the part has before its Protobuf message.

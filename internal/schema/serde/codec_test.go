@@ -6,8 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -217,4 +220,31 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestLongsCostFewRequests(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		if r.URL.Path == "/schemas/ids/7" {
+			fmt.Fprint(w, `{"schema":"\"long\""}`)
+		} else {
+			http.Error(w, `{"error_code":40403}`, http.StatusNotFound)
+		}
+	}))
+	defer server.Close()
+	registry, err := sr.NewClient(sr.URLs(server.URL))
+	if err != nil {
+		t.Fatal(err)
+	}
+	schemas := NewReadableSchemas(registry)
+	for n := range uint64(3000) {
+		key := binary.BigEndian.AppendUint64(nil, (n+1)*0x9e3779b97f4a7c15>>11)
+		if _, err := schemas.CodecOf(t.Context(), Prefixed(key)); !errors.Is(err, ErrLong) {
+			t.Fatal(err)
+		}
+	}
+	if _, err := schemas.CodecOf(t.Context(), Prefixed([]byte(header+"\x80\x80\x01"))); err != nil || requests.Load() > 40 {
+		t.Errorf("%d requests; a key with a schema: %v", requests.Load(), err)
+	}
 }

@@ -93,6 +93,9 @@ func ParseHeader(value []byte) (name Name, rest []byte) {
 // HasSchema reports whether the record names a schema for the part.
 func (p Part) HasSchema() bool { return p.Schema != Name{} }
 
+// MayBeLong reports whether Kafka's LongSerializer may have written the part. From 2^24 on, its numbers begin like an id.
+func (p Part) MayBeLong() bool { return len(p.Data) == 8 && !p.isInHeader }
+
 // body returns what follows the name of the schema. For Protobuf it begins with the path to the message's type.
 func (p Part) body(isProtobuf bool) []byte {
 	switch {

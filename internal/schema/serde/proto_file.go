@@ -84,6 +84,14 @@ func (f *ProtoFile) Replace(part Part, text []byte) (_ []byte, err error) {
 // HidesFields is like [Codec.HidesFields].
 func (f *ProtoFile) HidesFields(part Part) bool { return f.schema.HasUnknownFields(f.body(part)) }
 
+// BinaryFields is like [Codec.BinaryFields].
+func (f *ProtoFile) BinaryFields(part Part, each func([]byte)) error {
+	return f.schema.BinaryFields(f.body(part), each)
+}
+
+// TypeOf is like [Codec.TypeOf].
+func (f *ProtoFile) TypeOf(part Part) document.Type { return f.schema.TypeOf(f.body(part)) }
+
 func (f *ProtoFile) body(part Part) []byte {
 	if part.HasSchema() {
 		return part.body(true)

@@ -1,6 +1,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,6 +26,9 @@ const (
 // ErrNoSchema means that a key or a value has no schema: it does not begin with an id, and no header names one.
 var ErrNoSchema = errors.New("the data does not begin with the id of a schema")
 
+// ErrLong means that a part for which [Part.MayBeLong] holds has no schema after all.
+var ErrLong = errors.New("no schema fits these 8 bytes, so they count as an integer")
+
 // Schemas gets schemas from a registry and caches some of them. It also caches that an id is unknown or forbidden, so in a
 // server it should live for only one request.
 type Schemas struct {
@@ -32,6 +36,9 @@ type Schemas struct {
 	style    avro.Style
 	known    map[Name]cacheEntry
 	size     int
+
+	// These are about the ids of parts that may be longs, and that the registry does not have.
+	misses, lowestMiss int
 }
 
 type cacheEntry struct {
@@ -68,12 +75,35 @@ func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 	return s.codec(ctx, Name{ID: id})
 }
 
-// CodecOf is like Codec, for the schema of a key or a value. It returns ErrNoSchema if there is none.
+// CodecOf is like Codec, for the schema of a key or a value. It returns ErrNoSchema if there is none. After
+// [NewReadableSchemas] it can also return ErrLong.
 func (s *Schemas) CodecOf(ctx context.Context, part Part) (*Codec, error) {
 	if !part.HasSchema() {
 		return nil, ErrNoSchema
 	}
+	if s.style == avro.Readable && part.MayBeLong() {
+		return s.codecOfLong(ctx, part.Schema)
+	}
 	return s.codec(ctx, part.Schema)
+}
+
+// codecOfLong spares a topic with random longs a request for each record. A registry counts its ids up, so after some unknown
+// ids it is asked only for lower ones.
+func (s *Schemas) codecOfLong(ctx context.Context, name Name) (*Codec, error) {
+	const maxMisses = 16
+	_, isCached := s.known[name]
+	if !isCached && s.misses >= maxMisses && name.ID >= s.lowestMiss {
+		return nil, ErrLong
+	}
+	codec, err := s.codec(ctx, name)
+	if rejection, ok := errors.AsType[*sr.ResponseError](err); !ok || rejection.ErrorCode != sr.ErrSchemaNotFound.Code {
+		return codec, err
+	}
+	if !isCached {
+		s.misses++
+		s.lowestMiss = min(cmp.Or(s.lowestMiss, name.ID), name.ID)
+	}
+	return nil, ErrLong
 }
 
 func (s *Schemas) fetch(ctx context.Context, name Name) (sr.Schema, error) {

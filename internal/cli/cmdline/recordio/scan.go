@@ -131,6 +131,9 @@ func (c *consumer) summarize() {
 		fmt.Fprintf(c.e.Stderr, "barnabas: warning: %s could not be decoded or tested, such as %s\n",
 			ops.FormatCount(int(c.counts.Untested), "record"), session.EscapeControls(c.counts.Example))
 	}
+	for _, name := range c.printer.Condition.Missing(c.counts.Fields) {
+		fmt.Fprintf(c.e.Stderr, "barnabas: warning: no record that was tested for %s has that field\n", session.EscapeControls(name))
+	}
 	if len(c.leftOut) > 0 {
 		fmt.Fprintf(c.e.Stderr, "barnabas: warning: neither this search nor --continue covers %v; search them with --partitions\n", c.leftOut)
 	}

@@ -6,4 +6,7 @@
 //
 // A missing field is null. Numbers are compared exactly, also with a text that is a number. An operation on unsuitable
 // values gives an error, unless the other side of && or || decides the result.
+//
+// A value carries its type from the schema, so times, durations and UUIDs compare by value. Texts that are timestamps are
+// ordered as times, and without a schema they are also equal as times. Binary data of 2, 4 or 8 bytes compares as an integer.
 package condition

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
 // The work for one record is counted in steps of some nanoseconds.
@@ -16,6 +18,7 @@ const (
 	maxSteps       = 4 << 20
 	bytesPerStep   = 8
 	operationSteps = 4
+	typeSteps      = 12
 )
 
 var (
@@ -23,19 +26,23 @@ var (
 	errNotJSON     = errors.New("the condition names a field of something that is not JSON")
 	errNotBoolean  = errors.New("a part of the condition is neither true nor false")
 	errTypes       = errors.New("an operator of the condition does not fit the types of its values")
+	errListText    = errors.New("a list is no text: use LIST contains ELEMENT, or any(LIST, # startsWith …)")
 	errListField   = errors.New("a list has no fields: use any(LIST, .FIELD == …)")
 )
 
 // Evaluator tests records. It is not safe for concurrent use.
 type Evaluator struct {
-	// Decode returns the key or the value as valid JSON, or nil if it has no schema. Avro has the style avro.Marked.
-	Decode func(r *kgo.Record, isValue bool) ([]byte, sr.SchemaType, error)
+	// Decode returns the key or the value as valid JSON with its type, or nil if it has no schema.
+	Decode func(r *kgo.Record, isValue bool) ([]byte, document.Type, error)
+	// Fields are those of the last record.
+	Fields Fields
 
 	record     *kgo.Record
 	key, value part
 	element    value // of the innermost any, all or none
 	index      index
-	steps      int // negative when they have run out
+	unescaped  []byte // a buffer
+	steps      int    // negative when they have run out
 }
 
 type part struct {
@@ -45,7 +52,7 @@ type part struct {
 
 // Test reports whether a record meets a condition. An error says why that is not known.
 func (e *Evaluator) Test(c *Condition, r *kgo.Record) (bool, error) {
-	*e = Evaluator{Decode: e.Decode, record: r, steps: maxSteps, index: index{fields: e.index.fields}}
+	*e = Evaluator{Decode: e.Decode, record: r, steps: maxSteps, index: index{fields: e.index.fields}, unescaped: e.unescaped}
 	result := e.truth(c.root)
 	if e.steps < 0 {
 		return false, errTooMuchWork
@@ -59,19 +66,19 @@ func (e *Evaluator) spend(bytes int) bool {
 }
 
 // load returns the key or the value. Without a schema it is a text, until an operation needs its fields.
-func (e *Evaluator) load(p *part, data []byte) value {
+func (e *Evaluator) load(p *part, data *[]byte) value {
 	if p.isLoaded {
 		return p.value
 	}
-	switch text, format, err := e.Decode(e.record, p == &e.value); {
+	switch text, schema, err := e.Decode(e.record, p == &e.value); {
 	case err != nil:
 		p.value = failure(err)
 	case text != nil:
-		p.value = parseValue(text, format)
+		p.value = parseTyped(text, schema)
 	default:
-		p.value = textOrNull(data)
+		p.value = textOrNull(*data)
 	}
-	p.isLoaded = true
+	p.whole, p.isLoaded = data, true
 	return p.value
 }
 
@@ -84,7 +91,7 @@ func (e *Evaluator) structured(v value) value {
 	if !e.index.covers(text) && !e.index.build(text) {
 		return failure(errNotJSON)
 	}
-	return parseValue(text, sr.TypeJSON)
+	return parseValue(text)
 }
 
 // truth returns true, false or an error. Null counts as false.
@@ -122,8 +129,10 @@ func (e *Evaluator) quantify(list value, predicate term, isAny bool) value {
 		return failure(cmp.Or(list.err, errTypes))
 	}
 	outer, result, decisive := e.element, boolean(!isAny), boolean(isAny).kind
+	index := 0
 	for _, item := range list.items {
-		e.element = parseValue(item, list.format)
+		e.element = e.parseElement(list.schema, index, item)
+		index++
 		result = e.combine(result, predicate, decisive)
 		if result.kind == decisive || e.steps < 0 {
 			break
@@ -133,63 +142,73 @@ func (e *Evaluator) quantify(list value, predicate term, isAny bool) value {
 	return result
 }
 
-func (e *Evaluator) member(of, name value) value {
-	v, _ := e.lookUp(of, name)
-	return v
+func (e *Evaluator) parseElement(list document.Type, index int, text []byte) value {
+	if list == nil {
+		return parseValue(text)
+	}
+	e.steps -= typeSteps
+	schema, _ := list.Member(strconv.Itoa(index))
+	return parseTyped(text, schema)
 }
 
-// lookUp returns a field, an element or a header. The name of a union's branch may be given or left out.
-func (e *Evaluator) lookUp(of, name value) (_ value, exists bool) {
-	if of.branch != nil && bytes.Equal(of.branch, name.text) {
-		of.branch = nil
-		if field, ok := e.lookUp(of, name); ok {
-			return field, true
-		}
+// lookUpInUnion lets a path leave out the name of a branch, or give it, whole or piece by piece. A field of the same name comes first.
+func (e *Evaluator) lookUpInUnion(of, name value) (_ value, exists bool) {
+	rest, isBranch := strings.CutPrefix(of.branch+".", string(name.text)+".")
+	of.branch = ""
+	switch field, ok := e.lookUp(of, name); {
+	case !ok && isBranch:
+		of.branch = strings.TrimSuffix(rest, ".")
 		return of, true
+	case !ok && of.kind == kindText && !bytes.HasPrefix(of.text, []byte("{")): // the path is that of another branch
+		return value{}, false
+	default:
+		return field, ok
+	}
+}
+
+// lookUp returns a field, an element or a header.
+func (e *Evaluator) lookUp(of, name value) (_ value, exists bool) {
+	if of.branch != "" {
+		return e.lookUpInUnion(of, name)
 	}
 	switch of = e.structured(of); of.kind {
 	case kindError:
 		return of, false
 	case kindHeaders:
 		e.steps -= len(e.record.Headers)
-		for _, h := range slices.Backward(e.record.Headers) {
+		for i, h := range slices.Backward(e.record.Headers) {
 			if h.Key == string(name.text) {
-				return textOrNull(h.Value), true
+				v := textOrNull(h.Value)
+				v.whole = &e.record.Headers[i].Value
+				return v, true
 			}
 		}
 	case kindObject:
-		field, ok := e.index.field(of, name.text)
-		if !ok && of.format == sr.TypeProtobuf {
-			return of.field(camelCase(name.text))
+		var schema document.Type
+		wanted := name.text
+		if of.schema != nil {
+			e.steps -= typeSteps
+			member, jsonName := of.schema.Member(string(wanted))
+			schema, wanted = member, []byte(jsonName)
 		}
-		return field, ok
+		if text := e.index.field(of, wanted); text != nil {
+			return parseTyped(text, schema), true
+		}
 	case kindList:
-		index, err := strconv.Atoi(string(name.text))
+		wanted, err := strconv.Atoi(string(name.text))
 		if err != nil {
 			return failure(errListField), false
 		}
-		if index < 0 {
-			index += of.count()
+		if wanted < 0 {
+			wanted += of.count()
 		}
+		index := 0
 		for _, item := range of.items {
-			if index == 0 {
-				return parseValue(item, of.format), true
+			if index == wanted {
+				return e.parseElement(of.schema, index, item), true
 			}
-			index--
+			index++
 		}
 	}
 	return value{}, false
-}
-
-// camelCase returns the name that a field of Protobuf has in JSON.
-func camelCase(name []byte) (out []byte) {
-	for i, c := range name {
-		if i > 0 && name[i-1] == '_' && 'a' <= c && c <= 'z' {
-			c -= 'a' - 'A'
-		}
-		if c != '_' {
-			out = append(out, c)
-		}
-	}
-	return out
 }

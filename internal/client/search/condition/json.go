@@ -38,11 +38,11 @@ func (x *index) build(text []byte) bool {
 }
 
 // field is value.field, without a second pass if the index has the field.
-func (x *index) field(of value, name []byte) (value, bool) {
+func (x *index) field(of value, name []byte) []byte {
 	if x.covers(of.text) {
 		for _, f := range x.fields {
 			if f.nameEnd-f.name >= len(name)+2 && bytes.Equal(unquote(x.text[f.name:f.nameEnd]), name) {
-				return parseValue(x.text[f.value:f.valueEnd], of.format), true
+				return x.text[f.value:f.valueEnd]
 			}
 		}
 	}

@@ -7,6 +7,9 @@ import (
 	"math/big"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
 // operationOf returns nil for an unknown operator.
@@ -25,7 +28,13 @@ func operationOf(operator string) func(e *Evaluator, a, b value) value {
 	case ">":
 		return ordering(1, 1)
 	case "contains":
-		return textOperation(bytes.Contains)
+		inText := textOperation(bytes.Contains)
+		return func(e *Evaluator, a, b value) value {
+			if a.kind == kindList {
+				return e.isIn(b, a)
+			}
+			return inText(e, a, b)
+		}
 	case "startsWith":
 		return textOperation(bytes.HasPrefix)
 	case "endsWith":
@@ -52,13 +61,93 @@ func (e *Evaluator) equal(a, b value) value {
 		return b
 	case a.kind == kindNull || b.kind == kindNull:
 		return boolean(a.kind == b.kind)
+	case isNotation(&a, &b) || isNotation(&b, &a):
+		return boolean(true)
 	case a.kind >= kindList || b.kind >= kindList:
 		return failure(errTypes)
+	case areTimes(&a, &b):
+		order, err := e.compareTimes(a, b)
+		if err != nil {
+			return failure(err)
+		}
+		return boolean(order == 0)
 	case a.kind == kindNumber || b.kind == kindNumber:
-		order, ok := e.compareNumbers(a, b)
+		order, ok := e.compareNumbers(a.digits(), b.digits())
+		if !ok && (a.mayHideNumber() || b.mayHideNumber()) {
+			return failure(errTypes)
+		}
 		return boolean(ok && order == 0)
+	case a.meaning == document.UUID || b.meaning == document.UUID:
+		return boolean(bytes.EqualFold(a.text, b.text))
+	case a.schema == nil && b.schema == nil:
+		if order, ok := e.compareTimestampTexts(a.text, b.text); ok {
+			return boolean(order == 0)
+		}
 	}
 	return boolean(bytes.Equal(a.text, b.text))
+}
+
+func (e *Evaluator) equalList(list value, items []term) value {
+	list = e.structured(list)
+	if list.kind == kindList && list.count() != len(items) {
+		return boolean(false)
+	}
+	wanted := make([]value, len(items))
+	for i, item := range items {
+		wanted[i] = item(e)
+	}
+	e.steps -= operationSteps * len(items)
+	return e.quantify(list, func(e *Evaluator) value {
+		next := wanted[0]
+		wanted = wanted[1:]
+		return e.equal(e.element, next)
+	}, false)
+}
+
+// isNotation reports whether shown is a notation for the bytes of a whole key, value or header. A number stands only for an integer.
+func isNotation(shown, of *value) bool {
+	if of.whole == nil || of.kind == kindNumber {
+		return false
+	}
+	_, isInteger := records.Integer(*of.whole)
+	return (isInteger || shown.kind == kindText) && records.IsNotation(shown.text, *of.whole)
+}
+
+// isBinary reports whether v is a whole key, value or header that has no schema and is no text.
+func (v value) isBinary() bool { return v.whole != nil && v.schema == nil && !records.IsText(v.text) }
+
+// mayHideNumber reports whether v may stand for a number in an unknown encoding or unit.
+func (v value) mayHideNumber() bool {
+	return v.isBinary() || v.meaning == document.Base64 || beginsWithDate(v.text)
+}
+
+// digits returns the text of a value that is used as a number.
+func (v value) digits() []byte {
+	if v.whole != nil {
+		if n, ok := records.Integer(v.text); ok && v.isBinary() {
+			return strconv.AppendInt(nil, n, 10)
+		}
+	}
+	return v.text
+}
+
+func (e *Evaluator) compare(a, b value) (order int, _ error) {
+	switch {
+	case areTimes(&a, &b):
+		return e.compareTimes(a, b)
+	case a.meaning == document.Base64 || b.meaning == document.Base64:
+		return 0, errTypes
+	}
+	if order, ok := e.compareTimestampTexts(a.text, b.text); ok {
+		return order, nil
+	}
+	if order, ok := e.compareNumbers(a.digits(), b.digits()); ok {
+		return order, nil
+	}
+	if a.kind != kindText || b.kind != kindText {
+		return 0, errTypes
+	}
+	return bytes.Compare(a.text, b.text), nil
 }
 
 func ordering(lowest, highest int) func(e *Evaluator, a, b value) value {
@@ -66,12 +155,9 @@ func ordering(lowest, highest int) func(e *Evaluator, a, b value) value {
 		if a.kind == kindNull || b.kind == kindNull {
 			return boolean(false)
 		}
-		order, ok := e.compareNumbers(a, b)
-		if !ok && a.kind == kindText && b.kind == kindText {
-			order, ok = bytes.Compare(a.text, b.text), true
-		}
-		if !ok {
-			return failure(errTypes)
+		order, err := e.compare(a, b)
+		if err != nil {
+			return failure(err)
 		}
 		return boolean(lowest <= order && order <= highest)
 	}
@@ -81,34 +167,34 @@ func ordering(lowest, highest int) func(e *Evaluator, a, b value) value {
 const maxNumberBytes = 400
 
 // float returns a number, or a text that is one, rounded.
-func (e *Evaluator) float(v value) (float64, bool) {
-	if len(v.text) < 16 && skipDigits(v.text, 0) == len(v.text) { // the usual case
-		n, _ := strconv.ParseInt(string(v.text), 10, 64)
+func (e *Evaluator) float(text []byte) (float64, bool) {
+	if len(text) < 16 && skipDigits(text, 0) == len(text) { // the usual case
+		n, _ := strconv.ParseInt(string(text), 10, 64)
 		return float64(n), true
 	}
-	if len(v.text) > maxNumberBytes || bytes.ContainsFunc(v.text, func(r rune) bool { return r > '9' && r != 'e' && r != 'E' }) {
+	if len(text) > maxNumberBytes || bytes.ContainsFunc(text, func(r rune) bool { return r > '9' && r != 'e' && r != 'E' }) {
 		return 0, false
 	}
-	e.steps -= len(v.text)
-	if len(v.text) > 19 || bytes.ContainsAny(v.text, "eE") {
+	e.steps -= len(text)
+	if len(text) > 19 || bytes.ContainsAny(text, "eE") {
 		e.steps -= 1000 // ParseFloat may take its slow path
 	}
-	f, err := strconv.ParseFloat(string(v.text), 64)
+	f, err := strconv.ParseFloat(string(text), 64)
 	return f, err == nil
 }
 
-func (e *Evaluator) exact(v value) (*big.Rat, bool) {
+func (e *Evaluator) exact(text []byte) (*big.Rat, bool) {
 	e.steps -= 100
-	if f, ok := e.float(v); !ok || f == 0 { // the exponent of a zero can be huge
+	if f, ok := e.float(text); !ok || f == 0 { // the exponent of a zero can be huge
 		return new(big.Rat), ok
 	}
-	return new(big.Rat).SetString(string(v.text))
+	return new(big.Rat).SetString(string(text))
 }
 
-func (e *Evaluator) compareNumbers(a, b value) (order int, ok bool) {
+func (e *Evaluator) compareNumbers(a, b []byte) (order int, ok bool) {
 	roundedA, okA := e.float(a)
 	roundedB, okB := e.float(b)
-	if !okA || !okB || roundedA != roundedB || bytes.Equal(a.text, b.text) {
+	if !okA || !okB || roundedA != roundedB || bytes.Equal(a, b) {
 		return cmp.Compare(roundedA, roundedB), okA && okB
 	}
 	x, okA := e.exact(a)
@@ -123,8 +209,8 @@ func (e *Evaluator) calculate(operator string, a, b value) value {
 	if a.kind == kindNull || b.kind == kindNull {
 		return value{}
 	}
-	x, okA := e.exact(a)
-	y, okB := e.exact(b)
+	x, okA := e.exact(a.digits())
+	y, okB := e.exact(b.digits())
 	switch {
 	case !okA || !okB:
 		return failure(errTypes)
@@ -151,26 +237,46 @@ func (e *Evaluator) calculate(operator string, a, b value) value {
 }
 
 func textOperation(test func(text, part []byte) bool) func(e *Evaluator, a, b value) value {
-	return func(_ *Evaluator, a, b value) value {
-		return testText(a, func(text []byte) bool { return b.text != nil && test(text, b.text) })
+	return func(e *Evaluator, a, b value) value {
+		return e.testText(a, func(text []byte) bool { return b.text != nil && test(text, b.text) })
 	}
 }
 
-// testText tests a text, or the JSON of another value.
-func testText(v value, test func([]byte) bool) value {
-	if v.kind == kindHeaders {
+// testText tests a text, or the JSON of another value. JSON is also tested without its escapes.
+func (e *Evaluator) testText(v value, test func([]byte) bool) value {
+	switch {
+	case v.kind == kindHeaders:
 		return failure(errTypes)
+	case v.kind == kindList:
+		return failure(errListText)
+	case v.kind != kindNull && test(v.text):
+		return boolean(true)
+	case !v.hasEscapes():
+		return boolean(false)
 	}
-	return boolean(v.kind != kindNull && test(v.text))
+	e.steps -= 2 * bytes.Count(v.text, []byte(`\`))
+	e.unescaped = records.AppendUnescaped(e.unescaped[:0], v.text, 0)
+	return boolean(test(e.unescaped))
+}
+
+// hasEscapes reports whether the text of v is JSON with escapes, and not just a text that has a backslash.
+func (v value) hasEscapes() bool {
+	return records.HasEscapes(v.text) && (v.whole != nil || skipValue(v.text, 0, 0, nil) == len(v.text))
 }
 
 func changeCase(change func([]byte) []byte) func(e *Evaluator, a, _ value) value {
 	return func(e *Evaluator, a, _ value) value {
+		if a.kind == kindList {
+			return failure(errListText)
+		}
 		if len(a.text) == 0 {
 			return a
 		}
 		if !e.spend(len(a.text) * bytesPerStep) { // this also bounds the memory
 			return failure(errTooMuchWork)
+		}
+		if a.hasEscapes() {
+			a.text = records.AppendUnescaped(nil, a.text, utf8.RuneSelf) // it remains JSON
 		}
 		return textOrNull(change(a.text))
 	}

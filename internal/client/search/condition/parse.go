@@ -10,8 +10,10 @@ import (
 
 	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/parser"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/barnabas-broker/barnabas/internal/base/pattern"
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
@@ -25,6 +27,7 @@ const (
 type Condition struct {
 	root            term
 	source          []rune
+	fields          []string // by their bits in Fields
 	patterns, terms int
 }
 
@@ -72,8 +75,11 @@ func (c *Condition) compile(node ast.Node) (term, error) {
 	case *ast.IntegerNode:
 		return constant(integer(int64(n.Value)))
 	case *ast.FloatNode: // n.Value is rounded
-		return constant(value{kind: kindNumber, text: []byte(strings.ReplaceAll(string(c.source[n.Location().From:n.Location().To]), "_", ""))})
+		return constant(value{kind: kindNumber, text: []byte(strings.ReplaceAll(c.sourceOf(n), "_", ""))})
 	case *ast.StringNode:
+		if text, err := jsontext.AppendUnquote([]byte{}, []byte(c.sourceOf(n))); err == nil { // n.Value lacks JSON's surrogate pairs
+			return constant(textOrNull(text))
+		}
 		return constant(textOrNull([]byte(n.Value)))
 	case *ast.IdentifierNode:
 		return variable(n.Value)
@@ -86,7 +92,7 @@ func (c *Condition) compile(node ast.Node) (term, error) {
 	case *ast.PredicateNode:
 		return c.compileBoolean(n.Node)
 	case *ast.MemberNode:
-		return c.compileOperation((*Evaluator).member, n.Node, n.Property)
+		return c.compileMember(n)
 	case *ast.UnaryNode:
 		return c.compileUnary(n)
 	case *ast.BinaryNode:
@@ -97,6 +103,10 @@ func (c *Condition) compile(node ast.Node) (term, error) {
 	return nil, unsupported(fmt.Sprintf("the expression at column %d", node.Location().From+1))
 }
 
+func (c *Condition) sourceOf(literal ast.Node) string {
+	return string(c.source[literal.Location().From:literal.Location().To])
+}
+
 func unsupported(what string) error {
 	return fmt.Errorf("%.60s is not supported: a condition has == != < <= > >= && || ! + - * / %% ??, "+
 		"in, contains, startsWith, endsWith, matches, and the functions len, lower, upper, any, all and none", what)
@@ -105,9 +115,9 @@ func unsupported(what string) error {
 func variable(name string) (term, error) {
 	switch name {
 	case "key":
-		return func(e *Evaluator) value { return e.load(&e.key, e.record.Key) }, nil
+		return func(e *Evaluator) value { return e.load(&e.key, &e.record.Key) }, nil
 	case "value":
-		return func(e *Evaluator) value { return e.load(&e.value, e.record.Value) }, nil
+		return func(e *Evaluator) value { return e.load(&e.value, &e.record.Value) }, nil
 	case "headers":
 		return constant(value{kind: kindHeaders})
 	case "topic":
@@ -117,7 +127,11 @@ func variable(name string) (term, error) {
 	case "offset":
 		return func(e *Evaluator) value { return integer(e.record.Offset) }, nil
 	case "timestamp":
-		return func(e *Evaluator) value { return integer(e.record.Timestamp.UnixMilli()) }, nil
+		return func(e *Evaluator) value {
+			v := integer(e.record.Timestamp.UnixMilli())
+			v.meaning = document.Milliseconds
+			return v
+		}, nil
 	case "null":
 		return constant(value{})
 	}
@@ -159,9 +173,9 @@ func (c *Condition) compileBinary(operator string, left, right ast.Node) (term, 
 		return func(e *Evaluator) value { return e.combine(e.truth(first), second, decisive) }, cmp.Or(err1, err2)
 	case "matches":
 		return c.compileMatch(left, right)
-	case "in":
+	case "in", "==", "!=":
 		if list, ok := right.(*ast.ArrayNode); ok {
-			return c.compileList(left, list.Nodes)
+			return c.compileList(operator, left, list.Nodes)
 		}
 	}
 	if operation := operationOf(operator); operation != nil {
@@ -170,7 +184,8 @@ func (c *Condition) compileBinary(operator string, left, right ast.Node) (term, 
 	return nil, unsupported(operator)
 }
 
-func (c *Condition) compileList(left ast.Node, list []ast.Node) (_ term, err error) {
+// compileList compiles in, == or != with a list in brackets on the right.
+func (c *Condition) compileList(operator string, left ast.Node, list []ast.Node) (_ term, err error) {
 	items := make([]term, len(list))
 	for i := range list {
 		if items[i], err = c.compile(list[i]); err != nil {
@@ -178,6 +193,12 @@ func (c *Condition) compileList(left ast.Node, list []ast.Node) (_ term, err err
 		}
 	}
 	return c.compileOperation(func(e *Evaluator, a, _ value) value {
+		switch operator {
+		case "==":
+			return e.equalList(a, items)
+		case "!=":
+			return e.equalList(a, items).negated()
+		}
 		result := boolean(false)
 		for _, item := range items {
 			result = e.combine(result, func(e *Evaluator) value { return e.equal(a, item(e)) }, kindTrue)
@@ -201,7 +222,7 @@ func (c *Condition) compileMatch(left, right ast.Node) (term, error) {
 	return c.compileOperation(func(e *Evaluator, a, _ value) value {
 		m := matchers.Get().(*pattern.Matcher)
 		defer matchers.Put(m)
-		return testText(a, func(text []byte) bool { return m.Match(string(text), &e.steps) })
+		return e.testText(a, func(text []byte) bool { return m.Match(string(text), &e.steps) })
 	}, left, &ast.NilNode{})
 }
 

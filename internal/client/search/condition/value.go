@@ -5,7 +5,8 @@ import (
 	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
-	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
 type kind uint8
@@ -25,11 +26,13 @@ const (
 
 // value is a view into a record, or the result of an operation.
 type value struct {
-	kind   kind
-	text   []byte        // the content of a text; otherwise valid JSON without white space around it
-	format sr.SchemaType // of a list or an object
-	branch []byte        // the name of the branch, if it is the value of an Avro union
-	err    error
+	kind    kind
+	meaning document.Meaning
+	text    []byte        // the content of a text; otherwise valid JSON without white space around it
+	schema  document.Type // nil without one
+	branch  string        // the name of the branch, if it is the value of an Avro union
+	whole   *[]byte       // the bytes in the record, if it is a whole key, value or header
+	err     error
 }
 
 var trueText, falseText = []byte("true"), []byte("false")
@@ -59,8 +62,29 @@ func (v value) negated() value {
 	return boolean(v.kind == kindFalse)
 }
 
+// parseTyped takes valid JSON, and its type or nil. It removes the wrapper of a union.
+func parseTyped(text []byte, schema document.Type) value {
+	v := parseValue(text)
+	if schema == nil {
+		return v
+	}
+	v.schema, v.meaning = schema, schema.Meaning()
+	switch {
+	case v.kind == kindObject && v.meaning == document.Union:
+		colon := endOfValue(text, 1)
+		inner, branch := schema.Member(string(unquote(text[1:colon])))
+		v = parseTyped(text[colon+1:len(text)-1], inner)
+		v.branch = branch
+	case v.kind == kindObject && v.meaning == document.Any:
+		if url := v.field([]byte("@type")); url != nil {
+			v.schema, _ = schema.Member(string(parseValue(url).text))
+		}
+	}
+	return v
+}
+
 // parseValue takes valid JSON.
-func parseValue(text []byte, format sr.SchemaType) value {
+func parseValue(text []byte) value {
 	switch text[0] {
 	case 'n':
 		return value{}
@@ -69,15 +93,9 @@ func parseValue(text []byte, format sr.SchemaType) value {
 	case '"':
 		return textOrNull(unquote(text))
 	case '[':
-		return value{kind: kindList, text: text, format: format}
+		return value{kind: kindList, text: text}
 	case '{':
-		if format == sr.TypeAvro && text[1] == ' ' {
-			colon := endOfValue(text, 2)
-			v := parseValue(text[colon+1:len(text)-1], format)
-			v.branch = unquote(text[2:colon])
-			return v
-		}
-		return value{kind: kindObject, text: text, format: format}
+		return value{kind: kindObject, text: text}
 	}
 	return value{kind: kindNumber, text: text}
 }
@@ -114,13 +132,14 @@ func (v value) count() (n int) {
 	return n
 }
 
-func (v value) field(wanted []byte) (value, bool) {
+// field returns the JSON of a field, or nil.
+func (v value) field(wanted []byte) []byte {
 	for name, item := range v.items {
 		if bytes.Equal(name, wanted) {
-			return parseValue(item, v.format), true
+			return item
 		}
 	}
-	return value{}, false
+	return nil
 }
 
 func startOfValue(text []byte, at int) int {

@@ -1,0 +1,90 @@
+package protobuf
+
+import (
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
+)
+
+// TypeOf returns the type of the JSON that Decode returns for data.
+func (s *Schema) TypeOf(data []byte) document.Type {
+	d, err := s.dataTypes()
+	if err != nil {
+		return nil
+	}
+	md, _ := d.readMessageType(data)
+	if md == nil {
+		return nil
+	}
+	return messageType{md, d.types}
+}
+
+type messageType struct {
+	message protoreflect.MessageDescriptor
+	types   *protoregistry.Types
+}
+
+// Meaning implements [document.Type].
+func (t messageType) Meaning() document.Meaning {
+	switch t.message.FullName() {
+	case "google.protobuf.Timestamp":
+		return document.Timestamp
+	case "google.protobuf.Duration":
+		return document.Duration
+	case "google.protobuf.BytesValue":
+		return document.Base64
+	case "google.protobuf.Any":
+		return document.Any
+	}
+	return document.Plain
+}
+
+// Member implements [document.Type].
+func (t messageType) Member(name string) (document.Type, string) {
+	if t.Meaning() != document.Plain && name == "value" { // an Any has such a type in this field
+		return t, name
+	}
+	if t.Meaning() == document.Any {
+		if inner, err := t.types.FindMessageByURL(name); err == nil {
+			return messageType{inner.Descriptor(), t.types}, name
+		}
+	}
+	if fd := t.message.Fields().ByJSONName(name); fd != nil {
+		return t.typeOfField(fd), name
+	}
+	if fd := t.message.Fields().ByName(protoreflect.Name(name)); fd != nil {
+		return t.typeOfField(fd), fd.JSONName()
+	}
+	if extension, err := t.types.FindExtensionByName(protoreflect.FullName(strings.Trim(name, "[]"))); err == nil {
+		return t.typeOfField(extension.TypeDescriptor()), name
+	}
+	return nil, name
+}
+
+func (t messageType) typeOfField(fd protoreflect.FieldDescriptor) document.Type {
+	var single document.Type = document.Plain
+	switch {
+	case fd.IsMap():
+		single = t.typeOfField(fd.MapValue())
+	case fd.Message() != nil:
+		single = messageType{fd.Message(), t.types}
+	case fd.Kind() == protoreflect.BytesKind:
+		single = document.Base64
+	}
+	if fd.Cardinality() == protoreflect.Repeated {
+		return collectionType{single}
+	}
+	return single
+}
+
+// collectionType is a list or a map.
+type collectionType struct{ element document.Type }
+
+// Meaning implements [document.Type].
+func (collectionType) Meaning() document.Meaning { return document.Plain }
+
+// Member implements [document.Type].
+func (t collectionType) Member(name string) (document.Type, string) { return t.element, name }
