@@ -9,6 +9,10 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
 // displayedData is a record's key, value or header value, formatted for display.
@@ -16,40 +20,46 @@ type displayedData struct {
 	Null  bool
 	Size  int
 	Cut   bool   // Text is truncated
-	Form  string // "text", "JSON", "hex", or the schema type, such as "Avro"
+	Form  string // "text", "JSON", "hex", "int16" to "int64", or the schema type, such as "Avro"
 	Text  string
 	Short string // a one-line excerpt for the record list
+	Hex   string // the bytes of an integer
 
 	Schema    string // id or GUID of the schema that it was decoded with, if any
 	Undecoded string // why decoding failed, if the data looks as if it has a schema
 }
 
-// formatForDisplay presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as a hex dump.
+// IsPlain reports whether the data is shown as it is.
+func (c displayedData) IsPlain() bool { return c.Form == "text" || c.Form == "JSON" }
+
+// formatForDisplay presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as an integer
+// or a hex dump.
 func formatForDisplay(b []byte, most int, pretty bool) displayedData {
 	c := displayedData{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
 	if c.Cut {
 		b = trimPartialRune(b[:most])
 	}
-	trimmed := bytes.TrimSpace(b)
-	if !isText(b) {
+	if !records.IsText(b) {
 		c.Form, c.Text = "hex", strings.TrimSuffix(hex.Dump(b[:min(len(b), 4<<10)]), "\n")
 		c.Cut = c.Cut || len(b) > 4<<10
 		c.Short = hex.EncodeToString(b[:min(len(b), 48)])
+		if n, ok := records.Integer(b); ok && !c.Cut {
+			c.Form, c.Text, c.Short = fmt.Sprint("int", 8*len(b)), fmt.Sprint(n), fmt.Sprint(n)
+			c.Hex = fmt.Sprintf("%#x", b)
+		}
 		return c
 	}
-	if !c.Cut && len(trimmed) > 1 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(trimmed) {
+	if !c.Cut && isStructured(b) {
 		c.Form = "JSON"
-		var out bytes.Buffer
-		if pretty && json.Indent(&out, trimmed, "", "  ") == nil && out.Len() <= 4*most {
-			b = out.Bytes()
+		if pretty {
+			b = indentJSON(b, 4*most)
 		}
 	}
-	c.Text = escapeInvisible(string(b))
-	short := c.Text
-	if len(short) > 300 {
-		short = strings.ToValidUTF8(short[:300], "") + "…"
+	c.Text = escapeReversibly(b, escapeInvisible)
+	c.Short = escapeReversibly(b, func(s string) string { return lineEscapes.Replace(escapeInvisible(s)) })
+	if len(c.Short) > 300 {
+		c.Short = strings.ToValidUTF8(c.Short[:300], "") + "…"
 	}
-	c.Short = escapeUnprintable(short)
 	return c
 }
 
@@ -66,17 +76,50 @@ func trimPartialRune(b []byte) []byte {
 	return b
 }
 
-// isText reports whether b is text without control characters.
-func isText(b []byte) bool {
-	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
+// escapeReversibly also escapes the backslashes of a text that gets other escapes, so that a search can undo them. Those of JSON
+// are escapes already.
+func escapeReversibly(b []byte, escape func(string) string) string {
+	escaped := escape(string(b))
+	if len(escaped) == len(b) || records.HasEscapes(b) {
+		return escaped
+	}
+	return escape(strings.ReplaceAll(string(b), `\`, `\\`))
+}
+
+var lineEscapes = strings.NewReplacer("\n", `\n`, "\r", `\r`, "\t", `\t`)
+
+// isStructured reports whether b is an object or a list of JSON.
+func isStructured(b []byte) bool {
+	b = bytes.TrimSpace(b)
+	return len(b) > 1 && (b[0] == '{' || b[0] == '[') && json.Valid(b)
+}
+
+// indentJSON returns JSON unchanged if it could exceed maxBytes. It measures first, because deep nesting multiplies the size.
+func indentJSON(text []byte, maxBytes int) []byte {
+	size := len(text)
+	d := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	for size <= maxBytes {
+		if _, err := d.ReadToken(); err != nil {
+			break
+		}
+		size++
+		if kind, count := d.StackIndex(d.StackDepth()); kind != '{' || count%2 == 0 { // a name shares its line with its value
+			size += 2 * d.StackDepth()
+		}
+	}
+	var out bytes.Buffer
+	if size > maxBytes || json.Indent(&out, bytes.TrimSpace(text), "", "  ") != nil {
+		return text
+	}
+	return out.Bytes()
 }
 
 // escapeInvisible replaces invisible characters with \u escapes, which are also valid in JSON. Some such characters would
-// reverse the direction of the text after them. Whitespace and the zero-width joiner and non-joiner, which scripts and emoji
+// reverse the direction of the text after them. Line ends, tabs and the zero-width joiner and non-joiner, which scripts and emoji
 // need, are kept.
 func escapeInvisible(s string) string {
 	hidden := func(r rune) bool {
-		return !unicode.IsPrint(r) && !unicode.IsSpace(r) && r != '\u200c' && r != '\u200d'
+		return !unicode.IsPrint(r) && !strings.ContainsRune("\n\r\t", r) && r != '\u200c' && r != '\u200d'
 	}
 	if !strings.ContainsFunc(s, hidden) {
 		return s

@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
@@ -22,27 +24,37 @@ const maxEditedBytes = 256 << 10
 type editForm struct {
 	Key, Value editedPart
 	Headers    string
-	IsNull     bool // the value
+	IsNull     bool   // the value
+	Result     string // the whole value after an edit, for the preview
 }
 
 // editedPart is a key or a value.
 type editedPart struct {
 	Text string
-	Form string // "text", "base64", or the type of its schema
+	Form string // "text", "JSON", "base64", or the type of its schema
 
 	part  serde.Part
 	codec *serde.Codec
 }
 
 func (d *decoder) newEditForm(r *kgo.Record) *editForm {
-	return &editForm{Key: d.newEditedPart(serde.KeyOf(r)), Value: d.newEditedPart(serde.ValueOf(r)), Headers: formatHeaders(r.Headers), IsNull: r.Value == nil}
+	f := &editForm{Key: d.newEditedPart(serde.KeyOf(r)), Value: d.newEditedPart(serde.ValueOf(r)), Headers: formatHeaders(r.Headers), IsNull: r.Value == nil}
+	// An edited value returns to one line. A key is not indented, because other white space would make it another key.
+	if f.Value.Form == "text" && isStructured(r.Value) && !bytes.ContainsRune(r.Value, '\n') {
+		f.Value.Form, f.Value.Text = "JSON", string(indentJSON(r.Value, maxEditedBytes))
+	}
+	return f
 }
 
+// Rows returns the height of the field.
+func (p *editedPart) Rows() int { return min(strings.Count(p.Text, "\n")+1+len(p.Text)/200, 30) }
+
+// newEditedPart keeps the wrappers of unions, without which an edit could move another field to another branch.
 func (d *decoder) newEditedPart(part serde.Part) editedPart {
-	if text, codec, err := d.decode(part, maxEditedBytes); err == nil && utf8.Valid(text) {
-		return editedPart{Text: escapeInvisible(string(text)), Form: schemaNames[codec.Type] + " as JSON", part: part, codec: codec}
+	if text, codec, err := d.decode(part, maxEditedBytes, (*serde.Codec).Decode); err == nil && utf8.Valid(text) {
+		return editedPart{Text: escapeInvisible(string(indentJSON(text, maxEditedBytes))), Form: schemaNames[codec.Type] + " as JSON", part: part, codec: codec}
 	}
-	if !part.HasSchema() && isText(part.Data) && !bytes.ContainsRune(part.Data, '\r') { // a browser changes line ends
+	if !part.HasSchema() && records.IsText(part.Data) && !bytes.ContainsRune(part.Data, '\r') { // a browser changes line ends
 		return editedPart{Text: string(part.Data), Form: "text", part: part}
 	}
 	return editedPart{Text: base64.StdEncoding.EncodeToString(part.Data), Form: "base64", part: part}
@@ -59,6 +71,10 @@ func (p *editedPart) take(text string) ([]byte, error) {
 		return replay.Edit(p.codec, p.part, []byte(text))
 	case p.Form == "base64":
 		return base64.StdEncoding.DecodeString(text)
+	case p.Form == "JSON" && json.Valid([]byte(text)):
+		var compact bytes.Buffer
+		err := json.Compact(&compact, []byte(text))
+		return compact.Bytes(), err
 	}
 	return []byte(text), nil
 }

@@ -17,7 +17,7 @@ const (
 	shownInList  = 512       // bytes of a key or a value shown in the record list
 	shownOfKey   = 32 << 10  // bytes of the key shown on a record's detail page
 	shownOfValue = 256 << 10 // bytes of the value shown on a record's detail page
-	shownOfEach  = 1 << 10   // bytes shown of each header name and header value
+	shownOfName  = 1 << 10   // bytes shown of each header's name
 )
 
 // recordRow is one record.
@@ -58,8 +58,8 @@ func (d *decoder) detailRow(r *search.Record) recordRow {
 	row.Key, row.Value = d.decodeForDisplay(serde.KeyOf(&r.Record), shownOfKey, true), d.decodeForDisplay(serde.ValueOf(&r.Record), shownOfValue, true)
 	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(r.Headers)-headersShown), r.LacksHeaders
 	for _, h := range r.Headers[:min(len(r.Headers), headersShown)] {
-		name := trimPartialRune([]byte(h.Key[:min(len(h.Key), shownOfEach)]))
-		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(name)), formatForDisplay(h.Value, shownOfEach, false)})
+		name := trimPartialRune([]byte(h.Key[:min(len(h.Key), shownOfName)]))
+		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(name)), formatForDisplay(h.Value, headerBytes, false)})
 	}
 	return row
 }

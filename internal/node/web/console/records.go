@@ -69,6 +69,9 @@ func (p *recordsPage) Searches() bool { return p.query.Filters() }
 // Searched returns the number of searched records for the template function "plural".
 func (p *recordsPage) Searched() int { return int(p.Counts.Searched) }
 
+// MissingFields returns the fields of the filter that no searched record had.
+func (p *recordsPage) MissingFields() []string { return p.query.Condition.Missing(p.Counts.Fields) }
+
 // Link returns the query of the same search, with further or other parameters.
 func (p *recordsPage) Link(pairs ...string) string {
 	return "?" + queryOf(append([]string{"partition", p.Partition, "from", p.From, "at", p.At, "until", p.Until,

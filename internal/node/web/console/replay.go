@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -169,6 +170,7 @@ func (p *replayPage) edit(d *decoder, submitted url.Values) error {
 	err := p.Edit.apply(submitted, &row.record)
 	p.isEdited = row.line() != before
 	row.recordRow = d.rowOf(&search.Record{Record: row.record})
+	p.Edit.Result = d.decodeForDisplay(serde.ValueOf(&row.record), shownOfValue, true).Text
 	return err
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -61,6 +62,9 @@ func (d *decoder) codecOf(part serde.Part) (*serde.Codec, error) {
 		defer cancel()
 		codec, err := d.schemas.CodecOf(ctx, part)
 		d.waited += time.Since(began)
+		if errors.Is(err, serde.ErrLong) {
+			delete(d.asked, part.Schema) // numeric keys must not use up the schemas of the values
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -70,19 +74,19 @@ func (d *decoder) codecOf(part serde.Part) (*serde.Codec, error) {
 }
 
 // decode returns a key or a value as JSON.
-func (d *decoder) decode(part serde.Part, maxBytes int) ([]byte, *serde.Codec, error) {
+func (d *decoder) decode(part serde.Part, maxBytes int, with func(*serde.Codec, serde.Part, int) (json.RawMessage, error)) ([]byte, *serde.Codec, error) {
 	codec, err := d.codecOf(part)
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := codec.Decode(part, maxBytes)
+	text, err := with(codec, part, maxBytes)
 	return text, codec, err
 }
 
 // decodeForDisplay is like formatForDisplay, but for data that may have a schema. If the schema cannot be read or the data does not match
 // it, content shows the raw bytes.
 func (d *decoder) decodeForDisplay(part serde.Part, most int, pretty bool) displayedData {
-	text, codec, err := d.decode(part, max(most, decodedInList))
+	text, codec, err := d.decode(part, max(most, decodedInList), (*serde.Codec).DecodeBare)
 	if err == nil {
 		c := formatForDisplay(text, most, pretty)
 		c.Size, c.Form, c.Schema = len(part.Data), schemaNames[codec.Type], part.Schema.String()

@@ -35,6 +35,8 @@ func (v *pageRequest) findPosition(p *recordsPage) (at position, err error) {
 		return n
 	}
 	p.Counts = search.Counts{Searched: number("searched"), Untested: number("untested"), Deleted: number("deleted")}
+	p.Counts.Fields.Sought, _ = strconv.ParseUint(v.trimmedFormValue("sought"), 10, 64)
+	p.Counts.Fields.Found, _ = strconv.ParseUint(v.trimmedFormValue("found"), 10, 64)
 	var unopened []int32
 	for _, r := range rest {
 		if r.End == search.NoEnd {
@@ -162,6 +164,9 @@ func (v *pageRequest) searchPage(p *recordsPage, at position) error {
 	next := []string{"rest", search.FormatRanges(rest), "next", strconv.Itoa(at.next)}
 	if len(p.Rows) < p.Limit { // after a full page, some records are searched again and would count twice
 		next = append(next, "searched", fmt.Sprint(p.Counts.Searched), "untested", fmt.Sprint(p.Counts.Untested), "deleted", fmt.Sprint(p.Counts.Deleted))
+	}
+	if p.query.Condition != nil {
+		next = append(next, "sought", fmt.Sprint(p.Counts.Fields.Sought), "found", fmt.Sprint(p.Counts.Fields.Found))
 	}
 	if p.Live() {
 		next = append(next, "from", "newest")

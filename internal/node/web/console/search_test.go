@@ -78,3 +78,27 @@ func TestSlowFilterTestsEachRecordOnce(t *testing.T) {
 	p.allPages("?partition=1&from=oldest&where=" + url.QueryEscape("all(value, all(value, all(value, true)))"))
 	p.wants("the counts", 200, "Searched 12 records", "tested: 12", "too much work")
 }
+
+func TestRecordsAreShownWhole(t *testing.T) {
+	b := startAudited(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")
+	register(t, b.Broker, "t-value", `{"type":"record","name":"P","fields":[{"name":"id","type":"bytes"},{"name":"city","type":["null","string"]}]}`)
+	trace := []kgo.RecordHeader{{Key: "trace", Value: []byte(strings.Repeat("\tat shop.Listener\n", 500) + "Caused by")}}
+	var all []*kgo.Record
+	for n := range byte(100) { // each key begins like another schema's id
+		all = append(all, &kgo.Record{Topic: "t", Key: []byte{0, 0, 0, 1, n, 0, 0, 0}, Value: []byte(`{"a": 1}`)})
+	}
+	produce(t, asAlice(t, b.Broker), append(all, &kgo.Record{Topic: "t", Value: []byte("\x00\x00\x00\x00\x01\x02\x85\x02\x08Oslo"), Headers: trace})...)
+	p := logIn(t, b.Broker, "alice", "secret")
+	p.get("/topics/t/records?from=oldest&limit=200")
+	p.wants("the list", 200, ">4294967296<", `{"id":"\u0085","city":"Oslo"}`)
+	p.get("/topics/t/records/0/100")
+	p.wants("the record", 200, "Caused by")
+	p.get("/topics/t/replay?record=0/100")
+	p.wants("the editor", 200, "\n  \"city\": {\n")
+	p.get("/topics/t/replay?record=0/0")
+	p.post("/topics/t/replay", "record", "0/0", "key", p.field("key"), "value", strings.Replace(p.field("value"), "1\r\n", "2\r\n", 1))
+	p.wants("the preview", 200, `{"a":2}`, "New value")
+	p.allPages("?limit=60&where=" + url.QueryEscape("value.city != 1 && value.ctiy != 1"))
+	p.wants("a field that no record has", 200, "<code>value.ctiy</code> has that field")
+	p.lacks("a field that an earlier page has", "<code>value.city</code>")
+}
