@@ -31,6 +31,7 @@ func produceCommand() *command {
 --json reads what consume -o json writes, one object per line:
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
 A record keeps its bytes and its partition. An edited keyJson or valueJson is encoded with the record's schema.
+A line whose bytes do not match their checksum is rejected. A line that you write yourself needs no checksums.
 A dead letter goes to the partition that its headers name, or else by its key. A topic with another number of
 partitions needs --partitioner or --partition.
 

@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -110,6 +112,9 @@ type linePart struct {
 
 // Encode implements [recordio.Encoder].
 func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err error) {
+	if j.Offset != nil && !isUnambiguous(j, line) {
+		return errors.New("the consumed record has a field twice, or a text that is not UTF-8")
+	}
 	r.Key, err = w.encodePart(r, line, linePart{Part: serde.KeyOf(r), name: "key", header: serde.KeyHeader, text: j.KeyJSON,
 		checksum: j.KeyChecksum, named: serde.Name{ID: j.KeySchema, GUID: j.KeySchemaGUID}, codec: w.keys})
 	if err != nil {
@@ -127,7 +132,8 @@ func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err
 	return err
 }
 
-// encodePart returns the bytes to write. If a line has both bytes and JSON, the form that has been edited counts.
+// encodePart returns the bytes to write. If a line has both bytes and JSON, only the JSON may have been edited, or the bytes
+// replaced by null. [records.JSON.Record] has checked the bytes.
 func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]byte, error) {
 	switch {
 	case p.text == nil && (p.Data == nil || (p.codec == nil && p.file == nil)):
@@ -137,17 +143,19 @@ func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]by
 	case p.Data == nil && (p.checksum == "" || !hasField(line, p.name)):
 		return w.encodeNew(r, p, p.text)
 	}
-	isDataEdited, isTextEdited := records.Edited(p.checksum, p.Data, p.text)
+	isTextEdited := records.IsEdited(p.checksum, p.text)
 	hasOtherSchema := p.codec != nil || (p.named != serde.Name{} && p.named != p.Schema)
 	switch {
-	case isDataEdited && !isTextEdited && (p.codec == nil || p.Data == nil):
-		return p.Data, nil
-	case isDataEdited:
-		if data, err := w.edit(p); err != nil || !bytes.Equal(data, p.Data) {
-			return nil, fmt.Errorf("%s has been edited, and %[1]sJson says something else: remove one of them", p.name)
-		}
+	case p.Data == nil && isTextEdited:
+		return nil, fmt.Errorf("%s has been edited, and %[1]sJson says something else: remove one of them", p.name)
+	case p.Data == nil:
+		return nil, nil
+	case p.checksum != "" && !strings.Contains(p.checksum, "-"): // jq creates the fields that it assigns to
+		return nil, fmt.Errorf("%sJson has been added to data that was not decoded: remove %[1]sChecksum if it is to replace all of it", p.name)
+	case hasOtherSchema && p.codec == nil && p.checksum != "":
+		return nil, fmt.Errorf("the line names the schema %s, but its %s does not: use --%[2]s-schema if that is intended", p.named, p.name)
 	case isTextEdited:
-		if err := w.rejectRounding(p); err != nil {
+		if err := w.rejectAccidents(p); err != nil {
 			return nil, err
 		}
 	}
@@ -158,6 +166,20 @@ func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]by
 		return w.edit(p)
 	}
 	return p.Data, nil
+}
+
+// isUnambiguous reports whether package json has read a line without dropping a field or replacing a character. It copies
+// keyJson and valueJson unchanged, so they do not count.
+func isUnambiguous(j *records.JSON, line []byte) bool {
+	if jsontext.Value(line).IsValid() {
+		return true
+	}
+	for _, text := range []jsontext.Value{jsontext.Value(j.ValueJSON), jsontext.Value(j.KeyJSON)} {
+		if text != nil && !text.IsValid() {
+			line = bytes.Replace(line, text, []byte("0"), 1)
+		}
+	}
+	return jsontext.Value(line).IsValid()
 }
 
 func hasField(line []byte, name string) bool {
@@ -176,12 +198,15 @@ func (w *schemaEncoder) converterOf(p linePart) (replay.Converter, error) {
 	return w.codecOf(p.name, p.Schema)
 }
 
-// rejectRounding compares the JSON of a part with its bytes. That is impossible if only another registry has their schema.
-func (w *schemaEncoder) rejectRounding(p linePart) error {
+// rejectAccidents compares the JSON of a part with its bytes. That is impossible if only another registry has their schema.
+func (w *schemaEncoder) rejectAccidents(p linePart) error {
 	if converter, err := w.converterOf(p); err == nil {
 		if exact, rounded := replay.FindRounded(converter, p.Part, p.text); exact != "" {
 			return fmt.Errorf("%sJson has %.50s in place of %.50s, as if a tool such as jq 1.6 had rounded it: "+
 				"use another tool, or remove the field %[1]s if the change is intended", p.name, rounded, exact)
+		}
+		if p.checksum != "" && replay.ChangesBinaryField(converter, p.Part, p.text) {
+			return fmt.Errorf("the edit changes binary data within %sJson: edit the line by field, or remove %[1]sChecksum if that is intended", p.name)
 		}
 	}
 	return nil

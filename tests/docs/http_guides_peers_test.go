@@ -33,14 +33,15 @@ var webSettingsBlock = regexp.MustCompile("```properties\n([^`]*)```")
 
 // runWebGuide runs a guide against a secure broker that has the guide's blocks of properties. It returns the output.
 // The scripts before and after can use $WEB, the URL of the guide's listener.
-func runWebGuide(t *testing.T, page, before, after string) string {
+func runWebGuide(t *testing.T, page, before, after string, moreSettings ...string) string {
 	t.Helper()
 	tools.Need(t, "curl")
 	first := holdAdjacentPorts(t, 4) // a plan uses three ports in a row
 	web := "127.0.0.1:" + strconv.Itoa(first+3)
+	more := "\n```properties\n" + strings.Join(moreSettings, "\n") + "\n```\n"
 	text := strings.NewReplacer("kafka-1.example.com:8081", web, "://:8081", "://"+web, "://:9645", "://"+web,
 		"admin:secret", `"admin:$admin_password"`, "alice:secret", "alice:a-long-secret",
-		"http://old-registry:8081", `"$other_registry"`).Replace(readGuide(t, page))
+		"http://old-registry:8081", `"$other_registry"`).Replace(readGuide(t, page) + more)
 	var settings []string
 	for _, block := range webSettingsBlock.FindAllStringSubmatch(text, -1) {
 		settings = append(settings, strings.Fields(block[1])...)

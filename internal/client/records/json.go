@@ -1,9 +1,11 @@
 package records
 
 import (
+	"cmp"
 	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"strings"
@@ -13,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// JSON is a record as consume -o json writes it, one per line, and as produce --json reads it. Bytes that are not
-// valid UTF-8 are base64-encoded, and the matching encoding field says so.
+// JSON is a record as consume -o json writes it, one per line, and as produce --json reads it. A key, a value or a header
+// has one form that may be edited: its text, or its JSON if it has a schema. Other bytes are in base64, with a checksum.
 type JSON struct {
 	Topic         string       `json:"topic,omitempty"`
 	Partition     *int32       `json:"partition,omitempty"`
@@ -34,7 +36,8 @@ type JSON struct {
 	ValueSchema     int             `json:"valueSchemaId,omitempty"`
 	ValueSchemaGUID string          `json:"valueSchemaGuid,omitempty"`
 	ValueJSON       json.RawMessage `json:"valueJson,omitempty"`
-	// The checksums show which of the two forms has been edited; see [Checksum].
+
+	// A checksum is that of the bytes. If there is JSON, a hyphen and its checksum follow. A line need not have them.
 	KeyChecksum   string `json:"keyChecksum,omitempty"`
 	ValueChecksum string `json:"valueChecksum,omitempty"`
 
@@ -49,6 +52,8 @@ type HeaderJSON struct {
 	KeyEncoding string  `json:"keyEncoding,omitempty"`
 	Value       *string `json:"value"`
 	Encoding    string  `json:"encoding,omitempty"`
+	KeyChecksum string  `json:"keyChecksum,omitempty"`
+	Checksum    string  `json:"checksum,omitempty"`
 }
 
 const base64Encoding = "base64"
@@ -65,19 +70,25 @@ func encodeBytes(b []byte) (text *string, encoding string) {
 	return &s, base64Encoding
 }
 
-func decodeBytes(text *string, encoding string) ([]byte, error) {
+// decodeBytes returns the bytes of a field. what and removable name the field and those that protect it, for an error.
+func decodeBytes(text *string, encoding, checksum, what, removable string) (data []byte, err error) {
 	switch {
 	case text == nil:
 		return nil, nil
 	case encoding == "":
-		return []byte(*text), nil
+		data = []byte(*text)
 	case encoding == base64Encoding:
-		return base64.StdEncoding.DecodeString(*text)
+		data, err = base64.StdEncoding.DecodeString(*text)
+	default:
+		return nil, fmt.Errorf("the encoding %q is not base64", encoding)
 	}
-	return nil, fmt.Errorf("the encoding %q is not base64", encoding)
+	if checksum != "" && (err != nil || !strings.HasPrefix(checksum, string(appendChecksum(nil, data)))) {
+		return nil, fmt.Errorf("the bytes of %s do not match their checksum: edit the line by field, or remove %s if other bytes are intended", what, removable)
+	}
+	return data, err
 }
 
-// NewJSON describes a consumed record.
+// NewJSON describes a record for a file that is not meant to be edited: all UTF-8 is text, and nothing has a checksum.
 func NewJSON(r *kgo.Record) JSON {
 	ms := r.Timestamp.UnixMilli()
 	out := JSON{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: &ms}
@@ -109,25 +120,23 @@ func (j *JSON) Record() (*kgo.Record, error) {
 		r.Partition = *j.Partition
 	}
 	var err, err2 error
-	r.Key, err = decodeBytes(j.Key, j.KeyEncoding)
-	r.Value, err2 = decodeBytes(j.Value, j.ValueEncoding)
-	err = errors.Join(err, err2)
+	r.Key, err = decodeBytes(j.Key, j.KeyEncoding, j.KeyChecksum, "the key", "keyChecksum and any keyJson")
+	r.Value, err2 = decodeBytes(j.Value, j.ValueEncoding, j.ValueChecksum, "the value", "valueChecksum and any valueJson")
+	err = cmp.Or(err, err2)
 	for _, h := range j.Headers {
-		key, keyErr := decodeBytes(&h.Key, h.KeyEncoding)
-		value, valueErr := decodeBytes(h.Value, h.Encoding)
-		err = errors.Join(err, keyErr, valueErr)
+		key, keyErr := decodeBytes(&h.Key, h.KeyEncoding, h.KeyChecksum, "a header's key", "its keyChecksum")
+		value, valueErr := decodeBytes(h.Value, h.Encoding, h.Checksum, "a header", "its checksum")
+		err = cmp.Or(err, keyErr, valueErr)
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(key), Value: value})
 	}
 	return r, err
 }
 
-// Checksum returns the checksums of the bytes and of the JSON of a key or a value.
-func Checksum(data, text []byte) string {
-	return fmt.Sprintf("%08x-%08x", crc32.ChecksumIEEE(data), crc32.ChecksumIEEE(text))
+func appendChecksum(b, data []byte) []byte {
+	return hex.AppendEncode(b, binary.BigEndian.AppendUint32(make([]byte, 0, 4), crc32.ChecksumIEEE(data)))
 }
 
-// Edited reports which forms of a key or a value differ from those that a [Checksum] was made of. Without one, the JSON counts as edited.
-func Edited(checksum string, data, text []byte) (isDataEdited, isTextEdited bool) {
-	ofData, ofText, _ := strings.Cut(Checksum(data, text), "-")
-	return checksum != "" && (data == nil || !strings.HasPrefix(checksum, ofData)), !strings.HasSuffix(checksum, ofText)
+// IsEdited reports whether keyJson or valueJson differs from what its checksum was made of. Without one, it counts as edited.
+func IsEdited(checksum string, text []byte) bool {
+	return !strings.HasSuffix(checksum, string(appendChecksum([]byte("-"), text)))
 }

@@ -3,11 +3,13 @@ package records
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 )
 
 // Decoded is a key or a value as JSON, with the schema that the record names. The zero value stands for data that is not decoded.
@@ -33,26 +35,26 @@ func AppendJSON(b []byte, r *kgo.Record, partitionCount int32, key, value Decode
 	case 1:
 		b = append(b, `,"timestampType":"LogAppendTime"`...)
 	}
-	b = appendBytes(append(b, `,"key":`...), r.Key, "keyEncoding")
-	b = appendBytes(append(b, `,"value":`...), r.Value, "valueEncoding")
+	b = key.appendBytes(append(b, `,"key":`...), r.Key, hasHeader(r, schemaid.KeyHeader), "keyEncoding", "keyChecksum")
+	b = value.appendBytes(append(b, `,"value":`...), r.Value, hasHeader(r, schemaid.ValueHeader), "valueEncoding", "valueChecksum")
 	before := `,"headers":[{"key":`
 	for _, h := range r.Headers {
-		b = appendBytes(append(b, before...), []byte(h.Key), "keyEncoding")
-		b = appendBytes(append(b, `,"value":`...), h.Value, "encoding")
+		b = Decoded{}.appendBytes(append(b, before...), []byte(h.Key), false, "keyEncoding", "keyChecksum")
+		b = Decoded{}.appendBytes(append(b, `,"value":`...), h.Value, false, "encoding", "checksum")
 		before = `},{"key":`
 	}
 	if len(r.Headers) > 0 {
 		b = append(b, "}]"...)
 	}
-	b = key.appendFields(b, "key", r.Key)
-	b = value.appendFields(b, "value", r.Value)
+	b = key.appendFields(b, "key")
+	b = value.appendFields(b, "value")
 	if partitionCount > r.Partition {
 		b = strconv.AppendInt(append(b, `,"partitionCount":`...), int64(partitionCount), 10)
 	}
 	return append(b, "}\n"...)
 }
 
-func (d Decoded) appendFields(b []byte, name string, data []byte) []byte {
+func (d Decoded) appendFields(b []byte, name string) []byte {
 	switch {
 	case d.JSON == nil:
 		return b
@@ -61,24 +63,34 @@ func (d Decoded) appendFields(b []byte, name string, data []byte) []byte {
 	case d.SchemaID != 0:
 		b = fmt.Appendf(b, `,"%sSchemaId":%d`, name, d.SchemaID)
 	}
-	return fmt.Appendf(b, `,"%sJson":%s,"%sChecksum":%q`, name, d.JSON, name, Checksum(data, d.JSON))
+	return fmt.Appendf(b, `,"%sJson":%s`, name, d.JSON)
 }
 
-func appendBytes(b, data []byte, encodingField string) []byte {
+func hasHeader(r *kgo.Record, key string) bool {
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == key })
+}
+
+// appendBytes appends a text, or else base64 with its fields. Data with a schema is never a text, even if it looks like one.
+func (d Decoded) appendBytes(b, data []byte, hasSchemaHeader bool, encodingField, checksumField string) []byte {
 	switch {
 	case data == nil:
 		return append(b, "null"...)
-	case utf8.Valid(data):
+	case d.JSON == nil && !hasSchemaHeader && IsText(data):
 		return appendString(b, data)
 	}
 	b = base64.StdEncoding.AppendEncode(append(b, '"'), data)
 	b = append(append(b, `","`...), encodingField...)
-	return append(b, `":"base64"`...)
+	b = append(append(b, `":"base64","`...), checksumField...)
+	b = appendChecksum(append(b, `":"`...), data)
+	if d.JSON != nil {
+		b = appendChecksum(append(b, '-'), d.JSON)
+	}
+	return append(b, '"')
 }
 
-// JSONBytes returns the size that AppendJSON needs for a key or a value, without its quotes.
+// JSONBytes estimates the size that AppendJSON needs for a key or a value, without its quotes.
 func JSONBytes(data []byte) (size int) {
-	if !utf8.Valid(data) {
+	if !IsText(data) {
 		return base64.StdEncoding.EncodedLen(len(data))
 	}
 	for _, c := range data {

@@ -3,6 +3,8 @@ package replay
 import (
 	"encoding/json"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -13,6 +15,7 @@ type Converter interface {
 	Decode(part serde.Part, maxBytes int) (json.RawMessage, error)
 	Replace(part serde.Part, text []byte) ([]byte, error)
 	HidesFields(part serde.Part) bool
+	BinaryFields(part serde.Part, each func([]byte)) error
 }
 
 // Edit returns the bytes for JSON that a person may have edited. If it still says what the part says, these are the part's
@@ -29,6 +32,22 @@ func Edit(c Converter, part serde.Part, text []byte) ([]byte, error) {
 		return nil, errors.New("the data has fields that the schema lacks, and an edit would drop them")
 	}
 	return c.Replace(part, text)
+}
+
+// ChangesBinaryField reports whether edited JSON has other bytes in the place of a binary field of a part. A replacement of
+// text can match there by chance. An edit that only adds, moves or removes such fields does not count.
+func ChangesBinaryField(c Converter, part serde.Part, text []byte) bool {
+	gained := map[string]int{}
+	err := c.BinaryFields(part, func(field []byte) { gained[string(field)]-- })
+	if err != nil || len(gained) == 0 {
+		return false
+	}
+	if part.Data, err = Edit(c, part, text); err != nil {
+		return false
+	}
+	err = c.BinaryFields(part, func(field []byte) { gained[string(field)]++ })
+	counts := slices.Collect(maps.Values(gained))
+	return err == nil && slices.Min(counts) < 0 && slices.Max(counts) > 0
 }
 
 // isSame ignores what tools such as jq change: the order of fields, and the notation of numbers.

@@ -46,6 +46,7 @@ var list = []tool{
 	{"kcat", "kcat", nil},
 	{"openssl", "openssl", nil},
 	{"curl", "curl", nil},
+	{"jq", "jq", nil},
 	{"ip", "iproute2", nil},  // network namespaces
 	{"nft", "nftables", nil}, // drops packets in them
 	{"promtool", "prometheus", nil},
