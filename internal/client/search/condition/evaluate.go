@@ -171,7 +171,10 @@ func (e *Evaluator) lookUp(of, name value) (_ value, exists bool) {
 	if of.branch != "" {
 		return e.lookUpInUnion(of, name)
 	}
-	switch of = e.structured(of); of.kind {
+	if of.kind == kindText {
+		of = e.structured(of)
+	}
+	switch of.kind {
 	case kindError:
 		return of, false
 	case kindHeaders:

@@ -192,6 +192,9 @@ func (e *Evaluator) exact(text []byte) (*big.Rat, bool) {
 }
 
 func (e *Evaluator) compareNumbers(a, b []byte) (order int, ok bool) {
+	if isPositiveInteger(a) && isPositiveInteger(b) { // the usual case
+		return cmp.Or(cmp.Compare(len(a), len(b)), bytes.Compare(a, b)), true
+	}
 	roundedA, okA := e.float(a)
 	roundedB, okB := e.float(b)
 	if !okA || !okB || roundedA != roundedB || bytes.Equal(a, b) {
@@ -203,6 +206,10 @@ func (e *Evaluator) compareNumbers(a, b []byte) (order int, ok bool) {
 		return 0, false
 	}
 	return x.Cmp(y), true
+}
+
+func isPositiveInteger(text []byte) bool {
+	return len(text) <= maxNumberBytes && skipDigits(text, 0) == len(text) && text[0] != '0'
 }
 
 func (e *Evaluator) calculate(operator string, a, b value) value {

@@ -64,10 +64,10 @@ func (v value) negated() value {
 
 // parseTyped takes valid JSON, and its type or nil. It removes the wrapper of a union.
 func parseTyped(text []byte, schema document.Type) value {
-	v := parseValue(text)
 	if schema == nil {
-		return v
+		return parseValue(text)
 	}
+	v := parseValue(text)
 	v.schema, v.meaning = schema, schema.Meaning()
 	switch {
 	case v.kind == kindObject && v.meaning == document.Union:
