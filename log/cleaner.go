@@ -288,6 +288,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		if !ok || !log.Config().Compact {
 			continue
 		}
+		log.RollIfOverdue(nowMs)
 		l, err := findCleanable(log, checkpoint, hasCheckpoint, nowMs)
 		if errors.Is(err, errSegmentGone) || errors.Is(err, ErrClosed) {
 			continue // deleted or replaced during the assessment; the next call assesses it again

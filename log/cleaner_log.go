@@ -17,6 +17,9 @@ type CleanableLog interface {
 	LogEndOffset() int64
 	LastStableOffset() int64
 
+	// RollIfOverdue closes the active segment if it has exceeded max.compaction.lag.ms. The log reports a failure itself.
+	RollIfOverdue(nowMs int64)
+
 	// CleanableSegments returns all segments, oldest first; the last is the active one.
 	CleanableSegments() []CleanableSegment
 

@@ -54,6 +54,7 @@ func (l *memoryLog) Config() *Config                              { return l.con
 func (l *memoryLog) LocalStartOffset() int64                      { return l.logStart }
 func (l *memoryLog) LogEndOffset() int64                          { return l.logEnd }
 func (l *memoryLog) LastStableOffset() int64                      { return l.lastStable }
+func (l *memoryLog) RollIfOverdue(int64)                          {}
 func (l *memoryLog) LastRecordsOfProducers() map[int64]LastRecord { return l.lastRecords }
 func (l *memoryLog) SyncForCompaction(int64) error                { return nil }
 func (l *memoryLog) DeleteOldSegments() (int, error)              { l.deleted++; return 0, nil }

@@ -171,6 +171,7 @@ type Log struct {
 	// copiesBegun counts the calls of [Log.BoundsForCopy]. It is changed under mu.
 	copiesBegun atomic.Uint32
 
+	overdueRollMs int64 // when RollIfOverdue last rolled
 	snapshotBytes int64 // bytes appended since the newest producer snapshot; forgotten producers count too
 	// missing is the number of offsets between the last batch and the log end offset. A truncation into the middle of a
 	// batch leaves such a gap. It is -1 if unknown.

@@ -287,6 +287,32 @@ func TestTheActiveSegmentOfACompactedLogIsNotOlderThanItsLag(t *testing.T) {
 	}
 }
 
+func TestQuietLogIsCompactedAfterItsLag(t *testing.T) {
+	now := time.UnixMilli(1_000_000)
+	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.Now, o.Cleaner = func() time.Time { return now }, &CleanerOptions{} })
+	l := testLog(t, m, configWith(func(c *Config) { c.Compact, c.Delete, c.MaxCompactLag = true, false, time.Second }))
+	for i, step := range []struct {
+		writes    bool
+		passed    time.Duration
+		isCleaned bool
+	}{
+		{true, time.Second, false},
+		{false, time.Millisecond, true},
+		{true, time.Second, false}, // an old timestamp causes no second roll within the lag
+		{false, time.Millisecond, true},
+		{false, time.Hour, false},
+	} {
+		if step.writes {
+			mustAppend(t, l, testBatch(t, 1, 100, 1_000_000))
+			l.RaiseHighWatermark(l.LogEndOffset(), l.LeaderEpoch())
+		}
+		now = now.Add(step.passed)
+		if isCleaned, err := m.cleaner.CleanOnce(t.Context()); err != nil || isCleaned != step.isCleaned {
+			t.Fatalf("step %d: compacted is %v, %v", i, isCleaned, err)
+		}
+	}
+}
+
 // A log moves back to a data directory that still has checkpoint entries from the log's earlier stay. They must not
 // claim that records are synced which are not. Records that were synced before the move are synced after it.
 func TestAReplicaThatMovesBackIsAsOnDiskAsItWas(t *testing.T) {

@@ -52,6 +52,35 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 		int64(x.times.Count()) >= cfg.MaxIndexSize/index.TimeEntrySize-1, nil
 }
 
+// RollIfOverdue implements [CleanableLog]. Without it, only an append would let the cleaner reach the last records of a log.
+//
+// It rolls at most once in each max.compaction.lag.ms. Otherwise a producer with old timestamps would keep the cleaner busy.
+func (l *Log) RollIfOverdue(nowMs int64) {
+	cfg := l.config.Load()
+	if cfg.MaxCompactLag <= 0 || cfg.MaxCompactLag == Forever || cfg.MinCompactLag == Forever {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, lagMs := l.segments.Load().active(), cfg.MaxCompactLag.Milliseconds()
+	hasJustRolled := l.overdueRollMs <= nowMs && nowMs-l.overdueRollMs <= lagMs
+	isTooSmall := s.size.Load() == 0 || (s.size.Load() < minCrowdedSegmentSize && l.isCrowded())
+	isDamaged := l.Err() != nil || l.missing != 0
+	if isDamaged || hasJustRolled || isTooSmall {
+		return
+	}
+	ageMs, err := l.segmentAgeMsLocked(s, nowMs, nowMs)
+	if err == nil && ageMs > lagMs {
+		_, err = l.rollLocked(cfg, 0, 0, l.manager.nowMs())
+		if err == nil {
+			l.overdueRollMs = nowMs
+		}
+	}
+	if err != nil {
+		_ = l.fail("roll a segment", err) // it reports the error
+	}
+}
+
 // segmentAgeMsLocked returns the age of the segment in milliseconds. It uses the timestamps of the records if they
 // have any, so that replicas roll at the same offsets.
 func (l *Log) segmentAgeMsLocked(s *segment, maxTimestamp, nowMs int64) (int64, error) {
