@@ -424,11 +424,17 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 			"such as Debezium for PostgreSQL, then skips changes or fails: see docs/guides/second-site.md#restart-debezium-after-a-failover",
 			abbreviateNames(positions))
 	}
-	var stale []string
+	var stale, shorter []string
 	for _, t := range r.TopicStates {
 		if t.StaleKeys != "" {
 			stale = append(stale, t.Name)
 		}
+		if t.OlderAtSource() > 0 {
+			shorter = append(shorter, t.Name)
+		}
+	}
+	if len(shorter) > 0 {
+		printLine(w, "warning: these topics lack older records that the source has: %s", abbreviateNames(shorter))
 	}
 	if len(stale) > 0 {
 		printLine(w, "warning: these compacted topics may have keys that the source has deleted: %s", abbreviateNames(stale))

@@ -51,6 +51,17 @@ const (
 	ReleaseOwned                // Barnabas's own
 )
 
+// MirrorRule says when a mirror copies a setting of a topic or a group from its source.
+type MirrorRule int8
+
+// The rules. Each key of a topic or a group must declare one.
+const (
+	MirrorNever  MirrorRule = iota // it belongs to each cluster, as the keys about replicas, disks and tiers do
+	MirrorIfSet                    // if the topic or the group sets it
+	MirrorAlways                   // also a default of the source, because it decides which records a topic takes and keeps
+	MirrorIfTrue                   // a protection, which a mirror turns on and never off
+)
+
 //go:generate go test -run TestKeysAreThoseOfTheDataFile -update-keys
 
 // Key is one row of the table: the properties of one configuration key. keys.json declares them, and keys_gen.go
@@ -72,6 +83,8 @@ type Key struct {
 	Known []string
 	// RejectSet rejects any value that is neither empty nor in Known; RejectTrue rejects true.
 	RejectSet, RejectTrue bool
+
+	Mirror MirrorRule // for topic and group keys only
 
 	Section string // heading in docs/reference/config.md
 	Doc     string // our own description of the key, in one or two sentences

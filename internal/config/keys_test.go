@@ -39,6 +39,7 @@ type declaration struct {
 	Here    string   // what Barnabas does with the key (see Tier); empty: honoured
 	Reject  string   // the values that prevent startup: "set" means any not in Known, "true" only true
 	Known   []string
+	Mirror  string // required for a topic or group key: when a mirror copies it (see MirrorRule)
 	Section string
 	Doc     string
 	Note    string
@@ -113,6 +114,9 @@ func parseKeys(data []byte) (t [ScopeClientMetrics + 1][]*Key, err error) {
 			if err != nil {
 				return t, fmt.Errorf("%s: %w", declared.Name, err)
 			}
+			if needsRule := name == "topic" || name == "group"; needsRule != (declared.Mirror != "") {
+				return t, fmt.Errorf(`%s: each key of a topic or a group needs "mirror", and no other key has it`, declared.Name)
+			}
 			t[scope] = append(t[scope], k)
 		}
 	}
@@ -137,6 +141,9 @@ func (d *declaration) key() (*Key, error) {
 	k.RejectSet, k.RejectTrue = reject == 1, reject == 2
 	if d.Dynamic != "" {
 		k.Dynamic = Dynamic(word("dynamic", dynamicNames, d.Dynamic))
+	}
+	if d.Mirror != "" {
+		k.Mirror = MirrorRule(word("mirror", []string{"never", "if set", "always", "if true"}, d.Mirror))
 	}
 	if d.Here != "" {
 		k.Tier = Tier(word("here", tierNames, d.Here))

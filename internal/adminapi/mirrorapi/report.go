@@ -89,6 +89,9 @@ type Partition struct {
 	Problem    string        `json:"problem,omitempty"`
 	Open       []Transaction `json:"openTransactions,omitempty"` // at the end of the copied batches, oldest first
 	Truncation Truncation    `json:"cut,omitzero"`
+	// OlderAtSource counts the offsets below Start that the source has, as after an undelete there. It is 0 if this cluster has a
+	// retention of its own for the topic.
+	OlderAtSource int64 `json:"olderAtSource,omitempty"`
 }
 
 // Transaction is open in a copied log.
@@ -189,7 +192,7 @@ type Group struct {
 	LacksOffsets bool `json:"lacksOffsets,omitempty"`
 }
 
-// HasProblem reports whether the group's offsets do not follow the source although they should.
+// HasProblem reports whether the group's offsets or settings do not follow the source although they should.
 func (g Group) HasProblem() bool { return g.Detached || g.Problem != "" }
 
 // Remark says what an operator should know of the group, or returns "".
@@ -255,11 +258,28 @@ func (t Topic) Problem() string {
 	if t.State == metadata.MirrorWritable {
 		return t.Reason
 	}
-	problem := cmp.Or(t.Reason, t.PartitionProblem(), t.StaleKeys)
+	problem := cmp.Or(t.Reason, t.PartitionProblem(), t.StaleKeys, t.OlderProblem())
 	if problem == "" && t.State == metadata.MirrorSwitching {
 		return "a promotion or a failover has not ended"
 	}
 	return problem
+}
+
+// OlderAtSource returns the sum of [Partition.OlderAtSource].
+func (t Topic) OlderAtSource() (count int64) {
+	for _, p := range t.Led {
+		count += p.OlderAtSource
+	}
+	return count
+}
+
+// OlderProblem says how to get the older records that only the source has, or returns "".
+func (t Topic) OlderProblem() string {
+	if t.OlderAtSource() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the source has %d older offsets that were deleted here: `barnabas mirror undo %s %s` copies the topic anew",
+		t.OlderAtSource(), t.Mirror, t.Name)
 }
 
 // PartitionProblem says what is wrong with a partition of the topic, or returns "".

@@ -32,8 +32,8 @@ type failback struct {
 	wants     func(mirrorapi.Topic) bool // chooses among the selected topics
 	reason    string                     // of the topics while they are failed
 	saveTo    SaveOptions
-	// renewsStaleKeys says that a topic with metadata.TopicMirror.StaleKeys is copied anew.
-	renewsStaleKeys bool
+	// renews chooses topics that are copied anew, whatever their truncations are. It may be nil.
+	renews func(mirrorapi.Topic) bool
 	// policy judges the differences of the clusters, before anything is changed. It may be nil.
 	policy   policy
 	accepted Accepted
@@ -67,14 +67,18 @@ func isNotMirroring(t mirrorapi.Topic) bool { return t.State != metadata.Mirrori
 
 // needsRepair reports whether a topic has stopped being a true copy because of what the source has done.
 func needsRepair(t mirrorapi.Topic) bool {
-	return (t.State == metadata.MirrorFailed && t.Differs) || (t.State == metadata.Mirroring && t.StaleKeys != "")
+	return (t.State == metadata.MirrorFailed && t.Differs) || (t.State == metadata.Mirroring && t.StaleKeys != "") || t.OlderAtSource() > 0
 }
 
-// undo is the failback of the selected topics that do not follow the source, or may have stale keys.
+// undo is the failback of the selected topics that do not follow the source, or may have stale keys. A topic that only
+// lacks older records must be named in full, because this cluster has no whole copy of it until the new one has caught up.
 func (c *Client) undo(o FailbackOptions) *failback {
-	wants := func(t mirrorapi.Topic) bool { return isNotMirroring(t) || needsRepair(t) }
+	renews := func(t mirrorapi.Topic) bool {
+		return t.StaleKeys != "" || (t.OlderAtSource() > 0 && slices.Contains(o.Selection, t.Name))
+	}
+	wants := func(t mirrorapi.Topic) bool { return isNotMirroring(t) || renews(t) }
 	return &failback{Client: c, selection: o.Selection, wants: wants, saveTo: o.SaveOptions, policy: undoPolicy, accepted: o.Accept,
-		renewsStaleKeys: true, reason: "`barnabas mirror undo` has stopped it"}
+		renews: renews, reason: "`barnabas mirror undo` has stopped it"}
 }
 
 // FinishReversal makes the topics follow the source that a [Command] with Reverse has stopped. It does not wait for the copy,
@@ -218,7 +222,7 @@ func (w *failback) plan(ctx context.Context) (mirrorapi.Report, error) {
 		// A topic is deleted as a whole, so one partition decides for all.
 		t := &r.TopicStates[i]
 		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Truncation.Anew })
-		t.Anew = t.Anew || (w.renewsStaleKeys && t.StaleKeys != "")
+		t.Anew = t.Anew || (w.renews != nil && w.renews(*t))
 		for n := range t.Led {
 			t.Led[n].Truncation.Anew = t.Anew
 		}
@@ -369,8 +373,13 @@ func checkTruncations(t mirrorapi.Topic, o SaveOptions) error {
 // however long the saving takes.
 func (w *failback) stop(ctx context.Context, r mirrorapi.Report) error {
 	sourceEpoch := func(p mirrorapi.Partition) int64 { return int64(p.Truncation.SourceEpoch) }
+	copying := r.In(metadata.Mirroring)
+	fail := commandFor(metadata.FailTopics, copying, nil)
+	for i, t := range copying {
+		fail.Topics[i].Anew = t.Anew // a failed topic no longer shows that it lacks older records
+	}
 	for _, command := range []Command{
-		commandFor(metadata.FailTopics, r.In(metadata.Mirroring), nil),
+		fail,
 		commandFor(metadata.DrainTopics, r.In(metadata.MirrorWritable), nil),
 		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorDraining), sourceEpoch),
 	} {

@@ -128,6 +128,8 @@ type copier struct {
 
 	// nextStart is a log start offset of the source, seen at nextStartMs; see followStart.
 	nextStart, nextStartMs int64
+	// startsLater says that the log started above sourceStart at the last response.
+	startsLater bool
 	// skipTo is the source's log start offset while that lies beyond the log's end, and otherwise 0.
 	skipTo   int64
 	lastHole hole
@@ -222,6 +224,7 @@ func (c *copier) confirm(l localLog, atMs int64, now conditions) error {
 		return nil
 	}
 	c.respondedMs = now.nowMs
+	c.startsLater = 0 <= c.sourceStart && c.sourceStart < l.LogStartOffset()
 	if end := l.LogEndOffset(); end >= c.sourceEnd {
 		c.caughtUpMs = max(c.caughtUpMs, atMs)
 	} else if end >= c.goal {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // These tests let the two clusters differ in ways that the mirror's own lists and states do not show.
@@ -244,4 +246,51 @@ func TestSourceThatDemandsALoginIsNamedSo(t *testing.T) {
 		"sasl.enabled.mechanisms=SCRAM-SHA-256", "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256",
 		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
 	target.awaitDescribed("may expect TLS or a login")
+}
+
+func TestDeadLettersFollowOnlyIntoTopicsOfTheMirror(t *testing.T) {
+	const key = "errors.deadletterqueue."
+	source, target := startPair(t)
+	source.run("topic create dlq.copied -c " + key + "group.enable=true")
+	target.run("topic create dlq.local -c " + key + "group.enable=true")
+	target.run("config set group own " + key + "topic.name=dlq.local")
+	for group, topic := range map[string]string{"follows": "dlq.copied", "own": "dlq.copied", "intruder": "dlq.local"} {
+		source.commit(group, 0)
+		source.run("config set group " + group + " " + key + "topic.name=" + topic + " " + key + "copy.record.enable=true")
+	}
+	target.run(createLine(source, "*"))
+	target.awaitDescribed("would get no dead letters")
+	target.awaitDescribed("; 1 problem")
+	contains(t, target.run("mirror failover m"), "would get no dead letters")
+	image := inspect.Store(target.Broker).Image()
+	for group, want := range map[string]string{"follows": "dlq.copied true", "own": "dlq.local ", "intruder": " "} {
+		settings := image.Config(metadata.GroupResource, group)
+		equal(t, group, settings[key+"topic.name"]+" "+settings[key+"copy.record.enable"], want)
+	}
+	equal(t, "the copy takes dead letters", image.Config(metadata.TopicResource, "dlq.copied")[key+"group.enable"], "true")
+}
+
+func TestRecordsThatReturnAtTheSourceAreReportedAndCopied(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withStore(t)...), startSite(t)
+	source.run("topic create orders -p 1" + tieredForEver)
+	source.write("first", "second", "third")
+	source.commit("readers", 3)
+	testkit.Eventually(t, "the upload", func() bool { return logOf(source.Broker).LocalStartOffset() == 3 }, withinTimeout())
+	target.run(createLine(source, "*"))
+	target.awaitEnd("orders", 3)
+	source.deleteRecords(2)
+	testkit.Eventually(t, "the deletion", func() bool { return target.startOf("orders") == 2 }, withinTimeout())
+
+	source.run("topic undelete orders --since -1h -x")
+	target.awaitDescribed("the source has 2 older offsets that were deleted here: `barnabas mirror undo m orders`")
+	contains(t, target.run("mirror failover m"), "lack older records")
+	target.run("mirror undo m -x")
+	equal(t, "the start after an undo without the name", target.startOf("orders"), 2)
+	target.rejects("mirror undo m orders -x", "--save-to")
+	target.run("mirror undo m orders -x --save-to " + t.TempDir())
+	testkit.Eventually(t, "the new copy", func() bool { return strings.Contains(contentOf(target.Broker), "first") }, withinTimeout())
+	target.awaitEnd("orders", 3)
+	target.awaitOffset("readers", 3)
+	target.awaitDescribed("; 0 problems")
 }

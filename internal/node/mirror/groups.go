@@ -527,9 +527,13 @@ func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error
 			}
 			room--
 		}
-		for _, key := range sortedKeys(g.settings) {
-			if here[key] != g.settings[key] {
-				a.Changes = append(a.Changes, metadata.ConfigChange{Name: key, Value: new(g.settings[key])})
+		settings := allowedGroupSettings(image, l.name, g.settings, here)
+		if g.settings[deadLetterTopicKey] != "" && g.Problem == "" {
+			g.Problem = l.deadLetterProblem(image, cmp.Or(settings[deadLetterTopicKey], here[deadLetterTopicKey]))
+		}
+		for _, key := range sortedKeys(settings) {
+			if here[key] != settings[key] {
+				a.Changes = append(a.Changes, metadata.ConfigChange{Name: key, Value: new(settings[key])})
 			}
 		}
 		if len(a.Changes) > 0 {

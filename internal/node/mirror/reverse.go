@@ -3,9 +3,9 @@ package mirror
 import (
 	"context"
 	"maps"
-	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,9 +25,9 @@ func (c *creation) settingsHere(topic string, keys []string) map[string]string {
 // reversalOf returns the change that makes a topic the copy. The topic keeps its settings, because the controller takes only
 // what the source changes after change.Settings, and the protections that only the source has.
 func (c *creation) reversalOf(change metadata.MirrorTopicChange) metadata.MirrorTopicChange {
-	here := c.settingsHere(change.Name, slices.Concat(effectiveKeys, protectionKeys))
+	here := c.settingsHere(change.Name, topicKeys(config.MirrorAlways, config.MirrorIfTrue))
 	change.KeepsOlder = c.image.IsTiered(change.Name) || mirrorapi.RetainsLonger(here, change.Settings)
-	for _, key := range protectionKeys {
+	for _, key := range topicKeys(config.MirrorIfTrue) {
 		if metadata.IsTrue(here[key]) {
 			change.DefaultKeys = append(change.DefaultKeys, key) // the topic needs no new setting
 		} else if change.Settings[key] != "" {
@@ -44,7 +44,7 @@ func (c *creation) comparedSettings(change metadata.MirrorTopicChange) (source, 
 		source[key] = ""
 	}
 	maps.Copy(source, change.Settings)
-	return source, c.settingsHere(change.Name, slices.Concat(effectiveKeys, ownKeys))
+	return source, c.settingsHere(change.Name, topicKeys(config.MirrorAlways, config.MirrorIfSet))
 }
 
 // planReversal compares the two sites, and says what each reversed partition gives up.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -303,13 +304,6 @@ func (s *source) fetchShareOffsets(ctx context.Context, address string,
 	return responses, nil
 }
 
-// isCopiedGroupKey reports whether a setting of a group is copied. Those for dead letters are not: with them, the
-// source could make this cluster write to any topic.
-func isCopiedGroupKey(key string) bool {
-	kind, _, _ := strings.Cut(strings.TrimPrefix(key, "barnabas."), ".")
-	return slices.Contains([]string{"consumer", "share", "streams"}, kind)
-}
-
 // describeGroups returns the own settings of groups. A source that has no such settings responds with errors, which are
 // left out.
 func (s *source) describeGroups(ctx context.Context, address string, names []string) (map[string]described, error) {
@@ -341,7 +335,7 @@ func groupSettingsOf(r kmsg.DescribeConfigsResponseResource) described {
 		isOwn := c.Source == kmsg.ConfigSourceGroupConfig && c.Value != nil
 		switch {
 		case !isOwn || len(d.settings)+len(d.left) >= maxGroupSettings:
-		case isCopiedGroupKey(c.Name) && len(c.Name)+len(*c.Value) <= maxGroupSettingBytes:
+		case isCopiedSetting(config.ScopeGroup, c.Name, *c.Value, isOwn) && len(c.Name)+len(*c.Value) <= maxGroupSettingBytes:
 			d.settings[c.Name] = *c.Value
 		default:
 			d.left = append(d.left, fmt.Sprintf("%.100s", c.Name))

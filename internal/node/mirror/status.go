@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -140,6 +141,9 @@ func (l *link) describeLed(t *metadata.Topic, minAge time.Duration) (led []mirro
 			isCopying := err == nil && last.err == nil && last.assignment.localEpoch == plog.epoch
 			state.Compared = isCopying && last.compared
 			state.Problem = problemOf(last, minAge)
+			if err == nil && last.startsLater && deletesOnlyWithSource(t, plog.Config()) {
+				state.OlderAtSource = max(0, state.Start-last.sourceStart)
+			}
 		}
 		// What a failover has put into the metadata outlasts restarts and elections.
 		if t.Mirror.State == metadata.MirrorSwitching && !t.Mirror.Planned {
@@ -149,6 +153,12 @@ func (l *link) describeLed(t *metadata.Topic, minAge time.Duration) (led []mirro
 		led = append(led, state)
 	}
 	return led
+}
+
+// deletesOnlyWithSource reports whether the logs of a topic should start where the source's do.
+func deletesOnlyWithSource(t *metadata.Topic, cfg *log.Config) bool {
+	hasOwnRetention := cfg.RetentionAge >= 0 || cfg.RetentionSize >= 0
+	return t.Mirror.State == metadata.Mirroring && !hasOwnRetention && !cfg.Compact
 }
 
 func readOffsets(p *mirrorapi.Partition, plog *leaderLog) {
@@ -290,6 +300,11 @@ func firstStall(r mirrorapi.Report) (cause string, names []acl.Resource) {
 			return h.Text(r.Name), []acl.Resource{acl.Topic(h.Topic)}
 		}
 	}
+	for _, t := range r.TopicStates {
+		if problem := t.OlderProblem(); problem != "" {
+			return t.Name + ": " + problem, []acl.Resource{acl.Topic(t.Name)}
+		}
+	}
 	if len(r.Uncopied) > 0 {
 		return r.Uncopied[0] + " was deleted here, and the source has it", []acl.Resource{acl.Topic(r.Uncopied[0])}
 	}
@@ -327,7 +342,7 @@ func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
 	for _, r := range reports {
 		count := r.CountOtherProblems()
 		for _, t := range r.TopicStates {
-			if t.Reason != "" || (t.State == metadata.Mirroring && t.StaleKeys != "") {
+			if t.Reason != "" || t.OlderAtSource() > 0 || (t.State == metadata.Mirroring && t.StaleKeys != "") {
 				count++
 			}
 		}

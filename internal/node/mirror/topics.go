@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -21,18 +22,29 @@ import (
 // maxTopicSettingBytes bounds the value of a copied setting.
 const maxTopicSettingBytes = 100
 
-var (
-	// effectiveKeys decide which records a topic takes and keeps. They are copied even if they are defaults of the
-	// source.
-	effectiveKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms",
-		"max.compaction.lag.ms", "message.timestamp.type", "max.message.bytes", "compression.type"}
-	// ownKeys are copied if the topic sets them. Keys about replicas, disks and tiers belong to each cluster.
-	ownKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "segment.index.bytes", "index.interval.bytes",
-		"min.cleanable.dirty.ratio", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms",
-		"compression.gzip.level", "compression.lz4.level", "compression.zstd.level"}
-	// protectionKeys are copied if they are true.
-	protectionKeys = metadata.ProtectiveKeys(metadata.TopicResource)
-)
+// topicKeys returns the settings of topics that have one of the rules.
+func topicKeys(rules ...config.MirrorRule) (names []string) {
+	for _, k := range config.Keys(config.ScopeTopic) {
+		if slices.Contains(rules, k.Mirror) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
+// isCopiedSetting applies the rule of a setting. isOwn says that the topic or the group sets it. An unknown key is not copied.
+func isCopiedSetting(scope config.Scope, name, value string, isOwn bool) bool {
+	k := config.Lookup(scope, name)
+	switch {
+	case k == nil:
+		return false
+	case k.Mirror == config.MirrorIfSet:
+		return isOwn
+	case k.Mirror == config.MirrorIfTrue:
+		return metadata.IsTrue(value)
+	}
+	return k.Mirror == config.MirrorAlways
+}
 
 // described has the settings of a topic or a group of the source that a mirror copies.
 type described struct {
@@ -102,9 +114,7 @@ func topicSettingsOf(r kmsg.DescribeConfigsResponseResource) described {
 	d := described{settings: map[string]string{}, err: errorOf(r.ErrorCode)}
 	for _, c := range r.Configs {
 		value, isOwn := text(c.Value), c.Source == kmsg.ConfigSourceDynamicTopicConfig
-		isCopied := slices.Contains(effectiveKeys, c.Name) ||
-			(isOwn && slices.Contains(ownKeys, c.Name)) ||
-			(metadata.IsTrue(value) && slices.Contains(protectionKeys, c.Name))
+		isCopied := isCopiedSetting(config.ScopeTopic, c.Name, value, isOwn)
 		switch {
 		case c.Value == nil:
 		case isCopied && len(value) > maxTopicSettingBytes:
@@ -161,7 +171,7 @@ func (l *link) syncTopics(ctx context.Context, v *view, withSettings bool) (skip
 	m := image.Mirror(l.name)
 	names := l.topicsToSync(image, v, withSettings)
 	descriptions, err := l.source.describeTopics(ctx, v.from, names,
-		slices.Concat(effectiveKeys, ownKeys, protectionKeys)...)
+		topicKeys(config.MirrorAlways, config.MirrorIfSet, config.MirrorIfTrue)...)
 	if err != nil {
 		return nil, err
 	}
