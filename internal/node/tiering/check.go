@@ -3,6 +3,7 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -150,6 +151,14 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 		if err == nil && o.IsManifest() {
 			err = c.enter(ctx, s, o)
 		}
+		hasItsSize := entry == nil || entry.size == o.ObjectSize
+		if errors.Is(err, errDamaged) && hasItsSize && !o.IsManifest() {
+			var damaged []metadata.OffsetRange
+			damaged, err = s.findDamagedOffsets(ctx, remote, o)
+			for _, r := range damaged {
+				note(r.From, r.To, o)
+			}
+		}
 		if entry != nil {
 			entry.isNeeded = true // also if it is damaged: a part of it may still be readable
 			// In any other case the cursor may pass over children that an earlier remote log still needs.
@@ -180,7 +189,9 @@ func (s partitionStore) checkListed(ctx context.Context, o *metadata.RemoteObjec
 		return errUnreadable
 	case entry == nil:
 		// The last byte shows that the object exists and is long enough.
-		return s.read(ctx, o, o.ObjectSize-1, make([]byte, 1))
+		if err := s.read(ctx, o, o.ObjectSize-1, make([]byte, 1)); err != nil {
+			return err
+		}
 	case entry.size != o.ObjectSize:
 		return errDamaged
 	}

@@ -54,7 +54,7 @@
 //
 //   - retention.go gives up the local records below the start offset of the remote log. They have expired or were
 //     deleted, so this needs no store.
-//   - local_files.go deletes a local segment when it has just read the indexes of the remote segments that have its
+//   - local_files.go deletes a local segment when it has just downloaded and verified the remote segments with its
 //     records. It needs the result owned after these reads.
 //   - replicas.go makes the same proof for what a follower's leader has deleted, and for segments that a log has set
 //     aside when it began again at a higher offset. It also applies the start offset to followers, without a proof.

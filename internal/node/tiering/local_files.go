@@ -17,17 +17,16 @@ import (
 //  1. Local retention has expired it.
 //  2. Its records are settled: their remote segments are older than VerifyDelay, and a metadata snapshot has their
 //     offsets. That snapshot may name other objects for them, from before a merge or a repair.
-//  3. The store has just served the manifests and the indexes of those remote segments.
+//  3. The store has just served those remote segments and their manifests, with the right checksums.
 //  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
-//
-// Step 3 reads no blocks. It finds an object that is missing or too short, but not wrong bytes in its middle.
 //
 // Nothing of the proof is stored, so a crash or an election before the deletion only means that it is made again.
 // Followers make the same proof for what their leader has deleted; see replicas.go.
 
 const (
-	partitionsPerProof = 200 // so that little time passes between the reads and the deletion
-	segmentsPerProof   = 256 // of one partition, unless its oldest local segment needs more
+	partitionsPerProof = 200                            // so that little time passes between the reads and the deletion
+	segmentsPerProof   = 256                            // of one partition, unless its oldest local segment needs more
+	bytesPerProof      = objectsPerTurn * maxObjectSize // likewise
 )
 
 // remoteEnds says how far the remote logs of tiered partitions reached in one image. It is kept for minutes, and the
@@ -100,7 +99,7 @@ func (m *Manager) snapshotIfDeletionWaits(ctx context.Context, s *settling, free
 // within minutes, although the local files may stay for days.
 // It proves nothing for a deletion, which reads the segments again.
 func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *remoteEnds) error {
-	seen, err := m.verifyRemoteSegments(ctx, p.id, p.readBack, settled.end[p.id], func(int64) bool { return true })
+	seen, err := m.verifyRemoteSegments(ctx, p.id, p.readBack, settled.end[p.id], verifyLastFrame, func(int64) bool { return true })
 	p.readBack = max(p.readBack, seen)
 	if isLoss(err) {
 		p.readBack = settled.end[p.id] // the check takes over
@@ -108,13 +107,14 @@ func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *
 	return err
 }
 
-// verifyRemoteSegments reads the indexes of the remote segments from one offset to another, and returns the offset up to which
+// verifyRemoteSegments calls verify for the remote segments from one offset to another, and returns the offset up to which
 // it has seen all. It stops at an error, at a gap, and at an object that is too young to be trusted. After
-// segmentsPerProof it also stops at the first offset for which isEnough is true.
+// segmentsPerProof or bytesPerProof it also stops at the first offset for which isEnough is true.
 //
 // It walks the present remote log and uses no cache. Offsets below the start offset and accepted losses count as seen.
 // The result is also valid together with an error.
 func (m *Manager) verifyRemoteSegments(ctx context.Context, id metadata.PartitionID, from, to int64,
+	verify func(context.Context, partitionStore, *metadata.RemoteLog, *metadata.RemoteObject) error,
 	isEnough func(seen int64) bool) (seen int64, _ error) {
 	image := m.image.Load()
 	remote := image.RemoteLog(id)
@@ -124,8 +124,8 @@ func (m *Manager) verifyRemoteSegments(ctx context.Context, id metadata.Partitio
 	}
 	seen = remote.SkipAccepted(max(from, remote.StartOffset))
 	c := newCursor(&remote, seen)
-	count := 0 // of the remote segments that were read
-	hasDoneEnough := func() bool { return count >= segmentsPerProof && isEnough(seen) }
+	var count, size int64 // of the remote segments that were read
+	hasDoneEnough := func() bool { return (count >= segmentsPerProof || size >= bytesPerProof) && isEnough(seen) }
 	for seen < to && !hasDoneEnough() {
 		o := c.next()
 		if o == nil {
@@ -144,11 +144,13 @@ func (m *Manager) verifyRemoteSegments(ctx context.Context, id metadata.Partitio
 			}
 			continue
 		}
-		if _, err := s.readLastFrame(ctx, o); err != nil {
+		// Damage below seen must keep no local file, because the disk cannot repair it.
+		if err := verify(ctx, s, &remote, o.Cut(seen, o.EndOffset)); err != nil {
 			return seen, err
 		}
 		seen = remote.SkipAccepted(o.EndOffset)
 		count++
+		size += o.ObjectSize
 	}
 	return seen, nil
 }
@@ -162,14 +164,24 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 		wanted[p.id] = deletableOffset(p, settled)
 		return wanted[p.id] <= p.log.LocalStartOffset()
 	})
+	// Uploads wait for this, so a long backlog takes several passes.
+	began := m.opts.Now()
+	isTimeUp := func() bool { return m.hasPassed(maxUploadTime, began) }
+	shuffle(led, m.opts.Rand())
 	for some := range slices.Chunk(led, partitionsPerProof) {
 		// Step 3. A partition whose reads fail keeps the proof up to the failure. One that is not reached has none.
 		var mu sync.Mutex
 		proven := map[metadata.PartitionID]int64{}
 		readErr := m.forEach(some, forSmallRequests(m.opts.Settings().CopyThreads), func(p ledPartition) error {
+			if isTimeUp() {
+				return nil
+			}
 			start := p.log.LocalStartOffset()
 			_, firstEnd := p.log.SegmentAround(start)
-			seen, err := m.verifyRemoteSegments(ctx, p.id, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
+			seen, err := m.verifyRemoteSegments(ctx, p.id, start, wanted[p.id], m.verifyObject, func(seen int64) bool { return seen >= firstEnd })
+			if err != nil {
+				p.needsCheck.Store(true) // some stores report damage only by a request that fails
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			proven[p.id] = min(seen, wanted[p.id])
@@ -197,6 +209,9 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 			}
 		}
 		err = cmp.Or(err, readErr)
+		if isTimeUp() {
+			return true, err
+		}
 	}
 	return more, err
 }

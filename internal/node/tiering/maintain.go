@@ -162,7 +162,7 @@ func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.R
 	// The log fails with OFFSET_OUT_OF_RANGE if the records have just left the disk, or are not yet known to be stable.
 	if !isLocal || errors.Is(err, protocol.ErrOffsetOutOfRange) {
 		var o *metadata.RemoteObject
-		o, err = u.mergeInStore(ctx, parts)
+		o, err = u.mergeInStore(ctx, sliceObjects(parts, from, to))
 		endsEarly := err == nil && (o == nil || o.EndOffset != to)
 		if isLoss(err) || endsEarly {
 			p.needsCheck.Store(true)
@@ -183,8 +183,8 @@ func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.R
 }
 
 // commitRewrite ends the pending rewrite of a partition, unless the store does not respond.
-// The next pass then goes on with the objects that are left. If the store has lost one, the rewrite is given up, and
-// the old objects stay in the remote log.
+// The next pass then goes on with the objects that are left. If the store has lost one, or keeps failing to serve it,
+// the rewrite is given up, and the old objects stay in the remote log.
 func (m *Manager) commitRewrite(ctx context.Context, p ledPartition) error {
 	s, err := m.partitionStore(m.image.Load(), p.id)
 	if err != nil {
@@ -192,8 +192,9 @@ func (m *Manager) commitRewrite(ctx context.Context, p ledPartition) error {
 	}
 	r := p.pending
 	for len(r.written) > 0 {
-		_, err := s.readLastFrame(ctx, r.written[0])
-		if isLoss(err) {
+		err := m.verifyObject(ctx, s, new(metadata.RemoteLog), r.written[0])
+		keepsFailing := err != nil && m.hasPassed(m.opts.Settings().CheckInterval, r.since)
+		if isLoss(err) || keepsFailing {
 			p.pending = nil
 		}
 		if err != nil {

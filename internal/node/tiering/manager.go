@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
+	"golang.org/x/sync/semaphore"
 )
 
 // Options of a Manager. Store, OperatorKeys and Rand may be nil. Without a Store, so may Metadata and Cluster.
@@ -44,7 +45,7 @@ type Cluster interface {
 }
 
 // Settings are the broker's settings for tiered storage; see docs/reference/config.md.
-// CacheBytes and ReaderThreads size the caches and the downloads in New, and Run reads the pauses of its tasks once.
+// CacheBytes, ReaderThreads and CopyThreads size the caches and the downloads in New, and Run reads the pauses of its tasks once.
 // All else is read when it is used.
 type Settings struct {
 	TaskInterval       time.Duration // between two passes of a task
@@ -85,6 +86,8 @@ type Manager struct {
 	copyPace pace.Limiter
 	damaged  damagedFrames
 	failed   failedReads
+
+	verifying *semaphore.Weighted // bounds the bytes that verifyObject holds
 
 	// For reads. Indexes have a cache of their own, so that the much larger blocks do not evict them.
 	blocks, indexes *cache
@@ -134,6 +137,7 @@ func New(opts Options) *Manager {
 		started:    opts.Now(),
 		keyChanged: make(chan struct{}, 1),
 		readers:    make(chan struct{}, downloadsPerReader*max(1, s.ReaderThreads)),
+		verifying:  semaphore.NewWeighted(int64(max(1, s.CopyThreads/2)) * maxObjectSize),
 		failures:   map[string]Failure{},
 		runs:       map[string]*taskRun{},
 	}

@@ -102,46 +102,6 @@ func (s partitionStore) readLastFrame(ctx context.Context, o *metadata.RemoteObj
 	return s.readFrame(ctx, o, o.IndexPos, make([]byte, o.ObjectSize-o.IndexPos))
 }
 
-// readSegment returns the batches and the index of a remote segment, with one request.
-// It checks each frame. The blocks have only the batches within the offsets of o, and the index is that of the whole
-// object.
-func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObject) ([][]byte, *segmentIndex, error) {
-	f, err := newFramer(s.topic, s.id, o)
-	if err != nil {
-		return nil, nil, err
-	}
-	body := make([]byte, o.ObjectSize)
-	if err := s.read(ctx, o, 0, body); err != nil {
-		return nil, nil, err
-	}
-	content, err := s.open(f, o, body[o.IndexPos:], o.IndexPos)
-	if err != nil {
-		return nil, nil, err
-	}
-	index, err := parseIndex(content, o)
-	if err != nil {
-		return nil, nil, err
-	}
-	var blocks [][]byte
-	for _, b := range index.blocks {
-		batches, err := s.open(f, o, body[b.Pos:b.Pos+b.Size], b.Pos)
-		if err == nil {
-			batches, err = s.batchesOf(b, batches, nil)
-		}
-		if err == nil {
-			err = checkBlock(batches, o)
-		}
-		if err == nil && o.IsCut() {
-			batches, err = batchesBetween(batches, o.BaseOffset, o.EndOffset)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		blocks = append(blocks, batches)
-	}
-	return blocks, index, nil
-}
-
 // encodeManifest returns the content of a manifest: a metadata record that has only the objects.
 // So an entry has the same encoding in a manifest as in the metadata.
 func encodeManifest(children []*metadata.RemoteObject) []byte {

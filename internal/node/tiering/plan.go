@@ -59,8 +59,7 @@ func mergeLimitsOf(cfg *log.Config, remote *metadata.RemoteLog) mergeLimits {
 
 // staysAlone reports whether a segment is final as it is: it is large, or has offsets that cannot be read.
 func (l mergeLimits) staysAlone(o *metadata.RemoteObject) bool {
-	overlaps := func(r metadata.OffsetRange) bool { return r.From < o.EndOffset && o.BaseOffset < r.To }
-	return o.Size >= l.size/2 || slices.ContainsFunc(l.unreadable, overlaps)
+	return o.Size >= l.size/2 || overlapsAny(o, l.unreadable)
 }
 
 // firstRun returns how many of the first segments fit into one. The run is open if later segments may still join it.

@@ -132,7 +132,8 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 	}
 	for i, b := range index.blocks {
 		end := min(b.EndOffset, o.EndOffset)
-		if end <= offset || b.MaxTimestamp < r.minTimestamp {
+		_, isNeeded := index.neededOffsets(i, o, r.remote)
+		if !isNeeded || end <= offset || b.MaxTimestamp < r.minTimestamp {
 			continue
 		}
 		e, err := r.block(o, b)
@@ -202,9 +203,10 @@ func (r *reader) readAhead(c *cursor, from int64) {
 			left -= 1 + int(o.Size/blockSize)
 			continue
 		}
-		for _, b := range index.blocks {
-			isNeeded := from < b.EndOffset && from < min(r.localStart, o.EndOffset)
-			if !isNeeded || left <= 0 {
+		for i, b := range index.blocks {
+			_, isNeeded := index.neededOffsets(i, o, r.remote)
+			isAhead := from < b.EndOffset && from < min(r.localStart, o.EndOffset)
+			if !isNeeded || !isAhead || left <= 0 {
 				continue
 			}
 			if e, err := ahead.block(o, b); err == nil {

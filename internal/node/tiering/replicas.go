@@ -114,7 +114,7 @@ func (m *Manager) verifySpareRange(ctx context.Context, r *spareRange, settled *
 	to := r.endIn(settled)
 	canFreePart := r.follower != nil && to > r.from
 	if to == r.to || canFreePart {
-		r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, r.from, to, func(int64) bool { return r.follower != nil })
+		r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, r.from, to, m.verifyObject, func(int64) bool { return r.follower != nil })
 		r.seen = min(r.seen, to)
 	}
 	// The leader has found a gap after the last object. The operator must learn of this copy before giving the gap up.

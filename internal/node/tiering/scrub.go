@@ -135,11 +135,10 @@ func (m *Manager) readSample(ctx context.Context, id metadata.PartitionID) (hasF
 				continue
 			}
 		} else {
-			_, _, err = s.readSegment(ctx, o)
+			err = m.verifyObject(ctx, s, &remote, o)
 		}
 		count, size = count+1, size+max(o.ObjectSize, min(o.Size, maxPlainSize))
-		offsets := loss{OffsetRange: metadata.OffsetRange{From: max(o.BaseOffset, remote.StartOffset), To: o.EndOffset}}
-		hasFailed = hasFailed || (err != nil && !offsets.isKnownTo(&remote))
+		hasFailed = hasFailed || (err != nil && !overlapsAny(o, remote.Lost))
 	}
 	return hasFailed, ctx.Err()
 }
