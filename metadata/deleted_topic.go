@@ -17,6 +17,8 @@ import (
 //	  ^                                               |
 //	  +------------(UndeleteTopicRecord)--------------+
 //
+// A topic that is not kept, or whose time is over, is an [ExpiredTopic] until its objects are gone or it is purged.
+//
 // Invariant: an id is in at most one of the states.
 
 // UndeleteWindowKey is the setting for how long brokers keep the files of a deleted topic. With 0, nothing is kept.
@@ -97,7 +99,7 @@ type PurgeReason int8
 const (
 	PurgeExpired        PurgeReason = iota // it is skipped unless it has expired by the clock of the controller too
 	PurgeRequested                         // by an operator; its objects are deleted next
-	PurgeObjectsDeleted                    // that is done
+	PurgeObjectsDeleted                    // the store has no object of a purged or an expired topic
 )
 
 // PurgeTopics is the input of [UndeleteCommands.PurgeTopics].
@@ -119,7 +121,7 @@ type UndeleteTopicRecord struct {
 	LeaderEpoch int32 // see [Topic.UndeletedEpoch]
 }
 
-// PurgeTopicRecord removes a [DeletedTopic] with its keys, if there is one.
+// PurgeTopicRecord removes a [DeletedTopic] with its keys or an [ExpiredTopic], if there is one.
 type PurgeTopicRecord struct {
 	ID protocol.UUID
 	// AwaitsObjectDeletion adds the id to [Image.PurgedTopics]. Otherwise the id leaves that list.
@@ -228,7 +230,7 @@ func (m *Image) deletedTopicRecords(yield func(Record) bool) bool {
 			return false
 		}
 	}
-	return true
+	return m.expiredTopicRecords(yield)
 }
 
 // ConfigRecords returns the records that give the settings of the deleted topic to the topic with a name.
@@ -286,9 +288,12 @@ func (d *Draft) purgeTopic(r *PurgeTopicRecord) error {
 	if d.Topic(r.ID) != nil {
 		return fmt.Errorf("%w: purge of the live topic %s", ErrRecordDoesNotFit, r.ID)
 	}
+	kept := d.next.deleted.get(r.ID)
 	d.forgetDeleted(r.ID)
 	if r.AwaitsObjectDeletion {
 		d.next.purged = append(slices.Clip(d.next.purged), r.ID)
+	} else if kept != nil {
+		d.addExpired(kept.Topic)
 	}
 	return nil
 }
@@ -298,6 +303,9 @@ func (d *Draft) forgetDeleted(id protocol.UUID) {
 	if d.next.deleted.get(id) != nil {
 		d.setDeleted(id, nil)
 		d.removeKeys(id)
+	}
+	if d.next.expired.get(id) != nil {
+		removeEntry(&d.next.expired, id, d.token)
 	}
 	if i := slices.Index(d.next.purged, id); i >= 0 {
 		d.next.purged = slices.Concat(d.next.purged[:i], d.next.purged[i+1:])
@@ -332,12 +340,15 @@ func (d *Draft) writableKeyOwner(id protocol.UUID) *Topic {
 	return kept.Topic
 }
 
-// forgetObjectStore removes what the deleted and the purged topics have in an object store that the cluster has left.
+// forgetObjectStore removes what the deleted, expired and purged topics have in an object store that the cluster has left.
 func (d *Draft) forgetObjectStore() {
 	for _, old := range slices.Collect(d.next.deleted.all()) {
 		kept := new(*old)
 		kept.RemoteLogs = nil
 		d.setDeleted(kept.Topic.ID, kept)
+	}
+	for _, t := range d.next.ExpiredTopics() {
+		d.forgetDeleted(t.ID)
 	}
 	d.next.purged = nil
 }

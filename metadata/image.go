@@ -43,6 +43,7 @@ type Image struct {
 	// See deleted_topic.go.
 	deleted      persistentMap[protocol.UUID, DeletedTopic]
 	deletedBytes int64
+	expired      persistentMap[protocol.UUID, ExpiredTopic]
 	purged       []protocol.UUID
 
 	// See secrets.go.
@@ -82,6 +83,7 @@ func EmptyImage() *Image {
 		tokens:     newPersistentMap(func(t *DelegationToken) string { return t.ID }, hashString),
 		sealed:     newPersistentMap(func(r *SealedRecord) SecretID { return r.ID }, hashComparable[SecretID]),
 		remoteLogs: newPersistentMap(func(l *RemoteLog) PartitionID { return l.PartitionID }, hashComparable[PartitionID]),
+		expired:    newPersistentMap(func(t *ExpiredTopic) protocol.UUID { return t.ID }, hashUUID),
 		deleted:    newPersistentMap(func(d *DeletedTopic) protocol.UUID { return d.Topic.ID }, hashUUID),
 		intern:     newInterner(),
 	}

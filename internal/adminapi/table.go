@@ -18,6 +18,8 @@ func Methods() []*Info {
 		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		DeletedTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
 		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info, LowerKeptPositions.Info, GroupsBeyondEnds.Info(),
+		DeletedTopics.Info(), PurgeableTopics.Info(), KeptLogs.Info, AllKeptLogs.Info, KeptPositions.Info(), UsersOfTopics.Info,
+		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info,
 		Clients.Info(), TopicTraffic.Info,
 		LagSeconds.Info, Backlogs.Info,
 		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info,
@@ -146,6 +148,11 @@ var (
 var (
 	DeletedTopics = newPaged[DeletedTopicsQuestion](Info{
 		Name: "topic.deleted", Doc: "the topics that can be undeleted",
+		OnCluster: all(acl.Describe), Filters: []Permission{{acl.Describe, acl.TopicResource}},
+	}, nil, DeletedTopic.key)
+
+	PurgeableTopics = newPaged[DeletedTopicsQuestion](Info{
+		Name: "topic.purgeable", Doc: "the deleted topics, also those of which only objects may be left",
 		OnCluster: all(acl.Describe), Filters: []Permission{{acl.Describe, acl.TopicResource}},
 	}, nil, DeletedTopic.key)
 

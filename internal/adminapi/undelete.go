@@ -22,6 +22,8 @@ type DeletedTopic struct {
 	SumOfEnds int64 `json:"sumOfEndOffsets"`
 	// IsLost is true for a tiered topic after the cluster has left its object store.
 	IsLost bool `json:"lost,omitempty"`
+	// IsExpired marks a [metadata.ExpiredTopic], which has only Name and ID.
+	IsExpired bool `json:"expired,omitempty"`
 }
 
 func (d DeletedTopic) key() string { return fmt.Sprintf("%s %019d %s", d.Name, d.DeletedMs, d.ID) }

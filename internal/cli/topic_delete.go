@@ -271,7 +271,7 @@ func describeKeeping(d adminapi.DeletedTopic) string {
 
 // purge is `topic delete --purge`.
 func (d topicDeletion) purge(ctx context.Context, a *admin, names []string, patterns []topicPattern) error {
-	byName, err := findDeleted(ctx, a, names, patterns)
+	byName, err := findDeleted(ctx, a.PurgeableTopics, names, patterns)
 	if err != nil {
 		return err
 	}

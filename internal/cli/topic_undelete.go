@@ -131,11 +131,12 @@ func (a *admin) stepContext() (context.Context, context.CancelFunc) {
 }
 
 // findDeleted returns the deleted topics by name, the oldest deletion first. With a pattern it returns all.
-func findDeleted(ctx context.Context, a *admin, names []string, patterns []topicPattern) (map[string][]adminapi.DeletedTopic, error) {
+func findDeleted(ctx context.Context, list func(context.Context, ...string) ([]adminapi.DeletedTopic, error), names []string,
+	patterns []topicPattern) (map[string][]adminapi.DeletedTopic, error) {
 	if len(patterns) > 0 {
 		names = nil
 	}
-	deleted, err := a.CurrentDeletedTopics(ctx, names...)
+	deleted, err := list(ctx, names...)
 	byName := map[string][]adminapi.DeletedTopic{}
 	for _, d := range deleted {
 		byName[d.Name] = append(byName[d.Name], d)
@@ -163,7 +164,7 @@ type topicUndeletion struct {
 }
 
 func (o *undeleteFlags) planTopics(ctx context.Context, a *admin, names []string, patterns []topicPattern) (all []undeletion, _ error) {
-	deleted, err := findDeleted(ctx, a, names, patterns)
+	deleted, err := findDeleted(ctx, a.CurrentDeletedTopics, names, patterns)
 	if err != nil {
 		return nil, err
 	}
@@ -538,6 +539,10 @@ func listDeletedTopics(ctx context.Context, a *admin) error {
 func showDeletedTopics(e *env, deleted []adminapi.DeletedTopic) error {
 	t := newTable("NAME", "ID", ">PARTITIONS", ">OFFSETS", "DELETED", "FILES KEPT UNTIL", "REMOTE KEPT UNTIL")
 	for _, d := range deleted {
+		if d.IsExpired {
+			t.addRow(d.Name, d.ID, "-", "-", "-", "gone", "a garbage collection")
+			continue
+		}
 		files, remote := ops.KeptUntil(d, formatTimestamp)
 		t.addRow(d.Name, d.ID, formatNumber(d.Partitions), formatNumber(d.Offsets), formatTimestamp(d.DeletedMs), files, cmp.Or(remote, "-"))
 	}

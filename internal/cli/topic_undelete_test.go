@@ -484,6 +484,21 @@ func TestObjectsOfADeletedTopicStayUntilItExpires(t *testing.T) {
 	testkit.Eventually(t, "the deletion of the objects", func() bool { return countObjects(store) == 0 })
 }
 
+func TestPurgeReachesTheObjectsOfATopicThatIsNotKept(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	b := startTiered(t, "barnabas.remote.storage.url=file://"+store)
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "old", "-p", "1")
+	o.run(0, "produce", "old", "one")
+	awaitOffload(t, b, "old")
+	o.expect("it cannot be undeleted", o.run(0, "topic", "delete", "old"))
+	o.expect("a garbage collection", o.run(0, "topic", "delete", "--purge", "old"))
+	o.run(0, "topic", "delete", "--purge", "old", "-x")
+	testkit.Eventually(t, "the deletion of the objects", func() bool { return countObjects(store) == 0 })
+	o.expect("no deleted topic matches", o.run(1, "topic", "delete", "--purge", "old", "-x"))
+}
+
 func TestPurgeDeletesFilesAndObjectsAtOnce(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()

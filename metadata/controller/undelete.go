@@ -302,7 +302,7 @@ func (c *Controller) PurgeTopics(m *metadata.Image, cmd metadata.PurgeTopics) (r
 				records = append(records, &metadata.PurgeTopicRecord{ID: id})
 			}
 		case metadata.PurgeObjectsDeleted:
-			if slices.Contains(m.PurgedTopics(), id) {
+			if d == nil && m.TopicByID(id) == nil {
 				records = append(records, &metadata.PurgeTopicRecord{ID: id})
 			}
 		case metadata.PurgeRequested:

@@ -98,6 +98,7 @@ func (c *fixture) calls() []call {
 		forTopics(adminapi.RemoteSummaries, c.topics.names(), times(c.topics.prefix, brokerCount*c.tiered)),
 		single(adminapi.RemoteStatus, none, times(`"owned"`, brokerCount)),
 		paged(adminapi.RemoteLosses, none),
+		paged(adminapi.PurgeableTopics, adminapi.DeletedTopicsQuestion{}),
 		paged(adminapi.DeletedTopics, adminapi.DeletedTopicsQuestion{}),
 		single(adminapi.AllKeptLogs, adminapi.DeletedTopicsQuestion{}),
 		forTopics(adminapi.UsersOfTopics, c.topics.names()),

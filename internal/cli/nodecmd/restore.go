@@ -160,7 +160,11 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 				brokers[id] = true
 			}
 		}
-		fmt.Fprintf(table, "%s\t%d of %d\t%d\t%s\n", t.Name, len(times), len(t.Partitions), size, describeBound(times, c.Missing[t.Name]))
+		bound := describeBound(times, c.Missing[t.Name])
+		if c.Purged[t.Name] {
+			bound = "PURGED: it was deleted later, and its objects are gone"
+		}
+		fmt.Fprintf(table, "%s\t%d of %d\t%d\t%s\n", t.Name, len(times), len(t.Partitions), size, bound)
 	}
 	_ = table.Flush()
 	_ = cli.WriteDropped(w, "\nLOST are", c.Lost)

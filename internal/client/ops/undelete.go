@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +23,19 @@ func DeletedTopics(ctx context.Context, broker kmsg.Requestor, names ...string) 
 // CurrentDeletedTopics is [DeletedTopics] for a command that decides by the result. It fails at a broker whose metadata may be old.
 func (a *Admin) CurrentDeletedTopics(ctx context.Context, names ...string) ([]adminapi.DeletedTopic, error) {
 	return listDeletedTopics(ctx, a.target, adminapi.DeletedTopicsQuestion{MustBeCurrent: true}, names)
+}
+
+// PurgeableTopics is [Admin.CurrentDeletedTopics] with the topics of which only objects may be left. It may return further names.
+func (a *Admin) PurgeableTopics(ctx context.Context, names ...string) ([]adminapi.DeletedTopic, error) {
+	question := adminapi.DeletedTopicsQuestion{MustBeCurrent: true}
+	if len(names) <= adminapi.MaxTopics {
+		question.Names = names
+	}
+	deleted, err := adminapi.PurgeableTopics.All(ctx, a.target, question)
+	if errors.Is(err, adminapi.ErrNotSupported) {
+		return a.CurrentDeletedTopics(ctx, names...)
+	}
+	return deleted, wrapCallError(err, "cannot list the deleted topics")
 }
 
 func listDeletedTopics(ctx context.Context, broker kmsg.Requestor, question adminapi.DeletedTopicsQuestion, names []string) ([]adminapi.DeletedTopic, error) {

@@ -48,6 +48,8 @@ func partitionPrefix(p metadata.PartitionID) string {
 	return fmt.Sprintf("%s%x/%08x/", dataPrefix, p.TopicID[:], p.Partition)
 }
 
+func topicPrefix(id protocol.UUID) string { return fmt.Sprintf("%s%x/", dataPrefix, id[:]) }
+
 // objectName is what the key of a remote segment or a manifest says. Its offsets are those of the whole object.
 // The key has them so that the garbage collection can judge an object that no metadata describes, without reading it.
 type objectName struct {

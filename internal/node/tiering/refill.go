@@ -158,7 +158,7 @@ func (s partitionStore) readBackup(ctx context.Context, remote *metadata.RemoteL
 			}
 			group, size = nil, 0
 		}
-		group, size = append(group, o), size+memory
+		group, size = append(group, o.Cut(remote.StartOffset, o.EndOffset)), size+memory
 	}
 	return s.visitSegments(ctx, group, visit)
 }

@@ -51,6 +51,8 @@ type Contents struct {
 	Missing map[string][]string
 	// Lost has the offsets that the image gives up for that reason, by topic and partition.
 	Lost []ops.Dropped
+	// Purged has the topics that were deleted later, and whose objects are gone. They are in Lost, and not in Missing.
+	Purged map[string]bool
 
 	// Incomplete is the key of an object that a newer snapshot needs and the store lacks, or "".
 	Incomplete     string
@@ -187,7 +189,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 	if err != nil {
 		return nil, err
 	}
-	contents := &Contents{Image: s.image, Time: s.time, Missing: map[string][]string{}, missingSinceMs: n.timeMs}
+	contents := &Contents{Image: s.image, Time: s.time, Missing: map[string][]string{}, Purged: map[string]bool{}, missingSinceMs: n.timeMs}
 	earlier := r.historyOf(view, n, s.image)
 	var mu sync.Mutex
 	shortened := map[metadata.PartitionID]*metadata.RemoteLog{}
@@ -196,7 +198,11 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 		if err != nil || len(losses) == 0 {
 			return err
 		}
-		if remote.Backup == nil {
+		isPurged, err := r.isPurged(ctx, earlier, view.restorable()[0], remote.PartitionID)
+		if err != nil {
+			return err
+		}
+		if remote.Backup == nil && !isPurged {
 			if remote, losses, err = r.fillLosses(ctx, earlier, s.image, *remote, losses); err != nil {
 				return err
 			}
@@ -206,6 +212,10 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 		shortened[remote.PartitionID] = withoutLosses(*remote, losses)
 		topic := s.image.TopicByID(remote.TopicID).Name
 		contents.Lost = append(contents.Lost, givenUp(topic, remote, losses)...)
+		if isPurged {
+			contents.Purged[topic] = true
+			return nil
+		}
 		for _, l := range losses {
 			contents.Missing[topic] = append(contents.Missing[topic], ObjectKey(remote.PartitionID, l.object))
 			contents.missingSinceMs = min(contents.missingSinceMs, l.object.TimeMs)
@@ -233,6 +243,25 @@ func (r Restorer) inspectSnapshot(ctx context.Context, view storeView, n snapsho
 	}
 	contents.Image, _ = draft.Finish(0)
 	return contents, nil
+}
+
+// isPurged reports whether the newest snapshot explains why a partition lacks objects: its topic is being purged, or is forgotten
+// and has none left. An earlier snapshot would then bring back no more of it, and less of all other topics.
+func (r Restorer) isPurged(ctx context.Context, h *history, newest snapshotName, id metadata.PartitionID) (bool, error) {
+	if newest.Size > maxRestoreSize || newest.Key == h.witness {
+		return false, nil
+	}
+	image, err := h.image(ctx, newest)
+	switch topic := id.TopicID; {
+	case image == nil:
+		return false, err
+	case slices.Contains(image.PurgedTopics(), topic):
+		return true, nil
+	case image.TopicByID(topic) != nil, image.DeletedTopic(topic) != nil, image.ExpiredTopic(topic) != nil:
+		return false, nil
+	}
+	hasObjects, err := hasObjectsUnder(ctx, r.ObjectStore, partitionPrefix(id))
+	return !hasObjects, err
 }
 
 // sortedRemoteLogs returns the remote logs that have objects, in the order of their topics.

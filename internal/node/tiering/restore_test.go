@@ -356,3 +356,43 @@ func TestMissingObjectThatOverlapsAKnownLossIsANewLoss(t *testing.T) {
 		t.Errorf("%+v, %v", losses, err)
 	}
 }
+
+func TestPurgeSetsNoRestoreBack(t *testing.T) {
+	p, id := newTieredPartition(t, false), ordersID.TopicID
+	p.must(p.passMinutes(2))
+	p.copyAndCheckpoint()
+	r := p.restorer()
+	r.Before = p.now
+	p.now = p.now.Add(time.Minute)
+	p.record(&metadata.RemoveTopicRecord{ID: id}, &metadata.PurgeTopicRecord{ID: id, AwaitsObjectDeletion: true})
+	_, err := p.DeleteObjectsOf(t.Context(), id, p.image.Load().Version())
+	p.must(err)
+	for _, when := range []string{"during", "after"} {
+		c, err := r.Inspect(t.Context())
+		p.must(err)
+		if c.Incomplete != "" || len(c.Missing) > 0 || !c.Purged["orders"] || len(c.Lost) != 1 {
+			t.Errorf("%s the purge: %+v", when, c)
+		}
+		p.record(&metadata.PurgeTopicRecord{ID: id})
+		p.must(p.passMinute())
+	}
+}
+
+func TestNameOfAnExpiredTopicOutlivesItsObjects(t *testing.T) {
+	p, ids := newTieredPartition(t, true), []protocol.UUID{ordersID.TopicID}
+	p.copyAndCheckpoint()
+	p.record(&metadata.KeepTopicRecord{ID: ids[0]}, &metadata.RemoveTopicRecord{ID: ids[0]})
+	p.record(&metadata.PurgeTopicRecord{ID: ids[0]}, &metadata.TopicRecord{Name: "orders", ID: protocol.UUID{2}})
+	for _, want := range []int{1, 0} {
+		empty, err := p.TopicsWithoutObjects(t.Context(), ids)
+		p.must(err)
+		records, err := p.decider.PurgeTopics(p.image.Load(), metadata.PurgeTopics{IDs: empty, Reason: metadata.PurgeObjectsDeleted})
+		p.must(err)
+		p.record(records...)
+		if got := p.image.Load().ExpiredTopics(); len(got) != want {
+			t.Fatalf("%d expired topics, want %d", len(got), want)
+		}
+		_, err = p.sweep()
+		p.must(err)
+	}
+}

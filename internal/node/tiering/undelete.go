@@ -2,7 +2,7 @@ package tiering
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"sort"
 	"sync"
@@ -242,6 +242,41 @@ func (m *Manager) PrepareExtensions(ctx context.Context, dropped []*DroppedRecor
 	return extensions, rejection(err)
 }
 
+// TopicsWithoutObjects returns those of the topics for which the cluster's own store lists no object.
+func (m *Manager) TopicsWithoutObjects(ctx context.Context, topics []protocol.UUID) (empty []protocol.UUID, _ error) {
+	if m.opts.Store == nil {
+		return nil, ErrNoStore
+	}
+	if err := m.checkOwnership(ctx); err != nil {
+		return nil, unlessIntended(err)
+	}
+	for _, id := range topics {
+		hasObjects, err := hasObjectsUnder(ctx, m.opts.Store, topicPrefix(id))
+		if err != nil {
+			return nil, err
+		}
+		if !hasObjects {
+			empty = append(empty, id)
+		}
+	}
+	return empty, nil
+}
+
+// hasObjectsUnder reports whether the store lists a remote segment or a manifest under prefix.
+func hasObjectsUnder(ctx context.Context, store objectstore.Store, prefix string) (isFound bool, _ error) {
+	err := store.Scan(ctx, prefix, func(o objectstore.Object) error {
+		if _, _, isOurs := parseObjectKey(o.Key); !isOurs {
+			return nil
+		}
+		isFound = true
+		return errors.New("one object is enough")
+	})
+	if isFound {
+		return true, nil
+	}
+	return false, err
+}
+
 // DeleteObjectsOf deletes the objects of a purged topic, and reports whether a list of the store had none. version is that
 // of an image with the purge. Unless the newest metadata snapshot is as new, it first writes one, so that a restore needs none of them.
 func (m *Manager) DeleteObjectsOf(ctx context.Context, topic protocol.UUID, version int64) (isDone bool, _ error) {
@@ -267,7 +302,7 @@ func (m *Manager) DeleteObjectsOf(ctx context.Context, topic protocol.UUID, vers
 		}
 		return s.deleteGarbage(ctx)
 	}
-	err := m.opts.Store.Scan(ctx, fmt.Sprintf("%s%x/", dataPrefix, topic[:]), func(o objectstore.Object) error {
+	err := m.opts.Store.Scan(ctx, topicPrefix(topic), func(o objectstore.Object) error {
 		if _, _, isOurs := parseObjectKey(o.Key); !isOurs {
 			return nil
 		}

@@ -233,8 +233,8 @@ func (s *Service) purgeTopic(ctx context.Context, may adminapi.Filter, in admina
 	if err != nil {
 		return result, err
 	}
-	d := before.DeletedTopic(id)
-	if d != nil && d.Topic.Name != in.Name {
+	d, expired := before.DeletedTopic(id), before.ExpiredTopic(id)
+	if (d != nil && d.Topic.Name != in.Name) || (expired != nil && expired.Name != in.Name) {
 		return result, protocol.Errorf(protocol.ErrInvalidRequest, "The deleted topic with this id has another name.")
 	}
 	if err := s.Store.PurgeTopics(ctx, metadata.PurgeTopics{IDs: []protocol.UUID{id}, Reason: metadata.PurgeRequested}); err != nil {

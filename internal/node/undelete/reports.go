@@ -44,6 +44,22 @@ func selectDeleted(image *metadata.Image, in adminapi.DeletedTopicsQuestion) map
 	return selected
 }
 
+// listPurgeable adds the expired topics to the result of listDeleted. It reads them last, so it misses none that expires in between.
+func (s *Service) listPurgeable(ctx context.Context, may adminapi.Filter, in adminapi.DeletedTopicsQuestion) ([]adminapi.DeletedTopic, error) {
+	all, err := s.listDeleted(ctx, may, in)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(slices.Values(in.Names))
+	for _, t := range s.Store.Image().ExpiredTopics() {
+		_, isNamed := slices.BinarySearch(names, t.Name)
+		if (isNamed || len(names) == 0) && may(acl.Describe, acl.Topic(t.Name)) {
+			all = append(all, adminapi.DeletedTopic{Name: t.Name, ID: t.ID.String(), IsExpired: true})
+		}
+	}
+	return all, nil
+}
+
 // listDeleted takes its figures from the plans, so it promises no file that is gone.
 func (s *Service) listDeleted(ctx context.Context, may adminapi.Filter, in adminapi.DeletedTopicsQuestion) (all []adminapi.DeletedTopic, _ error) {
 	if err := s.Store.Supports(metadata.Undelete); err != nil {

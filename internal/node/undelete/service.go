@@ -27,6 +27,8 @@ const (
 	retryInterval = 30 * time.Second
 	// maxExpiredAtOnce bounds one command of the controller.
 	maxExpiredAtOnce = 1000
+	// The store is asked for the objects of an expired topic after uploadWait, when no upload is under way, and then in each listInterval.
+	uploadWait, listInterval = time.Minute, time.Hour
 )
 
 // Service is the work of one broker. All fields are required, and constant. Any goroutine may call its methods.
@@ -50,11 +52,14 @@ type Service struct {
 	Logger          *slog.Logger
 
 	deleting sync.Mutex // held while kept logs are deleted, so that a report comes after their files are gone
+
+	listAt map[protocol.UUID]time.Time // when each expired topic is due; only forgetNames uses it
 }
 
 // Register adds the handlers of the service's methods.
 func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.DeletedTopics, s.listDeleted)
+	adminapi.HandlePaged(mux, adminapi.PurgeableTopics, s.listPurgeable)
 	adminapi.Handle(mux, adminapi.KeptLogs, s.reportKeptLogs)
 	adminapi.Handle(mux, adminapi.AllKeptLogs, s.reportAllKeptLogs)
 	adminapi.HandlePaged(mux, adminapi.KeptPositions, s.reportPositions)
@@ -76,8 +81,9 @@ func (s *Service) WriteMetrics(*exposition.Writer, bool) {}
 // no other.
 func (s *Service) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.repeat(ctx, "expiry", s.forgetExpired) })
-	tasks.Go(func() { s.repeat(ctx, "purge of objects", s.deletePurgedObjects) })
+	tasks.Go(func() { s.repeat(ctx, "expiry", checkInterval, s.forgetExpired) })
+	tasks.Go(func() { s.repeat(ctx, "purge of objects", checkInterval, s.deletePurgedObjects) })
+	tasks.Go(func() { s.repeat(ctx, "expiry of names", retryInterval, s.forgetNames) })
 	for pace.Sleep(ctx, checkInterval) == nil {
 		s.deleteKeptLogs()
 	}
@@ -85,10 +91,10 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // repeat runs a task whenever this broker is in charge.
-func (s *Service) repeat(ctx context.Context, name string, task func(context.Context) error) {
-	pause := checkInterval
+func (s *Service) repeat(ctx context.Context, name string, interval time.Duration, task func(context.Context) error) {
+	pause := interval
 	for pace.Sleep(ctx, pause) == nil {
-		pause = checkInterval
+		pause = interval
 		if !s.InCharge() {
 			continue
 		}
@@ -118,6 +124,30 @@ func (s *Service) forgetExpired(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, retryInterval)
 	defer cancel()
 	return s.Store.PurgeTopics(ctx, metadata.PurgeTopics{IDs: ids, Reason: metadata.PurgeExpired})
+}
+
+// forgetNames removes the expired topics that have no object in the store.
+func (s *Service) forgetNames(ctx context.Context) error {
+	now, listAt := s.Now(), map[protocol.UUID]time.Time{}
+	var due []protocol.UUID
+	for _, t := range s.Store.Image().ExpiredTopics() {
+		at, isKnown := s.listAt[t.ID]
+		if !isKnown {
+			at = now.Add(uploadWait)
+		} else if now.After(at) && len(due) < maxExpiredAtOnce {
+			at, due = now.Add(listInterval), append(due, t.ID)
+		}
+		listAt[t.ID] = at
+	}
+	s.listAt = listAt
+	if len(due) == 0 {
+		return nil
+	}
+	empty, err := s.Tiering.TopicsWithoutObjects(ctx, due)
+	if len(empty) == 0 {
+		return err
+	}
+	return s.Store.PurgeTopics(ctx, metadata.PurgeTopics{IDs: empty, Reason: metadata.PurgeObjectsDeleted})
 }
 
 // deletePurgedObjects ends the purge of a topic only after a list without objects, because an upload may have been under way.
