@@ -191,7 +191,8 @@ func (d *Directory) verify(ctx context.Context, c credential, prove func(*link, 
 		v.who, err = l.readPrincipal(&d.options, e, c.withPrimaryGroup)
 		return err
 	})
-	if last := d.fault.Load(); isIncomplete(err) {
+	last := d.fault.Load()
+	if isIncomplete(err) {
 		d.fault.Store(&recentFault{recentRejection{err, d.now()}, c.user})
 	} else if err == nil && last != nil && last.user == c.user {
 		d.fault.CompareAndSwap(last, nil)
