@@ -28,7 +28,7 @@ func TestDistinguishedNamesCompareAsInADirectory(t *testing.T) {
 		{"role=Ops", "role=ops", false},
 	} {
 		who, _ := auth.User("a").WithGroups([]string{tt.ofLogin})
-		if forwarded, err := who.WithGroups(who.GroupNames()); err != nil || forwarded != who {
+		if forwarded, err := who.WithForwardedGroups(who.GroupsToForward()); err != nil || forwarded != who {
 			t.Errorf("%q becomes %q at the next broker: %v", who.Groups, forwarded.Groups, err)
 		}
 		list, _ := ParseGroups("listed=Group:" + tt.inACL)
@@ -39,6 +39,19 @@ func TestDistinguishedNamesCompareAsInADirectory(t *testing.T) {
 			if a.Authorize(who, netip.Addr{}, Read, Topic("t")).Denied() != tt.isSame || a.Snapshot().Apply(nil, acls).Len() != 0 {
 				t.Errorf("%+v fails with a Deny for %s", tt, principal)
 			}
+		}
+	}
+}
+
+func TestDenyOutlastsTheDeletionOfAnotherSpelling(t *testing.T) {
+	who, _ := auth.User("a").WithGroups([]string{"cn=Ops,dc=x"})
+	acls := []Binding{{TopicResource, "t", Literal, "Group:cn=ops,dc=x", "*", Read, Deny}, {TopicResource, "t", Literal, "Group:CN=OPS,dc=x", "*", Read, Deny},
+		{TopicResource, "t", Literal, "User:*", "*", Read, Allow}}
+	for i := range 2 {
+		a := NewStandardAuthorizer(Options{})
+		a.Swap(a.Snapshot().Apply(acls, nil).Apply(nil, acls[i:i+1]))
+		if !a.Authorize(who, netip.Addr{}, Read, Topic("t")).Denied() {
+			t.Errorf("the deletion of %s has removed both", acls[i].Principal)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (p Principal) LinkedAccount() (Principal, bool) {
 	return Principal{Type: AccountType, Name: name}, true
 }
 
-// WithForwardedGroups returns p with a value of [Principal.Groups] that another node has sent.
+// WithForwardedGroups returns p with the [Principal.GroupsToForward] that another node has sent.
 func (p Principal) WithForwardedGroups(groups string) (Principal, error) {
 	p.Groups = groups
 	if account, isLinked := p.LinkedAccount(); isLinked {

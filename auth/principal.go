@@ -23,6 +23,13 @@ type Principal struct {
 // GroupSeparator stands between the names in [Principal.Groups].
 const GroupSeparator = "\n"
 
+// spellingsMark begins the last item of [Principal.Groups] if a name was not in its normal form. That item has all names as the
+// login spelled them, joined by spellingSeparator. It matches no group, because it has control characters.
+const (
+	spellingSeparator = "\r"
+	spellingsMark     = GroupSeparator + spellingSeparator
+)
+
 // The limits on the groups of one login. Active Directory allows an account about 1,000.
 const (
 	MaxGroups      = 2048
@@ -32,20 +39,35 @@ const (
 // WithGroups returns p with the named groups in the place of its own. It fails if there are too many or a name is invalid.
 // It never leaves a group out, because an ACL may deny something to that group. Each gets its [NormalGroupName].
 func (p Principal) WithGroups(names []string) (Principal, error) {
-	names = slices.Clone(names)
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	spellings := strings.Join(names, spellingSeparator)
+	if len(names) > MaxGroups || len(spellings) > MaxGroupsBytes {
+		return Principal{}, fmt.Errorf("there are %d groups with %d bytes; the limits are %d and %d", len(names), len(spellings), MaxGroups, MaxGroupsBytes)
+	}
+	normal := make([]string, len(names))
 	for i, name := range names {
 		if name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 			return Principal{}, fmt.Errorf("%.100q is not a valid name of a group", name)
 		}
-		names[i] = NormalGroupName(name)
+		normal[i] = NormalGroupName(name)
 	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	p.Groups = strings.Join(names, GroupSeparator)
-	if len(names) > MaxGroups || len(p.Groups) > MaxGroupsBytes {
-		return Principal{}, fmt.Errorf("there are %d groups with %d bytes; the limits are %d and %d", len(names), len(p.Groups), MaxGroups, MaxGroupsBytes)
+	slices.Sort(normal)
+	normal = slices.Compact(normal)
+	p.Groups = strings.Join(normal, GroupSeparator)
+	if !slices.Equal(normal, names) {
+		p.Groups += spellingsMark + spellings
 	}
 	return p, nil
+}
+
+// GroupsToForward returns the groups for another node. They are spelled as in the login, because an earlier version compares them
+// with its ACLs byte by byte. Such a version rejects a principal with a linked account.
+func (p Principal) GroupsToForward() string {
+	_, spellings, hasSpellings := strings.Cut(p.Groups, spellingsMark)
+	if !hasSpellings || strings.HasPrefix(p.Groups, linkMark) {
+		return p.Groups
+	}
+	return strings.ReplaceAll(spellings, spellingSeparator, GroupSeparator)
 }
 
 // WithoutGroups returns the part of p that is the same in all logins of the user.
@@ -53,7 +75,7 @@ func (p Principal) WithoutGroups() Principal { return Principal{Type: p.Type, Na
 
 // GroupNames returns the names in [Principal.Groups].
 func (p Principal) GroupNames() []string {
-	names := p.Groups
+	names, _, _ := strings.Cut(p.Groups, spellingsMark)
 	if strings.HasPrefix(names, linkMark) {
 		_, names, _ = strings.Cut(names, GroupSeparator)
 	}
