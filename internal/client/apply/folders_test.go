@@ -102,3 +102,15 @@ func TestTrustedFilesNameAnyFile(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestMisspelledDenyStopsNoStart(t *testing.T) {
+	checkout(t, map[string]string{"kafka/a.yaml": "acls: [{principal: 'Account:a@x', deny: true, operations: [Read], topics: [t]}]"})
+	s := Sources{Paths: []string{"kafka"}, Getenv: noVariables}
+	if _, err := Read(s); err == nil {
+		t.Error("the command accepts the Deny")
+	}
+	s.AreTrusted = true
+	if d, err := Read(s); err != nil || len(d.Warnings) != 1 || len(d.ACLs) != 1 {
+		t.Errorf("a start reads %+v: %v", d, err)
+	}
+}

@@ -49,6 +49,8 @@ func deniesNothing(b *acl.Binding) string {
 	switch {
 	case b.Permission != acl.Deny:
 		return ""
+	case strings.HasSuffix(b.Principal, "*") && b.Principal != acl.WildcardPrincipal:
+		return acl.PrincipalMistake(b.Principal)
 	case isNamedTopic && !canBeginTopic(b.ResourceName):
 		return topicForm
 	case b.PatternType == acl.Prefixed && b.ResourceName == acl.Wildcard:
@@ -56,7 +58,7 @@ func deniesNothing(b *acl.Binding) string {
 	case !isHost(b.Host):
 		return hostForm
 	}
-	return acl.PrincipalMistake(b.Principal)
+	return ""
 }
 
 // checkDeniedOperations rejects a denial if no request needs one of its operations on that type of resource.

@@ -42,13 +42,15 @@ type Sources struct {
 	Stdin  io.Reader
 	Getenv func(string) string
 	// AreTrusted lets the files name any other file. Without it they can name only files in the directories of Paths, and
-	// passwords in the directory of secrets.
+	// passwords in the directory of secrets. It is for the files of a start, so it also makes a Deny for a misspelled group or
+	// account a warning: a broker that has started with them must start after an upgrade.
 	AreTrusted bool
 }
 
 // Read reads the files and the schemas that they name, but no passwords. If anything is wrong, the error is [Problems].
 func Read(s Sources) (*Declaration, error) {
 	r := newReader(s.Getenv(secretsDirVariable))
+	r.isStart = s.AreTrusted
 	if !s.AreTrusted {
 		var err error
 		if r.folders, err = newFolders(s.Paths, r.secretsDir); err != nil {
@@ -92,6 +94,7 @@ type reader struct {
 	strimziCluster Value            // the first label strimzi.io/cluster
 	aclCount       int              // with those that are declared again
 	schemaBytes    int              // read from files
+	isStart        bool             // see Sources.AreTrusted
 }
 
 func newReader(secretsDir string) *reader {
@@ -356,6 +359,13 @@ func (r *reader) addACL(at Position, b acl.Binding) bool {
 	if reason := deniesNothing(&b); reason != "" {
 		r.problems.Add(at, "%s", reason)
 		return false
+	}
+	if mistake := acl.PrincipalMistake(b.Principal); mistake != "" && b.Permission == acl.Deny {
+		if !r.isStart {
+			r.problems.Add(at, "%s", mistake)
+			return false
+		}
+		r.Warnings.Add(at, "this ACL denies nothing: %s", mistake)
 	}
 	r.seen[b] = at
 	r.ACLs = append(r.ACLs, ACL{at, b})
