@@ -19,7 +19,7 @@ import (
 )
 
 // readPrincipals asks both clusters what the groups and accounts in the source's ACLs mean. A name that a directory cannot check
-// now keeps its entry in wasUnmatched, so that an outage neither closes nor opens a topic.
+// now keeps its entry in wasUnmatched, so that an outage neither closes nor opens a topic. After a restart, the metadata shows what is closed.
 func (s *Service) readPrincipals(ctx context.Context, from sourceBroker, resources []kmsg.DescribeACLsResponseResource,
 	wasUnmatched map[string]bool) (*principalMap, error) {
 	m, isDenied := &principalMap{unmatched: map[string]bool{}}, map[string]bool{}
@@ -71,7 +71,23 @@ func (s *Service) readPrincipals(ctx context.Context, from sourceBroker, resourc
 			m.unmatched[name] = !atSource[name].IsCertain()
 		}
 	}
+	isUnchecked := func(name string) bool { return here[name].IsUnchecked }
+	m.unchecked, m.closed = map[string]bool{}, findClosed(s.Metadata.Image())
+	for principal := range isDenied {
+		m.unchecked[principal] = isUnchecked(principal) || slices.ContainsFunc(membersAt(m.source, principal), isUnchecked)
+	}
 	return m, nil
+}
+
+// findClosed returns the resources that have a Deny of everything for all principals.
+func findClosed(image *metadata.Image) map[acl.Resource]bool {
+	isClosed := map[acl.Resource]bool{}
+	for a := range image.ACLs() {
+		if closing := controller.DenyAll(a); closing.Binding() == a.Binding() {
+			isClosed[acl.Resource{Type: a.ResourceType, Name: a.ResourceName}] = true
+		}
+	}
+	return isClosed
 }
 
 // aclProblems has a sentence for each way in which copied ACLs differ from the source's, with a principal as an example.
@@ -91,15 +107,13 @@ func closedResources(image *metadata.Image, m *metadata.Mirror) []string {
 	if !m.ACLs {
 		return nil
 	}
-	isClosed, denied := map[acl.Resource]bool{}, map[acl.Resource]string{}
+	isClosed, denied := findClosed(image), map[acl.Resource]string{}
 	for a := range image.ACLs() {
 		if a.Permission != acl.Deny || a.PatternType != acl.Literal {
 			continue
 		}
 		r := acl.Resource{Type: a.ResourceType, Name: a.ResourceName}
-		if closing := controller.DenyAll(a); closing.Binding() == a.Binding() {
-			isClosed[r] = true
-		} else if principal := strings.TrimPrefix(a.Principal, unmatchedPrefix); dependsOnSite(principal) {
+		if principal := strings.TrimPrefix(a.Principal, unmatchedPrefix); dependsOnSite(principal) {
 			denied[r] = max(denied[r], principal)
 		}
 	}

@@ -190,6 +190,9 @@ func translateACLs(literal []metadata.ACL, m *principalMap) (copied []metadata.A
 			t.principals, t.problem = m.translate(a.Principal, a.Permission)
 			known[key] = t
 		}
+		if a.Permission == acl.Deny && m.unchecked[a.Principal] && m.closed[acl.Resource{Type: a.ResourceType, Name: a.ResourceName}] {
+			t.problem = cmp.Or(t.problem, uncheckedName)
+		}
 		if t.problem != "" {
 			problems.add(a, t.problem)
 			if a.Permission == acl.Deny {

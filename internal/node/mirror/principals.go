@@ -16,11 +16,12 @@ const unmatchedPrefix = "Source"
 
 // The reasons why an ACL cannot have its effect here, each with its repair. They name no principal, because the status has them.
 const (
-	hiddenList   = "the groups of the source cannot be read: give the mirror's user DescribeConfigs on the source cluster"
-	largeList    = "the members of groups need too many ACLs: give these groups the source's members in " + metadata.PrincipalGroupsKey + " here"
-	takenName    = "a group of the source's logins has the name of one in " + metadata.PrincipalGroupsKey + " here: rename this cluster's group"
-	unknownName  = "no login here has a group or an account that the source denies: configure the source's directory, claims or groups here"
-	weakerLogins = "a way to log in lacks its groups here, and not at the source: configure it as there; `barnabas security report` lists the listeners"
+	hiddenList    = "the groups of the source cannot be read: give the mirror's user DescribeConfigs on the source cluster"
+	largeList     = "the members of groups need too many ACLs: give these groups the source's members in " + metadata.PrincipalGroupsKey + " here"
+	takenName     = "a group of the source's logins has the name of one in " + metadata.PrincipalGroupsKey + " here: rename this cluster's group"
+	unknownName   = "no login here has a group or an account that the source denies: configure the source's directory, claims or groups here"
+	uncheckedName = "the directory here cannot check a name that the source denies: `barnabas acl lint` shows the reason"
+	weakerLogins  = "a way to log in lacks its groups here, and not at the source: configure it as there; `barnabas security report` lists the listeners"
 )
 
 // principalMap decides which principals an ACL of the source gets here. It is pure.
@@ -33,6 +34,9 @@ type principalMap struct {
 	listProblem string
 	// unmatched has the denied principals that a login can have at the source, and not here.
 	unmatched map[string]bool
+	// unchecked has the denied principals that the directory here cannot check now. Their resources stay closed if they are.
+	unchecked map[string]bool
+	closed    map[acl.Resource]bool
 }
 
 func membersAt(site *facts.Summary, group string) []string {
@@ -110,7 +114,12 @@ func (m *principalMap) hasWeakerLogin(who auth.Principal) bool {
 		if m.source != nil && !m.here.HasGroupsFrom(auth.FromLDAP, auth.FromPAC) {
 			return true
 		}
-		return slices.ContainsFunc(m.here.Listeners, func(l facts.Listener) bool { return hasOwnGap(l, source.Listeners) })
+		if slices.ContainsFunc(m.here.Listeners, func(l facts.Listener) bool { return hasOwnGap(l, source.Listeners) }) {
+			return true
+		}
+	}
+	if who.IsAccount() { // unlike a DN or a SID, it cannot come from a token or a certificate
+		return false
 	}
 	isWeaker := func(login, groups string) bool {
 		return source.HasGroupsFrom(groups) && m.here.HasLoginWithout(login, groups) && !source.HasLoginWithout(login, groups)

@@ -24,6 +24,8 @@ func TestTranslatedPrincipalsGrantNoMore(t *testing.T) {
 	untied := facts.Listener{GroupsFrom: tied.GroupsFrom, WithoutDirectoryGroups: []string{auth.MechanismGSSAPI}}
 	tokens := facts.Listener{Logins: []string{auth.MechanismOAuthBearer}}
 	claims := facts.Listener{Logins: tokens.Logins, GroupsFrom: []string{auth.FromToken}}
+	tiedTokens := facts.Listener{Logins: tokens.Logins, GroupsFrom: tied.GroupsFrom}
+	tiedClaims := facts.Listener{Logins: tokens.Logins, GroupsFrom: []string{auth.FromLDAP, auth.FromToken}}
 	twoListeners := site(tied, dn)
 	twoListeners.Listeners = []facts.Listener{{Name: "BROKERS", WithoutDirectoryGroups: untied.WithoutDirectoryGroups}, tied}
 	for name, tt := range map[string]struct {
@@ -46,6 +48,26 @@ func TestTranslatedPrincipalsGrantNoMore(t *testing.T) {
 		m := principalMap{source: tt.source, here: tt.here}
 		if got, problem := m.translate("Group:g", tt.permission); strings.Join(got, " ") != tt.want || problem != tt.problem {
 			t.Errorf("%s: %v, %q", name, got, problem)
+		}
+	}
+	m := principalMap{source: site(tiedClaims), here: site(tiedTokens)}
+	for principal, want := range map[string]string{dn: weakerLogins, "Account:a@X": ""} {
+		if _, problem := m.translate(principal, acl.Deny); problem != want {
+			t.Errorf("%s, with a directory at both sites and claims only at the source: %q", principal, problem)
+		}
+	}
+}
+
+func TestOutageAfterRestartNeitherOpensNorCloses(t *testing.T) {
+	const dn = "Group:cn=g,dc=x"
+	site := siteWithGroup(facts.Listener{GroupsFrom: []string{auth.FromLDAP}})
+	m := principalMap{source: site, here: site, unchecked: map[string]bool{dn: true}, closed: map[acl.Resource]bool{acl.Topic("closed"): true}}
+	resources := []kmsg.DescribeACLsResponseResource{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "*",
+		ACLs: []kmsg.DescribeACLsResponseResourceACL{{Principal: dn, PermissionType: kmsg.ACLPermissionTypeDeny}}}}
+	for topic, closings := range map[string]int{"closed": 1, "open": 0} {
+		copied, problems, err := copiedACLs(resources, map[acl.ResourceType][]string{acl.TopicResource: {topic}}, m)
+		if err != nil || len(copied) != 1+closings || len(problems) != closings {
+			t.Errorf("%s: %v, %v, %v", topic, copied, problems, err)
 		}
 	}
 }
