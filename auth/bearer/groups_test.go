@@ -19,7 +19,7 @@ func TestGroupsFromClaims(t *testing.T) {
 		{"", `"groups":["a"]`, ""},
 		{"groups", `"roles":["a"]`, ""},
 		{"groups roles", `"groups":["b","a"],"roles":["a","c"]`, "a|b|c"},
-		{"groups", `"groups":"CN=Not ops,O=x"`, "CN=Not ops,O=x"},
+		{"groups", `"groups":"CN=Not ops,O=x"`, "cn=not ops,o=x"},
 		{"$.groups $.a.*.roles[*]", `"groups":["a"],"a":{"x":{"roles":["b"]},"y":{"roles":["c"]}}`, "a|b|c"},
 		{"$.groups", `"hasgroups":true`, "rejected"},
 		{"scope", `"scope":"a b"`, "a|b"},
