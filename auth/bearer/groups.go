@@ -42,6 +42,9 @@ func (g GroupClaim) read(claims map[string]any, scopeClaim string) (groups []str
 	if text, ok := value.(string); ok && g.delimiter != "" {
 		value = strings.Split(text, g.delimiter)
 	}
+	if list, ok := value.([]any); ok && g.delimiter != "" {
+		value = flattenAsText(list)
+	}
 	names, err := parseStringList(value)
 	for _, name := range names {
 		switch {
@@ -54,6 +57,21 @@ func (g GroupClaim) read(claims map[string]any, scopeClaim string) (groups []str
 		}
 	}
 	return groups, err
+}
+
+// flattenAsText joins nested lists, and converts integers and booleans to strings. Strimzi accepts tokens with such groups.
+func flattenAsText(list []any) (flat []any) {
+	for _, element := range list {
+		if nested, ok := element.([]any); ok {
+			flat = append(flat, flattenAsText(nested)...)
+			continue
+		}
+		if text, ok := claimpath.Text(element); ok {
+			element = text
+		}
+		flat = append(flat, element)
+	}
+	return flat
 }
 
 // addGroups returns the token with the groups in the named claims. A string is one group, except in the claim for scopes,

@@ -184,6 +184,9 @@ func (v *StrimziValidator) checkClaims(claims map[string]any) error {
 	if v.checksType && kind != "Bearer" {
 		return errors.New("the token's claim typ or token_type is not Bearer, which oauth.check.access.token.type requires")
 	}
+	if scope, _ := claims["scope"].(string); hasRepeatedScope(scope) {
+		return errors.New("the token's scope claim repeats a scope")
+	}
 	if v.check == nil {
 		return nil
 	}
@@ -195,6 +198,12 @@ func (v *StrimziValidator) checkClaims(claims map[string]any) error {
 		return errors.New("the token fails oauth.custom.claim.check")
 	}
 	return nil
+}
+
+// hasRepeatedScope splits like Java's String.split, which keeps empty parts except at the end.
+func hasRepeatedScope(scope string) bool {
+	parts := slices.Sorted(strings.SplitSeq(strings.TrimRight(scope, " "), " "))
+	return len(slices.Compact(parts)) < len(parts)
 }
 
 func (v *StrimziValidator) principal(claims map[string]any) (string, error) {

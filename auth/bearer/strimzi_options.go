@@ -30,12 +30,12 @@ const StrimziPrefix = "oauth."
 // The options of Strimzi's OAuth 0.18, without [StrimziPrefix].
 const (
 	// validatorOptions decide which tokens a listener accepts, and for whom.
-	validatorOptions = `jwks.endpoint.uri jwks.expiry.seconds jwks.refresh.seconds jwks.refresh.min.pause.seconds jwks.ignore.key.use fail.fast
-		server.bearer.token server.bearer.token.location valid.issuer.uri check.issuer check.audience check.access.token.type validation.skip.type.check
+	validatorOptions = `jwks.endpoint.uri jwks.expiry.seconds valid.issuer.uri check.issuer check.audience check.access.token.type validation.skip.type.check
 		custom.claim.check groups.claim groups.claim.delimiter username.claim username.prefix fallback.username.claim fallback.username.prefix
 		force.jsonpath.username.extraction`
 	// connectionOptions say how the issuer is asked for keys or tokens. Those from config.id on have no effect here.
 	connectionOptions = `client.id client.secret token.endpoint.uri scope access.token.location client.assertion.location access.token.is.jwt tokens.not.jwt
+		jwks.refresh.seconds jwks.refresh.min.pause.seconds jwks.ignore.key.use fail.fast server.bearer.token server.bearer.token.location
 		ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.truststore.type ssl.endpoint.identification.algorithm
 		connect.timeout.seconds read.timeout.seconds include.accept.header config.id enable.metrics http.retries http.retry.pause.millis
 		max.token.expiry.seconds ssl.secure.random.implementation crypto.provider.bouncycastle crypto.provider.bouncycastle.position`
@@ -69,6 +69,7 @@ func (o StrimziOptions) CheckNames(isValidator bool) error {
 			return errors.New("oauth.introspection.endpoint.uri: introspection is not supported; use signed JWTs and oauth.jwks.endpoint.uri")
 		case !isIn(allStrimziOptions) && !strings.HasPrefix(name, "sasl.extension."):
 			return fmt.Errorf("the option oauth.%.100s is not supported, and could restrict access: remove it to start without it", name)
+		case strings.HasPrefix(name, "check.") && strings.EqualFold(o[name], "false"): // it restricts nothing
 		case !isValidator && (isIn(validatorOptions) || isIn(introspectionOptions)):
 			return fmt.Errorf("the option oauth.%s would have no effect: it needs sasl.server.callback.handler.class=%s", name, StrimziValidatorClass)
 		}

@@ -43,6 +43,9 @@ func (m *Manager) newMechanism(c *config.Config, listener, name string, file con
 	if isLeftOutOfJAASFile(c, listener, name, file) {
 		return m.newMechanismWithoutUsers(listener, name)
 	}
+	if err := m.checkModuleOptions(c, listener, name, file); err != nil {
+		return preparedMechanism{}, err
+	}
 	switch name {
 	case auth.MechanismPlain:
 		return m.newPlain(c, listener, file)
@@ -130,7 +133,7 @@ func (m *Manager) scramCredential(user string, mechanism metadata.ScramMechanism
 	return credential, true
 }
 
-// loginModuleOptions returns the options of a mechanism's login module. An unsupported option is an error.
+// loginModuleOptions returns the options of a mechanism's login module.
 func loginModuleOptions(c *config.Config, listener, mechanism, module string, file config.JAASFile) (map[string]string, error) {
 	entries, err := c.JAASOf(listener, mechanism, file)
 	if err != nil {
@@ -142,9 +145,6 @@ func loginModuleOptions(c *config.Config, listener, mechanism, module string, fi
 		}
 		options := map[string]string{}
 		for _, o := range e.Options {
-			if err := checkModuleOption(mechanism, o.Name); err != nil {
-				return nil, err
-			}
 			options[o.Name] = o.Value
 		}
 		return options, nil

@@ -10,15 +10,39 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-func TestUnknownOptionStopsEachMechanism(t *testing.T) {
+func TestRestrictingOptionStopsEachMechanism(t *testing.T) {
 	for mechanism, module := range map[string]string{"PLAIN": plainLoginModule, "SCRAM-SHA-256": scramLoginModule, "SCRAM-SHA-512": scramLoginModule,
 		"GSSAPI": kerberosLoginModule, "OAUTHBEARER": bearerLoginModule} {
-		for _, option := range []string{"allowedUsers", "oauth.custom.claim.check", "oauth.check.audience", "oauth.new", requiredScopeOption} {
+		for _, option := range []string{"allowedUsers", "ldap_url", "oauth.custom.claim.check", "oauth.check.audience", "oauth.new", requiredScopeOption} {
 			jaas := "listener.name.sasl_plaintext." + strings.ToLower(mechanism) + ".sasl.jaas.config=" + module + " required debug=true " + option + "=hidden;"
 			got := mechanismError(t, mechanism, nil, jaas, "sasl.oauthbearer.jwks.endpoint.url=https://issuer/keys")
 			if !strings.Contains(got, option) || strings.Contains(got, "hidden") {
 				t.Errorf("%s with %s: %q", mechanism, option, got)
 			}
+		}
+	}
+}
+
+func TestOptionsInJAASFiles(t *testing.T) {
+	for _, tt := range []struct{ mechanism, options, want string }{
+		{"PLAIN", `username=a password=b user_a=b "user_allowed.app"=c user=a user-b=c serviceName=kafka security.protocol=SASL_SSL`, ""},
+		{"SCRAM-SHA-512", `username=a password=b user_a=b serviceName=kafka debug=true tokenauth=false mechanism=x metadataServerUrls=x`, ""},
+		{"GSSAPI", `useKeyTab=true storeKey=true useTicketCache=false renewTicket=true doNotPrompt=true useSubjectCredsOnly=false`, "needs keyTab"},
+		{"GSSAPI", `credsType=both useKeytab=x useDefaultKeytab=false useDefaultCcache=false useCcache=x moduleBanner=false forwardable=true
+			renewable=true proxiable=true noAddress=true realm=A kdc=b`, "needs keyTab"},
+		{"OAUTHBEARER", `clientId=a clientSecret=b scope=c extension_a=b unsecuredLoginStringClaim_sub=a publicKeyPath=x metadataServerUrls=x`, ""},
+		{"OAUTHBEARER", `oauth.check.access.token.type=false oauth.fail.fast=false oauth.jwks.refresh.seconds="60"`, ""},
+		{"OAUTHBEARER", `azp=shop`, "azp"},
+		{"PLAIN", `user_a=b; ` + plainLoginModule + ` required allowedUsers=a`, "allowedUsers"},
+	} {
+		file := filepath.Join(t.TempDir(), "jaas.conf")
+		if err := os.WriteFile(file, []byte("KafkaServer {"+loginModules[tt.mechanism]+" required "+tt.options+";};"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := mechanismError(t, tt.mechanism, []string{"KAFKA_OPTS=-Djava.security.auth.login.config=" + file},
+			"sasl.oauthbearer.jwks.endpoint.url=https://issuer/keys", "sasl.oauthbearer.expected.issuer=i", "sasl.oauthbearer.expected.audience=a")
+		if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+			t.Errorf("%+v: got %q", tt, got)
 		}
 	}
 }
