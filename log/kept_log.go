@@ -217,9 +217,14 @@ func (m *Manager) DeleteKept(logs []*KeptLog, evenIfHeld bool) (count int) {
 		if len(taken[d]) == 0 {
 			continue
 		}
+		// After a kill, a partition that the checkpoint still lists would count as lost, and stay offline after an undelete.
+		err := d.highWatermarks.writeIfStale()
 		for _, k := range d.removeKeptFiles(taken[d]) {
 			m.noteKept(k)
 			count--
+		}
+		if err != nil {
+			_ = d.highWatermarks.writeIfStale() // a full disk has room now; RunWatermarkCheckpoint handles other errors
 		}
 	}
 	return count

@@ -3,6 +3,8 @@ package log
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,5 +87,32 @@ func TestKeptLogsGoBeforeTheDiskIsFull(t *testing.T) {
 		if got := len(m.KeptLogs()); got != step.kept || m.Dirs()[0].Full != nil {
 			t.Errorf("%+v: %d logs are kept, and appends get %v", step, got, m.Dirs()[0].Full)
 		}
+	}
+}
+
+func TestRemovedKeptLogIsNotAbsentAfterAKill(t *testing.T) {
+	for _, isFull := range []bool{false, true} {
+		open := func(fsys FS) *Manager {
+			return testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS, o.BootID = []string{"/a", "/b"}, fsys, "boot-1" })
+		}
+		disk := twoDisks()
+		var failsOnce atomic.Bool
+		m := open(crashfs.WithFaults(disk, func(op crashfs.Op) error {
+			if op.Changes && failsOnce.Swap(false) {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))
+		l, err := m.Create(testPartition, protocol.UUID{1}, nil, "/b")
+		noError(t, err)
+		mustAppend(t, l, testBatch(t, 1, 100, 1))
+		l.RaiseHighWatermark(1, l.LeaderEpoch())
+		m.RunWatermarkCheckpoint()
+		noError(t, m.Keep(testPartition))
+		failsOnce.Store(isFull)
+		if count := m.DeleteKept(m.KeptLogs(), false); count != 1 {
+			t.Fatalf("full=%v: %d logs were removed", isFull, count)
+		}
+		noError(t, open(disk.AfterKill()).CheckAbsent(testPartition))
 	}
 }

@@ -182,9 +182,6 @@ func (s *Service) deleteKeptLogs() {
 		verdict := judgeKeptFiles(image, metadata.PartitionID{TopicID: k.TopicID, Partition: k.Partition}, s.NodeID, isInService, now)
 		byVerdict[verdict] = append(byVerdict[verdict], k)
 	}
-	if len(byVerdict[keepFiles]) < len(kept) {
-		s.Logs.RunWatermarkCheckpoint() // after a kill, a partition that it still lists would count as lost, and stay offline after an undelete
-	}
 	expired := s.Logs.DeleteKept(byVerdict[filesExpired], false)
 	unneeded := s.Logs.DeleteKept(byVerdict[filesUnneeded], true)
 	if expired+unneeded > 0 {
