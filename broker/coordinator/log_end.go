@@ -25,16 +25,18 @@ type Beyond struct {
 }
 
 // DoAll sends an event to each partition that this broker leads, and waits until each has called done once. It returns the partitions.
-func (r *Runtime[M, W]) DoAll(ctx context.Context, newEvent func(done func(error)) any) (covered []int32, _ error) {
+// A partition that is not active is left out if maySkip allows that, and is an error otherwise.
+func (r *Runtime[M, W]) DoAll(ctx context.Context, newEvent func(done func(error)) any, maySkip func(*Partition[M, W]) bool) (covered []int32, _ error) {
 	partitions := r.Partitions()
 	results := make(chan error, len(partitions))
 	for _, p := range partitions {
-		if code := p.Do(newEvent(func(err error) { results <- err })); code != protocol.None {
+		if code := p.Do(newEvent(func(err error) { results <- err })); code == protocol.None {
+			covered = append(covered, p.id)
+		} else if !maySkip(p) {
 			return nil, code
 		}
-		covered = append(covered, p.id)
 	}
-	for range partitions {
+	for range covered {
 		select {
 		case err := <-results:
 			if err != nil {

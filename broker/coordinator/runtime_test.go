@@ -415,3 +415,25 @@ func TestFourPartitionsAreReadAtATime(t *testing.T) {
 		}
 	})
 }
+
+func TestDoAllMaySkipAPartitionThatWaitsForItsReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &topic{t: t}
+		c := newNumbers(s, false)
+		defer c.Close()
+		check := func(maySkip bool, wantCovered int, wantsError bool) {
+			t.Helper()
+			synctest.Wait()
+			read := func(done func(error)) any { return getNumber{done: func(_ int, err error) { done(err) }} }
+			covered, err := c.DoAll(t.Context(), read, func(*Partition[*numbers, *setNumber]) bool { return maySkip })
+			if len(covered) != wantCovered || (err != nil) != wantsError {
+				t.Errorf("got %v and %v", covered, err)
+			}
+		}
+		c.BecomeLeader(0, 1)
+		check(true, 0, false)
+		check(false, 0, true)
+		s.end(0, nil)
+		check(true, 1, false)
+	})
+}

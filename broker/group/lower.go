@@ -131,9 +131,13 @@ type lowerEvent struct {
 }
 
 // Lower lowers the offsets of this broker's groups to the ends, and returns the partitions of __consumer_offsets that it has covered.
-// After an error it must be called again.
+// It leaves out a partition that waits for its replicas and has no offset beyond an end. After an error it must be called again.
 func (c *Coordinator) Lower(ctx context.Context, ends coordinator.LogEnds) (covered []int32, _ error) {
-	return c.DoAll(ctx, func(done func(error)) any { return lowerEvent{ends, done} })
+	maySkip := func(p *coordinator.Partition[*shard, *write]) (hasNone bool) {
+		_ = p.Inspect(func(s *shard) { hasNone = len(s.core.findBeyond(ends)) == 0 })
+		return hasNone
+	}
+	return c.DoAll(ctx, func(done func(error)) any { return lowerEvent{ends, done} }, maySkip)
 }
 
 var errOffsetsPending = protocol.Errorf(protocol.ErrUnstableOffsetCommit, "A group beyond the end has a commit or a transaction that has not ended.")

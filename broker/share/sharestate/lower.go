@@ -62,21 +62,23 @@ func IsUpdate(key []byte) bool {
 	return version == keyUpdate
 }
 
-// FindBeyond returns what [Coordinator.Lower] would lower. It fails while states are being loaded.
-func (c *Coordinator) FindBeyond(ends coordinator.LogEnds) (all []coordinator.Beyond, _ error) {
-	for _, p := range c.Partitions() {
-		code := p.Inspect(func(s *shard) {
-			for k, state := range s.states {
-				if end, ok := ends("", k.Topic, k.Partition); ok && state.endOffset() > end.Offset {
-					all = append(all, coordinator.Beyond{Group: k.Group, TopicID: k.Topic, Partition: k.Partition, Offset: state.endOffset(), End: end.Offset})
-				}
-			}
-		})
-		if code != protocol.None {
-			return nil, code
+func (m stateTable) findBeyond(ends coordinator.LogEnds) (all []coordinator.Beyond) {
+	for k, s := range m {
+		if end, ok := ends("", k.Topic, k.Partition); ok && s.endOffset() > end.Offset {
+			all = append(all, coordinator.Beyond{Group: k.Group, TopicID: k.Topic, Partition: k.Partition, Offset: s.endOffset(), End: end.Offset})
 		}
 	}
-	return all, nil
+	return all
+}
+
+// FindBeyond returns what [Coordinator.Lower] would lower. While some states are being loaded, it returns the others and an error.
+func (c *Coordinator) FindBeyond(ends coordinator.LogEnds) (all []coordinator.Beyond, err error) {
+	for _, p := range c.Partitions() {
+		if code := p.Inspect(func(s *shard) { all = append(all, s.states.findBeyond(ends)...) }); code != protocol.None {
+			err = code
+		}
+	}
+	return all, err
 }
 
 type lowerEvent struct {
@@ -85,9 +87,14 @@ type lowerEvent struct {
 }
 
 // Lower drops what this broker's states have from the ends on, and returns the partitions of __share_group_state that it has covered.
-// After an error it must be called again.
+// It leaves out a partition that is not active, unless that is known to have a state beyond an end. After an error it must be called again.
 func (c *Coordinator) Lower(ctx context.Context, ends coordinator.LogEnds) (covered []int32, _ error) {
-	return c.DoAll(ctx, func(done func(error)) any { return lowerEvent{ends, done} })
+	maySkip := func(p *coordinator.Partition[*shard, *pendingWrite]) bool {
+		var found []coordinator.Beyond
+		_ = p.Inspect(func(s *shard) { found = s.states.findBeyond(ends) })
+		return len(found) == 0
+	}
+	return c.DoAll(ctx, func(done func(error)) any { return lowerEvent{ends, done} }, maySkip)
 }
 
 // lower also fences the leaders so far, which have the old state in memory. The last leader of a deleted topic may be cut off with

@@ -41,6 +41,9 @@ var ErrOvertaken = errors.New("another command has changed the mirror since this
 
 var errCoordinatorMissing = errors.New("a partition of __consumer_offsets has no leader, or is being loaded")
 
+// errShareCoordinatorMissing is the error of a step that has succeeded in everything else.
+var errShareCoordinatorMissing = errors.New("a partition of __share_group_state has no active coordinator, or its broker has an older version")
+
 // begin returns a client for one run of a command. The command belongs to the state that its first list finds. Each later
 // list checks that no other command has changed that state, and so does the controller with each change.
 func (c *Client) begin() *Client {
@@ -223,7 +226,7 @@ func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, e
 	case len(r.Coordinated) < r.Coordinators:
 		return r, errCoordinatorMissing
 	case len(r.ShareCoordinated) < r.ShareCoordinators:
-		return r, errors.New("a partition of __share_group_state has no leader")
+		return r, errShareCoordinatorMissing
 	}
 	return r, nil
 }

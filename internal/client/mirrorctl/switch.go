@@ -477,17 +477,39 @@ func (c *Client) open(ctx context.Context, selection Selection, isPlanned bool) 
 		return nil, err
 	}
 	ready, unsettled := withoutProblems(settled.TopicStates)
-	groups, err := c.step(ctx, commandFor(offsetsStep, ready, endOf))
+	notes, err = lowerForSwitch(ctx, func() (mirrorapi.Report, error) { return c.step(ctx, commandFor(offsetsStep, ready, endOf)) })
 	if err != nil {
-		return groups.Notes, err
+		return notes, err
 	}
 	if err := c.change(ctx, withLosses(commandFor(metadata.OpenTopics, ready, endOf), ready)); err != nil {
-		return groups.Notes, err
+		return notes, err
 	}
 	if unequal != nil {
-		return groups.Notes, unequal
+		return notes, unequal
 	}
-	return groups.Notes, unsettled
+	return notes, unsettled
+}
+
+// shareCoordinatorWait is how long a switch waits for the coordinators of share groups. It is enough for an election and a usual load.
+const shareCoordinatorWait = 5 * time.Second
+
+// lowerForSwitch runs a step that lowers groups, and returns its notes. A missing coordinator of share groups becomes a warning after a
+// short time: it must not keep all applications down, and a group can be beyond the end only if the copy has become shorter before.
+func lowerForSwitch(ctx context.Context, step func() (mirrorapi.Report, error)) (notes []string, _ error) {
+	deadline := time.Now().Add(shareCoordinatorWait)
+	for {
+		r, err := step()
+		notes = append(notes, r.Notes...)
+		if !errors.Is(err, errShareCoordinatorMissing) {
+			return notes, err
+		}
+		if !time.Now().Before(deadline) {
+			return append(notes, "warning: some share groups were not checked, and skip new records if they are beyond the end of the copy: "+err.Error()), nil
+		}
+		if err := pace.Sleep(ctx, shareCoordinatorWait/10); err != nil {
+			return notes, err
+		}
+	}
 }
 
 // checkStillEqual rejects switching topics that no longer end where the source's do. They do not copy, so waiting does

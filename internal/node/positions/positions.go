@@ -3,6 +3,7 @@ package positions
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -19,6 +20,9 @@ import (
 
 // maxNamedMembers bounds the note on one group.
 const maxNamedMembers = 5
+
+// errSharesLoading comes with the notes on all other groups.
+var errSharesLoading = protocol.Errorf(protocol.ErrCoordinatorLoadInProgress, "The states of some share groups are being loaded.")
 
 // Coordinators are those of one broker. All fields are required.
 type Coordinators struct {
@@ -89,7 +93,7 @@ func (c Coordinators) Plan(_ context.Context, may adminapi.Filter, in adminapi.G
 func (c Coordinators) Lower(ctx context.Context, ends adminapi.LogEnds, isCurrent func(protocol.UUID) bool) (
 	notes []adminapi.GroupNote, covered adminapi.Coverage, err error) {
 	s := newStep(c.Image(), ends)
-	if notes, err = c.describe(s, "was", false); err != nil {
+	if notes, err = c.describe(s, "was", false); err != nil && !errors.Is(err, errSharesLoading) { // the coverage shows that
 		return nil, covered, err
 	}
 	endOf := func(name string, id protocol.UUID, partition int32) (coordinator.LogEnd, bool) {
@@ -109,9 +113,8 @@ func (c Coordinators) Lower(ctx context.Context, ends adminapi.LogEnds, isCurren
 
 // describe names the groups beyond the ends, and their members. With allMembers it names those of the other groups of the topics too.
 func (c Coordinators) describe(s step, tense string, allMembers bool) ([]adminapi.GroupNote, error) {
-	offsets, offsetsErr := c.Groups.FindBeyond(s.endOf)
-	shares, sharesErr := c.Shares.FindBeyond(s.endOf)
-	if err := cmp.Or(offsetsErr, sharesErr); err != nil {
+	offsets, err := c.Groups.FindBeyond(s.endOf)
+	if err != nil {
 		return nil, err
 	}
 	notes := s.summarize(offsets, "group", tense)
@@ -138,7 +141,11 @@ func (c Coordinators) describe(s step, tense string, allMembers bool) ([]adminap
 			notes = append(notes, adminapi.GroupNote{Group: id, Topic: topic, Text: text})
 		}
 	}
-	return append(notes, s.summarize(shares, "share group", tense)...), nil
+	shares, err := c.Shares.FindBeyond(s.endOf)
+	if err != nil {
+		err = errSharesLoading
+	}
+	return append(notes, s.summarize(shares, "share group", tense)...), err
 }
 
 // summarize returns one note for each group and topic.

@@ -55,7 +55,7 @@ func findUncovered(image *metadata.Image, reports map[int32]adminapi.Coverage) s
 				covered = report.ShareStates
 			}
 			if !slices.Contains(covered, int32(n)) {
-				return cmp.Or(report.Problem, fmt.Sprintf("%s-%d has no leader that responds.", t.Name, n))
+				return cmp.Or(report.Problem, fmt.Sprintf("%s-%d has no active coordinator, or its broker has an older version.", t.Name, n))
 			}
 		}
 	}
