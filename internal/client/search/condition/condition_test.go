@@ -95,6 +95,9 @@ func TestTypesDecideOrFail(t *testing.T) {
 		{nil, `{"a":"M\u00dcller"}`, `value contains "MÜ" && lower(value) contains "mü"`, "true"},
 		{nil, "\xff\xfe", `value == -2 && value + 3 == 1 && value == "fffe" && value == "//4="`, "true"},
 		{nil, "\x10\x00\x00\x00", `value == 10000000`, "false"},
+		{nil, "\x3f\xf8\x00\x00\x00\x00\x00\x00", `value > 100 || value != 1.5 || value * 2 > 100`, "untested"}, // the double 1.5
+		{nil, "\x3f\xf8\x00\x00\x00\x00\x00\x00", `value > 1 && value != 2 && value == 4609434218613702656`, "true"},
+		{nil, "\xc1\x1f\xd7\x0a", `-9.99 == value`, "untested"}, // that float
 		{nil, "12", `value == 12594`, "false"},
 		{nil, "\x02", `value == 2`, "untested"},
 	} {

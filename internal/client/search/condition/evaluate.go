@@ -26,6 +26,7 @@ var (
 	errNotJSON     = errors.New("the condition names a field of something that is not JSON")
 	errNotBoolean  = errors.New("a part of the condition is neither true nor false")
 	errTypes       = errors.New("an operator of the condition does not fit the types of its values")
+	errFloat       = errors.New("the result depends on whether binary data is an integer or a floating-point number")
 	errListText    = errors.New("a list is no text: use LIST contains ELEMENT, or any(LIST, # startsWith …)")
 	errListField   = errors.New("a list has no fields: use any(LIST, .FIELD == …)")
 )

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"math"
 	"math/big"
 	"strconv"
 	"unicode/utf8"
@@ -76,6 +77,9 @@ func (e *Evaluator) equal(a, b value) value {
 		if !ok && (a.mayHideNumber() || b.mayHideNumber()) {
 			return failure(errTypes)
 		}
+		if asFloats, mayBe := e.compareAsFloats(&a, &b); mayBe && asFloats == 0 && order != 0 {
+			return failure(errFloat)
+		}
 		return boolean(ok && order == 0)
 	case a.meaning == document.UUID || b.meaning == document.UUID:
 		return boolean(bytes.EqualFold(a.text, b.text))
@@ -131,6 +135,37 @@ func (v value) digits() []byte {
 	return v.text
 }
 
+// floatDigits reads binary data as Kafka's FloatSerializer and DoubleSerializer write it. It returns nil unless the number
+// has a usual magnitude, which the bytes of most integers do not give.
+func (v *value) floatDigits() []byte {
+	if v.whole == nil {
+		return nil
+	}
+	bits, _ := records.Integer(v.text)
+	f, lowest, highest := math.Float64frombits(uint64(bits)), 1e-9, 1e15
+	if len(v.text) == 4 {
+		f, lowest, highest = float64(math.Float32frombits(uint32(bits))), 1e-6, 1e9
+	}
+	if size := math.Abs(f); lowest <= size && size <= highest && v.isBinary() {
+		return strconv.AppendFloat(nil, f, 'f', -1, 8*len(v.text))
+	}
+	return nil
+}
+
+// compareAsFloats returns false if neither value may be a binary floating-point number.
+func (e *Evaluator) compareAsFloats(a, b *value) (order int, ok bool) {
+	x, y := a.floatDigits(), b.floatDigits()
+	switch {
+	case x == nil && y == nil:
+		return 0, false
+	case x == nil:
+		x = a.digits()
+	case y == nil:
+		y = b.digits()
+	}
+	return e.compareNumbers(x, y)
+}
+
 func (e *Evaluator) compare(a, b value) (order int, _ error) {
 	switch {
 	case areTimes(&a, &b):
@@ -142,6 +177,9 @@ func (e *Evaluator) compare(a, b value) (order int, _ error) {
 		return order, nil
 	}
 	if order, ok := e.compareNumbers(a.digits(), b.digits()); ok {
+		if asFloats, mayBe := e.compareAsFloats(&a, &b); mayBe && asFloats != order {
+			return 0, errFloat
+		}
 		return order, nil
 	}
 	if a.kind != kindText || b.kind != kindText {
@@ -221,6 +259,8 @@ func (e *Evaluator) calculate(operator string, a, b value) value {
 	switch {
 	case !okA || !okB:
 		return failure(errTypes)
+	case a.floatDigits() != nil || b.floatDigits() != nil:
+		return failure(errFloat)
 	case operator == "+":
 		x.Add(x, y)
 	case operator == "-":
