@@ -355,7 +355,8 @@ func (u *topicUndeletion) writeTo(w io.Writer) error {
 		printLine(w, "Another deleted topic has this name and up to %s: id %s; %s.", ops.FormatCount(int(d.Offsets), "record"), d.ID, describeKeeping(d))
 	}
 	if len(u.Others) > 0 {
-		fmt.Fprintln(w, "If a merge was interrupted, run it again. "+otherDeletedAdvice)
+		fmt.Fprintln(w, "If a merge was interrupted, run it again with the same directory. A finished one has kept the records of the topic it replaced.")
+		fmt.Fprintln(w, "Otherwise, "+otherDeletedAdvice)
 	}
 	if u.Merged != nil {
 		writeMergeResult(w, u.Merged)

@@ -209,7 +209,7 @@ barnabas topic delete orders
 barnabas topic create orders -p 1
 barnabas produce orders three
 `),
-		walk.Before("barnabas restore rescue", `
+		walk.Before(`barnabas restore "$SAVED"`, `
 barnabas topic create users -p 1 -c cleanup.policy=compact
 barnabas produce users --key a old
 barnabas topic delete users
@@ -218,6 +218,7 @@ barnabas topic create users -p 1
 barnabas produce users --key b new
 barnabas topic undelete users --merge rescue --execute
 OTHER=$(barnabas topic list --deleted | awk '$1 == "users" { print $2 }')
+SAVED=$(echo rescue/users-*/) PARTITIONER=murmur2_random
 holds old users
 `),
 		walk.Before("barnabas topic undelete users --id", "barnabas topic delete users --execute\n"),
