@@ -86,7 +86,7 @@ func (c *consumeFlags) addFlags(f *cmdline.FlagSet) {
 	f.Bool(&c.keys, "keys", 'k', "print the key and a tab before each value")
 	f.Add("key-separator", 'K', "SEP", "print the key and SEP before each value", separator(&c.keySeparator))
 	f.Add("delimiter", 'D', "TEXT", "print TEXT after each value, in place of a newline", separator(&c.delimiter))
-	f.Bool(&o.ReadCommitted, "read-committed", 0, "exclude records of open and aborted transactions")
+	f.Bool(&o.ReadCommitted, "read-committed", 0, "exclude records of open and aborted transactions; --group with -o json implies it")
 	f.Bool(&c.raw, "raw", 0, "do not decode keys and values with their schemas")
 	c.proto.addFlags(f)
 	addRegistryFlag(f, &c.registry)
@@ -208,6 +208,10 @@ func (c *consumeFlags) parse(topics []string) (err error) {
 func (c *consumeFlags) run(e *env, topics []string) error {
 	if err := c.parse(topics); err != nil {
 		return err
+	}
+	if c.options.Group != "" && e.output == "json" {
+		// A member cannot mark aborted records. produce would reject its lines, after the group has committed their offsets.
+		c.options.ReadCommitted = true
 	}
 	if c.keys && c.keySeparator == nil {
 		c.keySeparator = new("\t")

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
 )
 
 const withConsole = "barnabas.console.listener=HTTP://127.0.0.1:0"
@@ -77,9 +78,18 @@ func TestToolsIntroduceNoCodec(t *testing.T) {
 	}
 }
 
+func TestColoredLogsAndFIXAreTextInLines(t *testing.T) {
+	for value, isText := range map[string]bool{"\x1b[1;31mred\x1b[0m": true, "8=FIX.4.4\x019=5\x01": true, "\n\x1b[1,2]": false, "\x1b[0m\x02": false} {
+		line := string(records.AppendJSON(nil, &kgo.Record{Value: []byte(value)}, 1, records.Decoded{}, records.Decoded{}))
+		if strings.Contains(line, "base64") == isText {
+			t.Errorf("%q gives %s", value, line)
+		}
+	}
+}
+
 func TestUncommittedRecordsAreMarkedAndCopiedOnlyOnRequest(t *testing.T) {
 	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t, withConsole)})
-	o.run(0, "topic", "create", "letters", "produced", "replayed", "-p", "1")
+	o.run(0, "topic", "create", "letters", "moved", "produced", "replayed", "-p", "1")
 	bank := newTransactionalProducer(t, o, "bank")
 	beginTransaction(t, bank, "letters", "void")
 	endTransaction(t, bank, kgo.TryAbort)
@@ -91,6 +101,8 @@ func TestUncommittedRecordsAreMarkedAndCopiedOnlyOnRequest(t *testing.T) {
 	if line := o.run(0, "consume", "letters", "--from-beginning", "-g", "g", "-n", "1", "--read-committed", "-o", "json"); strings.Contains(line, "transaction") {
 		t.Errorf("a committed record is marked: %s", line)
 	}
+	o.run(0, "produce", "moved", "--json", "-p", "0", o.run(0, "consume", "letters", "--from-beginning", "-g", "mover", "-n", "1", "-o", "json"))
+	o.expectCommitted("moved", "0=valid")
 
 	file := writeTemporary(t, "lines", o.lines("letters"))
 	out := o.run(1, "produce", "produced", "--json", "-f", file)

@@ -1,11 +1,13 @@
 package records
 
 import (
+	"bytes"
 	"encoding/base64"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -75,7 +77,7 @@ func (d Decoded) appendBytes(b, data []byte, hasSchemaHeader bool, encodingField
 	switch {
 	case data == nil:
 		return append(b, "null"...)
-	case d.JSON == nil && !hasSchemaHeader && IsText(data):
+	case d.JSON == nil && !hasSchemaHeader && isTextInLine(data):
 		return appendString(b, data)
 	}
 	b = base64.StdEncoding.AppendEncode(append(b, '"'), data)
@@ -88,9 +90,25 @@ func (d Decoded) appendBytes(b, data []byte, hasSchemaHeader bool, encodingField
 	return append(b, '"')
 }
 
+// isTextInLine is [IsText], and also takes two usual texts with control characters: FIX messages, and logs with ANSI colors.
+func isTextInLine(data []byte) bool {
+	if bytes.HasPrefix(data, []byte("8=FIX")) {
+		return utf8.Valid(data)
+	}
+	for {
+		text, rest, hasEscape := bytes.Cut(data, []byte("\x1b["))
+		if isText := IsText(text); !isText || !hasEscape {
+			return isText
+		}
+		if data = bytes.TrimLeft(rest, "0123456789;"); !bytes.HasPrefix(data, []byte("m")) {
+			return false
+		}
+	}
+}
+
 // JSONBytes estimates the size that AppendJSON needs for a key or a value, without its quotes.
 func JSONBytes(data []byte) (size int) {
-	if !IsText(data) {
+	if !isTextInLine(data) {
 		return base64.StdEncoding.EncodedLen(len(data))
 	}
 	for _, c := range data {
