@@ -55,6 +55,8 @@ func TestLocalFilesGoOnlyAfterAMetadataSnapshot(t *testing.T) {
 		p.now = p.now.Add(time.Minute)
 		_, err := p.UploadOnce(t.Context())
 		p.must(err)
+		_, err = p.TrimLeadersOnce(t.Context())
+		p.must(err)
 	}
 	c, err := p.restorer().Inspect(t.Context())
 	p.must(err)

@@ -74,9 +74,9 @@
 //
 // # Who does the work
 //
-// A [Manager] does the work for one broker, and serves remote segments to its logs through a bounded cache. It has six
-// tasks, each with one goroutine. Three work on the partitions that the broker leads: upload, backup and maintenance.
-// One frees the disk of followers and of segments that were set aside.
+// A [Manager] does the work for one broker, and serves remote segments to its logs through a bounded cache. It has seven
+// tasks, each with one goroutine. Four work on the partitions that the broker leads: upload, local retention, backup and
+// maintenance. One frees the disk of followers and of segments that were set aside.
 // The snapshots and the garbage collection are the work of the keeper, which is the unfenced broker with the lowest id.
 // The package knows nothing about requests or replication. A simulation can call the steps of a manager in place of
 // Run.

@@ -20,6 +20,7 @@ import (
 //  3. The store has just served those remote segments and their manifests, with the right checksums.
 //  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
 //
+// If a pass ends inside a local segment, the next one reads only the indexes of what was downloaded.
 // Nothing of the proof is stored, so a crash or an election before the deletion only means that it is made again.
 // Followers make the same proof for what their leader has deleted; see replicas.go.
 
@@ -56,7 +57,7 @@ func remoteEndsOf(image *metadata.Image) *remoteEnds {
 // caught up with it, and the next candidate is taken then. So records settle after one to two delays. A restart of the
 // broker or a new generation begins with nothing settled.
 //
-// Each of the two tasks that delete local files has its own, so it needs no lock.
+// Each task that needs one has its own, so it needs no lock.
 type settling struct {
 	candidate *remoteEnds
 	since     time.Time   // when the candidate was taken
@@ -144,15 +145,43 @@ func (m *Manager) verifyRemoteSegments(ctx context.Context, id metadata.Partitio
 			}
 			continue
 		}
-		// Damage below seen must keep no local file, because the disk cannot repair it.
-		if err := verify(ctx, s, &remote, o.Cut(seen, o.EndOffset)); err != nil {
+		// Damage below seen must keep no local file, because the disk cannot repair it. What lies above to is read when it is due.
+		if err := verify(ctx, s, &remote, o.Cut(seen, to)); err != nil {
 			return seen, err
 		}
-		seen = remote.SkipAccepted(o.EndOffset)
+		seen = remote.SkipAccepted(min(o.EndOffset, to))
 		count++
 		size += o.ObjectSize
 	}
 	return seen, nil
+}
+
+// downloadMark says how far earlier passes have verified records that they could not yet delete.
+type downloadMark struct {
+	generation int32
+	offset     int64
+}
+
+// offsetIn returns 0 after a takeover, because the store may be another one.
+func (d downloadMark) offsetIn(generation int32) int64 {
+	if d.generation != generation {
+		return 0
+	}
+	return d.offset
+}
+
+// TrimLeadersOnce makes one pass over the tiered partitions that this broker leads, and deletes local files. It is a task of its
+// own, so that no upload waits for its downloads. It reports whether more is due at once.
+func (m *Manager) TrimLeadersOnce(ctx context.Context) (more bool, err error) {
+	settled := m.settledEnds(&m.leaderSettling)
+	led := m.ledPartitions(tieredTopics)
+	more, err = m.deleteLocalFiles(ctx, led, settled)
+	snapshotErr := m.snapshotIfDeletionWaits(ctx, &m.leaderSettling, func(present *remoteEnds) bool {
+		return slices.ContainsFunc(led, func(p ledPartition) bool {
+			return deletableOffset(p, present) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
+		})
+	})
+	return more, unlessIntended(cmp.Or(err, snapshotErr))
 }
 
 // deleteLocalFiles applies local.retention.ms and local.retention.bytes. It reports whether more is due at once.
@@ -164,7 +193,13 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 		wanted[p.id] = deletableOffset(p, settled)
 		return wanted[p.id] <= p.log.LocalStartOffset()
 	})
-	// Uploads wait for this, so a long backlog takes several passes.
+	if len(led) == 0 {
+		return false, nil
+	}
+	if err := m.checkOwnership(ctx); err != nil { // otherwise each pass would download in vain
+		return false, err
+	}
+	// A long backlog takes several passes, so that the deletion soon follows the reads.
 	began := m.opts.Now()
 	isTimeUp := func() bool { return m.hasPassed(maxUploadTime, began) }
 	shuffle(led, m.opts.Rand())
@@ -178,7 +213,13 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 			}
 			start := p.log.LocalStartOffset()
 			_, firstEnd := p.log.SegmentAround(start)
-			seen, err := m.verifyRemoteSegments(ctx, p.id, start, wanted[p.id], m.verifyObject, func(seen int64) bool { return seen >= firstEnd })
+			verify := func(ctx context.Context, s partitionStore, remote *metadata.RemoteLog, o *metadata.RemoteObject) error {
+				if o.EndOffset <= p.downloaded.offsetIn(settled.generation) {
+					return verifyLastFrame(ctx, s, remote, o)
+				}
+				return m.verifyObject(ctx, s, remote, o)
+			}
+			seen, err := m.verifyRemoteSegments(ctx, p.id, start, wanted[p.id], verify, func(seen int64) bool { return seen >= firstEnd })
 			if err != nil {
 				p.needsCheck.Store(true) // some stores report damage only by a request that fails
 			}
@@ -201,6 +242,9 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 			present := image.TopicByID(p.id.TopicID).Partition(p.id.Partition)
 			if present == nil || present.LeaderEpoch != p.leaderEpoch {
 				continue
+			}
+			if offset, isReached := proven[p.id]; isReached {
+				p.downloaded = downloadMark{settled.generation, offset}
 			}
 			deleted, _ := p.log.DeleteLocalSegments(proven[p.id], p.leaderEpoch) // the log reports a disk that fails
 			// Only progress makes more due at once, so a proof that keeps failing does not spin.

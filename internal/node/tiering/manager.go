@@ -62,7 +62,7 @@ type Settings struct {
 	CacheBytes                 int64
 }
 
-// Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the six steps that Run
+// Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the seven steps that Run
 // repeats may be called by only one goroutine at a time.
 //
 // The tasks take no lock for their work. Each works from an immutable image, and the controller orders their changes.
@@ -97,10 +97,12 @@ type Manager struct {
 	fetchPace       pace.Limiter
 
 	// Each of these belongs to one task.
-	settling      settling  // UploadOnce
-	spareSettling settling  // FreeDiskOnce
-	backupTick    time.Time // BackUpOnce: the time since which each backup is due
-	gc            gcState   // CollectGarbage
+	settling       settling                      // UploadOnce
+	leaderSettling settling                      // TrimLeadersOnce
+	spareSettling  settling                      // FreeDiskOnce
+	asideMarks     map[log.SetAside]downloadMark // FreeDiskOnce
+	backupTick     time.Time                     // BackUpOnce: the time since which each backup is due
+	gc             gcState                       // CollectGarbage
 
 	mu          sync.Mutex // a leaf lock
 	leaderships map[metadata.PartitionID]*leadership
@@ -138,6 +140,7 @@ func New(opts Options) *Manager {
 		keyChanged: make(chan struct{}, 1),
 		readers:    make(chan struct{}, downloadsPerReader*max(1, s.ReaderThreads)),
 		verifying:  semaphore.NewWeighted(int64(max(1, s.CopyThreads/2)) * maxObjectSize),
+		asideMarks: map[log.SetAside]downloadMark{},
 		failures:   map[string]Failure{},
 		runs:       map[string]*taskRun{},
 	}
@@ -184,6 +187,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { m.repeat(ctx, "upload", s.TaskInterval, nil, m.UploadOnce) })
+	tasks.Go(func() { m.repeat(ctx, "local retention of leaders", s.TaskInterval, nil, m.TrimLeadersOnce) })
 	tasks.Go(func() { m.repeat(ctx, "local retention", s.TaskInterval, nil, m.FreeDiskOnce) })
 	tasks.Go(func() { m.repeat(ctx, "backup", min(s.TaskInterval, s.BackupInterval), nil, m.BackUpOnce) })
 	tasks.Go(func() { m.repeat(ctx, "maintenance", s.TaskInterval, nil, m.MaintainOnce) })

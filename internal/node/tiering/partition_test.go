@@ -168,7 +168,7 @@ func (p *tieredPartition) append(opts protocol.BatchOptions, records ...protocol
 func (p *tieredPartition) passMinute() error {
 	p.now = p.now.Add(time.Minute)
 	var errs []error
-	for _, pass := range []step{p.UploadOnce, p.FreeDiskOnce, p.BackUpOnce, p.MaintainOnce, p.WriteMetadataSnapshot} {
+	for _, pass := range []step{p.UploadOnce, p.TrimLeadersOnce, p.FreeDiskOnce, p.BackUpOnce, p.MaintainOnce, p.WriteMetadataSnapshot} {
 		_, err := pass(p.t.Context())
 		errs = append(errs, err)
 	}

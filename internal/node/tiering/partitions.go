@@ -42,6 +42,8 @@ type leadership struct {
 
 	hasHadTurn bool // UploadOnce sets it, and clears it when all partitions have had their turn
 
+	downloaded downloadMark // used only by TrimLeadersOnce
+
 	// Used only by BackUpOnce.
 	backedUpAt    time.Time   // the last pass that has handled the partition
 	caughtUpAt    time.Time   // the backup had all committed records then

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -44,6 +45,11 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 	settled := m.settledEnds(&m.spareSettling)
 	err = m.saveUntieredAsides()
 	spare := m.spareRanges()
+	if slices.ContainsFunc(spare, func(r *spareRange) bool { return r.isDue(settled) }) {
+		if err := m.checkOwnership(ctx); err != nil { // otherwise each pass would download in vain
+			return false, unlessIntended(err)
+		}
+	}
 	shuffle(spare, m.opts.Rand())
 	for some := range slices.Chunk(spare, partitionsPerProof) {
 		// A loss is no failure here, so that lost objects of some partitions do not hold back the others.
@@ -66,7 +72,7 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 		if m.image.Load().BucketOwnership().Generation != settled.generation {
 			return false, err
 		}
-		hasMore, freeErr := m.deleteVerifiedRanges(some)
+		hasMore, freeErr := m.deleteVerifiedRanges(some, settled.generation)
 		more = more || hasMore
 		err = cmp.Or(err, freeErr)
 	}
@@ -82,7 +88,9 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 // first lets the followers apply retention, which needs no store. A follower's range ends at or below its high
 // watermark.
 func (m *Manager) spareRanges() (spare []*spareRange) {
-	for _, aside := range m.opts.Logs.Asides() {
+	asides := m.opts.Logs.Asides()
+	maps.DeleteFunc(m.asideMarks, func(aside log.SetAside, _ downloadMark) bool { return !slices.Contains(asides, aside) })
+	for _, aside := range asides {
 		r := &spareRange{id: partitionOf(aside), from: aside.From, to: aside.To, aside: &aside, seen: aside.From}
 		spare = append(spare, r)
 	}
@@ -108,13 +116,24 @@ func (m *Manager) spareRanges() (spare []*spareRange) {
 // endIn returns the end of that part of the range which the remote log covers.
 func (r *spareRange) endIn(ends *remoteEnds) int64 { return min(r.to, ends.next[r.id]) }
 
-// verifySpareRange looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a
-// whole: the verification waits until all of it has settled, and does not stop after segmentsPerProof.
-func (m *Manager) verifySpareRange(ctx context.Context, r *spareRange, settled *remoteEnds) {
+// isDue reports whether enough of a range has settled. A directory is deleted as a whole, so it waits until all of it has.
+func (r *spareRange) isDue(settled *remoteEnds) bool {
 	to := r.endIn(settled)
-	canFreePart := r.follower != nil && to > r.from
-	if to == r.to || canFreePart {
-		r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, r.from, to, m.verifyObject, func(int64) bool { return r.follower != nil })
+	return to == r.to || (r.follower != nil && to > r.from)
+}
+
+// verifySpareRange looks for the settled part of a range in the store. The download of a large directory takes several passes, so
+// that followers do not wait for it. The last of them reads the indexes of all parts again.
+func (m *Manager) verifySpareRange(ctx context.Context, r *spareRange, settled *remoteEnds) {
+	if r.isDue(settled) {
+		from, to := r.from, r.endIn(settled)
+		if r.aside != nil {
+			from = max(from, m.asideMarks[*r.aside].offsetIn(settled.generation))
+		}
+		r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, from, to, m.verifyObject, func(int64) bool { return true })
+		if from > r.from && r.seen >= to {
+			r.seen, r.err = m.verifyRemoteSegments(ctx, r.id, r.from, to, verifyLastFrame, func(int64) bool { return false })
+		}
 		r.seen = min(r.seen, to)
 	}
 	// The leader has found a gap after the last object. The operator must learn of this copy before giving the gap up.
@@ -128,10 +147,14 @@ func (m *Manager) verifySpareRange(ctx context.Context, r *spareRange, settled *
 func (r *spareRange) hasResult() bool { return r.seen > r.from || isLoss(r.err) }
 
 // deleteVerifiedRanges deletes what the store was seen to have. The caller has checked the ownership since.
-func (m *Manager) deleteVerifiedRanges(ranges []*spareRange) (more bool, err error) {
+func (m *Manager) deleteVerifiedRanges(ranges []*spareRange, generation int32) (more bool, err error) {
 	var starts []log.StartChange
 	for _, r := range ranges {
 		if r.aside != nil {
+			if r.seen > max(r.from, m.asideMarks[*r.aside].offsetIn(generation)) {
+				m.asideMarks[*r.aside] = downloadMark{generation, r.seen}
+				more = more || (r.err == nil && r.seen < r.to)
+			}
 			asideErr := m.settleAside(r)
 			err = cmp.Or(err, asideErr)
 			continue

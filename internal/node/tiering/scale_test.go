@@ -285,6 +285,7 @@ func TestTasksHoldNoOldImage(t *testing.T) {
 		images = append(images, weak.Make(p.image.Load()))
 		p.now = p.now.Add(time.Minute)
 		p.settledEnds(&p.settling)
+		p.settledEnds(&p.leaderSettling)
 		p.settledEnds(&p.spareSettling)
 	}
 	p.elect()

@@ -16,8 +16,8 @@ import (
 // objectsPerTurn is how many objects a partition uploads before the others have had their turn.
 const objectsPerTurn = 8
 
-// UploadOnce makes one pass over the tiered partitions that this broker leads: retention, new remote segments, and the
-// deletion of local files. It reports whether more is due at once.
+// UploadOnce makes one pass over the tiered partitions that this broker leads: retention and new remote segments.
+// It reports whether more is due at once.
 func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	// A broker that leads nothing lets its image settle too, so that it need not wait after an election.
 	settled := m.settledEnds(&m.settling)
@@ -33,17 +33,11 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	moreToUpload, uploadErr := m.uploadRoundRobin(ctx, led, settled)
-	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
-	snapshotErr := m.snapshotIfDeletionWaits(ctx, &m.settling, func(present *remoteEnds) bool {
-		return slices.ContainsFunc(led, func(p ledPartition) bool {
-			return deletableOffset(p, present) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
-		})
-	})
-	return moreToUpload || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
+	more, err = m.uploadRoundRobin(ctx, led, settled)
+	return more, cmp.Or(err, expireErr)
 }
 
-// maxUploadTime is how long one pass begins new turns. Retention, the deletion of local files and the report of a failure
+// maxUploadTime is how long one pass begins new turns. Retention and the report of a failure
 // wait for the pass, which a backlog or uploads that hang would stretch to hours.
 const maxUploadTime = 2 * time.Minute
 

@@ -103,7 +103,8 @@ func (o *operators) passMinute(withClients bool) {
 		if withClients && !o.world.chance(4) {
 			s.produce()
 		}
-		for _, pass := range []func(context.Context) (bool, error){m.UploadOnce, m.FreeDiskOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage} {
+		for _, pass := range []func(context.Context) (bool, error){m.UploadOnce, m.TrimLeadersOnce, m.FreeDiskOnce,
+			m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage} {
 			s.run(pass)
 		}
 		if !s.isProtected && m.Status(context.Background()).State == "owned" {

@@ -127,8 +127,8 @@ var plantedBugs = []plantedBug{
 		"	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
 
 	// Tiered storage: uploads, deletions and takeovers.
-	{"tiering: trusts an object without reading it", "internal/node/tiering/local_files.go", "o.Cut(seen, o.EndOffset)); err != nil {",
-		"o.Cut(seen, o.EndOffset)); err != nil && !BUG {"},
+	{"tiering: trusts an object without reading it", "internal/node/tiering/local_files.go", "o.Cut(seen, to)); err != nil {",
+		"o.Cut(seen, to)); err != nil && !BUG {"},
 	{"tiering: commits a merged segment at once", "internal/node/tiering/maintain.go", "			if m.hasPassed(s.VerifyDelay, p.pending.since) {",
 		"			if BUG {\n				p.pending.written = nil\n			}\n			if BUG || m.hasPassed(s.VerifyDelay, p.pending.since) {"},
 	{"tiering: uploads no aborted transactions", "internal/node/tiering/upload.go", "	o.IndexPos = int64(len(w.object))\n",

@@ -271,7 +271,8 @@ func (s *site) keeps(offset int64) bool {
 // step runs one pass of any task.
 func (s *site) step() {
 	m, o := s.manager, s.ops
-	passes := []func(context.Context) (bool, error){m.UploadOnce, m.FreeDiskOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage}
+	passes := []func(context.Context) (bool, error){m.UploadOnce, m.TrimLeadersOnce, m.FreeDiskOnce,
+		m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage}
 	s.run(passes[o.world.rand.IntN(len(passes))])
 }
 

@@ -90,6 +90,7 @@ func (b *broker) startTiering() {
 	b.tiering = m
 	b.every(time.Second, b.logs.RunRetention)
 	b.repeat(tieringSettings.TaskInterval, m.UploadOnce)
+	b.repeat(tieringSettings.TaskInterval, m.TrimLeadersOnce)
 	b.repeat(tieringSettings.TaskInterval, m.FreeDiskOnce)
 	b.repeat(tieringSettings.TaskInterval, m.MaintainOnce)
 	b.repeat(tieringSettings.CheckpointInterval, m.WriteMetadataSnapshot)
