@@ -247,9 +247,9 @@ func TestFilterAgreesWithTheTypedValues(t *testing.T) {
 					want = append(want, fmt.Sprint(offset))
 				}
 			}
-			// The bytes of a key can be a text or fit a schema by chance. Only then may the search say that it is incomplete.
+			// The bytes of a key can be a text or a double, or fit a schema, by chance. Only then may the search say that it is incomplete.
 			got, warnings := topic.search("--filter", text)
-			isIncomplete := strings.Contains(text, "key") && strings.Contains(warnings, " 1 record could not")
+			isIncomplete := strings.Contains(text, "key") && regexp.MustCompile(` [123] records? could not`).MatchString(warnings)
 			if !isIncomplete && (!slices.Equal(got, want) || warnings != "") {
 				t.Errorf("%s finds %v in %s, not %v; %s", text, got, topic.name, want, warnings)
 			}
