@@ -255,13 +255,13 @@ func TestTicketOverSeveralTrusts(t *testing.T) {
 			s.kdc.Run("kadmin.local", "-r", side, "addprinc", "-pw", "shared", "krbtgt/"+realm+"@"+realms[i])
 		}
 		s.kdc.Run("kadmin.local", "-r", realm, "addprinc", "-randkey", "kafka/host."+strings.ToLower(realm)+"@"+realm)
+	}
+	s.editConf("[domain_realm]", fmt.Sprintf("[capaths]\n %s = {\n FAR.TEST = %s\n FAR.TEST = %s\n }\n[domain_realm]", realms[0], realms[1], realms[2]))
+	for _, realm := range realms[1:] { // after the last edit, so that no KDC reads a half-written file
 		kdc := exec.CommandContext(t.Context(), "krb5kdc", "-n", "-r", realm)
 		kdc.Env = s.kdc.Env()
 		s.must(kdc.Start())
 		t.Cleanup(func() { kdc.Wait() })
-	}
-	s.editConf("[domain_realm]", fmt.Sprintf("[capaths]\n %s = {\n FAR.TEST = %s\n FAR.TEST = %s\n }\n[domain_realm]", realms[0], realms[1], realms[2]))
-	for _, realm := range realms[1:] {
 		testkit.Eventually(t, "a ticket in "+realm, func() error {
 			_, _, err := s.client.Authenticate(t.Context(), "host."+strings.ToLower(realm))
 			return err
