@@ -410,6 +410,7 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 				return err
 			}
 			l.manager.noteAside(*aside)
+			aside = nil // the tiering manager may delete the directory before a retry
 		}
 		for _, s := range segments {
 			if err := l.deleteSegmentLocked(s, producers, "log truncation"); err != nil {
