@@ -20,7 +20,7 @@ import (
 //  3. The store has just served those remote segments and their manifests, with the right checksums.
 //  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
 //
-// If a pass ends inside a local segment, the next one reads only the indexes of what was downloaded.
+// If a pass ends inside a local segment, the next pass reads only the indexes of the objects that are verified already.
 // Nothing of the proof is stored, so a crash or an election before the deletion only means that it is made again.
 // Followers make the same proof for what their leader has deleted; see replicas.go.
 

@@ -25,7 +25,7 @@ type openPreviews struct {
 type preview struct {
 	who    auth.Principal
 	token  string
-	digest [sha256.Size]byte // of what it would write
+	digest [sha256.Size]byte // of the records to write
 }
 
 // add returns the token that confirms a new preview.
