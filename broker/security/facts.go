@@ -75,7 +75,7 @@ func (l *Listener) HTTPFacts(address string, passwords *Passwords, tokens *Beare
 
 // describe adds what TLS contributes to the logins. anonymous is true if a client may skip those logins.
 func (l *Listener) describe(kind, address string, logins []string, anonymous bool) facts.Listener {
-	f := facts.Listener{Name: l.config.Name, Kind: kind, Address: address, Encryption: "none"}
+	f := facts.Listener{Name: l.config.Name, Kind: kind, Address: address, Encryption: "none", IsTied: l.lookup != nil}
 	f.WithoutDirectoryGroups = LoginsWithoutDirectoryGroups(l.manager.config.Load(), l.config)
 	clientAuth := tls.NoClientCert
 	if l.files != nil {

@@ -83,6 +83,8 @@ type Listener struct {
 
 	// WithoutDirectoryGroups describes the logins on which a Deny for a directory's group has no effect, if the broker has a directory.
 	WithoutDirectoryGroups []string `json:"withoutDirectoryGroups,omitempty"`
+	// IsTied is barnabas.ldap.lookup.enable, with which POSIX primary groups count.
+	IsTied bool `json:"tied,omitempty"`
 }
 
 // RevocationList is a list of revoked certificates.

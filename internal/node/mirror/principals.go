@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -21,6 +22,7 @@ const (
 	takenName     = "a group of the source's logins has the name of one in " + metadata.PrincipalGroupsKey + " here: rename this cluster's group"
 	unknownName   = "no login here has a group or an account that the source denies: configure the source's directory, claims or groups here"
 	uncheckedName = "the directory here cannot check a name that the source denies: `barnabas acl lint` shows the reason"
+	widerGroups   = "only this cluster counts primary groups: set " + config.LDAPLookupKey + " at the source too"
 	weakerLogins  = "a way to log in lacks its groups here, and not at the source: configure it as there; `barnabas security report` lists the listeners"
 )
 
@@ -70,8 +72,9 @@ func (m *principalMap) translate(principal string, permission acl.Permission) (p
 		problem = cmp.Or(problem, reason)
 	}
 	mayBeListed := len(members) > 0 || (m.source == nil && !isOfDirectory(auth.ParsePrincipal(principal)))
+	allowsMore := permission == acl.Allow && slices.ContainsFunc(members, m.isWiderHere)
 	switch {
-	case len(members) > 0 && slices.Equal(members, membersAt(m.here, principal)):
+	case len(members) > 0 && slices.Equal(members, membersAt(m.here, principal)) && !allowsMore:
 		principals = []string{principal}
 		if permission == acl.Allow {
 			problem = ""
@@ -97,6 +100,8 @@ func (m *principalMap) translateLogin(name string, permission acl.Permission) (i
 		return permission == acl.Deny && !isListedHere && len(membersAt(m.source, name)) == 0, ""
 	case permission == acl.Allow && isListedHere && m.source != nil:
 		return false, takenName
+	case permission == acl.Allow && m.isWiderHere(name):
+		return false, widerGroups
 	case permission == acl.Allow:
 		return true, ""
 	case m.unmatched[name]:
@@ -105,6 +110,16 @@ func (m *principalMap) translateLogin(name string, permission acl.Permission) (i
 		return true, weakerLogins
 	}
 	return true, ""
+}
+
+// isWiderHere reports whether a group of the directory has its primary members here, and not at the source.
+func (m *principalMap) isWiderHere(principal string) bool {
+	who := auth.ParsePrincipal(principal)
+	if m.source == nil || who.Type != auth.GroupType || !auth.IsDN(who.Name) {
+		return false
+	}
+	isTied := func(l facts.Listener) bool { return l.IsTied }
+	return slices.ContainsFunc(m.here.Listeners, isTied) && !slices.ContainsFunc(m.source.Listeners, isTied)
 }
 
 // hasWeakerLogin reports whether a way to log in escapes a Deny here, and does not at the source.

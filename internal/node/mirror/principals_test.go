@@ -20,7 +20,7 @@ func siteWithGroup(l facts.Listener, members ...string) *facts.Summary {
 func TestTranslatedPrincipalsGrantNoMore(t *testing.T) {
 	const dn = "Group:cn=g,dc=x"
 	site, none := siteWithGroup, facts.Listener{}
-	tied := facts.Listener{GroupsFrom: []string{auth.FromLDAP}}
+	tied := facts.Listener{GroupsFrom: []string{auth.FromLDAP}, IsTied: true}
 	untied := facts.Listener{GroupsFrom: tied.GroupsFrom, WithoutDirectoryGroups: []string{auth.MechanismGSSAPI}}
 	tokens := facts.Listener{Logins: []string{auth.MechanismOAuthBearer}}
 	claims := facts.Listener{Logins: tokens.Logins, GroupsFrom: []string{auth.FromToken}}
@@ -42,6 +42,9 @@ func TestTranslatedPrincipalsGrantNoMore(t *testing.T) {
 		"no effect at the source":   {site(none), site(none), acl.Deny, "Group:g", ""},
 		"tickets without groups":    {site(tied, dn), site(untied), acl.Deny, dn, weakerLogins},
 		"a gap at another listener": {twoListeners, site(untied), acl.Deny, dn, weakerLogins},
+		"only the target is tied":   {site(untied, dn), site(tied), acl.Allow, "SourceGroup:g", widerGroups},
+		"likewise, equal lists":     {site(untied, dn, "User:a"), site(tied, dn, "User:a"), acl.Allow, "User:a", widerGroups},
+		"both are tied":             {site(tied, dn), site(tied), acl.Allow, dn, ""},
 		"the same gap at both":      {site(untied, dn), site(untied), acl.Deny, dn, ""},
 		"equal lists, no directory": {site(tied, dn), site(none, dn), acl.Deny, "Group:g", weakerLogins},
 	} {
