@@ -2,12 +2,12 @@ package health
 
 import (
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // A consumer without a committed offset starts at the end of its partitions by default. If no record arrives while it runs, most
@@ -18,11 +18,13 @@ const (
 	minJumps = 2
 	// keepJumper is how long a position is kept after its consumer was last seen. It covers a daily job.
 	keepJumper = 25 * time.Hour
+	// maxJumpers is how many positions one principal can have. As many again are a reserve for the others.
 	maxJumpers = 2000
 )
 
 // jumper is a position whose consumers have fetched, but have got no record and have committed no offset.
 type jumper struct {
+	owner    string // the principal whose place it takes
 	client   reading.Client
 	next     int64 // the offset of the last fetch
 	jumps    int   // how often next has grown
@@ -31,26 +33,33 @@ type jumper struct {
 	seenAt   time.Time
 }
 
-// jumpers has at most maxJumpers positions. If it is full, a new one replaces a random one.
-type jumpers map[group.ReaderKey]*jumper
+// jumpers is a bounded set of such positions.
+type jumpers struct {
+	byKey  map[group.ReaderKey]*jumper
+	places limit.FairShare[string] // by principal
+}
 
-func (all jumpers) observe(at *Position, now time.Time) {
+func newJumpers() jumpers {
+	return jumpers{byKey: map[group.ReaderKey]*jumper{}, places: limit.FairShare[string]{Max: maxJumpers}}
+}
+
+func (all *jumpers) observe(at *Position, now time.Time) {
 	fetches := at.Backlog.Fetches
 	if at.Offset >= 0 || at.IsShared || fetches.AdvancedMs != 0 || fetches.IsHidden {
-		delete(all, at.ReaderKey)
+		all.remove(at.ReaderKey)
 		return
 	}
 	if !fetches.IsSeen {
 		return
 	}
-	j := all[at.ReaderKey]
+	j := all.byKey[at.ReaderKey]
 	switch {
-	case j == nil && isThrowaway(at.Group):
+	case j == nil && (isThrowaway(at.Group) || !all.places.HasRoom(at.Reader.Principal, 1)):
 		return
 	case j == nil:
-		j = &jumper{}
-		all.makeRoom()
-		all[at.ReaderKey] = j
+		j = &jumper{owner: at.Reader.Principal}
+		all.places.Add(j.owner, 1)
+		all.byKey[at.ReaderKey] = j
 	case fetches.Next > j.next:
 		j.jumps++
 		j.passed += fetches.Next - j.next
@@ -59,23 +68,25 @@ func (all jumpers) observe(at *Position, now time.Time) {
 	j.client, j.next, j.seenAt = at.Reader.Client, fetches.Next, now
 }
 
-func (all jumpers) makeRoom() {
-	for key := range all {
-		if len(all) < maxJumpers {
-			return
-		}
-		delete(all, key)
+func (all *jumpers) remove(key group.ReaderKey) {
+	if j := all.byKey[key]; j != nil {
+		delete(all.byKey, key)
+		all.places.Add(j.owner, -1)
 	}
 }
 
-func (all jumpers) expire(now time.Time) {
-	maps.DeleteFunc(all, func(_ group.ReaderKey, j *jumper) bool { return now.Sub(j.seenAt) > keepJumper })
+func (all *jumpers) expire(now time.Time) {
+	for key, j := range all.byKey {
+		if now.Sub(j.seenAt) > keepJumper {
+			all.remove(key)
+		}
+	}
 }
 
 // repeating returns the positions that keep jumping. Their lag is the number of offsets that they have passed.
-func (all jumpers) repeating(now time.Time) map[group.ReaderKey]*progress {
+func (all *jumpers) repeating(now time.Time) map[group.ReaderKey]*progress {
 	positions := map[group.ReaderKey]*progress{}
-	for key, j := range all {
+	for key, j := range all.byKey {
 		if j.jumps >= minJumps && now.Sub(j.jumpedAt) < keepSkip {
 			positions[key] = &progress{Position: Position{ReaderKey: key, Lag: j.passed, Reader: group.Reader{Client: j.client}}}
 		}
@@ -83,8 +94,8 @@ func (all jumpers) repeating(now time.Time) map[group.ReaderKey]*progress {
 	return positions
 }
 
-func (all jumpers) describe(p *progress) incident.Incident {
-	j := all[p.ReaderKey]
+func (all *jumpers) describe(p *progress) incident.Incident {
+	j := all.byKey[p.ReaderKey]
 	return incident.Incident{
 		Headline: "A consumer always starts at the end",
 		Summary:  fmt.Sprintf("starts at the end of %s each time, and gets no record", p.Topic),

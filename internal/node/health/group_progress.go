@@ -116,8 +116,8 @@ func (g *groupProgress) observe(now time.Time, positions iter.Seq[Position]) {
 	if len(g.groups) == 0 {
 		g.groups = map[string]*presence{}
 	}
-	if len(g.jumpers) == 0 {
-		g.jumpers = jumpers{}
+	if len(g.jumpers.byKey) == 0 {
+		g.jumpers = newJumpers()
 	}
 	if len(g.quiet) == 0 {
 		g.quiet, g.seed = map[uint64]quietProgress{}, maphash.MakeSeed()

@@ -336,13 +336,36 @@ func TestUnassignedTopicIsReportedAfterADeployment(t *testing.T) {
 	}
 }
 
-func TestPositionsWithoutRecordsAreBounded(t *testing.T) {
-	all := jumpers{}
-	for i := range int32(2 * maxJumpers) {
-		at := Position{ReaderKey: group.ReaderKey{Group: "g", Partition: i}, Offset: -1, Backlog: adminapi.Backlog{Fetches: adminapi.Fetches{IsSeen: true}}}
-		all.observe(&at, time.Unix(0, 0))
+// withoutRecord returns the position of a consumer that fetches at next, and has neither got a record nor committed an offset.
+func withoutRecord(principal string, partition int32, next int64) Position {
+	return Position{ReaderKey: group.ReaderKey{Group: principal, Topic: "t", Partition: partition}, Offset: -1,
+		Reader:  group.Reader{Client: reading.Client{Principal: principal}},
+		Backlog: adminapi.Backlog{Fetches: adminapi.Fetches{IsSeen: true, Next: next}}}
+}
+
+func TestPositionsWithoutRecordsAreBoundedForEachPrincipal(t *testing.T) {
+	var positions []Position
+	for i := range int32(20 * maxJumpers) {
+		positions = append(positions, withoutRecord("many", i, 0))
 	}
-	if len(all) != maxJumpers {
-		t.Errorf("%d positions", len(all))
+	positions = append(positions, Position{})
+	w := New(Sources{Positions: slices.Values(positions)})
+	for run := range int64(minJumps + 1) {
+		positions[len(positions)-1] = withoutRecord("job", 0, 10*run)
+		w.sampleGroups(time.Unix(60*run, 0))
+	}
+	if found := *w.readers.found.Load(); len(found) != 1 || found[0].Kind != incident.KindLatest || found[0].Subject.Group != "job" {
+		t.Errorf("%+v", found)
+	}
+	all := &w.readers.progress.jumpers
+	if len(all.byKey) != maxJumpers+1 {
+		t.Errorf("%d positions", len(all.byKey))
+	}
+
+	positions[0].Offset = 0
+	w.sampleGroups(time.Unix(600, 0))
+	all.expire(time.Unix(601, 0).Add(keepJumper))
+	if len(all.byKey) != 0 || all.places.Len() != 0 {
+		t.Errorf("%d positions and %d places are left", len(all.byKey), all.places.Len())
 	}
 }
