@@ -97,7 +97,8 @@ type fetchResult struct {
 
 	nextOffset int64 // after the records that were read
 
-	hasComeBack bool // the client would be redirected, had it not come back from the last redirection
+	followerEpoch int64 // the broker epoch of the follower in the client's rack, if there is one
+	hasComeBack   bool  // the client would be redirected, had it not come back from the last redirection
 
 	isRemote  bool            // the records are from the object store, so no wait would add to them
 	pending   <-chan struct{} // closed when such records or a confirmation have arrived; nil unless the read has to wait for them

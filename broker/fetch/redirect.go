@@ -21,8 +21,9 @@ import (
 
 // A leader redirects a consumer to the follower in its rack (KIP-392), and a follower that cannot serve it redirects it to the leader.
 //
-// Invariant: a connection is never redirected twice in a row for a partition. A client that comes back ignores redirections, cannot
-// reach the other broker, or has been sent back. So the leader serves it, and a follower returns an error.
+// Invariant: a connection is never redirected twice in a row for a partition, unless the second time is to a process that has registered
+// later. A client that comes back ignores redirections, cannot reach the other broker, or has been sent back. So the leader serves it,
+// and a follower returns an error.
 
 const (
 	// redirectPause is the least time between two redirections of a connection to the follower of a partition.
@@ -33,7 +34,7 @@ const (
 	// redirectSlots bounds the memory of a connection. A partition that shares its slot may be redirected one pause later.
 	redirectSlots = 2048
 	// redirectionBytes is the memory of one slot that is in use.
-	redirectionBytes = 80
+	redirectionBytes = 96
 )
 
 var (
@@ -53,23 +54,26 @@ type redirections struct {
 type redirection struct {
 	pauseFrom time.Time
 	offset    int64 // at which the client was sent away; -1 once the pause has been extended
+	// brokerEpoch is that of the follower. It never falls, so partitions that share a slot cannot allow each other's redirections forever.
+	brokerEpoch int64
 }
 
 func (p *fetchPartition) redirectSlot() uint16 {
 	return uint16((maphash.String(redirectSeed, p.name) + uint64(p.key.partition)) % redirectSlots)
 }
 
-func (r *redirections) isPending(slot uint16) bool {
+// isPending reports whether the client has been redirected to the process with brokerEpoch, or to a later one.
+func (r *redirections) isPending(slot uint16, brokerEpoch int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, ok := r.pending[slot]
-	return ok
+	last, ok := r.pending[slot]
+	return ok && last.brokerEpoch >= brokerEpoch
 }
 
-func (r *redirections) noteSent(slot uint16, offset int64, now time.Time) {
+func (r *redirections) noteSent(slot uint16, offset, brokerEpoch int64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pending[slot] = redirection{pauseFrom: now, offset: offset}
+	r.pending[slot] = redirection{pauseFrom: now, offset: offset, brokerEpoch: max(brokerEpoch, r.pending[slot].brokerEpoch)}
 }
 
 // noteUnread extends the pause if the client has read nothing since its redirection, although there are records at its offset.
@@ -78,7 +82,7 @@ func (r *redirections) noteUnread(slot uint16, offset int64, now time.Time) {
 	defer r.mu.Unlock()
 	if last, ok := r.pending[slot]; ok && last.offset == offset {
 		extra := min(vainWaitFactor*now.Sub(last.pauseFrom), maxExtraPause)
-		r.pending[slot] = redirection{pauseFrom: now.Add(extra), offset: -1}
+		r.pending[slot] = redirection{pauseFrom: now.Add(extra), offset: -1, brokerEpoch: last.brokerEpoch}
 	}
 }
 
@@ -169,7 +173,8 @@ func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication
 	if nearest < 0 {
 		return false
 	}
-	res.hasComeBack = f.redirections().isPending(p.redirectSlot())
+	res.followerEpoch = image.Broker(nearest).Epoch
+	res.hasComeBack = f.redirections().isPending(p.redirectSlot(), res.followerEpoch)
 	if res.hasComeBack || f.redirections().lacksMemory.Load() {
 		return false
 	}
@@ -200,7 +205,7 @@ func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *
 	if f.rack == "" { // the client may never have been redirected, and just have old metadata
 		return state.Leader, err
 	}
-	res.hasComeBack = f.redirections().isPending(p.redirectSlot())
+	res.hasComeBack = f.redirections().isPending(p.redirectSlot(), metadata.UnknownEpoch)
 	if res.hasComeBack {
 		return state.Leader, err
 	}
@@ -236,7 +241,7 @@ func (f *fetch) noteRedirections() {
 		case res.hasComeBack:
 			f.redirections().noteServed(p.redirectSlot(), now)
 		case res.out.PreferredReadReplica >= 0:
-			f.redirections().noteSent(p.redirectSlot(), p.fetchOffset, now)
+			f.redirections().noteSent(p.redirectSlot(), p.fetchOffset, res.followerEpoch, now)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestRedirectionsOfOnePrincipalAreBounded(t *testing.T) {
 	redirect := func(user string, partitions uint16) *redirections {
 		sent := all.begin(&network.Session{Principal: auth.User(user), Listener: new(network.Listener), Authenticated: true}, user, conn, time.Now())
 		for slot := range partitions {
-			sent.noteSent(slot, 0, time.Now())
+			sent.noteSent(slot, 0, 0, time.Now())
 		}
 		return sent
 	}
@@ -38,7 +38,7 @@ func TestRedirectionChargeMatchesHeap(t *testing.T) {
 	for partitions := range uint16(300) {
 		sent := all.begin(&network.Session{Listener: new(network.Listener)}, "client", new(reading.Conn), time.Now())
 		for slot := range partitions {
-			sent.noteSent(slot, 0, time.Now())
+			sent.noteSent(slot, 0, 0, time.Now())
 		}
 	}
 	all.count()

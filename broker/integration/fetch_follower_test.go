@@ -163,11 +163,7 @@ func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 	first := f.Request(0, 0)
 	first.MaxWaitMillis = 10
 	f.Session, f.SessionEpoch = f.Call(first).(*kmsg.FetchResponse).SessionID, 1
-	epoch, err := store.RegisterBroker(ctx, metadata.BrokerRegistration{ID: 2, Incarnation: protocol.UUID{22}, PreviousEpoch: -1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.Epoch = epoch
+	f.Epoch = fixture.RegisterFollower(t, b, protocol.UUID{22})
 	testkit.Eventually(t, "the follower to join the ISR", func() bool {
 		if store.Image().Topic("replicated").Partitions[0].InISR(2) {
 			return true

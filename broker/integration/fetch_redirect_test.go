@@ -174,7 +174,7 @@ func TestNoticesSeeFetchesFromAFollower(t *testing.T) {
 }
 
 // startWithUnreachableFollower starts a leader with three committed records. Its follower is in sync, and accepts no connection.
-func startWithUnreachableFollower(t *testing.T) *brokertest.Broker {
+func startWithUnreachableFollower(t *testing.T) (*brokertest.Broker, *fixture.Follower) {
 	b, f := fixture.StartReplicated(t, "broker.rack=far", readFromFollowers, allAreNear, allAreListed,
 		"replica.lag.time.max.ms=86400000", "broker.session.timeout.ms=86400000")
 	w, produce := fixture.Dial(t, b), fixture.ProduceRequestOf("replicated", fixture.OneRecord(t, "k", "v"))
@@ -185,12 +185,12 @@ func startWithUnreachableFollower(t *testing.T) *brokertest.Broker {
 	following := f.Request(3, 0)
 	following.MaxWaitMillis = 0
 	f.Call(following)
-	return b
+	return b, f
 }
 
 // Such a consumer once got one response for each of its timeouts.
 func TestLeaderKeepsAConsumerThatHasWaitedForTheFollowerInVain(t *testing.T) {
-	b := startWithUnreachableFollower(t)
+	b, _ := startWithUnreachableFollower(t)
 	w := fixture.Dial(t, b)
 	for i, step := range []struct {
 		after  time.Duration
@@ -207,8 +207,34 @@ func TestLeaderKeepsAConsumerThatHasWaitedForTheFollowerInVain(t *testing.T) {
 	}
 }
 
+// A wait for the follower's earlier process says nothing about the new one. Apache Kafka 4.4.0's own tests expect this redirection.
+func TestLeaderRedirectsOnceToAFollowerThatHasRestarted(t *testing.T) {
+	b, f := startWithUnreachableFollower(t)
+	w := fixture.Dial(t, b)
+	preferred := func() int32 { return firstPartition(w, consumerFetch(12, 0)).PreferredReadReplica }
+	got := []int32{preferred()}
+	b.Advance(30 * time.Second)
+	got = append(got, preferred())
+
+	store := inspect.Store(b)
+	if err := store.UnregisterBroker(t.Context(), 2); err != nil {
+		t.Fatal(err)
+	}
+	f.Epoch = fixture.RegisterFollower(t, b, protocol.UUID{22})
+	testkit.Eventually(t, "a redirection to the new process", func() bool {
+		following := f.Request(3, store.Image().Topic("replicated").Partitions[0].LeaderEpoch)
+		following.MaxWaitMillis, following.Topics[0].Partitions[0].LastFetchedEpoch = 0, 0
+		f.Call(following)
+		return preferred() == 2
+	})
+	got = append(got, preferred(), preferred())
+	if want := []int32{2, -1, -1, -1}; !slices.Equal(got, want) {
+		t.Errorf("the preferred replicas are %v, want %v", got, want)
+	}
+}
+
 func TestConsumeDoesNotTakeASilentFollowerForTheEnd(t *testing.T) {
-	b := startWithUnreachableFollower(t)
+	b, _ := startWithUnreachableFollower(t)
 	offsets := metadata.NewTopic{Name: "__consumer_offsets", Partitions: -1, ReplicationFactor: -1,
 		Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{1}}}}
 	if _, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{offsets}}); err != nil {
