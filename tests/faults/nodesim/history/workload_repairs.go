@@ -91,7 +91,9 @@ func (l *ledger) awaitTopic(exists bool) {
 	})
 }
 
-var shortenedRow = regexp.MustCompile(`(?m)^ *\d+ +\d+ +\d+ .*may lack records$`)
+// shortenedRow matches a partition of a plan whose files no broker has. Brokers remove expired files one by one, so a plan that
+// still counts some can name a later end than the undelete gets.
+var shortenedRow = regexp.MustCompile(`(?m)^ *\d+ +\d+ +\d+ .* - +may lack records$`)
 
 // runAcceptedLoss undeletes a tiered topic after its files have expired.
 func runAcceptedLoss(w *world) {
