@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -69,7 +72,7 @@ func (n *watched) dialListener(index int) net.Conn {
 // converse sends requests on a new connection. It returns the last response, or nil if the broker has closed the connection.
 func (n *watched) converse(listener int, id string, requests ...kmsg.Request) (resp kmsg.Response) {
 	conn := n.dialListener(listener)
-	defer conn.Close()
+	defer n.disconnect(conn, id)
 	for _, req := range requests {
 		conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(id)).AppendRequest(nil, req, 1))
 		var size int32
@@ -85,6 +88,17 @@ func (n *watched) converse(listener int, id string, requests ...kmsg.Request) (r
 		resp.ReadFrom(body[4:])
 	}
 	return resp
+}
+
+// disconnect waits until the broker has seen the end of a client's only connection. Intervals pass at once in these tests, so the
+// client would otherwise seem to have stayed connected and silent for minutes.
+func (n *watched) disconnect(conn net.Conn, id string) {
+	conn.Close()
+	testkit.Eventually(n.t, "the disconnect of "+id, func() bool {
+		return !slices.ContainsFunc(n.server.Broker().Clients.Clients(time.Now()), func(c trafficapi.Client) bool {
+			return c.ClientID == id && c.Connections > 0
+		})
+	})
 }
 
 func (n *watched) asBilling(id string, req kmsg.Request) kmsg.Response {
