@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -110,6 +111,8 @@ func TestEncryptedRecordIsCopiedOnlyToEncryptedDeadLetterQueue(t *testing.T) {
 			if err := member.FlushAcks(ctx); err != nil || string(job.Value) != "bad" {
 				t.Fatalf("%q, %v", job.Value, err)
 			}
+			// An earlier consumer would create the topic itself, as an ordinary one.
+			testkit.Eventually(t, "the dead letter queue", func() bool { return inspect.Broker(b).Image().Topic("dlq.jobs") != nil })
 			if _, letter := first(kgo.ConsumeTopics("dlq.jobs")); string(letter.Value) != want {
 				t.Errorf("the dead letter has the value %q", letter.Value)
 			}
