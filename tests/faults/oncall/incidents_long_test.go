@@ -122,6 +122,9 @@ func (s *scene) stageProducers(l library) []*trouble {
 	}
 }
 
+// A slow member never commits. If it gets the same partition at each join, it also holds up that partition.
+var slowMemberIsStuck = regexp.MustCompile(`^A consumer is stuck: group "billing-.* Client "pdf-`)
+
 // awaitNames reads cluster status until the longest time of the new troubles has passed. Each trouble must get its line in
 // time, and no other line may appear.
 func (s *scene) awaitNames(staged []*trouble) {
@@ -137,6 +140,7 @@ func (s *scene) awaitNames(staged []*trouble) {
 			switch {
 			case wrong[line]:
 			case s.hasSlowBroker && strings.Contains(line, "a replica that is not in sync"): // an effect of its demotion
+			case slowMemberIsStuck.MatchString(line):
 			case at < 0 || strings.Contains(line, healthy):
 				wrong[line] = true
 				s.t.Errorf("a false alarm: %s", line)
