@@ -6,21 +6,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
-	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log"
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // produce is one Produce request, from decoding to its response.
 //
-// The request either joins the connection's current [coalescedRequests] of requests that are appended together, or [produce.appendAll] appends
-// its records, after the verification of its transaction (see detached.go).
+// Every request passes through [produce.appendAll], after the verification of its transaction (see detached.go). There
+// [produce.admit] decides about the records of each partition. Admitted records are appended at once, or they join the
+// connection's run of requests that are appended together (see [coalescedRequests]).
 // If a partition cannot be acknowledged yet, [produce.parkUntilAcked] parks the request. The response is then
 // sent by the last acknowledgement ([produce.onAck]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
 // value goes back to the pool only if its request was never parked.
@@ -31,8 +29,9 @@ type produce struct {
 	req  protocol.ProduceRequest
 	resp protocol.ProduceResponse
 
-	failed bool          // some partition got an error
-	waits  []produceWait // partitions whose acknowledgement has to wait
+	mayJoinRun bool          // see Connection.fitsRun
+	failed     bool          // some partition got an error
+	waits      []produceWait // partitions whose acknowledgement has to wait
 	// The partitions that receive transactional batches, each with the result of its verification. Cleared after the last
 	// append.
 	verified []verifiedPartition
@@ -85,10 +84,10 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		r.HangUp(replication.ErrUnproven)
 		return
 	}
-	if p.unproven == nil && r.OmittedBatches == nil && c.lastDetached() == nil && c.joinRun(p) {
-		return
+	p.mayJoinRun = c.fitsRun(p)
+	if !p.mayJoinRun {
+		c.Flush()
 	}
-	c.Flush()
 	checked := p.check()
 	if !memory.IsReserved() && c.detach(p, checked) {
 		return
@@ -115,59 +114,36 @@ func (p *produce) release() {
 	produces.Put(p)
 }
 
-// checkedRequest is the result of the checks that concern the whole request.
-type checkedRequest struct {
-	image *metadata.Image
-	// err fails every partition: a batch is malformed or has an unknown codec, or the transaction cannot be verified.
-	err       error
-	deniedTxn bool // see produce.transactionDenied
-}
-
-// check checks the request as a whole, and starts the verification of its transaction. produce.appendAll must follow.
-func (p *produce) check() checkedRequest {
-	image := p.h.Image()
-	requestErr := p.checkBatchHeaders()
-	if requestErr == nil && p.r.Version >= 3 && p.r.Version < 7 {
-		requestErr = p.checkCodecs(image)
-	}
-	isInTransaction, deniedTxn := false, false
-	if requestErr == nil {
-		isInTransaction, deniedTxn = p.transactionDenied()
-	}
-	if isInTransaction && !deniedTxn {
-		requestErr = p.verifyTransaction(image)
-	}
-	return checkedRequest{image: image, err: requestErr, deniedTxn: deniedTxn}
-}
-
-// appendAll appends the records of every partition. It responds at once if no partition has to wait for its acknowledgement.
+// appendAll appends the records of every partition that [produce.admit] accepts. It responds at once if no partition has to wait for
+// its acknowledgement. If the request joins a run, [Connection.Flush] appends its records and responds instead.
 func (p *produce) appendAll(checked checkedRequest) {
 	p.awaitCoordinator()
-	image, requestErr := checked.image, checked.err
 	var counts appendCounts
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
 		if len(asked.Partitions) == 0 {
 			continue // Apache Kafka also omits such a topic from the response
 		}
-		topic, name, id, rejection := p.findAuthorizedTopic(image, asked)
-		p.resp.AddTopic(name, id)
-		if checked.deniedTxn {
-			rejection = protocol.ErrTransactionalIDAuthorizationFailed
-		}
+		topic := p.checkTopic(checked.image, asked)
+		p.resp.AddTopic(topic.name, topic.id)
 		for i := range asked.Partitions {
-			out := p.resp.AddPartition(asked.Partitions[i].Index)
-			err := error(rejection)
-			if requestErr != nil {
-				err = requestErr
-			} else if rejection == protocol.None {
-				err = p.append(image, topic, &asked.Partitions[i], out, &counts)
+			records, out := asked.Partitions[i].Records, p.resp.AddPartition(asked.Partitions[i].Index)
+			partition, opts, err := p.admit(&checked, &topic, &asked.Partitions[i], out, &counts)
+			if err == nil && p.mayJoinRun && p.c.joinRun(p, partition, log.GroupAppend{Records: records, Options: opts}) {
+				return // such a request has only this one partition
 			}
-			if err != nil && requestErr == nil { // the retry of a malformed request fails too
-				p.h.logs.NoteRejected(protocol.TopicPartition{Topic: name, Partition: out.Index}, id, asked.Partitions[i].Records, err)
+
+			// Earlier requests of the connection may still wait in a run. They go first, also if these records are rejected.
+			// Otherwise the log would see a producer's batches, and the rejections of them, in another order than they were sent.
+			p.c.Flush()
+			if err == nil {
+				err = p.append(partition, records, opts, out, &counts)
+			}
+			if err != nil && checked.err == nil { // the retry of a malformed request fails too
+				p.h.logs.NoteRejected(protocol.TopicPartition{Topic: topic.name, Partition: out.Index}, topic.id, records, err)
 			}
 			if err != nil {
-				p.failPartition(out, err, len(asked.Partitions[i].Records))
+				p.failPartition(out, err, len(records))
 				p.c.target = cachedPartition{} // the partition may no longer be on this broker
 			}
 		}
@@ -185,165 +161,15 @@ func (p *produce) appendAll(checked checkedRequest) {
 	p.parkUntilAcked()
 }
 
-// findAuthorizedTopic finds the topic that the request names. rejection is the error code if the topic does not exist or the client may
-// not write to it.
-func (p *produce) findAuthorizedTopic(image *metadata.Image,
-	asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, rejection protocol.ErrorCode) {
-	topic = p.c.target.topicOf(image, p.r.Version, asked)
-	switch {
-	case topic != nil:
-		if !p.h.Authorize(p.r, acl.Write, acl.Topic(topic.Name)) {
-			rejection = protocol.ErrTopicAuthorizationFailed
-		}
-		return topic, topic.Name, topic.ID, rejection
-	case p.r.Version >= 13:
-		return nil, "", asked.ID, protocol.ErrUnknownTopicID
-	}
-	name = string(asked.Name)
-	if !p.h.Authorize(p.r, acl.Write, acl.Topic(name)) {
-		return nil, name, id, protocol.ErrTopicAuthorizationFailed
-	}
-	return nil, name, id, protocol.ErrUnknownTopicOrPartition
-}
-
-// checkBatchHeaders returns the error for the whole request if the records of some partition do not begin with a batch. Apache
-// finds this error when it searches the request for transactional batches, before it looks at single partitions, and so
-// fails the whole request.
-func (p *produce) checkBatchHeaders() error {
-	for t := range p.req.Topics {
-		for i := range p.req.Topics[t].Partitions {
-			asked := &p.req.Topics[t].Partitions[i]
-			if err := protocol.CheckFirstBatch(asked.Records); err != nil {
-				return err
-			}
-			if isTransactional(asked.Records) {
-				return nil // Apache stops its search at the first transactional batch
-			}
-		}
-	}
-	return nil
-}
-
-// checkCodecs returns the error for the whole request (v3–v6) if an existing partition gets a batch with an unknown
-// codec. In later versions the log rejects the batch, and only its partition gets an error.
-func (p *produce) checkCodecs(image *metadata.Image) error {
-	for t := range p.req.Topics {
-		asked := &p.req.Topics[t]
-		for i := range asked.Partitions {
-			records := asked.Partitions[i].Records
-			if !protocol.HasUnknownCodec(records) {
-				continue
-			}
-			topic, _, _, rejection := p.findAuthorizedTopic(image, asked)
-			if rejection != protocol.None || p.c.target.partitionOf(p.h, image, topic, asked.Partitions[i].Index) == nil {
-				continue
-			}
-			if err := protocol.CheckProduceShape(records, p.r.Version); request.CodeOf(err) == protocol.ErrUnknownServerError {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// transactionDenied reports whether the request contains a transactional batch, and if so, whether it must be denied because
-// the transactional id is missing or the client may not use it.
-func (p *produce) transactionDenied() (isInTransaction, denied bool) {
-	for t := range p.req.Topics {
-		for i := range p.req.Topics[t].Partitions {
-			if !isTransactional(p.req.Topics[t].Partitions[i].Records) {
-				continue
-			}
-			return true, p.req.TransactionalID == nil ||
-				!p.h.Authorize(p.r, acl.Write, acl.TransactionalID(string(p.req.TransactionalID)))
-		}
-	}
-	return false, false
-}
-
-func isTransactional(records []byte) bool {
-	if !protocol.MayBeTransactional(records) {
-		return false
-	}
-	h, err := protocol.ParseRecordBatch(records)
-	return err == nil && h.IsTransactional()
-}
-
-// append writes one partition's records.
-func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *protocol.ProducePartition,
-	out *protocol.ProduceResponsePartition, counts *appendCounts) error {
-	partition := p.c.target.partitionOf(p.h, image, topic, asked.Index)
-	if partition == nil {
-		return p.h.WhyNotHosted(topic.Name, asked.Index)
-	}
-	// The replica belongs to a newer topic with the same name, which the metadata image does not show yet.
-	if p.r.Version >= 13 && !partition.IsOf(topic.ID) {
-		return protocol.ErrUnknownTopicID
-	}
-	if asked.Records == nil {
-		return protocol.Errorf(protocol.ErrInvalidRecord, "The records of partition %d are null.", asked.Index)
-	}
-	if p.req.Acks < -1 || p.req.Acks > 1 {
-		if err := protocol.CheckProduceShape(asked.Records, p.r.Version); err != nil {
-			return err
-		}
-		return protocol.ErrInvalidRequiredAcks
-	}
-	if metadata.IsInternal(topic.Name) && p.r.ClientID != adminClientID {
-		if err := protocol.CheckProduceShape(asked.Records, p.r.Version); err != nil {
-			return err
-		}
-		return protocol.ErrInvalidTopicException
-	}
-	if err := p.r.OmittedBatches[len(p.resp.Partitions)-1]; err != nil {
-		out.ErrorMessage = *request.MessageOf(err)
-		counts.countProduces(partition, 1)
-		return p.onAppended(partition, nil, err, out)
-	}
-	if err := p.unproven[partition]; err != nil {
-		return err
-	}
-	if p.c.target.isAudited {
-		if err := p.h.AuditAccess(p.r, image, acl.Write, topic.Name); err != nil {
-			return err
-		}
-	}
-	if err := p.h.checkStoredBytes(partition, asked.Records); err != nil {
-		if message := request.MessageOf(err); message != nil {
-			out.ErrorMessage = *message
-		}
-		counts.countProduces(partition, 1)
-		return p.onAppended(partition, nil, err, out)
-	}
-	if checks := p.c.target.checks; checks != (schemaChecks{}) {
-		if err := p.checkSchemaIDs(checks, partition, topic.Name, asked.Records); err != nil {
-			counts.countProduces(partition, 1)
-			return p.onAppended(partition, nil, err, out)
-		}
-	}
-	opts := p.appendOptions()
-	if isTransactional(asked.Records) {
-		err := protocol.CheckProduceShape(asked.Records, p.r.Version)
-		if err != nil {
-			return err
-		}
-		if opts.Verification, err = p.verificationOf(asked); err != nil {
-			if message := request.MessageOf(err); message != nil {
-				out.ErrorMessage = *message
-			}
-			return err
-		}
-	}
-	info, err := partition.Append(asked.Records, p.req.Acks, opts)
+// append writes the admitted records of one partition.
+func (p *produce) append(partition *replication.Partition, records []byte, opts log.AppendOptions, out *protocol.ProduceResponsePartition,
+	counts *appendCounts) error {
+	info, err := partition.Append(records, p.req.Acks, opts)
 	counts.countProduces(partition, 1)
 	if err == nil {
 		counts.countRecords(&info)
 	}
 	return p.onAppended(partition, &info, err, out)
-}
-
-func (p *produce) appendOptions() log.AppendOptions {
-	return log.AppendOptions{LeaderEpoch: -1, RequestVersion: p.r.Version, Principal: (*limit.Principal)(&p.r.Session.Principal)}
 }
 
 // onAppended fills in a partition's response after an append. If the append failed, it returns the error, which the caller
@@ -562,6 +388,3 @@ func (p *produce) replyToParked() {
 	r.Encoded = p.resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)
 	r.ReplyEncoded()
 }
-
-// adminClientID is the client id with which Apache allows Produce requests to internal topics.
-const adminClientID = "__admin_client"

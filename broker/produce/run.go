@@ -1,11 +1,8 @@
 package produce
 
 import (
-	"context"
-	"log/slog"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/log"
@@ -81,45 +78,39 @@ func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic 
 	return partition
 }
 
-// joinRun adds a request to the connection's run, which Flush appends later. It reports false if the request has to be
-// handled on its own.
-func (c *Connection) joinRun(p *produce) bool {
+// fitsRun reports whether a request may be appended together with the requests around it. It decides only when the records are
+// appended, and never whether they are: that is for [produce.admit].
+func (c *Connection) fitsRun(p *produce) bool {
 	if (c.run == nil && !c.conn.HasNextRequest()) || len(p.req.Topics) != 1 || len(p.req.Topics[0].Partitions) != 1 {
 		return false
 	}
-	if p.req.Acks != 1 && p.req.Acks != -1 {
-		return false // with acks=0, an error must close the connection before the next request
+	if p.req.Acks == 0 {
+		return false // an error must close the connection before the next request
 	}
-	h, r := c.h, p.r
-	if r.Intercepted() {
+	if p.r.Intercepted() {
 		return false // the responses of a run are sent with Conn.ReplyAll, which would bypass the request's interceptor
 	}
-	if limits := h.Quotas.Limits(); limits.Any(quota.Produce) || limits.Any(quota.Request) {
+	if limits := c.h.Quotas.Limits(); limits.Any(quota.Produce) || limits.Any(quota.Request) {
 		return false // the throttle time of one response may delay the next request
 	}
-	if h.ACLs != nil && h.Logger.Enabled(context.Background(), slog.LevelDebug) {
-		return false // each authorization must be logged, which only produce.appendAll does
+	if p.unproven != nil || p.r.OmittedBatches != nil || c.lastDetached() != nil {
+		return false // the request has waited, was read in parts, or has to wait for earlier requests
 	}
-	image := h.Image()
+
+	// The admission of a transactional batch can wait for the coordinator, and that of a topic with schema validation for the
+	// registry. The responses of the run so far would wait too, so the run ends before such a request.
 	asked := &p.req.Topics[0]
-	topic := c.target.topicOf(image, r.Version, asked)
-	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Denied() {
-		return false // produce.appendAll reports denials, including those of an ACL dry run
-	}
-	if h.FullTenants.Load().Rejection(topic.Name) != nil {
+	if protocol.MayBeTransactional(asked.Partitions[0].Records) {
 		return false
 	}
-	records := asked.Partitions[0].Records
-	if records == nil || protocol.MayBeTransactional(records) || protocol.CheckFirstBatch(records) != nil {
-		return false
-	}
-	partition := c.target.partitionOf(h, image, topic, asked.Partitions[0].Index)
-	if partition == nil || (r.Version >= 13 && !partition.IsOf(topic.ID)) || c.target.checks != (schemaChecks{}) {
-		return false
-	}
-	if c.target.isAudited && h.AuditAccess(r, image, acl.Write, topic.Name) != nil {
-		return false
-	}
+	image := c.h.Image()
+	topic := c.target.topicOf(image, p.r.Version, asked)
+	return topic != nil && c.target.partitionOf(c.h, image, topic, asked.Partitions[0].Index) != nil && c.target.checks == (schemaChecks{})
+}
+
+// joinRun adds the admitted records of a request to the connection's run, which Flush appends later. It reports false if the
+// caller has to append them itself, because they would begin a new run and no further request has arrived.
+func (c *Connection) joinRun(p *produce, partition *replication.Partition, records log.GroupAppend) bool {
 	if run := c.run; run != nil && (run.partition != partition || run.acks != p.req.Acks || len(run.produces) == maxRun) {
 		c.Flush()
 		if !c.conn.HasNextRequest() {
@@ -130,10 +121,8 @@ func (c *Connection) joinRun(p *produce) bool {
 		c.run = runs.Get().(*coalescedRequests)
 		c.run.partition, c.run.acks = partition, p.req.Acks
 	}
-	p.resp.AddTopic(topic.Name, topic.ID)
-	p.resp.AddPartition(asked.Partitions[0].Index)
 	c.run.produces = append(c.run.produces, p)
-	c.run.group = append(c.run.group, log.GroupAppend{Records: records, Options: p.appendOptions()})
+	c.run.group = append(c.run.group, records)
 	return true
 }
 

@@ -35,7 +35,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 		end += len(p.req.Topics[t].Partitions)
 		topic := p.c.target.topicOf(image, p.r.Version, &p.req.Topics[t])
 		if topic == nil || metadata.IsInternal(topic.Name) || !p.h.Decide(p.r, acl.Write, acl.Topic(topic.Name)).Allowed {
-			continue // produce.append rejects this topic later
+			continue // produce.admit rejects this topic later
 		}
 		for i := range p.req.Topics[t].Partitions {
 			asked := &p.req.Topics[t].Partitions[i]
