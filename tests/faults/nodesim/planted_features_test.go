@@ -24,6 +24,8 @@ var bugsOfFeatures = []plantedBug{
 		"if !BUG && err != nil && f.redirects {"},
 	{"ignores a change that only removes ACLs", "revocation", "broker/authorize.go", "if len(added)+len(removed) == 0 &&",
 		"if (BUG && len(added) == 0 || len(added)+len(removed) == 0) &&"},
+	{"authorizes no Produce request of a pipeline", "revocation", "broker/produce/admit.go", "if !p.h.Authorize(p.r, acl.Write, acl.Topic(t.name)) {",
+		"if !(BUG && p.mayJoinRun) && !p.h.Authorize(p.r, acl.Write, acl.Topic(t.name)) {"},
 	{"keeps the connections of a deleted user", "revocation", "broker/network/validity.go", "c.credentials.failedBefore = err != nil",
 		"c.credentials.failedBefore = !BUG && err != nil"},
 	{"forgets the kept logs at a start", "undelete", "log/manager_load.go", "m.noteKept(kept)", "if !BUG { m.noteKept(kept) }"},

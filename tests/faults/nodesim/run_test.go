@@ -123,8 +123,8 @@ func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
 
 // reached is what the histories of a run must have done between them, so that no check is idle.
 var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
-	"compacted records", "dead letters", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands", "power cuts", "repeated commands",
-	"revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
+	"compacted records", "dead letters", "denials in bursts", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands",
+	"power cuts", "repeated commands", "revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
 	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
 // sumUp logs what the histories have done, and returns its counts.

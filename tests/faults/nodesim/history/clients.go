@@ -98,41 +98,64 @@ func (a *application) disturb(d time.Duration) {
 	a.process = w.startClient(p.name, a.main)
 }
 
-// probe sends single requests to one broker, whatever the metadata says. It never retries.
+// probe sends raw requests to one broker, whatever the metadata says. It never retries.
 type probe struct {
 	process *process
 	broker  *machine
+	port    uint16
 	conn    net.Conn
 }
 
 func (m *machine) newProbe() *probe {
-	return &probe{process: m.site.world.newProcess("probe", hostAddress(0, 254)), broker: m}
+	return &probe{process: m.site.world.newProcess("probe", hostAddress(0, 254)), broker: m, port: m.site.world.clientPort()}
 }
 
 // call sends a request in the version that it has. It returns nil if there is no response within three seconds.
 func (p *probe) call(req kmsg.Request) kmsg.Response {
+	responses := p.callAll(req)
+	if len(responses) == 0 {
+		return nil
+	}
+	return responses[0]
+}
+
+// callAll sends requests in one write, and returns the responses that arrive within three seconds.
+func (p *probe) callAll(requests ...kmsg.Request) (responses []kmsg.Response) {
 	const timeout = 3 * time.Second
 	if p.conn == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		conn, err := p.process.DialContext(ctx, "tcp", p.broker.address(p.process.world.clientPort()))
+		conn, err := p.process.DialContext(ctx, "tcp", p.broker.address(p.port))
 		if err != nil {
 			return nil
 		}
 		p.conn = conn
 	}
+	var frames []byte
+	for _, req := range requests {
+		frames = append(frames, kmsg.NewRequestFormatter(kmsg.FormatterClientID("probe")).AppendRequest(nil, req, 1)...)
+	}
 	p.conn.SetDeadline(time.Now().Add(timeout))
-	p.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("probe")).AppendRequest(nil, req, 1))
-	frame, err := readFrame(p.conn)
-	if err != nil {
+	p.conn.Write(frames)
+	for _, req := range requests {
+		frame, err := readFrame(p.conn)
+		if err != nil {
+			p.close()
+			break
+		}
+		resp := req.ResponseKind()
+		header := protocol.AppendResponseHeader(nil, req.Key(), req.GetVersion(), 1)
+		p.process.world.must(resp.ReadFrom(frame[len(header):]))
+		responses = append(responses, resp)
+	}
+	return responses
+}
+
+func (p *probe) close() {
+	if p.conn != nil {
 		p.conn.Close()
 		p.conn = nil
-		return nil
 	}
-	resp := req.ResponseKind()
-	header := protocol.AppendResponseHeader(nil, req.Key(), req.GetVersion(), 1)
-	p.process.world.must(resp.ReadFrom(frame[len(header):]))
-	return resp
 }
 
 func readFrame(r io.Reader) ([]byte, error) {
@@ -145,18 +168,24 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
+// produceRequest returns a request with a batch for each write. The writes must be for different partitions.
+func (t *topic) produceRequest(acks int16, writes ...*write) *kmsg.ProduceRequest {
+	asked := kmsg.ProduceRequestTopic{Topic: t.name}
+	for _, each := range writes {
+		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Timestamp: time.Now().UnixMilli(), Value: each.value})
+		t.world.must(err)
+		asked.Partitions = append(asked.Partitions, kmsg.ProduceRequestTopicPartition{Partition: each.partition, Records: batch})
+	}
+	return &kmsg.ProduceRequest{Version: 7, Acks: acks, TimeoutMillis: 2000, Topics: []kmsg.ProduceRequestTopic{asked}}
+}
+
 // produce writes a record to each partition, and returns the writes that were acknowledged, by their positions.
 func (p *probe) produce(t *topic, acks int16) map[position]*write {
-	asked := kmsg.ProduceRequestTopic{Topic: t.name}
 	var writes []*write
 	for partition := range t.world.Partitions {
-		next := t.newWrite(partition)
-		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Timestamp: time.Now().UnixMilli(), Value: next.value})
-		t.world.must(err)
-		writes = append(writes, next)
-		asked.Partitions = append(asked.Partitions, kmsg.ProduceRequestTopicPartition{Partition: partition, Records: batch})
+		writes = append(writes, t.newWrite(partition))
 	}
-	resp, ok := p.call(&kmsg.ProduceRequest{Version: 7, Acks: acks, TimeoutMillis: 2000, Topics: []kmsg.ProduceRequestTopic{asked}}).(*kmsg.ProduceResponse)
+	resp, ok := p.call(t.produceRequest(acks, writes...)).(*kmsg.ProduceResponse)
 	if !ok {
 		return nil
 	}
