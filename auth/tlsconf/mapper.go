@@ -31,6 +31,7 @@ type Mapper struct {
 type mappingRule struct {
 	pattern      *javaregexp.Regexp // nil: DEFAULT
 	replacement  javaregexp.Replacement
+	template     string // the text of the replacement
 	lower, upper bool
 }
 
@@ -73,7 +74,7 @@ func ParseMapper(text string) (*Mapper, error) {
 }
 
 func parseMappingRule(pattern, replacement, letters string) (mappingRule, error) {
-	r := mappingRule{lower: letters == "L", upper: letters == "U"}
+	r := mappingRule{template: replacement, lower: letters == "L", upper: letters == "U"}
 	var err error
 	if r.pattern, err = javaregexp.Compile(pattern); err != nil {
 		return mappingRule{}, err
@@ -141,6 +142,28 @@ func (m *Mapper) Map(dn string) (string, error) {
 		return name, nil
 	}
 	return "", fmt.Errorf("%w %.400q", ErrNoMapping, dn)
+}
+
+// MayGive reports whether some certificate may get this user name. It assumes that each group of a rule's pattern can have any text.
+func (m *Mapper) MayGive(user string) bool {
+	return slices.ContainsFunc(m.rules, func(r mappingRule) bool {
+		switch {
+		case r.pattern == nil && m.BySPIFFEID:
+			return strings.HasPrefix(user, "spiffe://")
+		case r.pattern == nil:
+			return strings.Contains(user, "=")
+		}
+		literals := regexp.MustCompile(`\$(\d+|\{\w+\})`).Split(r.template, -1)
+		for i, text := range literals {
+			literals[i] = regexp.QuoteMeta(strings.ReplaceAll(text, `\`, ""))
+		}
+		form := "^" + strings.Join(literals, ".*") + "$"
+		if r.lower || r.upper {
+			form = "(?i)" + form
+		}
+		matches, _ := regexp.MatchString(form, user) // all literals are quoted
+		return matches
+	})
 }
 
 // Principal returns the principal of a connection: the mapped subject or SPIFFE ID of the client's verified

@@ -68,18 +68,19 @@ func accessByTicket(w *fixture.Wire, kdc *kerberostest.KDC, user string) string 
 	return accessToTopic(w)
 }
 
-// The directory denies the topic to carl by a group, and to erin by her account. bob is also a local user, and ghost has no account.
+// The directory denies the topic to bob and carl by a group, and to erin by her account. bob also has a password of PLAIN, and carl
+// and ghost have one of SCRAM. ghost has no account, and neither has the super user alice.
 func TestTiedListenerLooksUpTicketsAndCertificates(t *testing.T) {
 	server := peers.StartOpenLDAP(t, peers.LDAPUser("bob"), peers.LDAPUser("carl"), peers.LDAPUser("dora"), peers.LDAPUser("erin"),
 		peers.LDAPGroup("guests", "uid=carl", "uid=bob"))
 	kdc, files := kerberostest.StartKDC(t), fixture.NewTLSFiles(t)
-	for _, user := range []string{"kafka/localhost", "bob", "BOB", "carl", "carl/admin", "dora", "erin", "ghost"} {
+	for _, user := range []string{"kafka/localhost", "alice", "ALICE", "bob", "BOB", "carl", "carl/admin", "dora", "erin", "ghost"} {
 		kdc.AddService(user)
 	}
 	t.Setenv("KRB5_CONFIG", kdc.Conf())
 	jaas := fmt.Sprintf(`.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=%q principal="kafka/localhost";`,
 		kdc.KeytabPath("kafka/localhost"))
-	b, _ := fixture.StartWithACLs(t, append(append(server.Settings(), files.Options()...), "barnabas.ldap.lookup.enable=true",
+	b, admin := fixture.StartWithACLs(t, append(append(server.Settings(), files.Options()...), "barnabas.ldap.lookup.enable=true",
 		"barnabas.ldap.kerberos.realms="+kerberostest.Realm, "barnabas.ldap.certificate.authorities=CN=other; CN=test CA", "barnabas.ldap.max.age.ms=8000",
 		"listeners=SASL_PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0,OTHER://127.0.0.1:0", "barnabas.http.listeners=HTTPS://127.0.0.1:0",
 		"listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,SSL:SSL,OTHER:SASL_SSL", "ssl.client.auth=required",
@@ -90,6 +91,8 @@ func TestTiedListenerLooksUpTicketsAndCertificates(t *testing.T) {
 	fixture.StoreACL(t, b, acl.Allow, "User:*", acl.Describe, acl.Topic("t"))
 	fixture.StoreACL(t, b, acl.Deny, "Group:cn=guests,"+peers.OpenLDAPBase, acl.All, acl.Topic("t"))
 	fixture.StoreACL(t, b, acl.Deny, "Account:erin@EXAMPLE.COM", acl.All, acl.Topic("t"))
+	fixture.SetSCRAM(t, admin, "carl", "a password of carl")
+	fixture.SetSCRAM(t, admin, "ghost", "a password of ghost")
 	dial := func(listener, user string) *fixture.Wire {
 		w := fixture.DialAddress(t, b.Address(listener))
 		w.Conn = tls.Client(w.Conn, files.Client(t, user))
@@ -105,10 +108,12 @@ func TestTiedListenerLooksUpTicketsAndCertificates(t *testing.T) {
 		}
 	}
 	const allowed, denied = "allowed allowed allowed", "denied denied denied"
-	expect(map[string]string{"dora": allowed, "bob": allowed, "BOB": denied, "carl": denied, "erin": denied, "ghost": "rejected closed 403",
-		"carl/admin": "denied closed 403"})
-	if got := accessByTicket(dial("OTHER", "dora"), kdc, "dora") + " " + accessToTopic(dial("OTHER", "dora")); got != "rejected closed" {
-		t.Errorf("a realm and an authority that are not named give %q", got)
+	expect(map[string]string{"dora": allowed, "bob": denied, "BOB": denied, "carl": denied, "erin": denied, "ghost": "rejected closed 403",
+		"carl/admin": "denied closed 403", "alice": allowed, "ALICE": "rejected closed 403"})
+	for user, want := range map[string]string{"dora": "rejected closed", "bob": "rejected closed", "carl": "rejected closed", "alice": "allowed allowed"} {
+		if got := accessByTicket(dial("OTHER", user), kdc, user) + " " + accessToTopic(dial("OTHER", user)); got != want {
+			t.Errorf("a realm and an authority that are not named give %s %q", user, got)
+		}
 	}
 
 	byTicket, byCertificate := fixture.Dial(t, b), dial("SSL", "dora")
@@ -119,7 +124,11 @@ func TestTiedListenerLooksUpTicketsAndCertificates(t *testing.T) {
 
 	server.Kill()
 	b.Restart()
-	expect(map[string]string{"bob": allowed, "carl": "closed closed 503", "kafka/localhost": "allowed closed 503"})
+	expect(map[string]string{"alice": allowed, "bob": "closed closed 503", "carl": "closed closed 503", "kafka/localhost": "allowed closed 503"})
+	byPassword := fixture.Dial(t, b)
+	if resp := byPassword.Authenticate("bob", "other"); resp.ErrorCode != 0 || accessToTopic(byPassword) != "allowed" {
+		t.Errorf("the local user cannot log in with his password: %+v", resp)
+	}
 }
 
 // accessByHTTPS is like accessToTopic for the REST API. It returns the status of a failure.

@@ -33,15 +33,7 @@ func (m *Manager) newAccountLookup(c *config.Config, listener string) (a *accoun
 	if c.LDAPServers(listener) == "" {
 		return nil, fmt.Errorf("%s needs %s", config.LDAPLookupKey, config.LDAPURLsKey)
 	}
-	realms, _ := c.ListenerValue(listener, auth.MechanismGSSAPI, config.LDAPRealmsKey)
-	a = &accountLookup{realms: config.SplitCSV(realms)}
-	authorities, _ := c.ListenerValue(listener, "", config.LDAPAuthoritiesKey)
-	for subject := range strings.SplitSeq(authorities, ";") {
-		if subject = strings.TrimSpace(subject); subject != "" {
-			a.authorities = append(a.authorities, subject)
-		}
-	}
-	a.superUsers, _ = acl.ParseSuperUsers(c.Broker().Authorization.SuperUsers) // the authorizer reports an error
+	a = readAccountLookup(c, listener)
 	file, err := c.JAASFile(auth.ReadFile)
 	if err != nil {
 		return nil, err
@@ -52,15 +44,28 @@ func (m *Manager) newAccountLookup(c *config.Config, listener string) (a *accoun
 	return a, nil
 }
 
-// isExempt reports whether a principal is that of a node, a super user or a local user. These log in without the directory. The
-// spelling must be exact, or a person could shed their groups by asking for a ticket in upper case.
-func (a *accountLookup) isExempt(p auth.Principal) bool {
-	m := a.directory.manager
-	if m.rejectNodePrincipal(p) != nil || slices.Contains(a.superUsers, p.WithoutGroups()) {
-		return true
+// readAccountLookup returns the settings of a tied listener, without a directory.
+func readAccountLookup(c *config.Config, listener string) *accountLookup {
+	realms, _ := c.ListenerValue(listener, auth.MechanismGSSAPI, config.LDAPRealmsKey)
+	a := &accountLookup{realms: config.SplitCSV(realms)}
+	authorities, _ := c.ListenerValue(listener, "", config.LDAPAuthoritiesKey)
+	for subject := range strings.SplitSeq(authorities, ";") {
+		if subject = strings.TrimSpace(subject); subject != "" {
+			a.authorities = append(a.authorities, subject)
+		}
 	}
-	isInJAAS := slices.Contains((*m.directories.localNames.Load())[foldName(p.Name)], p.Name)
-	return !p.IsAccount() && (isInJAAS || isScramUser(m.opts.Store.Image(), p.Name))
+	a.superUsers, _ = acl.ParseSuperUsers(c.Broker().Authorization.SuperUsers) // the authorizer reports an error
+	return a
+}
+
+// isExempt reports whether a principal is that of a node or a super user. These log in without the directory, so that the cluster
+// works and can be repaired while the directory is down. The spelling must be exact, or a person could shed their groups by asking
+// for a ticket in upper case.
+//
+// The name of a local user is not exempt. A person may have a password of PLAIN or SCRAM beside an account, or may have had one
+// years ago. Their ticket would then escape each Deny for their groups, and would work after the account is deleted.
+func (a *accountLookup) isExempt(p auth.Principal) bool {
+	return a.directory.manager.rejectNodePrincipal(p) != nil || slices.Contains(a.superUsers, p.WithoutGroups())
 }
 
 // byTicket implements [kerberos.Options.LookUp].

@@ -18,9 +18,8 @@ type ListenerCheck struct {
 	// AnonymousErr is the error, if any, in the settings that assign principals to clients that do not authenticate.
 	AnonymousErr error
 
-	// LookupErr and LookupWarnings are those of a listener that is tied to a directory.
-	LookupErr      error
-	LookupWarnings []string
+	// LookupErr is the error of a listener that is tied to a directory.
+	LookupErr error
 
 	Mechanisms []MechanismCheck // one entry for each mechanism in sasl.enabled.mechanisms
 	SASLErr    error            // an error that affects all mechanisms
@@ -46,11 +45,9 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 		}
 	}
 	var lookup *accountLookup
-	if lookup, check.LookupErr = manager.newAccountLookup(c, l.Name); lookup != nil {
-		check.LookupWarnings = lookup.warnings(c, l)
-		if !offline && !hasMechanism(c, l.Name, auth.MechanismPlain) { // PLAIN has the same check
-			check.LookupErr = lookup.directory.servers.Check(ctx)
-		}
+	lookup, check.LookupErr = manager.newAccountLookup(c, l.Name)
+	if lookup != nil && !offline && !hasMechanism(c, l.Name, auth.MechanismPlain) { // PLAIN has the same check
+		check.LookupErr = lookup.directory.servers.Check(ctx)
 	}
 	if !l.Protocol.SASL() {
 		return check

@@ -26,8 +26,8 @@ type directories struct {
 	localNames atomic.Pointer[localNames]
 }
 
-// localNames has the names in the JAAS configurations of all listeners, by their folded form.
-type localNames map[string][]string
+// localNames has the folded form of the names in the JAAS configurations of all listeners.
+type localNames map[string]bool
 
 // passwordDirectory implements [auth.Directory] for one listener.
 type passwordDirectory struct {
@@ -133,9 +133,9 @@ func readLocalNames(c *config.Config, file config.JAASFile) *localNames {
 			for _, e := range entries {
 				for _, o := range e.Options {
 					if name, isUser := strings.CutPrefix(o.Name, "user_"); isUser {
-						names[foldName(name)] = append(names[foldName(name)], name)
+						names[foldName(name)] = true
 					} else if o.Name == "username" {
-						names[foldName(o.Value)] = append(names[foldName(o.Value)], o.Value)
+						names[foldName(o.Value)] = true
 					}
 				}
 			}
@@ -150,7 +150,7 @@ func foldName(name string) string { return strings.ToLower(strings.TrimSpace(nam
 // IsLocal covers the users of all listeners and mechanisms, because a client can choose the wrong one, and HTTP tries them all.
 func (d *sharedDirectory) IsLocal(user string) bool {
 	image, folded := d.manager.opts.Store.Image(), foldName(user)
-	isInJAAS := (*d.manager.directories.localNames.Load())[folded] != nil
+	isInJAAS := (*d.manager.directories.localNames.Load())[folded]
 	return isInJAAS || isScramUser(image, user) || isScramUser(image, folded) || image.DelegationToken(user) != nil
 }
 

@@ -58,17 +58,3 @@ func takesCertificates(c *config.Config, l config.Listener) bool {
 	asks := slices.Contains([]string{"required", "requested"}, strings.ToLower(tlsOptions(c, l).ClientAuth))
 	return l.Protocol.TLS() && mapsCertificates(c, l) && asks
 }
-
-// warnings describes the logins that a tied listener rejects because a setting is missing.
-func (a *accountLookup) warnings(c *config.Config, l config.Listener) (found []string) {
-	if len(a.realms) == 0 && hasMechanism(c, l.Name, auth.MechanismGSSAPI) && !c.UsesPAC(l.Name) {
-		found = append(found, "the tickets of accounts are rejected, because "+config.LDAPRealmsKey+" is empty")
-	}
-	if len(a.authorities) == 0 && takesCertificates(c, l) {
-		found = append(found, "the certificates of accounts are rejected, because "+config.LDAPAuthoritiesKey+" is empty")
-	}
-	if l.InterBroker && !l.Protocol.SASL() && takesCertificates(c, l) && len(c.NodePrincipals()) == 0 {
-		found = append(found, "brokers need an account, unless super.users or "+config.NodePrincipalsKey+" names them")
-	}
-	return found
-}

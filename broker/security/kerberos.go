@@ -29,7 +29,7 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 	if err != nil {
 		return preparedMechanism{}, fmt.Errorf("keyTab: %w", err)
 	}
-	conf := cmp.Or(c.JVMProperty("java.security.krb5.conf"), c.Environment("KRB5_CONFIG"), "/etc/krb5.conf")
+	conf := kerberosConfPath(c)
 	named := func(err error) error {
 		if err == nil {
 			return nil
@@ -45,8 +45,7 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 	if err != nil {
 		return preparedMechanism{}, named(err)
 	}
-	texts, _ := c.ListenerValue(listener, "", "sasl.kerberos.principal.to.local.rules")
-	rules, err := kerberos.ParseRules(settings.DefaultRealm, config.SplitCSV(texts))
+	rules, err := readKerberosRules(c, listener, settings.DefaultRealm)
 	if err != nil {
 		return preparedMechanism{}, err
 	}
@@ -74,4 +73,13 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 		made.check = func(context.Context) error { return named(mechanism.SelfTest(conf, keytab)) }
 	}
 	return made, nil
+}
+
+func kerberosConfPath(c *config.Config) string {
+	return cmp.Or(c.JVMProperty("java.security.krb5.conf"), c.Environment("KRB5_CONFIG"), "/etc/krb5.conf")
+}
+
+func readKerberosRules(c *config.Config, listener, defaultRealm string) (*kerberos.Rules, error) {
+	texts, _ := c.ListenerValue(listener, "", "sasl.kerberos.principal.to.local.rules")
+	return kerberos.ParseRules(defaultRealm, config.SplitCSV(texts))
 }

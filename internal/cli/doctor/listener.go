@@ -65,8 +65,8 @@ func (x *examination) checkDirectoryGroups(l config.Listener, check security.Lis
 	if check.LookupErr != nil {
 		x.add("security", Problem, "", "listener %s: %v", l.Name, check.LookupErr)
 	}
-	for _, text := range check.LookupWarnings {
-		x.add("security", Warning, "", "listener %s: %s", l.Name, text)
+	for _, w := range security.LookupWarnings(x.c, l) {
+		x.add("security", Warning, w.Advice, "listener %s: %s", l.Name, w.Text)
 	}
 	if logins := security.LoginsWithoutDirectoryGroups(x.c, l); len(logins) > 0 {
 		x.add("acl", Warning, config.LDAPLookupKey+" covers tickets, certificates and primary groups. For other logins, allow nothing to User:*.",
