@@ -110,6 +110,9 @@ type Failure struct {
 	// Retriable failures close the connection without a response, so that the client tries
 	// again with the same credentials (some errors of Kerberos).
 	Retriable bool
+	// IsOutage is true for a retriable failure whose cause is that a directory or an issuer is down. The node reports that as an
+	// incident of its own, so the failure does not count against the client.
+	IsOutage bool
 }
 
 func (f *Failure) Error() string {

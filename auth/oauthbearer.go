@@ -23,7 +23,7 @@ type BearerToken struct {
 // key, it rejects the token and fetches the key in the background, for the client's next attempt.
 type BearerValidator interface {
 	// ValidateBearer returns the token, or an error if it is not valid. If the error is a *BearerError, its status is sent
-	// to the client.
+	// to the client. A retriable *Failure means that the token cannot be checked now.
 	ValidateBearer(token string) (BearerToken, error)
 }
 
@@ -75,6 +75,9 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 		return Step{}, &Failure{Reason: err}
 	}
 	token, err := e.validator.ValidateBearer(first.token)
+	if IsRetriable(err) { // Java's clients take a rejection as final, and would exit during an outage of the issuer
+		return Step{}, err
+	}
 	if err != nil {
 		return e.reject(err), nil
 	}

@@ -132,6 +132,10 @@ func (c *client) describeFailure(found network.Failure, row *activity.CodeRow) a
 
 // Rejected implements [network.RejectionObserver].
 func (h connectionHandler) Rejected(r network.Rejection) {
+	failure, isFailure := errors.AsType[*auth.Failure](r.Reason)
+	if isFailure && failure.IsOutage { // a notice would tell the operator to correct a client that does nothing wrong
+		return
+	}
 	f := activity.Failure{API: r.Step, Code: r.Code, Class: activity.Occasional, Reason: r.Reason.Error()}
 	isNoScanner := r.Conn != nil || r.HasCredentials || r.ClientID != ""
 	if isNoScanner && !strings.HasPrefix(r.ClientID, toolClientID) {
@@ -144,7 +148,6 @@ func (h connectionHandler) Rejected(r network.Rejection) {
 		}
 	}
 	f.Listener, f.Client = r.Listener, trafficapi.Name{Principal: r.Principal, ClientID: r.ClientID, Host: r.Host.String()}
-	failure, isFailure := errors.AsType[*auth.Failure](r.Reason)
 	hasNoPassword := slices.Contains([]string{"", network.ByTLS, network.BySASL, auth.MechanismGSSAPI, auth.MechanismOAuthBearer}, r.Mechanism)
 	switch {
 	case isFailure && failure.User.Name != "":

@@ -142,6 +142,7 @@ type fixedKeys struct {
 }
 
 func (f *fixedKeys) KeySet() *KeySet             { return f.set }
+func (f *fixedKeys) Problem() error              { return nil }
 func (f *fixedKeys) RequestRefresh(keyID string) { f.missed = append(f.missed, keyID) }
 
 func testValidator(t testing.TB, change func(*Options)) (*Validator, *fixedKeys) {

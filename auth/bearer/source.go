@@ -59,7 +59,8 @@ type KeySource struct {
 	client *http.Client
 
 	keys    atomic.Pointer[KeySet]
-	fetched atomic.Int64 // time of the last successful fetch, in Unix seconds; 0 if there was none
+	fetched atomic.Int64          // time of the last successful fetch, in Unix seconds; 0 if there was none
+	failure atomic.Pointer[error] // of the last fetch; nil if that has succeeded
 
 	missing chan struct{} // capacity 1; signals that a token had an unknown key id
 
@@ -141,8 +142,34 @@ func (s *KeySource) FetchedAt() time.Time {
 	return time.Time{}
 }
 
+var errNoKeys = errors.New("the issuer's keys have not been fetched yet, or have expired")
+
+// Problem returns an error if the last fetch has failed, or if there are no keys. No token can cause either: an unknown key id
+// only starts a fetch.
+func (s *KeySource) Problem() error {
+	failure, hasKeys := s.failure.Load(), s.KeySet() != nil
+	switch {
+	case failure != nil && hasKeys:
+		return fmt.Errorf("%w; only tokens with known keys can log in", *failure)
+	case failure != nil:
+		return fmt.Errorf("%w; no token can log in", *failure)
+	case !hasKeys:
+		return errNoKeys
+	}
+	return nil
+}
+
 // Load fetches the keys once.
 func (s *KeySource) Load(ctx context.Context) error {
+	if err := s.fetch(ctx); err != nil {
+		s.failure.Store(&err)
+		return err
+	}
+	s.failure.Store(nil)
+	return nil
+}
+
+func (s *KeySource) fetch(ctx context.Context) error {
 	data, err := s.read(ctx)
 	if err != nil {
 		return fmt.Errorf("fetch the issuer's keys: %w", err)

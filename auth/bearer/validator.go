@@ -1,6 +1,7 @@
 package bearer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,8 @@ type Keys interface {
 	KeySet() *KeySet
 	// RequestRefresh is called when a token refers to a key that is not in the key set.
 	RequestRefresh(keyID string)
+	// Problem returns why the key set may lack keys that the issuer has.
+	Problem() error
 }
 
 // Options are the conditions that a valid token has to meet.
@@ -110,10 +113,16 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 	set := v.o.Keys.KeySet()
 	if set == nil {
 		v.o.Keys.RequestRefresh(t.keyID)
-		return nil, errors.New("the issuer's keys have not been fetched yet, or have expired")
+		return nil, outageFailure(cmp.Or(v.o.Keys.Problem(), errNoKeys)) // a fetch may have ended just now
 	}
 	if (t.keyID != "" || set.needsKeyID) && !set.hasKey(t.keyID) {
+		// While the keys cannot be fetched, a key that the issuer has added looks like one that the client has made up. The
+		// client must try again then, because its token may be valid.
+		problem := v.o.Keys.Problem()
 		v.o.Keys.RequestRefresh(t.keyID)
+		if problem != nil {
+			return nil, outageFailure(problem)
+		}
 		return nil, fmt.Errorf("the issuer has no key %.100q", t.keyID)
 	}
 	for _, k := range set.candidateKeys(t, algorithms[t.algorithm]) {
@@ -122,6 +131,10 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 		}
 	}
 	return nil, errors.New("the signature matches none of the issuer's keys")
+}
+
+func outageFailure(reason error) error {
+	return &auth.Failure{Reason: reason, Retriable: true, IsOutage: true}
 }
 
 func (v *Validator) checkIssuerAndAudience(claims map[string]any) error {

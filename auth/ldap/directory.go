@@ -131,7 +131,9 @@ func (d *Directory) logIn(ctx context.Context, peer *auth.Peer, c credential, pa
 			l = result.(*login)
 		} else if isRequired || d.logins.use(l, d.now()) != nil {
 			wrong, _ := errors.AsType[rejectedPassword](err)
-			return nil, &auth.Failure{Reason: fmt.Errorf("LDAP user %.128q: %w", c.user, err), User: wrong.account, Retriable: !isRejection(err)}
+			isRetriable := !isRejection(err)
+			return nil, &auth.Failure{Reason: fmt.Errorf("LDAP user %.128q: %w", c.user, err), User: wrong.account,
+				Retriable: isRetriable, IsOutage: isRetriable && d.Problem() != nil}
 		}
 	}
 	return &auth.Identity{Principal: l.who, ExpiresAt: d.logins.expiry(l), Validity: func() error { return d.logins.use(l, d.now()) }}, nil

@@ -248,6 +248,18 @@ func (s *Server) Wait() {
 	}
 }
 
+// HasSession reports whether match returns true for the session of an open connection. match must not block.
+func (s *Server) HasSession(match func(*Session) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		if match(c.session.Load()) {
+			return true
+		}
+	}
+	return false
+}
+
 // CloseConnections closes the connections for whose session match returns true, or all connections if match is nil. If
 // reason is not empty, it is logged for each connection.
 func (s *Server) CloseConnections(reason string, match func(*Session) bool) {

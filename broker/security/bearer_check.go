@@ -32,7 +32,8 @@ func (l *Listener) Bearer() *Bearer {
 }
 
 // Check validates a token. The login is valid for as long as Check would accept the token: until it expires, or the issuer
-// withdraws its key. Check does not block. The error is meant for the log, not for the client.
+// withdraws its key. Check does not block. The error is meant for the log, not for the client. It is retriable if the
+// issuer is down; see [auth.IsRetriable].
 func (b *Bearer) Check(peer auth.Peer, token string) (Login, error) {
 	peer = auth.Peer{Listener: peer.Listener, Address: peer.Address, TLS: peer.TLS} // the login outlives the request
 	peer.Admit = b.listener.manager.rejectNodePrincipal

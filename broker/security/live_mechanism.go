@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/auth/bearer"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -22,7 +23,8 @@ type liveMechanism struct {
 	current atomic.Pointer[auth.Mechanism]
 	// plain holds the login options, which include the passwords, if the mechanism is PLAIN. It is updated after the field
 	// current, so that Passwords.Check cannot note the new password while the mechanism still accepts the old one.
-	plain atomic.Pointer[map[string]string]
+	plain  atomic.Pointer[map[string]string]
+	issuer atomic.Pointer[bearer.KeySource] // see preparedMechanism
 
 	// Used at start, and afterwards only by the goroutine that applies metadata changes.
 	settings [sha256.Size]byte  // digest of the settings last tried, valid or not
@@ -73,6 +75,8 @@ type preparedMechanism struct {
 	auth.Mechanism
 	// plain has the login options of PLAIN, with its users; nil for other mechanisms.
 	plain map[string]string
+	// issuer has the keys of OAUTHBEARER; nil for other mechanisms, and for unsigned tokens.
+	issuer *bearer.KeySource
 	// check contacts the services that the mechanism depends on, such as an issuer or a KDC. It may be nil and may take
 	// long.
 	check func(ctx context.Context) error
@@ -113,6 +117,7 @@ func (m *liveMechanism) replace(made preparedMechanism) {
 	}
 	m.Swap(made.Mechanism)
 	m.plain.Store(&made.plain)
+	m.issuer.Store(made.issuer)
 	m.stop = nil
 	if made.run != nil {
 		var ctx context.Context

@@ -91,7 +91,24 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	if err != nil {
 		return preparedMechanism{}, err
 	}
-	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run}, nil
+	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run, issuer: keys}, nil
+}
+
+// IssuerOutages returns why the keys of an issuer of access tokens cannot be fetched, by the name of the listener.
+func (m *Manager) IssuerOutages() map[string]error {
+	outages := map[string]error{}
+	for _, l := range m.listeners {
+		tokens := l.Bearer()
+		if tokens == nil {
+			continue
+		}
+		if keys := tokens.mechanism.(*liveMechanism).issuer.Load(); keys != nil {
+			if err := keys.Problem(); err != nil {
+				outages[l.config.Name] = err
+			}
+		}
+	}
+	return outages
 }
 
 // noExpectedClaimError returns the error for a listener that has no expected value for a claim. Kafka 4.4 also fails to start in

@@ -39,7 +39,7 @@ func (m *Manager) newStrimziBearer(c *config.Config, listener string, file confi
 	if err != nil {
 		return preparedMechanism{}, err
 	}
-	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: v.Start, diagnose: v.Keys.Load, run: v.Keys.Run}, nil
+	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: v.Start, diagnose: v.Keys.Load, run: v.Keys.Run, issuer: v.Keys}, nil
 }
 
 // rejectStrimziRestrictions returns an error if a listener without Strimzi's class has a restriction that only this class applies.

@@ -26,6 +26,12 @@ type Setting struct {
 	Source kmsg.ConfigSource `json:"source"`
 }
 
+// NextStart is the response of [CheckNextStart]. What would stop the start itself is in the node's incidents.
+type NextStart struct {
+	// CutOff says why this broker and other ones could not connect after the start. Each entry ends with its advice.
+	CutOff []string `json:"cutOff,omitempty"`
+}
+
 // OperatorKeyRotation asks for the move to another operator's key.
 type OperatorKeyRotation struct {
 	Key          string `json:"key"` // its id; it must be the first key of every node

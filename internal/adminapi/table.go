@@ -56,8 +56,8 @@ var (
 		OnCluster: all(acl.DescribeConfigs), Filters: Incidents.Info().Filters,
 	}, nil, func(i incident.Incident) string { return string(i.Kind) + " " + i.Key })
 
-	CheckNextStart = newMethod[None, None](Info{
-		Name: "incidents.check-start", Doc: "checks now whether the node could start again, which runs its key command",
+	CheckNextStart = newMethod[None, NextStart](Info{
+		Name: "incidents.check-start", Doc: "checks now whether the node could start again and reach the other brokers, which runs its key command",
 		OnCluster: all(acl.DescribeConfigs),
 	}, nil)
 

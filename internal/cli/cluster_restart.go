@@ -22,6 +22,7 @@ func clusterCanRestartCommand() *command {
 		name: "can-restart", args: "[BROKER]", maxArgs: 1, summary: "Say whether a broker or controller can be restarted without making partitions unavailable",
 		detail: `
 The node also reads again what its next start needs, such as its key and its key stores, and runs its key command.
+If its listeners have changed, it checks that it and the other brokers could still connect.
 The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER defaults to that node.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a restart to become safe")

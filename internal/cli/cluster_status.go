@@ -95,6 +95,9 @@ func summarizeCluster(s *ops.State, own ...incident.Incident) clusterStatus {
 			}
 		}
 	}
+	if s.MinISRErr != nil {
+		out.Notices = append(out.Notices, "Some topics were not compared with their min.insync.replicas: that needs DescribeConfigs on them")
+	}
 	if errors.Is(s.IncidentsErr, kerr.ClusterAuthorizationFailed) {
 		out.Notices = append(out.Notices, "Disks and the controller's progress were not checked: that needs DescribeConfigs on the cluster")
 	} else if s.IncidentsErr != nil {
@@ -159,7 +162,7 @@ func clusterStatusCommand() *command {
 				isDone = status.isAvailable
 			}
 			err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-				s, err := a.Cluster().State(ctx)
+				s, err := a.Cluster().StateToShow(ctx)
 				if err != nil {
 					return false, err
 				}

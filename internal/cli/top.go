@@ -119,7 +119,7 @@ func (s *topSample) withStaleReason(err error) *topSample {
 
 // topSample fails only if the state of the cluster cannot be read. A later request that fails adds a problem.
 func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, error) {
-	state, err := a.Cluster().State(ctx)
+	state, err := a.Cluster().StateToShow(ctx)
 	if err != nil {
 		return nil, err
 	}

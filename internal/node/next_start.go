@@ -157,9 +157,10 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 		if l.Controller { // it opens before the node has the metadata
 			settings = c
 		}
-		add("listener "+l.Name, checkListener(ctx, settings, l))
+		found = append(found, checkWithDynamic("listener "+l.Name, c, settings, &l, func(c *config.Config) error { return checkListener(ctx, c, l) })...)
 	}
-	add("its login to other nodes", withoutContent(checkDialers(c, withDynamic, secret)))
+	found = append(found, checkWithDynamic("its login to other nodes", c, withDynamic, b.Listeners.InterBroker(),
+		func(effective *config.Config) error { return withoutContent(checkDialers(c, effective, secret)) })...)
 	if b.ZooKeeper.Connect != "" {
 		_, err := zooKeeperOptions(c, slog.New(slog.DiscardHandler))
 		add("its login to ZooKeeper", withoutContent(err))
@@ -176,6 +177,21 @@ func (s startChecker) checkFiles(ctx context.Context) (found []health.Obstacle) 
 		add("barnabas.telemetry.receiver", checkCreatable(receiver))
 	}
 	return found
+}
+
+// checkWithDynamic runs a check on the effective settings of a listener, which may be nil. If the file alone passes the check, the
+// advice names the dynamic settings. The usual advice would send the operator to doctor, which reads only the file.
+func checkWithDynamic(subject string, file, effective *config.Config, l *config.Listener, check func(*config.Config) error) []health.Obstacle {
+	err := check(effective)
+	if err == nil {
+		return nil
+	}
+	o := health.Obstacle{Subject: subject, Reason: config.HideURLSecrets(err.Error())}
+	if l != nil && len(effective.DynamicSecurityKeys(*l)) > 0 && check(file) == nil {
+		o.Do = "the broker's file is valid, but the dynamic settings " + strings.Join(effective.DynamicSecurityKeys(*l), ", ") +
+			" take precedence; set the outdated ones again, or put back the files that fit them"
+	}
+	return []health.Obstacle{o}
 }
 
 // withoutContent replaces an error that may quote a file with secrets, or name a topic. It keeps only paths and keys.
@@ -301,7 +317,7 @@ func (n *Node) watchNextStart() (stop func()) {
 		return stopChecks
 	}
 	n.watch = health.New(health.Sources{IsControllerOnly: true, NodeID: n.NodeID(), Store: n.store, NextStart: n.nextStart,
-		FailingLogins: n.failingLogins, Logger: n.namedLogger("incident")})
+		FailingLogins: n.failingLogins, IssuerOutages: n.issuerOutages, Logger: n.namedLogger("incident")})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {

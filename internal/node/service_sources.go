@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ func (n *Node) newWatch() *health.Watch {
 		Budget:           parts.Budget,
 		Producers:        parts.Logs.ProducerUsage,
 		DirectoryOutages: parts.Security.DirectoryOutages,
+		IssuerOutages:    n.issuerOutages,
 		ClosedListeners:  parts.Security.ClosedListeners,
 		OfflineReplicas:  n.countOfflineReplicas,
 		SoleCopies:       n.listSoleCopies,
@@ -50,8 +52,21 @@ func (n *Node) newWatch() *health.Watch {
 		FailingLogins:    n.failingLogins,
 		ZooKeeper:        n.zooKeeperHealth,
 		NextStart:        n.nextStart,
+		NextCutOff:       n.nextCutOff,
 		Logger:           n.namedLogger("incident"),
 	})
+}
+
+// issuerOutages covers the controller listener too, which has a security manager of its own.
+func (n *Node) issuerOutages() map[string]error {
+	outages := map[string]error{}
+	if n.cluster != nil && n.cluster.security != nil {
+		maps.Copy(outages, n.cluster.security.IssuerOutages())
+	}
+	if n.broker != nil {
+		maps.Copy(outages, n.broker.Parts().Security.IssuerOutages())
+	}
+	return outages
 }
 
 func (n *Node) minISR(topic string) int {

@@ -71,13 +71,14 @@ func TestStrimziOAuth(t *testing.T) {
 	s := startIssuers(t)
 	apache, ours := s.startBroker(peers.Apache44), s.startBroker(peers.Barnabas)
 	for _, broker := range []map[string]string{apache, ours} {
-		if got := principalOfToken(t, broker["late"], s.tokens["own"]); got != "" {
+		if got := principalOfToken(t, broker["late"], s.tokens["own"]); got != "" && got != askedToRetry {
 			t.Errorf("%s has logged in while the issuer is down", got)
 		}
 	}
 	s.isLateUp.Store(true)
 	testkit.Eventually(t, "both brokers have the keys", func() bool {
-		return principalOfToken(t, apache["late"], s.tokens["own"]) != "" && principalOfToken(t, ours["late"], s.tokens["own"]) != ""
+		want := principalOfToken(t, apache["late"], s.tokens["own"])
+		return want != "" && principalOfToken(t, ours["late"], s.tokens["own"]) == want
 	}, testkit.Within(6*time.Minute), testkit.Every(time.Second))
 	time.Sleep(time.Until(s.briefTokenExpired))
 	for _, listener := range slices.Sorted(maps.Keys(strimziListeners)) {
@@ -262,6 +263,9 @@ func (s *issuers) startBroker(kind peers.Kind) map[string]string {
 	return addresses
 }
 
+// askedToRetry is the result of principalOfToken if the broker closes the connection, as Barnabas does while the issuer is down.
+const askedToRetry = "(closed)"
+
 // principalOfToken returns "" if a login is rejected. Otherwise a second login asks to be another user, and its error names the principal.
 func principalOfToken(t *testing.T, address, token string) string {
 	t.Helper()
@@ -282,6 +286,9 @@ func principalOfToken(t *testing.T, address, token string) string {
 	})
 	if r, ok := errors.AsType[*rejection](err); ok && r.code == kerr.SaslAuthenticationFailed.Code {
 		return ""
+	}
+	if outcome(err) == "closed" {
+		return askedToRetry
 	}
 	_, name, ok := strings.Cut(outcome(ask(func(c *wire) error { return c.bearer("nobody", token) })), "token's principal name ")
 	if err != nil || !ok {

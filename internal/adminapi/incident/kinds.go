@@ -38,6 +38,7 @@ const (
 	KindClock           Kind = "clock"
 	KindConnections     Kind = "connections"
 	KindLDAP            Kind = "ldap"
+	KindIssuer          Kind = "issuer"
 	KindUnreadable      Kind = "unreadable"
 	KindFormerZooKeeper Kind = "former-zookeeper"
 	KindMirror          Kind = "mirror"
@@ -208,6 +209,9 @@ var table = []Row{
 	{Kind: KindLDAP, Severity: Warning, NamesBroker: true,
 		Meaning: "No LDAP server can be used, or none returns all groups of an account, so logins fail. Local users are not affected.",
 		Guide:   "guides/directory.md#when-a-change-takes-effect"},
+	{Kind: KindIssuer, Severity: Warning, NamesBroker: true, BeginsAfter: 5 * time.Second,
+		Meaning: "A node cannot fetch the keys of the issuer of access tokens. Logins that need a new or an expired key fail, and clients retry.",
+		Guide:   "reference/security.md#an-outage-of-the-issuer"},
 	{Kind: KindUnreadable, Severity: Warning,
 		Meaning: "Znodes with ACLs, users or quotas cannot be read.",
 		Guide:   "guides/zookeeper.md#limits-and-damaged-znodes"},

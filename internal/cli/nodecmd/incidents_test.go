@@ -41,6 +41,7 @@ type watched struct {
 
 	t       *testing.T
 	options []string
+	file    string // its server.properties, or empty
 	server  *node.Node
 	watch   *health.Watch
 	ahead   time.Duration // of the clock that the watch reads
@@ -99,7 +100,7 @@ func (n *watched) Write(line []byte) (int, error) {
 }
 
 func (n *watched) open(ctx context.Context) error {
-	c, err := config.Load(config.Options{Overrides: n.options, MapEnvironment: n.isContainer, SecureListeners: true})
+	c, err := config.Load(config.Options{File: n.file, Overrides: n.options, MapEnvironment: n.isContainer, SecureListeners: true})
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func TestStartWithLessProtectionStops(t *testing.T) {
 	n.expectRejection("at its last registration", noAuthorizer)
 
 	n.restart(noAuthorizer, "barnabas.security.reduction=authorizer")
-	n.expectRejection("reduction=listener:APPS", noLogin)
+	n.expectRejection("KAFKA_BARNABAS_SECURITY_REDUCTION=listener:APPS", noLogin)
 	// A start with more protection that fails needs no setting for its rollback.
 	n.expectRejection("APPS", withAuthorizer, "sasl.enabled.mechanisms=GSSAPI")
 	n.restart()
@@ -155,7 +155,7 @@ func TestListenerOpensWithItsDynamicSettings(t *testing.T) {
 
 	issue("first", "old")
 	f.must(os.Remove(f.path("second")))
-	n.command(4, "cluster can-restart 1", "listener SSL")
+	n.command(4, "cluster can-restart 1", "listener SSL", "the dynamic settings listener.name.ssl.ssl.keystore.location take precedence")
 	n.expectRejection("dynamic settings listener.name.ssl.ssl.keystore.location", "inter.broker.listener.name=SSL")
 	n.restart()
 	if address := n.server.Broker().Addresses()["SSL"]; address != "" {

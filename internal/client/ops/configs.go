@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -10,8 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// MinISRs returns min.insync.replicas of each topic.
-func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[string]int, error) {
+// MinISRs returns min.insync.replicas by topic. It leaves out the topics on which the user lacks DescribeConfigs, and denial is the
+// error of the first.
+func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (out map[string]int, denial, err error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		r := kmsg.NewDescribeConfigsRequestResource()
@@ -20,21 +22,24 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[stri
 	}
 	resp, err := from.Request(ctx, req)
 	if err != nil {
-		return nil, wrapError(err, "cannot read settings")
+		return nil, nil, wrapError(err, "cannot read settings")
 	}
 	resources := resp.(*kmsg.DescribeConfigsResponse).Resources
-	if err := ConfigsError(resources); err != nil {
-		return nil, err
-	}
-	out := map[string]int{}
-	for _, r := range resources {
+	out = map[string]int{}
+	for i, r := range resources {
+		err := ConfigsError(resources[i : i+1])
+		if r.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			denial = cmp.Or(denial, err)
+		} else if err != nil {
+			return nil, nil, err
+		}
 		for _, entry := range r.Configs {
 			if entry.Value != nil {
 				out[r.ResourceName], _ = strconv.Atoi(*entry.Value)
 			}
 		}
 	}
-	return out, nil
+	return out, denial, nil
 }
 
 // readMoveSettings sets Drained, DrainedKnown and ReassignmentRate. They stay zero if they cannot be read, because the user is

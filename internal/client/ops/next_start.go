@@ -42,7 +42,7 @@ func (a *Admin) askBrokerForStartProblems(ctx context.Context, b *Broker) (probl
 	if err != nil {
 		return nil, err
 	}
-	_, err = adminapi.CheckNextStart.Call(ctx, broker, adminapi.None{})
+	next, err := adminapi.CheckNextStart.Call(ctx, broker, adminapi.None{})
 	if errors.Is(err, adminapi.ErrNotSupported) {
 		return nil, nil
 	}
@@ -55,7 +55,7 @@ func (a *Admin) askBrokerForStartProblems(ctx context.Context, b *Broker) (probl
 			problems = append(problems, i.Text()+"; "+i.Advice)
 		}
 	}
-	return problems, err
+	return append(problems, next.CutOff...), err
 }
 
 // askControllerForStartProblems asks through a broker, because tools do not reach a node that is only a controller.

@@ -28,6 +28,7 @@ type State struct {
 	ReassignmentRate int64               // bytes per second that each broker may copy; 0 if there is no limit, or it is not known
 	Incidents        []incident.Incident // what the brokers report; see Problems
 	IncidentsErr     error               // why no broker has reported, and so none has checked the controller; see [Cluster.Incidents]
+	MinISRErr        error               // the denial for which some partitions have the MinISR 0; only [Cluster.StateToShow] sets it
 }
 
 // Broker is a broker as an operator sees it.
@@ -108,6 +109,16 @@ func (s *State) IsLive(id int32) bool {
 
 // State reads the State from the broker that has the newest metadata.
 func (c *Cluster) State(ctx context.Context) (*State, error) {
+	s, err := c.StateToShow(ctx)
+	if err == nil && s.MinISRErr != nil {
+		return nil, s.MinISRErr
+	}
+	return s, err
+}
+
+// StateToShow is [Cluster.State], but also serves a user who may describe a topic and not its settings. No restart or move may be
+// decided by the result, because it can lack min.insync.replicas.
+func (c *Cluster) StateToShow(ctx context.Context) (*State, error) {
 	s := &State{}
 	var err error
 	if s.Quorum, err = c.quorum(ctx); err != nil {
@@ -119,7 +130,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	}
 	s.Incidents, s.IncidentsErr = c.Incidents(ctx, s.Brokers)
 	s.Cordoned = c.cordonedBrokers(ctx, s.Brokers)
-	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
+	if err := c.readPartitions(ctx, newest, s); err != nil {
 		return nil, err
 	}
 	if err := s.readMoveSettings(ctx, newest); err != nil {
@@ -231,33 +242,34 @@ func APIVersionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// partitions reads all partitions.
-func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (clusterID string, all []Partition, err error) {
+// readPartitions sets ID, Partitions and MinISRErr.
+func (c *Cluster) readPartitions(ctx context.Context, newest kmsg.Requestor, s *State) error {
 	// Reassignments are listed before and after the topics. With only one listing, a reassignment that starts or ends
 	// between the two requests could be missed, and its partition would seem to have both the old and the new replicas
 	// permanently.
 	targets, err := c.reassignments(ctx, newest)
 	if err != nil {
-		return "", nil, wrapError(err, "cannot list reassignments")
+		return wrapError(err, "cannot list reassignments")
 	}
 	m, err := allTopics(ctx, newest)
 	if err != nil {
-		return "", nil, err
+		return err
 	}
 	if m.ClusterID != nil {
-		clusterID = *m.ClusterID
+		s.ID = *m.ClusterID
 	}
 	var names []string
 	for _, t := range m.Topics {
 		names = append(names, *t.Topic)
 	}
-	minISR, err := MinISRs(ctx, newest, names)
+	minISR, denial, err := MinISRs(ctx, newest, names)
 	if err != nil {
-		return "", nil, err
+		return err
 	}
+	s.MinISRErr = denial
 	later, err := c.reassignments(ctx, newest)
 	if err != nil {
-		return "", nil, wrapError(err, "cannot list reassignments")
+		return wrapError(err, "cannot list reassignments")
 	}
 	maps.Copy(targets, later)
 	for _, t := range m.Topics {
@@ -267,11 +279,11 @@ func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (cluste
 				out.Moving, out.Replicas, out.Origin = true, target.target, target.origin
 			}
 			out.MinISR = min(minISR[*t.Topic], len(out.Replicas))
-			all = append(all, out)
+			s.Partitions = append(s.Partitions, out)
 		}
 	}
-	slices.SortFunc(all, func(a, b Partition) int { return compareTopicPartitions(a.Name(), b.Name()) })
-	return clusterID, all, nil
+	slices.SortFunc(s.Partitions, func(a, b Partition) int { return compareTopicPartitions(a.Name(), b.Name()) })
+	return nil
 }
 
 // Without returns the elements of the first list that are not in the second.

@@ -28,8 +28,9 @@ func (c *endingMove) Request(_ context.Context, req kmsg.Request) (kmsg.Response
 
 // A plan that saw both replicas would replace that of broker 1 again, and the partition would keep one too many.
 func TestMoveThatEndsWhileTheStateIsReadAddsNoReplica(t *testing.T) {
-	_, all, err := (&Cluster{}).partitions(t.Context(), &endingMove{})
-	if err != nil || !slices.Equal(all[0].Replicas, []int32{2}) {
-		t.Errorf("%+v, %v", all, err)
+	var s State
+	err := (&Cluster{}).readPartitions(t.Context(), &endingMove{}, &s)
+	if err != nil || !slices.Equal(s.Partitions[0].Replicas, []int32{2}) {
+		t.Errorf("%+v, %v", s.Partitions, err)
 	}
 }

@@ -40,7 +40,8 @@ func Check(before, next State, than string) ([]Reduction, error) {
 		return found, nil
 	}
 	return found, fmt.Errorf("the node would serve its data with less protection than %s: %s. "+
-		"Put the missing settings back or, if you want this, allow it once with %s=%s", than, strings.Join(missing, "; "), Key, strings.Join(entries, ","))
+		"Put the missing settings back or, if you want this, allow it once with KAFKA_BARNABAS_SECURITY_REDUCTION=%[4]s in a container, "+
+		"or with %[3]s=%[4]s", than, strings.Join(missing, "; "), Key, strings.Join(entries, ","))
 }
 
 func reductions(before, next State) (found []Reduction) {

@@ -19,3 +19,17 @@ func (w *Watch) checkDirectories() (found []incident.Incident) {
 	}
 	return found
 }
+
+// checkIssuers finds the listeners for which this node cannot fetch the keys that sign access tokens.
+func (w *Watch) checkIssuers() (found []incident.Incident) {
+	if w.IssuerOutages == nil {
+		return nil
+	}
+	for listener, reason := range w.IssuerOutages() {
+		found = append(found, incident.Incident{Kind: incident.KindIssuer, Key: listener,
+			Headline: fmt.Sprintf("Node %d cannot fetch the keys of the OAuth issuer for listener %s", w.NodeID, listener),
+			Detail:   reason.Error(),
+			Advice:   "repair the issuer or the network to it; this node keeps trying"})
+	}
+	return found
+}

@@ -15,7 +15,7 @@ const maxTextRunes = 2000
 // for no other node, and any goroutine may call it.
 func (w *Watch) checkLocalState(now time.Time) []incident.Incident {
 	found := slices.Concat(w.checkQuorum(), w.checkDemotions(now), w.checkMetadataImage(now), w.checkForeignNodes(),
-		w.markAsThisBroker(w.checkNextStart(), w.checkSoleVoterInFile(), w.checkOwnLogins(now)))
+		w.markAsThisBroker(w.checkNextStart(), w.checkSoleVoterInFile(), w.checkOwnLogins(now), w.checkIssuers()))
 	if w.IsControllerOnly {
 		return found
 	}

@@ -15,8 +15,13 @@ import (
 func (w *Watch) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.Incidents, w.list)
 	adminapi.HandlePaged(mux, adminapi.Notices, w.listNotices)
-	adminapi.Handle(mux, adminapi.CheckNextStart, func(ctx context.Context, _ adminapi.Filter, in adminapi.None) (adminapi.None, error) {
-		return in, w.NextStart.Recheck(ctx)
+	adminapi.Handle(mux, adminapi.CheckNextStart, func(ctx context.Context, _ adminapi.Filter, _ adminapi.None) (next adminapi.NextStart, err error) {
+		err = w.NextStart.Recheck(ctx)
+		// The settings of a start that would fail may be incomplete, and a login with them could lock an account.
+		if err == nil && w.NextCutOff != nil && len(w.NextStart.Obstacles()) == 0 {
+			next.CutOff = w.NextCutOff(ctx)
+		}
+		return next, err
 	})
 }
 

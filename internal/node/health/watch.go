@@ -79,6 +79,8 @@ type Sources struct {
 	Budget func() limit.Usage
 	// DirectoryOutages returns why LDAP directories cannot be used, by their URLs. It may be nil, and any goroutine may call it.
 	DirectoryOutages func() map[string]error
+	// IssuerOutages returns why the keys of OAuth issuers cannot be fetched, by listener. It may be nil, and any goroutine may call it.
+	IssuerOutages func() map[string]error
 	// ClosedListeners returns the listeners that did not open. It may be nil, and any goroutine may call it.
 	ClosedListeners func() []*security.StoredSettingsError
 	// MinISR returns min.insync.replicas of a topic. It may be nil, and any goroutine may call it.
@@ -97,6 +99,8 @@ type Sources struct {
 	FailingLogins func(now time.Time) []interbroker.LoginFailure
 	// ZooKeeper may be nil, and any goroutine may call it.
 	ZooKeeper func() ZooKeeper
+	// NextCutOff returns why this broker and others could not connect after its next start. It may be nil, and may wait for them.
+	NextCutOff func(ctx context.Context) []string
 	// NextStart has the reasons why the node could not start again. It may be nil.
 	NextStart *NextStart
 	Logger    *slog.Logger

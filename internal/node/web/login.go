@@ -222,9 +222,15 @@ func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, 
 	return who, s.auditLogin(c, mechanism, who)
 }
 
+var errIssuerIsDown = &httpError{status: http.StatusServiceUnavailable, message: "the token cannot be checked now", retry: true}
+
 // checkToken checks an access token, and records the login. It needs Options.Tokens.
 func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (security.Login, *httpError) {
 	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
+	if auth.IsRetriable(err) {
+		s.recordFailedLogin(c, mechanism, err)
+		return who, errIssuerIsDown
+	}
 	if err != nil {
 		s.recordFailureAndDelay(r, c, mechanism, err)
 		return who, &httpError{status: http.StatusUnauthorized, message: "the token is not valid", retry: false}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/security"
 )
 
@@ -123,6 +124,10 @@ func (s *Server) completeOIDCLogin(w http.ResponseWriter, r *http.Request, c *co
 		return
 	}
 	who, err := s.redeemCodeWithSlot(r, c, a, q)
+	if auth.IsRetriable(err) {
+		site.Public(w, r, errIssuerIsDown.status, errIssuerIsDown.message)
+		return
+	}
 	if err != nil {
 		site.Public(w, r, http.StatusUnauthorized, "the login at the provider has failed; the broker's log says why")
 		return
