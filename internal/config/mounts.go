@@ -15,6 +15,7 @@ type mount struct {
 	path       string
 	source     string // the device and the directory on it
 	isReadOnly bool
+	isInMemory bool // a tmpfs, which keeps nothing
 }
 
 // mounts is the mount table, without the root and the kernel's file systems.
@@ -28,6 +29,7 @@ func (o Options) readMounts() (table mounts) {
 			continue
 		}
 		m := mount{path: strings.ReplaceAll(fields[4], `\040`, " "), source: fields[2] + fields[3], isReadOnly: strings.HasPrefix(fields[5], "ro")}
+		m.isInMemory = strings.Contains(line, " - tmpfs ")
 		if m.path != "/" && !isWithin(m.path, "/proc", "/sys", "/dev") {
 			table = append(table, m)
 		}
@@ -193,12 +195,23 @@ func (l *loader) checkIsInVolume(dir dataDir) {
 		hasDataDir := slices.ContainsFunc(l.c.Broker().LogDirs, func(d string) bool { return l.mounts.holding(d).source == m.source })
 		return m.path != "" && !m.isReadOnly && !hasDataDir
 	})
+	// A volume further up, such as /tmp, kept the records of the former image. But it is just as often there for other files, so it
+	// neither becomes the data directory nor stops the start. If it had a broker's data, chooseDataDir would have taken it.
+	above := slices.IndexFunc(l.volumes, func(v volume) bool {
+		m := l.mounts.holding(v.dir)
+		return v.dir != ownVolume && m.path != "" && !l.mounts.has(v) && !m.isReadOnly && !m.isInMemory
+	})
 	switch {
 	case unused >= 0 && !l.c.namesDataDirs():
 		l.reject(Setting{}, fmt.Sprintf("a volume is mounted for %[1]s, but the data directory is %[2]s, which may be removed with the container. "+
 			"Copy any data to the volume and set log.dirs (KAFKA_LOG_DIRS) to %[1]s, or set it to %[2]s", wanted[unused], dir.path))
 	case unused >= 0:
 		l.addNote(NoteOther, Setting{}, "the data directory %s is outside the volume for %s, so it may be removed with the container", dir.path, wanted[unused])
+	case above >= 0 && !l.c.namesDataDirs():
+		former := l.volumes[above].dir
+		l.addNote(NoteOther, Setting{}, "the volume at %[1]s is not used for records: the data directory is %[2]s, which may be removed with the container. "+
+			"To keep them in that volume, copy any data to %[3]s and set log.dirs (KAFKA_LOG_DIRS) to it. Otherwise set it to %[2]s",
+			l.mounts.holding(former).path, dir.path, former)
 	case holder.path == "":
 		l.addNote(NoteOther, Setting{}, "the data directory %s is in no volume, so it is removed with the container", dir.path)
 	}
