@@ -294,11 +294,8 @@ func (c *Controller) replaceConfig(m *metadata.Image, budget *commandBudget, res
 		values[e.Name] = *e.Value
 	}
 	old := m.Config(resource.Type, resource.Name)
-	// A tool that does not know these settings leaves them out, and does not mean to turn them off.
-	for _, key := range metadata.ProtectiveKeys(resource.Type) {
-		if _, isNamed := values[key]; !isNamed && old[key] != "" {
-			values[key] = old[key]
-		}
+	for _, e := range metadata.KeptByReplacement(resource.Type, old, entries) {
+		values[e.Name] = *e.Value
 	}
 	var records []metadata.Record
 	for _, e := range entries {

@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -73,6 +74,33 @@ func TestReplacementKeepsProtectiveSettings(t *testing.T) {
 		}
 		if !metadata.EndsProtection(defaults.Type, key, "true", "") || metadata.EndsProtection(defaults.Type, key, "", "true") {
 			t.Errorf("only the removal of %s ends a protection", key)
+		}
+	}
+}
+
+func TestReplacementKeepsWhatProtectsAListener(t *testing.T) {
+	const prefix = "listener.name.a."
+	const trust = prefix + "ssl.truststore.location=a " + prefix + "ssl.truststore.password=b "
+	for _, tt := range []struct{ present, named, want string }{
+		{present: "ssl.client.auth=required " + prefix + "ssl.keystore.location=a", want: "ssl.client.auth"},
+		{present: trust + prefix + "ssl.client.auth=requested", want: "ssl.client.auth ssl.truststore.location ssl.truststore.password"},
+		{present: trust + prefix + "ssl.client.auth=required", named: prefix + "ssl.truststore.certificates", want: "ssl.client.auth"},
+		{present: trust + prefix + "ssl.client.auth=required", named: prefix + "ssl.client.auth"},
+		{present: trust + prefix + "ssl.client.auth=none"},
+		{present: prefix + "oauthbearer.sasl.jaas.config=oauth.groups.claim=a", want: "oauthbearer.sasl.jaas.config"},
+		{present: prefix + "oauthbearer.sasl.jaas.config=a"},
+	} {
+		present := map[string]string{}
+		for setting := range strings.FieldsSeq(tt.present) {
+			key, value, _ := strings.Cut(setting, "=")
+			present[key] = value
+		}
+		var kept []string
+		for _, e := range metadata.KeptByReplacement(metadata.BrokerResource, present, []metadata.ConfigEntry{{Name: tt.named}}) {
+			kept = append(kept, strings.TrimPrefix(e.Name, prefix))
+		}
+		if strings.Join(kept, " ") != tt.want {
+			t.Errorf("%+v: kept are %q", tt, kept)
 		}
 	}
 }

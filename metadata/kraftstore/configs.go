@@ -119,8 +119,16 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	results := make([]metadata.ConfigResult, len(in.Replacements))
 	r := kmsg.NewPtrAlterConfigsRequest()
 	r.Version, r.ValidateOnly = r.MaxVersion(), in.ValidateOnly
+	// Apache Kafka's controllers delete all that a replacement leaves out, so the request repeats the protective settings. Another
+	// broker may have just changed one, and an old value would undo that change.
+	if slices.ContainsFunc(in.Replacements, func(a metadata.ConfigReplacement) bool { return a.Resource.Type == metadata.BrokerResource }) {
+		if err := s.catchUpForClient(ctx); err != nil {
+			return nil, err
+		}
+	}
+	image := s.Image()
 	var sent []int // indexes into results
-	_, checked := s.decider.AlterConfigs(s.Image(), metadata.AlterConfigs{
+	_, checked := s.decider.AlterConfigs(image, metadata.AlterConfigs{
 		Replacements: slices.DeleteFunc(slices.Clone(in.Replacements),
 			func(a metadata.ConfigReplacement) bool { return a.Resource.Type != metadata.BrokerResource })})
 	named := map[metadata.ConfigResource]int{}
@@ -141,7 +149,8 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 		}
 		resource := kmsg.NewAlterConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceType(a.Resource.Type), a.Resource.Name
-		for _, e := range a.Entries {
+		kept := metadata.KeptByReplacement(a.Resource.Type, image.Config(a.Resource.Type, a.Resource.Name), a.Entries)
+		for _, e := range slices.Concat(a.Entries, kept) {
 			resource.Configs = append(resource.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: e.Name, Value: e.Value})
 		}
 		r.Resources = append(r.Resources, resource)

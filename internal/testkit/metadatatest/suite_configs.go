@@ -136,4 +136,13 @@ func alterConfigs(t *testing.T, e *env) {
 	if c := e.Image().Config(metadata.TopicResource, "t"); len(c) != 0 {
 		t.Errorf("%v", c)
 	}
+
+	const clientAuth = "listener.name.apps.ssl.client.auth"
+	broker := metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}
+	e.is("protection", replace(broker, metadata.ConfigEntry{Name: clientAuth, Value: ptr("required")},
+		metadata.ConfigEntry{Name: "log.cleaner.threads", Value: ptr("2")}), protocol.None, "")
+	e.is("protection is left out", replace(broker, metadata.ConfigEntry{Name: "log.cleaner.backoff.ms", Value: ptr("1")}), protocol.None, "")
+	if c := e.Image().Config(broker.Type, broker.Name); len(c) != 2 || c[clientAuth] != "required" {
+		t.Errorf("%v", c)
+	}
 }
