@@ -44,6 +44,9 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 		if check.TLSErr == nil && mapsCertificates(c, l) {
 			_, check.TLSErr = readSSLPrincipalMapper(c, l)
 		}
+		if err := c.CheckDynamicTLSSecrets(l); err != nil {
+			check.TLSErr = err
+		}
 	}
 	var lookup *accountLookup
 	if lookup, check.LookupErr = manager.newAccountLookup(c, l.Name); lookup != nil {

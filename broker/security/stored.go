@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // StoredSettingsError says that a listener has dynamic settings, and that its effective settings do not load. No edit of the broker's
@@ -14,6 +15,7 @@ import (
 type StoredSettingsError struct {
 	Listener string
 	Keys     []string // the dynamic settings
+	AtFault  []string // those without which the listener would load; empty if no deletion helps, or each one would weaken the listener
 	Err      error    // it may quote a file with secrets
 }
 
@@ -25,20 +27,81 @@ func (e *StoredSettingsError) Error() string {
 // Listen reads the security settings of a listener. It fails if the listener's protocol needs something that is missing or
 // invalid. The error can be a [StoredSettingsError]. All listeners are made before Start.
 func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, error) {
-	l, err := m.newListener(ctx, cfg)
+	c := m.config.Load()
+	err := c.CheckDynamicTLSSecrets(cfg)
 	if err == nil {
-		return l, nil
+		var l *Listener
+		if l, err = m.newListener(ctx, cfg); err == nil {
+			return l, nil
+		}
 	}
 	// If only a KDC or an issuer is down, the start fails, so that the next one tries again.
-	c := m.config.Load()
 	keys := c.DynamicSecurityKeys(cfg)
 	if len(keys) == 0 || CheckListener(ctx, c, cfg, true).loads() {
 		return nil, err
 	}
-	closed := &StoredSettingsError{Listener: cfg.Name, Keys: keys, Err: err}
+	closed := &StoredSettingsError{Listener: cfg.Name, Keys: keys, AtFault: keysAtFault(ctx, c, cfg), Err: err}
 	m.logger.Error("a listener stays closed, because its settings do not load", "listener", cfg.Name, "err", closed)
 	m.closed = append(m.closed, closed)
 	return nil, closed
+}
+
+// keysAtFault returns the dynamic settings that an operator can delete to open a listener. The others must stay: one of them may be all
+// that asks for a certificate. An error does not say which setting causes it, so the function tries deletions.
+func keysAtFault(ctx context.Context, c *config.Config, l config.Listener) []string {
+	loadsWithout := func(keys []string) bool {
+		rest := c.WithoutDynamic(keys)
+		// A listener without a trust store accepts the certificates of all public authorities.
+		losesTrustStore := hasTrustStore(c, l) && !hasTrustStore(rest, l)
+		return !losesTrustStore && CheckListener(ctx, rest, l, true).loads()
+	}
+	// A file and its password work only together, so whole parts are deleted first. The bits of choice select them, and a choice comes
+	// after all its subsets.
+	var deleted []string
+	for choice := 1; choice < 1<<partCount && deleted == nil; choice++ {
+		keys := slices.DeleteFunc(c.DynamicSecurityKeys(l), func(key string) bool {
+			value, _ := c.Value(key)
+			return choice&(1<<partOf(key)) == 0 || metadata.ProtectsListener(key, value)
+		})
+		if len(keys) > 0 && loadsWithout(keys) {
+			deleted = keys
+		}
+	}
+	// Each of these settings with which the listener still loads is not at fault.
+	for _, key := range slices.Clone(deleted) {
+		fewer := slices.DeleteFunc(slices.Clone(deleted), func(other string) bool { return other == key })
+		if loadsWithout(fewer) {
+			deleted = fewer
+		}
+	}
+	return deleted
+}
+
+// The parts of a listener's settings.
+const (
+	keyStorePart = iota
+	trustStorePart
+	otherTLSPart
+	saslPart
+	partCount
+)
+
+func partOf(key string) int {
+	switch name := config.LookupBroker(key).Name; {
+	case strings.HasPrefix(name, "ssl.key"):
+		return keyStorePart
+	case strings.HasPrefix(name, "ssl.truststore."):
+		return trustStorePart
+	case strings.HasPrefix(name, "ssl."):
+		return otherTLSPart
+	}
+	return saslPart
+}
+
+func hasTrustStore(c *config.Config, l config.Listener) bool {
+	location, _ := c.ListenerValue(l.Name, "", "ssl.truststore.location")
+	certificates, _ := c.ListenerValue(l.Name, "", "ssl.truststore.certificates")
+	return location != "" || certificates != ""
 }
 
 // ClosedListeners returns each [StoredSettingsError] of Listen.

@@ -123,7 +123,7 @@ func mountSettings(t *testing.T, pod corev1.PodSpec, secret *corev1.Secret, env 
 	return moved
 }
 
-// A config provider leaves the variable of a missing file as it is. That text would be a password that all can know.
+// A broker does not start if the file of a secret is missing, or if its config provider is.
 func TestSecretSettingsCannotStayUnresolved(t *testing.T) {
 	const setting = "secretConfig: {ssl.key.password: {name: a, key: b}}\n"
 	for values, name := range map[string]string{

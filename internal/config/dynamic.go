@@ -93,6 +93,14 @@ func (c *Config) WithStored(image *metadata.Image, broker int32) *Config {
 	return effective
 }
 
+// WithoutDynamic returns the configuration that the broker would have after a deletion of some of its own dynamic settings.
+func (c *Config) WithoutDynamic(keys []string) *Config {
+	rest := maps.Clone(c.perBroker)
+	maps.DeleteFunc(rest, func(key, _ string) bool { return slices.Contains(keys, key) })
+	without, _ := c.WithDynamic(rest, c.clusterDefault)
+	return without
+}
+
 // DynamicSecurityKeys returns the sorted keys of the dynamic TLS and SASL settings that apply to a listener.
 func (c *Config) DynamicSecurityKeys(l Listener) (keys []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.perBroker)) {
@@ -165,6 +173,9 @@ func (c *Config) validateTransition(next *Config) error {
 		isChanged := !isStored || stored != next.perBroker[name]
 		if k, listener, _ := lookupPrefixed(name); isChanged && k != nil && listener != "" && !isReloadedPerListener(k) {
 			return bad("Cannot update these configs dynamically: %s", name)
+		}
+		if err := next.checkDynamicSecret(name); isChanged && err != nil {
+			return bad("%s", err)
 		}
 	}
 	for _, values := range []map[string]string{next.perBroker, next.clusterDefault} {

@@ -39,6 +39,9 @@ func (c *Config) JAASFile(read func(path string, maxBytes int64) ([]byte, error)
 func (c *Config) JAASOf(listener, mechanism string, file JAASFile) ([]JAASEntry, error) {
 	name := listenerPrefix + lower(listener) + "." + lower(mechanism) + ".sasl.jaas.config"
 	if s, ok := c.lookup(name); ok {
+		if err := c.checkDynamicSecret(name); err != nil {
+			return nil, err
+		}
 		e, err := ParseJAASConfig(s.Value)
 		if err != nil {
 			return nil, &Problem{Setting: s, Reason: err.Error(), secret: true}

@@ -128,6 +128,7 @@ func load(o Options) (*loader, error) {
 	for _, s := range l.c.settingsInFileOrder() {
 		l.checkSetting(s)
 	}
+	l.noteUnresolvedReferences()
 	l.crossCheckValidSettings()
 	l.checkJVMProperties()
 	if o.MapEnvironment {
@@ -413,5 +414,5 @@ func IsSensitiveKey(name string) bool {
 }
 
 // errNotFound means that a config provider does not have a key. The ${...} variable that refers to the key is then left
-// unexpanded.
+// unexpanded; see [Config.CheckSecrets].
 var errNotFound = errors.New("not found")

@@ -55,6 +55,7 @@ type Decisions struct {
 	declared     *declared // nil on a node that is only a controller
 
 	lastRun    *protectionFile        // nil if the data directories have none
+	jaas       config.JAASFile        // nil if there is none
 	reductions []protection.Reduction // those that the configuration allows
 }
 
@@ -95,6 +96,7 @@ func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDe
 	}
 	d.reject("storage", audit.CheckConfig(b.Audit))
 	d.reject("storage", log.CheckDirs(opts.Env.FS, b.LogDirs, d.NodeID))
+	d.reject("security", opts.Config.CheckSecrets())
 	d.reject("security", d.checkProtection(opts.Env.FS, opts.Config))
 	if len(d.Rejections) > 0 && asking == AskUntilResponse {
 		asking = AskNever // no response could make the node start

@@ -1,6 +1,7 @@
 package strimzi
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -56,7 +57,10 @@ func (p Pod) getenv(name string) string {
 // hold a restriction that the configuration has to reject.
 func (p Pod) nodeEnviron() []string {
 	name := p.getenv("HOSTNAME")
-	return append(slices.Clone(p.Environ), "STRIMZI_BROKER_ID="+name[strings.LastIndex(name, "-")+1:],
+	// The operator names this variable as the password of the trust stores for OAuth. Ours are PEM and ignore it, but a reference to
+	// a variable that is not set would stop the start.
+	storePassword := []string{"CERTS_STORE_PASSWORD=" + rand.Text()}
+	return append(slices.Concat(storePassword, p.Environ), "STRIMZI_BROKER_ID="+name[strings.LastIndex(name, "-")+1:],
 		"KAFKA_OPTS="+p.getenv("KAFKA_OPTS")+" "+p.getenv("STRIMZI_JAVA_SYSTEM_PROPERTIES"))
 }
 
@@ -69,6 +73,9 @@ func (p Pod) prepare(stdout io.Writer) (*config.Config, error) {
 		return nil, errors.New("spec.kafka.jmxOptions asks for JMX, which Barnabas does not have: remove it, and use spec.kafka.metricsConfig")
 	}
 	c, err := config.Load(config.Options{File: p.file(settingsFile), Environ: p.nodeEnviron(), SecureListeners: true, Providers: p.Account.Providers()})
+	if err == nil {
+		err = c.CheckSecrets()
+	}
 	if problems, ok := errors.AsType[config.Problems](err); ok {
 		return nil, problems[0] // a plugin or a Secret is named by several settings
 	} else if err != nil {

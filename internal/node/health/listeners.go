@@ -13,11 +13,15 @@ func (w *Watch) checkClosedListeners() (found []incident.Incident) {
 		return nil
 	}
 	for _, l := range w.ClosedListeners() {
+		advice := "put back the files that its settings name, or give its dynamic settings new values; then restart the broker"
+		if len(l.AtFault) > 0 {
+			advice = fmt.Sprintf("put back the files that its dynamic settings name, or return to the broker's own file with "+
+				"`barnabas config delete broker %d %s`; then restart the broker", w.NodeID, strings.Join(l.AtFault, " "))
+		}
 		found = append(found, incident.Incident{Kind: incident.KindListener, Key: l.Listener,
 			Headline: "Listener " + l.Listener + " is closed, because its settings did not load at the start",
 			Detail:   "its clients cannot reach the partitions that this broker leads. The broker's log has the error",
-			Advice: fmt.Sprintf("put back the files that its dynamic settings name, or return to the broker's own file with "+
-				"`barnabas config delete broker %d %s`; then restart the broker", w.NodeID, strings.Join(l.Keys, " "))})
+			Advice:   advice})
 	}
 	return found
 }

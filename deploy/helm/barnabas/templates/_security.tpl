@@ -4,8 +4,8 @@ org.apache.kafka.common.security.scram.ScramLoginModule required username="{{ fi
 {{- end -}}
 
 {{/*
-The settings of security.enabled. The init container copies the Secrets to /run/barnabas. A variable of a config provider stays as it is
-if its file is missing, and would then be the secret. So that container writes each file, and checks.yaml protects the provider.
+The settings of security.enabled. The init container copies the Secrets to /run/barnabas. A broker does not start if the file
+of a secret is missing. So that container writes each file, and checks.yaml protects the provider.
 
 Brokers and jobs each have a super user of their own, so the password of admin can be changed. Only REPLICATION accepts barnabas-node.
 Jobs cannot use that user, because they need the schema registry. Their user barnabas-job has a password only for SCRAM-SHA-256. Only
