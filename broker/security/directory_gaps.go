@@ -54,10 +54,7 @@ func hasMechanism(c *config.Config, listener, prefix string) bool {
 }
 
 // takesCertificates reports whether a listener asks for a certificate, and takes the principal from it.
-func takesCertificates(c *config.Config, l config.Listener) bool {
-	asks := slices.Contains([]string{"required", "requested"}, strings.ToLower(tlsOptions(c, l).ClientAuth))
-	return l.Protocol.TLS() && mapsCertificates(c, l) && asks
-}
+func takesCertificates(c *config.Config, l config.Listener) bool { return c.TakesCertificates(l) }
 
 // warnings describes the logins that a tied listener rejects because a setting is missing.
 func (a *accountLookup) warnings(c *config.Config, l config.Listener) (found []string) {

@@ -31,6 +31,18 @@ func keyVariables(environ []string) []keyVariable {
 	return append(bitnami, others...)
 }
 
+// VariableSettings returns the settings of variables, for [Options.Overrides]. Unlike [Options.MapEnvironment], it does not look at
+// the container, so it also serves for the variables of another one.
+func VariableSettings(environ []string) (settings []string) {
+	for _, v := range keyVariables(environ) {
+		if value, err := v.propertyValue(); err == nil && !strings.HasPrefix(v.key, "barnabas.") {
+			v.value = value
+		}
+		settings = append(settings, v.key+"="+v.value)
+	}
+	return settings
+}
+
 // propertyValue returns the value that Apache Kafka reads after another image has written v to a properties file: a
 // backslash begins an escape or continues a line. The error has no part of the value.
 func (v keyVariable) propertyValue() (string, error) {

@@ -138,12 +138,20 @@ func (c *Config) isStricterThanHTTP(kafka, http Listener) bool {
 
 // RequiresCertificate reports whether TLS clients of a listener must send a certificate. As on Apache Kafka, a SASL
 // listener asks for one only if ssl.client.auth is set with the listener's prefix.
-func (c *Config) RequiresCertificate(l Listener) bool {
+func (c *Config) RequiresCertificate(l Listener) bool { return c.clientAuth(l) == "required" }
+
+// TakesCertificates reports whether a listener asks for a certificate, and takes the principal from it.
+func (c *Config) TakesCertificates(l Listener) bool {
+	asks := c.clientAuth(l) == "required" || c.clientAuth(l) == "requested"
+	return asks && (!l.Protocol.SASL() || c.ListenerSwitch(l.Name, CertificateLoginKey))
+}
+
+func (c *Config) clientAuth(l Listener) string {
 	if !l.Protocol.TLS() || (l.Protocol.SASL() && !c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth")) {
-		return false
+		return "none"
 	}
 	value, _ := c.ListenerValue(l.Name, "", "ssl.client.auth")
-	return strings.EqualFold(value, "required")
+	return lower(value)
 }
 
 func (c *Config) servesPasswordMechanism(l Listener) bool {

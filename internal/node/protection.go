@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/config/protection"
@@ -67,19 +68,31 @@ func hasSubdirectory(fsys env.FS, dir string) bool {
 
 // checkProtection compares the configuration with the node's last run.
 func (d *Decisions) checkProtection(fsys env.FS, c *config.Config) (err error) {
+	// The file is read once. If the running node read it again, an edit for the next start would become the state of this run.
+	var jaasErr error
+	d.jaas, jaasErr = c.JAASFile(auth.ReadFile)
 	if d.lastRun, err = readProtection(fsys, c.Broker().LogDirs); d.lastRun == nil {
 		return err
 	}
-	d.reductions, err = protection.Check(d.lastRun.State, protection.Of(c, d.lastRun.Stored), "at its last run")
+	err = d.compareWithLastRun(c, d.lastRun.Stored)
+	if err != nil && jaasErr != nil { // the error of the JAAS file itself may quote a secret
+		return fmt.Errorf("%w. The JAAS file cannot be read, which may be the cause", err)
+	}
 	return err
 }
 
-// checkProtectionInCluster compares a broker that knows no last run with the registered ones. It also brings the image up to date
-// for a broker whose listeners may have dynamic settings.
+func (d *Decisions) compareWithLastRun(c *config.Config, stored protection.Stored) (err error) {
+	stored.JAASFile = d.jaas
+	d.reductions, err = protection.Check(d.lastRun.State, c, stored, "at its last run")
+	return err
+}
+
+// checkProtectionInCluster does the part of the comparison that needs the metadata. It also brings the image up to date for a broker
+// whose listeners may have dynamic settings.
 func (n *Node) checkProtectionInCluster(ctx context.Context, d *Decisions) (err error) {
 	b := n.opts.Config.Broker()
 	isSecured := func(l config.Listener) bool { return !l.Controller && l.Protocol != config.Plaintext }
-	needsImage := d.lastRun == nil || slices.ContainsFunc(authenticatingListeners(b, true), isSecured)
+	needsImage := d.lastRun == nil || len(d.lastRun.State.Listed) > 0 || slices.ContainsFunc(authenticatingListeners(b, true), isSecured)
 	if b.Metadata.NoBroker || !needsImage {
 		return nil
 	}
@@ -87,9 +100,14 @@ func (n *Node) checkProtectionInCluster(ctx context.Context, d *Decisions) (err 
 		return err
 	}
 	if d.lastRun == nil {
-		d.reductions, err = protection.CheckInCluster(n.store.Image(), n.NodeID(), n.opts.Config, n.logs.Count() == 0)
+		d.reductions, err = protection.CheckInCluster(n.store.Image(), n.NodeID(), n.opts.Config, d.jaas, n.logs.Count() == 0)
+		return err
 	}
-	return err
+	// A Deny may have been created while the broker was down, so the comparison is repeated with the present ones. The listeners keep
+	// the dynamic settings of the last run: a change of those has named them, and would otherwise count as a loss of the file.
+	stored, present := d.lastRun.Stored, protection.StoredIn(n.store.Image(), n.NodeID())
+	stored.Denied, stored.List = present.Denied, present.List
+	return d.compareWithLastRun(n.opts.Config, stored)
 }
 
 // catchUp waits until the image has all that was committed before. Only an embedded store with other nodes opens with less.
@@ -137,7 +155,7 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 		}
 	})
 	image := n.store.Image()
-	err := n.writeProtection(&file, image)
+	err := n.writeProtection(&file, image, d.jaas)
 	if err != nil { // a node must start on a full disk
 		n.logger.Warn("cannot store how this node is protected; it keeps trying", "err", err)
 	}
@@ -157,7 +175,7 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 				}
 				image = <-images
 			}
-			err = n.writeProtection(&file, image)
+			err = n.writeProtection(&file, image, d.jaas)
 		}
 	})
 	return func() {
@@ -168,9 +186,10 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 }
 
 // writeProtection updates file, and writes it to each data directory that has another content.
-func (n *Node) writeProtection(file *protectionFile, image *metadata.Image) error {
+func (n *Node) writeProtection(file *protectionFile, image *metadata.Image, jaas config.JAASFile) error {
 	before, _ := json.Marshal(file) // no field can fail
 	file.Stored = protection.StoredIn(image, n.NodeID())
+	file.Stored.JAASFile = jaas
 	file.State = protection.Of(n.opts.Config, file.Stored)
 	if after, _ := json.Marshal(file); !bytes.Equal(before, after) {
 		file.Generation++

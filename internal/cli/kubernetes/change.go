@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/config/protection"
 )
 
 const (
@@ -26,6 +27,13 @@ const (
 	maxClaimGap = 8
 	// moveTimeout is longer than Helm or Argo CD will wait.
 	moveTimeout = "24h"
+)
+
+// Parts of several rejections.
+const (
+	passValues      = "helm upgrade drops the earlier values unless it gets them again, or --reuse-values"
+	mayBeForgotten  = "If you did not mean this change, your values were not passed: " + passValues
+	securityIsFixed = "security.enabled cannot change while a cluster runs: old and new brokers could not connect"
 )
 
 // ErrRejected marks a change that would harm the cluster. A further attempt would be rejected too.
@@ -47,7 +55,7 @@ type Change struct {
 	Wait        time.Duration // for a broker that is away, before a restart of the others is rejected
 }
 
-// Variables is the environment of a container. A value that comes from a Secret is empty, or has a config provider's ${...}.
+// Variables is the environment of a container. A value that comes from a Secret is empty, or has the form ${...}.
 type Variables map[string]string
 
 type statefulSet struct {
@@ -71,7 +79,8 @@ type statefulSet struct {
 }
 
 // Before rejects a change that would stop the cluster, and empties the brokers that go. It connects to the cluster only if
-// brokers go or their metadata store changes, so that an upgrade can repair a cluster that does not respond.
+// brokers go, their metadata store changes or they lose a source of groups, so that an upgrade can repair a cluster that does not
+// respond.
 func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer) error {
 	var set statefulSet
 	err := api.get(ctx, "/apis/apps/v1/namespaces/"+api.namespace+"/statefulsets/"+c.Name, &set)
@@ -79,18 +88,20 @@ func (c Change) Before(ctx context.Context, api *API, run Runner, out io.Writer)
 		return err
 	}
 	if err == nil {
+		// Forgotten values change much at once. The protection comes first, because the advice of the other checks takes a change as
+		// meant, and would lead to brokers that reject their start.
+		if err := c.checkProtection(&set, run); err != nil {
+			return err
+		}
 		if err := c.checkStore(&set, run); err != nil {
 			return err
 		}
 	}
 	if c.Brokers > 0 && set.size() == 0 {
-		return errors.Join(c.checkProtection(&set), c.checkKeptClaims(ctx, api))
+		return c.checkKeptClaims(ctx, api)
 	}
 	if reason := c.rejection(&set); reason != "" {
 		return fmt.Errorf("%w: %s", ErrRejected, reason)
-	}
-	if err := c.checkProtection(&set); err != nil {
-		return err
 	}
 	if c.Brokers == 0 { // the cluster only stops
 		return nil
@@ -183,13 +194,13 @@ func (c Change) drain(size int, run Runner, out io.Writer) (ids []string, err er
 
 // rejection returns why the StatefulSet must not be changed, or "".
 func (c Change) rejection(set *statefulSet) string {
-	const reinstall = "Run helm uninstall and install it again, which keeps the volumes"
+	const reinstall = "Run helm uninstall, which keeps the volumes, and install it again with all your values"
 	size, present := set.size(), set.variables()
 	isStopped := set.Spec.Replicas == 0
-	isRolling := set.Spec.Replicas > 1 && set.Status.ReadyReplicas > 0 // old and new brokers will run at the same time
 	switch {
 	case size >= voterCount && c.Brokers < voterCount:
-		return fmt.Sprintf("a cluster of %d brokers keeps three at least, for its replicas and its metadata: replicas=%d is too few", size, c.Brokers)
+		return fmt.Sprintf("a cluster of %d brokers keeps three at least, for its replicas and its metadata: replicas=%d is too few. %s",
+			size, c.Brokers, mayBeForgotten)
 	case isStopped && c.Brokers > 0 && c.Brokers < size:
 		return fmt.Sprintf("the cluster is stopped, so no broker can be emptied: start it with replicas=%d first", size)
 	case c.Recovers && set.Status.ReadyReplicas > 0:
@@ -197,18 +208,20 @@ func (c Change) rejection(set *statefulSet) string {
 	case c.Restores && !set.restores() && set.Status.ReadyReplicas > 0:
 		return "restore.enabled would stop the brokers that run, because a restore overwrites nothing. " +
 			"A restore needs a new installation without volume claims"
-	case !isRolling:
+	case !set.isRolling():
 		return ""
+	case present.isSecure() && !c.Variables.isSecure():
+		return securityIsFixed + ". " + mayBeForgotten + ". If you do want to turn it off, each broker needs " + protection.Key + ". " + reinstall
 	case present.isSecure() != c.Variables.isSecure():
-		return "security.enabled cannot change while a cluster runs: old and new brokers could not connect. " + reinstall
+		return securityIsFixed + ". " + reinstall
 	}
 	if listener := c.Variables.interBrokerListener(); present.lacks(listener) {
-		return fmt.Sprintf("new brokers would connect to the listener %s, which the running ones lack. Add it in one upgrade, "+
-			"and set inter.broker.listener.name in config to it only in the next. Or: %s", listener, reinstall)
+		return fmt.Sprintf("new brokers would connect to the listener %s, which the running ones lack. %s. Otherwise add it in one upgrade, "+
+			"and set inter.broker.listener.name in config to it only in the next. Or: %s", listener, mayBeForgotten, reinstall)
 	}
 	if listener := present.interBrokerListener(); c.Variables.lacks(listener) {
-		return fmt.Sprintf("the running brokers connect to the listener %s, which new ones would lack. Change inter.broker.listener.name "+
-			"in one upgrade, and remove the listener only in the next. Or: %s", listener, reinstall)
+		return fmt.Sprintf("the running brokers connect to the listener %s, which new ones would lack. %s. Otherwise change "+
+			"inter.broker.listener.name in one upgrade, and remove the listener only in the next. Or: %s", listener, mayBeForgotten, reinstall)
 	}
 	return ""
 }
@@ -218,6 +231,9 @@ func (s *statefulSet) size() int {
 	declared, _ := strconv.Atoi(s.Metadata.Annotations[sizeAnnotation])
 	return max(declared, s.Spec.Replicas)
 }
+
+// isRolling reports whether old and new brokers will run at the same time.
+func (s *statefulSet) isRolling() bool { return s.Spec.Replicas > 1 && s.Status.ReadyReplicas > 0 }
 
 // restores reports whether the pods have restore.enabled.
 func (s *statefulSet) restores() bool {

@@ -123,7 +123,7 @@ func TestChangeIsPreparedOrRejected(t *testing.T) {
 
 func TestJobGetsTheVariablesOfTheProtection(t *testing.T) {
 	template, err := os.ReadFile("../../../deploy/helm/barnabas/templates/resize.yaml")
-	if !strings.Contains(string(template), `"`+protectionVariables+`"`) {
+	if !strings.Contains(string(template), `"`+protectionVariables+`"`) || !strings.Contains(string(template), `"`+groupVariables+`"`) {
 		t.Errorf("the template has another expression; error %v", err)
 	}
 }

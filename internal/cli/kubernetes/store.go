@@ -43,8 +43,8 @@ func (c Change) checkStore(set *statefulSet, run Runner) error {
 	case from == ownStore && to != ownStore:
 		return fmt.Errorf("%w: zookeeper.connect cannot be added: the brokers keep the metadata of this cluster, and it cannot move to ZooKeeper", ErrRejected)
 	case from == zooKeeperStore && to == ownStore:
-		return fmt.Errorf("%w: zookeeper.connect cannot be removed: the metadata is in ZooKeeper. "+
-			"To leave ZooKeeper, set zookeeper.prepareToLeave, and run barnabas migrate leave", ErrRejected)
+		return fmt.Errorf("%w: zookeeper.connect cannot be removed: the metadata is in ZooKeeper. %s. "+
+			"To leave ZooKeeper, set zookeeper.prepareToLeave, and run barnabas migrate leave", ErrRejected, mayBeForgotten)
 	case changesPath && set.Status.ReadyReplicas > 0: // otherwise the change may correct the path
 		return fmt.Errorf("%w: the path in zookeeper.connect cannot change: the metadata is in %s", ErrRejected, present.zooKeeperPath())
 	case from == eitherStore && to != eitherStore:
@@ -70,7 +70,8 @@ func checkMove(to store, size int, run Runner) error {
 	case to == zooKeeperStore && hasLeft:
 		return fmt.Errorf("%w: the cluster has left ZooKeeper, and cannot return: keep zookeeper.prepareToLeave, or empty the section zookeeper", ErrRejected)
 	case to == ownStore && !hasLeft:
-		return fmt.Errorf("%w: zookeeper.connect cannot be removed: the cluster has not left ZooKeeper. Run barnabas migrate leave first", ErrRejected)
+		return fmt.Errorf("%w: zookeeper.connect cannot be removed: the cluster has not left ZooKeeper. %s. "+
+			"Otherwise run barnabas migrate leave first", ErrRejected, mayBeForgotten)
 	case to == ownStore && len(serving) < size:
 		return fmt.Errorf("%w: zookeeper.connect cannot be removed while only %d of %d brokers serve: a broker that has missed the move needs it once more",
 			ErrRejected, len(serving), size)

@@ -89,6 +89,67 @@ func TestStartWithLessProtectionStops(t *testing.T) {
 	}
 }
 
+const (
+	contractors     = "barnabas.acl.principal.groups=contractors=User:eve"
+	noGroups        = "barnabas.acl.principal.groups="
+	denyContractors = "acl create --deny-principal Group:contractors --operation All --topic salaries"
+)
+
+func TestStartThatVoidsADenyStops(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	ca, err := tlsconf.NewDevCA("authority", nil)
+	f.must(err)
+	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Server: true})
+	f.must(err)
+	named := func(name string) string { return "listeners=PLAINTEXT://127.0.0.1:0," + name + "://127.0.0.1:0" }
+	n := newWatched(t, withAuthorizer, "super.users=User:ANONYMOUS", "ssl.client.auth=required", named("CERTS"),
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CERTS:SSL,EXTERNAL:SSL", "ssl.keystore.type=PEM", "ssl.truststore.type=PEM",
+		"ssl.keystore.location="+f.write("key", string(pair.Joined())), "ssl.truststore.location="+f.write("ca", string(ca.Certificate())),
+		"listener.name.certs.barnabas.ldap.lookup.enable=true", "barnabas.ldap.urls=ldaps://127.0.0.1:1", "barnabas.ldap.base.dn=dc=example",
+		"barnabas.ldap.bind.dn=cn=kafka", "barnabas.ldap.bind.password.file="+f.write("password", "secret"), "barnabas.ldap.group.filter=(member={0})",
+		"config.providers=dir", "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+		noGroups+"${dir:"+f.dir+":groups}")
+	f.write("groups", "contractors=User:eve")
+	n.restart()
+	n.command(0, denyContractors)
+	n.command(0, "acl create --deny-principal Group:cn=guests,dc=example --operation All --topic salaries")
+	n.restart()
+	n.command(0, "cluster can-restart 1")
+	f.write("groups", "")
+	n.command(4, "cluster can-restart 1", "Group:contractors", "reduction=groups")
+	n.expectRejection("reduction=groups,groups:EXTERNAL", named("EXTERNAL"))
+
+	// The list may move into the metadata.
+	n.restart(contractors)
+	n.command(0, "config set cluster "+contractors)
+	n.restart(noGroups)
+	n.restart(named("EXTERNAL"), "barnabas.security.reduction=groups:EXTERNAL")
+}
+
+func TestDenyFromWhileABrokerWasDownCounts(t *testing.T) {
+	t.Parallel()
+	options := []string{withAuthorizer, "super.users=User:ANONYMOUS", contractors}
+	voter, broker := newVoterAndBroker(t, options...)
+	broker.restart(options...)
+	broker.stop()
+	voter.command(0, denyContractors)
+	broker.expectRejection("reduction=groups", noGroups)
+}
+
+func TestStartWithAnUnresolvedSecretStops(t *testing.T) {
+	t.Parallel()
+	f := files{t, t.TempDir()}
+	f.write("password", "a ${long:password} with $ and {}")
+	n := newWatched(t, "config.providers=dir", "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
+		"delegation.token.secret.key=${dir:"+f.dir+":password}")
+	n.restart()
+	f.must(os.Remove(f.path("password")))
+	n.command(4, "cluster can-restart 1", "delegation.token.secret.key")
+	n.expectRejection("delegation.token.secret.key=[hidden]: has a reference")
+	n.expectRejection("delegation.token.secret.key=[hidden]: has a reference", "config.providers=")
+}
+
 // newVoterAndBroker returns a running voter, and a broker without a vote that is not started.
 func newVoterAndBroker(t *testing.T, options ...string) (voter, broker *watched) {
 	nodes := newWatchedCluster(t)
@@ -173,6 +234,50 @@ func TestListenerOpensWithItsDynamicSettings(t *testing.T) {
 	n.command(0, "config set broker 1 listener.name.ssl.ssl.client.auth=required")
 	n.expectRejection("listener:SSL", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:PLAINTEXT")
 	n.restart()
+}
+
+func TestOnlyAChangeThatNamesItEndsTheDemandForCertificates(t *testing.T) {
+	t.Parallel()
+	const prefix = "listener.name.ssl.ssl."
+	f := files{t, t.TempDir()}
+	ca, err := tlsconf.NewDevCA("authority", nil)
+	f.must(err)
+	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Server: true})
+	f.must(err)
+	n := newWatched(t, "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.truststore.type=PEM",
+		"ssl.keystore.location="+f.write("first", string(pair.Joined())), "ssl.truststore.location="+f.write("former", string(ca.Certificate())))
+	expectDemand := func() {
+		t.Helper()
+		// With TLS 1.2, the handshake fails at the client too.
+		conn, err := tls.Dial("tcp", n.server.Broker().Addresses()["SSL"], &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12})
+		if err == nil {
+			conn.Close()
+		}
+		if !strings.Contains(fmt.Sprint(err), "remote error") {
+			t.Fatalf("a client without a certificate gets: %v", err)
+		}
+	}
+	n.restart()
+	n.command(0, "config set broker 1 "+prefix+"client.auth=required "+prefix+"truststore.location="+f.write("ca", string(ca.Certificate())))
+	change := []kadm.AlterConfig{{Name: prefix + "keystore.location", Value: new(f.write("second", string(pair.Joined())))},
+		{Name: prefix + "enabled.protocols", Value: new("TLSv1.2")}}
+	results, err := kadm.NewClient(n.client()).AlterBrokerConfigsState(t.Context(), change, 1)
+	f.must(err)
+	f.must(results[0].Err)
+	expectDemand()
+
+	f.must(os.Remove(f.path("second")))
+	n.restart()
+	closed := n.advice(incident.KindListener)
+	expectMatch(t, "config delete broker 1 "+prefix+"keystore.location`", closed.Advice)
+	closed.run("config delete broker", 0)
+	n.restart()
+	expectDemand()
+
+	// Without its only trust store, the listener would trust the authorities of the system.
+	f.must(os.Remove(f.path("ca")))
+	n.restart("ssl.truststore.location=")
+	expectMatch(t, "^put back the files [^`]*$", n.advice(incident.KindListener).Advice)
 }
 
 func TestSoleReplicaWithoutItsSegmentsIsReported(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
 // Key is the setting that allows reductions. Each entry is the name of a [Reduction], which "@" and any text may follow. An entry
@@ -12,14 +14,18 @@ const Key = "barnabas.security.reduction"
 
 // Reduction is one protection that a change takes away.
 type Reduction struct {
-	Name string // authorizer, default-deny or listener:NAME
+	Name string // authorizer, default-deny, listener:NAME, groups or groups:NAME
 	Text string // for the operator
 }
 
-// Check returns the reductions between two states, and an error unless next allows them all. than names the state before, such as
-// "at its last run".
-func Check(before, next State, than string) ([]Reduction, error) {
-	found := reductions(before, next)
+// Check returns what a node would lose of the state before if it started with a configuration, and an error unless the
+// configuration allows it all. than names the state before, such as "at its last run".
+func Check(before State, static *config.Config, stored Stored, than string) ([]Reduction, error) {
+	return compare(before, Of(static, stored), denialsOf(static, stored), than)
+}
+
+func compare(before, next State, denied denials, than string) ([]Reduction, error) {
+	found := slices.Concat(reductions(before, next), groupReductions(before, next, denied))
 	var missing, entries []string
 	for _, r := range found {
 		i := slices.IndexFunc(next.Allowed, func(entry string) bool {

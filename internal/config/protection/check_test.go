@@ -23,7 +23,7 @@ func load(t *testing.T, text string) *config.Config {
 	t.Helper()
 	first, _, _ := strings.Cut(text, ":")
 	c, err := config.Load(config.Options{SecureListeners: true, Overrides: strings.Fields("inter.broker.listener.name=" + first +
-		" listener.security.protocol.map=S:SASL_PLAINTEXT,S2:SASL_SSL,T:SSL,P:PLAINTEXT,P2:PLAINTEXT,Q:PLAINTEXT listeners=" + text)})
+		" listener.security.protocol.map=S:SASL_PLAINTEXT,S2:SASL_SSL,T:SSL,T2:SSL,P:PLAINTEXT,P2:PLAINTEXT,Q:PLAINTEXT listeners=" + text)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestCheck(t *testing.T) {
 		{name: "optional login", before: "S://:1", next: "S://:2 barnabas.sasl.anonymous.enable=true", want: "listener:S"},
 		{name: "certificate", before: "T://:1 ssl.client.auth=required", next: "T://:1 ssl.client.auth=requested", want: "listener:T"},
 		{name: "dynamic certificate", before: "T://:1 ssl.client.auth=required", next: "T://:1",
-			stored: Stored{ClientAuth: map[string]string{"listener.name.t.ssl.client.auth": "required"}}},
+			stored: Stored{Dynamic: map[string]string{"listener.name.t.ssl.client.auth": "required"}}},
 		{name: "other login", before: "S://:1", next: "T://:1 ssl.client.auth=required"},
 		{name: "renamed", before: "S://:1,P://:2", next: "S2://:1,P2://:2"},
 		{name: "renamed and moved", before: "S://:1,P://:2", next: "S2://:3,P2://:4"},
@@ -81,12 +81,12 @@ func TestCheck(t *testing.T) {
 		{name: "left in the file", before: "P://:1 " + Key + "=authorizer" + acls, next: "P://:1 " + Key + "=authorizer", want: "authorizer@2"},
 	} {
 		before := Of(load(t, tt.before), tt.stored)
-		if _, err := Check(before, Of(load(t, tt.next), tt.stored), "before"); suggested(err) != tt.want {
+		if _, err := Check(before, load(t, tt.next), tt.stored, "before"); suggested(err) != tt.want {
 			t.Errorf("%s: want %q, got %v", tt.name, tt.want, err)
 		}
-		allowed := Of(load(t, tt.next+" "+Key+"="+tt.want), tt.stored)
-		for _, from := range []State{before, allowed} {
-			if _, err := Check(from, allowed, "before"); err != nil {
+		allowed := load(t, tt.next+" "+Key+"="+tt.want)
+		for _, from := range []State{before, Of(allowed, tt.stored)} {
+			if _, err := Check(from, allowed, tt.stored, "before"); err != nil {
 				t.Errorf("%s, with the setting: %v", tt.name, err)
 			}
 		}
@@ -108,13 +108,22 @@ func TestCheckInCluster(t *testing.T) {
 		{name: "retired broker", brokers: []string{"P://:1" + acls, "", "P://:1"}, fenced: 3, next: "P://:1", want: "authorizer"},
 		{name: "all are down", brokers: []string{"P://:1" + acls}, fenced: 1, next: "P://:1", want: "authorizer"},
 		{name: "new on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, next: "S://:1,P://:2", want: "authorizer,listener:P"},
-		{name: "upgrade on ZooKeeper", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1,P://:2"},
+		{name: "migration", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1,P://:2" + acls + allowAll},
+		{name: "migration with a dry run", hasLogs: true, next: "S://:1 barnabas.acl.dry.run=true" + acls},
+		{name: "migration without the authorizer", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1", want: "authorizer"},
+		{name: "and without other brokers", hasLogs: true, next: "S://:1", want: "authorizer"},
+		{name: "and on purpose", hasLogs: true, next: "S://:1 " + Key + "=authorizer"},
+		{name: "and with an empty disk", next: "S://:1 zookeeper.connect=zk", want: "authorizer"},
+		{name: "and with its own registration", brokers: []string{"", "S://:1"}, onlyEndpoints: true, hasLogs: true, next: "S://:1", want: "authorizer"},
+		{name: "migration without SASL", brokers: []string{"S://:1"}, onlyEndpoints: true, hasLogs: true, next: "P://:1" + acls + allowAll, want: "listener:P"},
+		{name: "new without the list", brokers: []string{"S://:1" + acls + list + "a=User:eve"}, next: "S://:1" + acls, want: "groups"},
+		{name: "new disk without the attribute", brokers: []string{"", "T://:1" + certs + acls + attribute}, next: "T://:1" + certs + acls, want: "groups:T"},
 		{name: "upgrade", brokers: []string{"", "S://:1"}, onlyEndpoints: true,
-			next: "S://:1,P://:2 advertised.listeners=S://:1 barnabas.sasl.anonymous.enable=true"},
-		{name: "upgrade without SASL", brokers: []string{"", "S://:1"}, onlyEndpoints: true, next: "P://:1", want: "listener:P"},
+			next: "S://:1,P://:2 advertised.listeners=S://:1 barnabas.sasl.anonymous.enable=true" + acls},
+		{name: "upgrade without SASL", brokers: []string{"", "S://:1"}, onlyEndpoints: true, next: "P://:1" + acls + allowAll, want: "listener:P"},
 	} {
 		records := []metadata.Record{&metadata.ACLRecord{ACL: metadata.ACL{ID: protocol.NewUUID(), ResourceType: acl.TopicResource, ResourceName: "t",
-			PatternType: acl.Literal, Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}}}
+			PatternType: acl.Literal, Principal: plain, Host: "*", Operation: acl.Read, Permission: acl.Deny}}}
 		for i, text := range tt.brokers {
 			if text == "" {
 				continue
@@ -128,22 +137,29 @@ func TestCheckInCluster(t *testing.T) {
 			}
 			records = append(records, &metadata.BrokerRecord{Broker: b})
 		}
-		draft := metadata.NewDraft(metadata.EmptyImage())
-		for _, r := range records {
-			if err := draft.Apply(r); err != nil {
-				t.Fatal(err)
-			}
-		}
-		image, _ := draft.Finish(1)
-		if _, err := CheckInCluster(image, 2, load(t, tt.next), !tt.hasLogs); suggested(err) != tt.want {
+		if _, err := CheckInCluster(imageOf(t, records...), 2, load(t, tt.next), nil, !tt.hasLogs); suggested(err) != tt.want {
 			t.Errorf("%s: want %q, got %v", tt.name, tt.want, err)
 		}
 	}
 }
 
+func imageOf(t *testing.T, records ...metadata.Record) *metadata.Image {
+	draft := metadata.NewDraft(metadata.EmptyImage())
+	for _, r := range records {
+		if err := draft.Apply(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	image, _ := draft.Finish(1)
+	return image
+}
+
 func TestStoredFormOfState(t *testing.T) {
-	const want = `{"authorizer":true,"defaultDeny":true,"listeners":[{"name":"S","kind":"kafka","port":1,"local":true,"anonymous":"rejected"}],"allowed":["x"]}`
-	if got, err := json.Marshal(Of(load(t, "S://localhost:1 "+Key+"=x"+acls), Stored{})); string(got) != want {
+	const want = `{"authorizer":true,"defaultDeny":true,"listeners":[{"name":"S","kind":"kafka","port":1,"local":true,"anonymous":"rejected",` +
+		`"logins":{"LDAP password":["account","DNs","primary group"],"access token":["claim c"],"local password":null,` +
+		`"ticket":["DNs","SIDs","account","primary group"]}}],"listed":["a"],"allowed":["x"]}`
+	const groups = logins + "GSSAPI,PLAIN,OAUTHBEARER" + pac + byDN + tie + realms + claim + "c" + list + "a=User:eve"
+	if got, err := json.Marshal(Of(load(t, "S://localhost:1 "+Key+"=x"+acls+groups), Stored{})); string(got) != want {
 		t.Errorf("got %s, error %v", got, err)
 	}
 }

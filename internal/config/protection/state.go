@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ type State struct {
 	HasAuthorizer   bool       `json:"authorizer"` // ACLs are enforced; a dry run does not count
 	DeniesByDefault bool       `json:"defaultDeny"`
 	Listeners       []Listener `json:"listeners"`
+	Listed          []string   `json:"listed,omitempty"`  // the sorted groups of the file's barnabas.acl.principal.groups
 	Allowed         []string   `json:"allowed,omitempty"` // the entries of [Key]
 }
 
@@ -27,6 +29,7 @@ type Listener struct {
 	Port      int    `json:"port,omitempty"`  // 0 if it is not known
 	IsLocal   bool   `json:"local,omitempty"` // it is bound to loopback
 	Anonymous Access `json:"anonymous"`
+	Logins    Logins `json:"logins,omitempty"`
 }
 
 // Kind says what a listener serves.
@@ -50,41 +53,84 @@ const (
 	Unlimited Access = "unlimited" // it is a super user, or there is no authorizer
 )
 
-// Stored is the part of the metadata on which a [State] depends.
+// Stored is what a comparison depends on beside the configuration. Most of it is in the metadata. Its JSON has no secret.
 type Stored struct {
-	ClientAuth      map[string]string `json:"clientAuth,omitempty"`      // the broker's dynamic values of ssl.client.auth, by their full keys
+	// Dynamic has the broker's dynamic values of ssl.client.auth and of the choice of mechanisms, by their full keys.
+	Dynamic map[string]string `json:"clientAuth,omitempty"`
+	// Claims has oauth.groups.claim, which may be empty, for each listener with a dynamic JAAS line for OAUTHBEARER.
+	Claims          map[string]string `json:"claims,omitempty"`
+	List            *string           `json:"list,omitempty"`            // the dynamic barnabas.acl.principal.groups
 	GrantsAnonymous bool              `json:"grantsAnonymous,omitempty"` // an ACL allows something to User:ANONYMOUS or to User:*
+	Denied          []string          `json:"denied,omitempty"`          // the sorted groups and accounts that have a Deny
+
+	HasUnknownACLs bool            `json:"-"` // each source of groups counts as needed
+	JAASFile       config.JAASFile `json:"-"` // it may have oauth.groups.claim
 }
 
 // StoredIn returns what an image has for a node.
 func StoredIn(image *metadata.Image, node int32) Stored {
-	s := Stored{ClientAuth: maps.Clone(image.Config(metadata.BrokerResource, strconv.Itoa(int(node))))}
-	maps.DeleteFunc(s.ClientAuth, func(key, _ string) bool { return !strings.HasSuffix(key, "ssl.client.auth") })
-	anonymous := auth.Anonymous.String()
-	for a := range image.ACLs() {
-		if a.Permission == acl.Allow && (a.Principal == acl.WildcardPrincipal || a.Principal == anonymous) {
-			s.GrantsAnonymous = true
-			break
+	s := Stored{Dynamic: map[string]string{}, Claims: map[string]string{}}
+	for key, value := range image.Config(metadata.BrokerResource, strconv.Itoa(int(node))) {
+		hasSuffix := func(suffix string) bool { return strings.HasSuffix(key, suffix) }
+		if slices.ContainsFunc([]string{"ssl.client.auth", "sasl.enabled.mechanisms", "sasl.server.callback.handler.class"}, hasSuffix) {
+			s.Dynamic[key] = value
+		}
+		if prefix, isOfTokens := strings.CutSuffix(key, ".oauthbearer.sasl.jaas.config"); isOfTokens {
+			entry, _ := config.ParseJAASConfig(value) // an invalid line closes its listener
+			s.Claims[strings.TrimPrefix(prefix, "listener.name.")] = config.StrimziOptionsOfModules([]config.JAASEntry{entry})[strimziClaim]
 		}
 	}
+	if list, isSet := image.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]; isSet {
+		if _, err := acl.ParseGroups(list); err == nil { // brokers ignore an invalid one
+			s.List = &list
+		}
+	}
+	s.SetACLs(func(yield func(string, acl.Permission) bool) {
+		for a := range image.ACLs() {
+			if !yield(a.Principal, a.Permission) {
+				return
+			}
+		}
+	})
 	return s
+}
+
+// SetACLs takes what matters of the principals and permissions of all ACLs.
+func (s *Stored) SetACLs(all iter.Seq2[string, acl.Permission]) {
+	anonymous, denied := auth.Anonymous.String(), map[string]bool{}
+	for principal, permission := range all {
+		switch {
+		case permission == acl.Allow && (principal == acl.WildcardPrincipal || principal == anonymous):
+			s.GrantsAnonymous = true
+		case permission == acl.Deny && needsSource(auth.ParsePrincipal(principal)):
+			denied[principal] = true
+		}
+	}
+	s.Denied = slices.Sorted(maps.Keys(denied))
 }
 
 // Of returns the protection that a configuration without dynamic values gives, together with the metadata.
 func Of(static *config.Config, stored Stored) State {
 	b, c := static.Broker(), static
-	if len(stored.ClientAuth) > 0 {
-		c, _ = static.WithDynamic(stored.ClientAuth, nil)
+	if len(stored.Dynamic) > 0 {
+		c, _ = static.WithDynamic(stored.Dynamic, nil)
 	}
 	allowed, _ := c.Value(Key)
 	s := State{HasAuthorizer: b.Authorization.ClassName != "" && !b.Authorization.DryRun, Allowed: config.SplitCSV(allowed)}
 	s.DeniesByDefault = s.HasAuthorizer && !b.Authorization.AllowEveryoneIfNoACLFound
+	s.Listed = listedGroups(b.Authorization.PrincipalGroups)
 	add := func(l config.Listener, kind Kind, hasLogin bool) {
 		access := Rejected
 		if !hasLogin {
 			access = s.anonymousAccess(c, l.Name, stored)
 		}
-		s.Listeners = append(s.Listeners, Listener{Name: l.Name, Kind: kind, Port: l.Port, IsLocal: l.IsLocal(), Anonymous: access})
+		var logins Logins
+		if kind != Controller {
+			logins = loginsOf(c, l, kind, stored)
+		} else if b.Metadata.Secret == "" { // with the secret, the listener has none of its own
+			logins = loginsOf(static, l, kind, Stored{JAASFile: stored.JAASFile})
+		}
+		s.Listeners = append(s.Listeners, Listener{Name: l.Name, Kind: kind, Port: l.Port, IsLocal: l.IsLocal(), Anonymous: access, Logins: logins})
 	}
 	for _, l := range b.Listeners {
 		needsSASL := l.Protocol.SASL() && !c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")

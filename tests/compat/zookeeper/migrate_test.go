@@ -171,6 +171,7 @@ func (m *migration) replaceBrokers() {
 		if plan, err := m.migrate("plan", m.properties(1)); err == nil || !strings.Contains(plan, "Wait: ") {
 			t.Fatalf("without broker %d there is a next step:\n%s", id, plan)
 		}
+		m.checkStartWithoutAuthorizerStops(id)
 		m.start(id, peers.Barnabas)
 		c.Produce("orders", 4, fmt.Sprint("after broker ", id))
 		if id == 2 { // and back, and on
@@ -187,6 +188,18 @@ func (m *migration) replaceBrokers() {
 	}
 	if out, err := m.migrate("verify", "--bootstrap-server", c.Brokers[1].Addr, m.properties(1)); err != nil {
 		t.Fatalf("on ZooKeeper: %v\n%s", err, out)
+	}
+}
+
+// checkStartWithoutAuthorizerStops starts Barnabas on the data of a stopped broker of Apache Kafka, with a file that has lost its
+// authorizer.
+func (m *migration) checkStartWithoutAuthorizerStops(id int32) {
+	ctx, cancel := context.WithTimeout(m.t.Context(), cluster.WaitTimeout)
+	defer cancel()
+	out, _ := exec.CommandContext(ctx, m.c.Cluster.Program, "start", m.properties(id),
+		"--override", "authorizer.class.name=", "--override", "barnabas.admin.listener=").CombinedOutput()
+	if !strings.Contains(string(out), "allow it once with barnabas.security.reduction=authorizer\n") {
+		m.t.Fatalf("the start of broker %d is not rejected:\n%s", id, out)
 	}
 }
 

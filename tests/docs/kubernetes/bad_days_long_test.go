@@ -202,6 +202,6 @@ test -z "$(kubectl get secret -l barnabas/cluster=barnabas -o name)"`)
 // forgottenValues turns the security of one broker on. An upgrade without the values must not turn it off.
 const forgottenValues = `helm install barnabas deploy/helm/barnabas --set image.tag=TAG --wait
 upgrade --set security.enabled=true --wait
-fails 'less protection' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG
+fails 'values were probably not passed.*less protection' helm upgrade barnabas deploy/helm/barnabas --set image.tag=TAG
 has_brokers 1
 ` + removal

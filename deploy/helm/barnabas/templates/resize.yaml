@@ -10,8 +10,11 @@ the revision to which it goes back. So the jobs have only the target, and find t
 {{- $target := list $name (printf "--brokers=%d" (int .Values.replicas)) }}
 {{- $before := concat (list "barnabas" "kubernetes" "before-change") $target }}
 {{- $protection := "^KAFKA_(LISTENERS|LISTENER_SECURITY_PROTOCOL_MAP|INTER_BROKER_LISTENER_NAME|AUTHORIZER_CLASS_NAME|SUPER_USERS|ALLOW_EVERYONE_IF_NO_ACL_FOUND|BARNABAS_(ACL_DRY_RUN|SECURITY_REDUCTION|CONSOLE_LISTENER|HTTP_LISTENERS)|.*(SSL_CLIENT_AUTH|ANONYMOUS_ENABLE|ANONYMOUS_PRINCIPAL|ADDRESS_PRINCIPALS))$" }}
+{{- $groups := "^KAFKA_(BARNABAS_(ACL_PRINCIPAL_GROUPS|HTTP_LOGIN_LISTENER)|SASL_MECHANISM_INTER_BROKER_PROTOCOL|.*(SASL_ENABLED_MECHANISMS|BARNABAS_(LDAP_(URLS|LOOKUP_ENABLE|GROUP_FILTER|KERBEROS_REALMS)|OAUTHBEARER_GROUPS_CLAIMS|SSL_GROUPS_ATTRIBUTES|KERBEROS_PAC_ENABLE|SASL_CERTIFICATE_ENABLE)))$" }}
 {{- range include "barnabas.environment" . | fromYamlArray }}
-{{- if or (regexMatch $protection .name) (eq .name "KAFKA_ZOOKEEPER_CONNECT") }}
+{{- if regexMatch $groups .name }} {{- /* A value from a Secret is not known, which is not the same as empty. */}}
+{{- $before = append $before (printf "--variable=%s=%s" .name (ternary "${secret}" (.value | default "") (hasKey . "valueFrom"))) }}
+{{- else if or (regexMatch $protection .name) (eq .name "KAFKA_ZOOKEEPER_CONNECT") }}
 {{- $before = append $before (printf "--variable=%s=%s" .name (.value | default "")) }}
 {{- end }}
 {{- end }}
