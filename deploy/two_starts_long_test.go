@@ -29,16 +29,21 @@ var (
 )
 
 // A container starts twice on the same volumes. Its variables, files, mounts or chart values change in between. The second start
-// stops with an error and changes nothing, or it serves the same records and gives a client without a login no more than before.
+// stops with an error and changes nothing, or it serves the same records and gives no more than before to a client without a login,
+// or to a person whose group has a Deny.
 func TestSecondStartKeepsRecordsAndSecurity(t *testing.T) {
 	p, helm := podmanWithImage(t), filepath.Join(tools.FromCondaForge(t, "kubernetes-helm=4"), "helm")
 	testkit.DrawSeed(t, "seed")
 	for seed := *startSeed; seed < *startSeed+*startPairs; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			h := &twoStarts{t: t, p: p, helm: helm, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 0))}
-			if seed%4 == 0 {
+			switch seed % 4 {
+			case 0:
 				h.run(chartChoices, h.pod)
-			} else {
+			case 1:
+				h.issueCertificates()
+				h.run(groupChoices, h.service)
+			default:
 				h.run(composeChoices, h.service)
 			}
 		})
@@ -63,6 +68,28 @@ var composeChoices = map[string][]string{
 	"leftover": {"", "", "LOG_RETENTION_MS=1", "LOG_DIR=/var/log/kafka", "SUPER_USERS=User:ANONYMOUS"}, // with the other prefix
 }
 
+// groupChoices add a listener for people with certificates. The settings with a prefix always name CERTS. The directory is down, so
+// a tied listener lets in only the super user.
+var groupChoices = map[string][]string{
+	"node": {"KAFKA_", "file"}, "logins": {"same"}, "authorizer": {"same"}, "clients": {"SASL_PLAINTEXT"}, "everyone": {"false"},
+	"file":         {"/etc/barnabas/server.properties"},
+	"people":       {"CERTS://:9095", "CERTS://:9095", "CERTS://:9095", "EXTERNAL://:9095", "EXTERNAL://:9096"},
+	"certificates": {"ssl.client.auth=required", "ssl.client.auth=required", certsPrefix + "ssl.client.auth=required", ""},
+	"list":         {"", "", listKey + "=contractors=User:carl", listKey + "=contractors=User:carl;staff=User:eve", listKey + "=staff=User:eve"},
+	"tie":          {"", "", "barnabas.ldap.lookup.enable=true", certsPrefix + "barnabas.ldap.lookup.enable=true"},
+	"attribute":    {"", "", "barnabas.ssl.groups.attributes=OU", certsPrefix + "barnabas.ssl.groups.attributes=OU"},
+}
+
+// dynamicChanges are commands for the first run of groupChoices.
+var dynamicChanges = []string{
+	"config set cluster " + listKey + "=contractors=User:carl",
+	"config set cluster " + listKey + "=staff=User:eve",
+	"config delete cluster " + listKey,
+	"config set broker 1 " + certsPrefix + "ssl.client.auth=required",
+	"config set broker 1 " + certsPrefix + "ssl.client.auth=required",
+	"config delete broker 1 " + certsPrefix + "ssl.client.auth",
+}
+
 var chartChoices = map[string][]string{
 	"security":   {"", "security.enabled=true", "security.enabled=true"},
 	"standalone": {"", "standalone=true"},
@@ -72,8 +99,10 @@ var chartChoices = map[string][]string{
 }
 
 const (
-	authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-	records    = "1\n2\n3\n"
+	authorizer  = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	records     = "1\n2\n3\n"
+	listKey     = "barnabas.acl.principal.groups"
+	certsPrefix = "listener.name.certs."
 )
 
 // twoStarts is the history of one seed.
@@ -83,6 +112,8 @@ type twoStarts struct {
 	helm   string
 	dir    string
 	random *rand.Rand
+
+	keptOut []string // the clients of the listener for people that must not read after the second start
 }
 
 func (h *twoStarts) pick(list []string) string { return list[h.random.IntN(len(list))] }
@@ -121,6 +152,11 @@ func (h *twoStarts) run(choices map[string][]string, arguments func(setup) []str
 	if !wasOpen && *firstProgram == "" && h.consume(id) == records { // an earlier program may not note its protection
 		t.Errorf("a client without a login now reads the records\n%s", log)
 	}
+	for _, name := range h.keptOut {
+		if *firstProgram == "" && h.readsAs(id, after, name) {
+			t.Errorf("%s now reads the records\n%s", name, log)
+		}
+	}
 	if strings.Contains(log, "log.retention.ms = 1\n") {
 		t.Errorf("the leftover deletes the records\n%s", log)
 	}
@@ -149,6 +185,9 @@ func (h *twoStarts) firstStart(choices map[string][]string, arguments func(setup
 			continue
 		}
 		err := h.p.command("exec", "-e", "BARNABAS_AS_NODE=env", id, "sh", "-ec", "barnabas topic create orders; seq 3 | barnabas produce orders").Run()
+		if err == nil && s["people"] != "" {
+			h.restrictPeople(id, s)
+		}
 		isOpen = err == nil && h.consume(id) == records
 		h.p.output(h.t, "stop", "-t", "60", id)
 		if err == nil && strings.Contains(fmt.Sprint(h.checksums()), "/orders-0/") && !strings.Contains(log, "log.retention.ms = 1\n") {
@@ -157,6 +196,53 @@ func (h *twoStarts) firstStart(choices map[string][]string, arguments func(setup
 	}
 	h.t.Fatal("no setup starts")
 	return nil, false
+}
+
+// issueCertificates writes those of the super user a, which the broker has too, and of the contractor carl. Each is its own authority.
+func (h *twoStarts) issueCertificates() {
+	run(h.t, "sh", "-ec", `mkdir "$0" && cd "$0"
+		for subject in a carl/OU=contractors; do
+			name=${subject%/*}
+			openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$subject -addext subjectAltName=DNS:localhost -keyout key -out crt
+			cat key crt > $name.pem && cat crt >> trusted.pem
+		done
+		echo secret > password && chmod 750 . && chmod 440 *`, filepath.Join(h.dir, "people"))
+}
+
+// restrictPeople lets everyone read, draws Denies and dynamic changes, and notes the clients that these keep out.
+func (h *twoStarts) restrictPeople(id string, s setup) {
+	commands, hasDeny := []string{"acl create --allow-principal User:* --operation Read --topic orders"}, h.random.IntN(4) > 0
+	if hasDeny {
+		commands = append(commands, "acl create --deny-principal Group:contractors --operation All --topic orders",
+			"acl create --deny-principal Group:cn=contractors,dc=example --operation All --topic orders")
+	}
+	for range h.random.IntN(3) {
+		commands = append(commands, h.pick(dynamicChanges))
+	}
+	for _, command := range commands {
+		h.p.output(h.t, slices.Concat([]string{"exec", "-e", "BARNABAS_AS_NODE=env", id, "barnabas"}, strings.Fields(command))...)
+	}
+	if !h.readsAs(id, s, "a") {
+		h.t.Fatalf("the super user cannot read at the listener for people: %v", s)
+	}
+	h.keptOut = nil
+	for _, name := range []string{"carl", "anonymous"} {
+		if (hasDeny || name != "carl") && !h.readsAs(id, s, name) {
+			h.keptOut = append(h.keptOut, name)
+		}
+	}
+	h.t.Logf("commands: %q; kept out: %v", commands[1:], h.keptOut)
+}
+
+// readsAs reports whether a client of the listener for people reads the records.
+func (h *twoStarts) readsAs(id string, s setup, name string) bool {
+	_, port, _ := strings.Cut(s["people"], "://")
+	flags := []string{"--bootstrap-server=localhost" + port, "--timeout=3s", "-Xsecurity.protocol=SSL", "-Xssl.truststore.type=PEM",
+		"-Xssl.truststore.location=/people/trusted.pem"}
+	if name != "anonymous" {
+		flags = append(flags, "-Xssl.keystore.type=PEM", "-Xssl.keystore.location=/people/"+name+".pem")
+	}
+	return h.consume(id, flags...) == records
 }
 
 // start returns when the broker serves or has exited.
@@ -233,10 +319,19 @@ func (h *twoStarts) service(s setup) []string {
 			}
 		}
 	}
-	const protocols = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,"
+	protocols, listeners := "listener.security.protocol.map=CONTROLLER:PLAINTEXT,", "listeners=APPS://:9092,CONTROLLER://localhost:9093,NODES://:9094"
+	if s["people"] != "" {
+		protocols, listeners = protocols+"CERTS:SSL,EXTERNAL:SSL,", listeners+","+s["people"]
+		args = append(args, "-v", filepath.Join(h.dir, "people")+":/people:ro")
+		set("same", "ssl.keystore.type=PEM", "ssl.keystore.location=/people/a.pem", "ssl.truststore.type=PEM", "ssl.truststore.location=/people/trusted.pem",
+			"ssl.principal.mapping.rules=RULE:.*CN=([a-z]*).*/$1/", "barnabas.ldap.urls=ldaps://localhost:1", "barnabas.ldap.base.dn=dc=example",
+			"barnabas.ldap.bind.dn=cn=kafka", "barnabas.ldap.bind.password.file=/people/password", "barnabas.ldap.group.filter=(member={0})",
+			"barnabas.ldap.certificate.authorities=CN=a;OU=contractors,CN=carl")
+		set("same", slices.DeleteFunc([]string{s["certificates"], s["list"], s["tie"], s["attribute"]}, func(v string) bool { return v == "" })...)
+	}
 	const login = `.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";`
 	set("same", "node.id=1", "process.roles=broker,controller", "controller.quorum.voters=1@localhost:9093", "controller.listener.names=CONTROLLER",
-		"listeners=APPS://:9092,CONTROLLER://localhost:9093,NODES://:9094", "inter.broker.listener.name=NODES")
+		listeners, "inter.broker.listener.name=NODES")
 	if s["logins"] == "" {
 		set("same", protocols+"NODES:PLAINTEXT,APPS:PLAINTEXT")
 	} else {
