@@ -29,7 +29,7 @@ func LoginsWithoutDirectoryGroups(c *config.Config, l config.Listener) (logins [
 		return logins
 	}
 	add(hasTickets && c.UsesPAC(l.Name) && namesGroupsByDN(l.Name), "Kerberos tickets whose PAC has only the group's SID")
-	add(takesCertificates(c, l) && !isTied, "certificates")
+	add(c.TakesCertificates(l) && !isTied, "certificates")
 
 	passwords, tokens, isKafka := l.Name, l.Name, c.Broker().Listeners.Find(l.Name) != nil
 	isOpen := !l.Protocol.SASL() || c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")
@@ -41,7 +41,7 @@ func LoginsWithoutDirectoryGroups(c *config.Config, l config.Listener) (logins [
 	add(hasMechanism(c, tokens, auth.MechanismOAuthBearer), "access tokens")
 	add(isKafka && hasMechanism(c, l.Name, "SCRAM") && newTokens(c).Enabled(), "delegation tokens")
 	add(isOpen && (!c.RequiresCertificate(l) || l.Protocol.SASL()), "clients without a login")
-	hasPeople := hasAccounts || hasTickets || takesCertificates(c, l)
+	hasPeople := hasAccounts || hasTickets || c.TakesCertificates(l)
 	add(logins == nil && !hasPeople && !l.InterBroker, facts.LocalUsers)
 	return logins
 }
@@ -51,10 +51,4 @@ func hasMechanism(c *config.Config, listener, prefix string) bool {
 	l := c.Broker().Listeners.Find(listener)
 	enabled, _ := c.ListenerValue(listener, "", "sasl.enabled.mechanisms")
 	return l != nil && l.Protocol.SASL() && slices.ContainsFunc(config.SplitCSV(enabled), func(name string) bool { return strings.HasPrefix(name, prefix) })
-}
-
-// takesCertificates reports whether a listener asks for a certificate, and takes the principal from it.
-func takesCertificates(c *config.Config, l config.Listener) bool {
-	asks := slices.Contains([]string{"required", "requested"}, strings.ToLower(tlsOptions(c, l).ClientAuth))
-	return l.Protocol.TLS() && mapsCertificates(c, l) && asks
 }

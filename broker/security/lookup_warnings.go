@@ -25,7 +25,7 @@ func LookupWarnings(c *config.Config, l config.Listener) (found []LookupWarning)
 	if hasMechanism(c, l.Name, auth.MechanismGSSAPI) && !c.UsesPAC(l.Name) {
 		found = a.ticketWarnings(c, l)
 	}
-	if takesCertificates(c, l) {
+	if c.TakesCertificates(l) {
 		found = append(found, a.certificateWarnings(c, l)...)
 	}
 	return found
@@ -64,7 +64,7 @@ func (a *accountLookup) certificateWarnings(c *config.Config, l config.Listener)
 	for _, subject := range a.authorities {
 		// Listeners often share the setting, and each trusts only some of its authorities. That is no mistake.
 		isTrustedAt := func(other config.Listener) bool {
-			return c.IsTiedToDirectory(other.Name) && takesCertificates(c, other) &&
+			return c.IsTiedToDirectory(other.Name) && c.TakesCertificates(other) &&
 				slices.Contains(readAccountLookup(c, other.Name).authorities, subject) && slices.Contains(trustedSubjects(c, other), subject)
 		}
 		if len(trusted) > 0 && !slices.ContainsFunc(c.AllListeners(), isTrustedAt) {
