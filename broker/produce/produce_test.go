@@ -87,8 +87,13 @@ func TestBatchThatWaitsForSchemasIsRetriable(t *testing.T) {
 		}
 		registryErr = step.registry
 		p := &produce{h: h, c: c, r: &network.Request{Received: time.Now(), Conn: conn, Session: new(network.Session), Version: 9}}
-		if err := p.append(image, topic, &protocol.ProducePartition{Records: batch},
-			&protocol.ProduceResponsePartition{}, new(appendCounts)); !errors.Is(err, step.want) {
+		out, counts := new(protocol.ProduceResponsePartition), new(appendCounts)
+		partition, opts, err := p.admit(&checkedRequest{image: image}, &checkedTopic{topic: topic, name: topic.Name},
+			&protocol.ProducePartition{Records: batch}, out, counts)
+		if err == nil {
+			err = p.append(partition, batch, opts, out, counts)
+		}
+		if !errors.Is(err, step.want) {
 			t.Errorf("request %d, with sequence %d: %v, want %v", i, step.sequence, err, step.want)
 		}
 	}
