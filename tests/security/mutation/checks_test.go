@@ -260,14 +260,20 @@ func (f *finder) addCallsOfHelpers() bool {
 }
 
 // returnsVerdict reports whether the caller of a function can act on its check. That is not so if the function has no result. Nor is it
-// if the result is a closure, whose check runs when the call is no longer on the stack. The variants of that check distinguish the callers.
+// if the result has a closure, whose check runs when the call is no longer on the stack. The variants of that check distinguish the callers.
 func returnsVerdict(function *types.Func) bool {
 	results := function.Signature().Results()
-	if results.Len() == 0 {
-		return false
+	return results.Len() > 0 && !hasClosure(results.At(0).Type())
+}
+
+func hasClosure(t types.Type) bool {
+	switch t := t.Underlying().(type) {
+	case *types.Signature:
+		return true
+	case *types.Struct:
+		return slices.ContainsFunc(slices.Collect(t.Fields()), func(field *types.Var) bool { return hasClosure(field.Type()) })
 	}
-	_, isClosure := results.At(0).Type().Underlying().(*types.Signature)
-	return !isClosure
+	return false
 }
 
 func (f *finder) add(file *sourceFile, path []ast.Node, e ast.Expr, wrapper, variant string) *check {
