@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -119,3 +120,6 @@ func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() 
 
 // MeasureTenants measures the stored bytes of tenants now.
 func (b *Broker) MeasureTenants(ctx context.Context) { b.tenants.Measure(ctx) }
+
+// DelegationTokens returns what the broker's handlers know about delegation tokens.
+func (b *Broker) DelegationTokens() *security.Tokens { return b.security.Tokens() }
