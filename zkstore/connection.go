@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -252,45 +251,4 @@ func (l *sessionLease) isCertainlyAlive() bool {
 	}
 	now, timeout := time.Now(), time.Duration(l.timeout.Load())
 	return now.Sub(*heard) < timeout && now.Round(0).Sub(heard.Round(0)) < timeout
-}
-
-// hostProvider chooses the server to connect to. Unlike the client library's own provider, it keeps the host names instead of
-// resolving them once. So a name is resolved again for every connection, and the server's TLS certificate can be checked
-// against it.
-type hostProvider struct {
-	mu      sync.Mutex
-	servers []string
-	next    int
-	tried   int // servers tried since the last successful connection
-}
-
-// Init implements zk.HostProvider.
-func (h *hostProvider) Init(servers []string) error {
-	h.servers = append([]string(nil), servers...)
-	rand.Shuffle(len(h.servers), func(i, j int) { h.servers[i], h.servers[j] = h.servers[j], h.servers[i] })
-	return nil
-}
-
-// Len implements zk.HostProvider.
-func (h *hostProvider) Len() int { return len(h.servers) }
-
-// Next implements zk.HostProvider.
-func (h *hostProvider) Next() (server string, allTried bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	server = h.servers[h.next]
-	h.next = (h.next + 1) % len(h.servers)
-	allTried = h.tried >= len(h.servers)
-	if allTried {
-		h.tried = 0
-	}
-	h.tried++
-	return server, allTried
-}
-
-// Connected implements zk.HostProvider.
-func (h *hostProvider) Connected() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.tried = 0
 }

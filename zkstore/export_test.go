@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
 )
 
 // EndSession ends the ZooKeeper session, as its expiry would.
@@ -71,3 +73,6 @@ func (s *Store) SetACL(path string, acl []zk.ACL) error {
 	_, err := session.conn.SetACL(session.rooted(path), acl, -1)
 	return err
 }
+
+// SetResolver replaces DNS.
+func (opts *Options) SetResolver(r failover.Resolver) { opts.rotation = failover.NewRotation(r) }

@@ -27,7 +27,9 @@ func (r zkRequest) has(text string) bool { return bytes.Contains(r, []byte(text)
 // relay stands between one store and ZooKeeper.
 type relay struct {
 	listener net.Listener
-	isDown   atomic.Bool // it refuses connections
+	isDown   atomic.Bool  // it refuses connections
+	isSilent atomic.Bool  // it passes no request on
+	accepted atomic.Int32 // counts the connections
 	// filter gets each request but the first of a connection. If it returns true, the relay sends the request.
 	// Otherwise the function may send it later.
 	filter atomic.Pointer[func(r zkRequest, send func()) bool]
@@ -41,6 +43,10 @@ func newRelay(t *testing.T) *relay {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return newRelayAt(t, listener)
+}
+
+func newRelayAt(t *testing.T, listener net.Listener) *relay {
 	r := &relay{listener: listener}
 	t.Cleanup(func() {
 		listener.Close()
@@ -52,6 +58,7 @@ func newRelay(t *testing.T) *relay {
 			if err != nil {
 				return
 			}
+			r.accepted.Add(1)
 			go r.serve(in)
 		}
 	}()
@@ -82,6 +89,9 @@ func (r *relay) serve(in net.Conn) {
 		request = append(request, make([]byte, binary.BigEndian.Uint32(request))...)
 		if _, err := io.ReadFull(in, request[4:]); err != nil {
 			return
+		}
+		if r.isSilent.Load() {
+			continue
 		}
 		send := func() { out.Write(request) }
 		filter := r.filter.Load()

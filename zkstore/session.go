@@ -2,7 +2,6 @@ package zkstore
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +21,6 @@ const (
 	responseMaxBytes = 128 << 20
 	// requestMaxBytes is the limit for servers that are known to take more than serverMaxBytes.
 	requestMaxBytes = 4 << 20
-	dialTimeout     = 10 * time.Second
 )
 
 // errSessionEnded means that the ZooKeeper session has expired or was closed. Requests that were sent in it may have been
@@ -82,31 +80,41 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	s := &session{logger: opts.Logger, chroot: chroot, ended: make(chan struct{}), watches: newWatches()}
 	ready, authFailed := make(chan struct{}), make(chan error, 1)
 	failure := &opts.events.lastFailure
+	picker := &serverPicker{opts: opts}
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
-		zk.WithHostProvider(&hostProvider{}),
+		zk.WithHostProvider(picker),
 		zk.WithEventCallback(func(e zk.Event) {
 			if e.Type != zk.EventSession {
 				s.watches.fire(e.Type, strings.TrimPrefix(e.Path, s.chroot))
 				return
+			}
+			// A server that hangs is noticed only when the client library gives up its connection.
+			if e.State == zk.StateDisconnected && !s.dead.Load() {
+				picker.avoidServer()
 			}
 			s.noteState(e.State, opts)
 			if e.State == zk.StateHasSession {
 				once.Do(func() { close(ready) })
 			}
 		}),
-		zk.WithDialer(func(network, address string, _ time.Duration) (net.Conn, error) {
+		zk.WithDialer(func(string, string, time.Duration) (net.Conn, error) {
 			if s.dead.Load() {
 				return nil, errSessionEnded
 			}
-			host, _, _ := net.SplitHostPort(address)
-			c, err := dial(network, address, host, opts.TLS)
+			// A server that hangs never finishes the TLS handshake. It gets only its share of the session timeout, so that time
+			// is left for the other names. The limit grows, because all servers may just be slow.
+			timeout := handshakeTimeout(s.attempts.Load())
+			c, err := picker.dial(min(dialTimeout, max(timeout, opts.SessionTimeout/time.Duration(len(servers)))))
+			if err == nil || errors.Is(err, context.DeadlineExceeded) {
+				s.attempts.Add(1)
+			}
 			if err != nil {
-				failure.Store(&err)
+				picker.noteFailure(err)
 				return nil, err
 			}
-			return &connection{Conn: c, host: host, mechanism: opts.SASL, lease: &s.lease, authFailed: authFailed, failed: func(err error) { failure.Store(&err) },
-				timeout: handshakeTimeout(s.attempts.Add(1) - 1)}, nil
+			return &connection{Conn: c, host: picker.host(), mechanism: opts.SASL, lease: &s.lease, authFailed: authFailed, failed: picker.noteFailure,
+				timeout: timeout}, nil
 		}),
 		zk.WithLogger(clientLogger{opts.Logger}), zk.WithLogInfo(false),
 		zk.WithMaxBufferSize(int(max(responseMaxBytes, opts.Controller.Budget/2))), zk.WithMaxConnBufferSize(int32Bytes+requestMaxBytes))
@@ -179,22 +187,6 @@ func (s *session) endWhenAbandoned() {
 		case <-time.After(left):
 		}
 	}
-}
-
-// dial opens a connection, with TLS if there is a configuration for it.
-func dial(network, address, host string, tlsConfig func(host string) *tls.Config) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
-	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err != nil || tlsConfig == nil {
-		return c, err
-	}
-	secured := tls.Client(c, tlsConfig(host))
-	if err := secured.HandshakeContext(ctx); err != nil {
-		c.Close()
-		return nil, err
-	}
-	return secured, nil
 }
 
 func (s *session) end() {

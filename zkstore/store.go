@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -57,7 +59,9 @@ type Options struct {
 	Dial   func(ctx context.Context, broker *metadata.Broker) (Conn, error)
 	Logger *slog.Logger // nil discards the output
 
-	events *sessionEvents // counts for all sessions that are made with these options
+	// These outlast the sessions that are made with these options.
+	events   *sessionEvents
+	rotation *failover.Rotation
 }
 
 // Conn carries requests to another broker, in the highest version that both support.
@@ -175,6 +179,7 @@ func (opts *Options) setDefaults() {
 	opts.ConnectTimeout = cmp.Or(opts.ConnectTimeout, opts.SessionTimeout)
 	opts.RebalanceInterval = cmp.Or(opts.RebalanceInterval, 300*time.Second)
 	opts.events = new(sessionEvents)
+	opts.rotation = cmp.Or(opts.rotation, failover.NewRotation(net.DefaultResolver))
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 }
 

@@ -34,6 +34,8 @@ type account struct {
 	realm    string
 	conf     *Conf
 	settings *config.Config
+	// rotations belongs to the client, and so outlasts the account.
+	rotations kdcRotations
 
 	keys   *keytab.Keytab     // only the account's, the most likely first; nil with a ticket cache
 	digest [sha256.Size]byte  // of the key table
@@ -41,14 +43,14 @@ type account struct {
 }
 
 // readAccount reads krb5.conf, and the key table or the ticket cache.
-func readAccount(o ClientOptions) (*account, error) {
+func readAccount(o ClientOptions, rotations kdcRotations) (*account, error) {
 	conf, err := LoadConf(o.Krb5Conf)
 	if err != nil {
 		return nil, err
 	}
 	if o.Keytab == "" {
 		path := cmp.Or(o.TicketCache, os.Getenv("KRB5CCNAME"), conf.defaultTicketCache())
-		return readTicketCache(conf, strings.TrimPrefix(path, "FILE:"))
+		return readTicketCache(conf, rotations, strings.TrimPrefix(path, "FILE:"))
 	}
 	data, err := ReadKeytab(o.Keytab)
 	if err != nil {
@@ -62,15 +64,15 @@ func readAccount(o ClientOptions) (*account, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newKeytabAccount(conf, name, o.Keytab, data)
+	return newKeytabAccount(conf, rotations, name, o.Keytab, data)
 }
 
-func readTicketCache(conf *Conf, path string) (*account, error) {
+func readTicketCache(conf *Conf, rotations kdcRotations, path string) (*account, error) {
 	cache, err := credentials.LoadCCache(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the ticket cache %s (it must be a file; kinit -c FILE:PATH creates one): %w", path, err)
 	}
-	a := &account{name: cache.GetClientPrincipalName(), realm: cache.GetClientRealm(), conf: conf, cached: map[string]*ticket{}}
+	a := &account{name: cache.GetClientPrincipalName(), realm: cache.GetClientRealm(), conf: conf, rotations: rotations, cached: map[string]*ticket{}}
 	for _, e := range cache.GetEntries() {
 		t := &ticket{client: a.name, realm: a.realm, key: e.Key, replaceAt: e.EndTime, end: e.EndTime}
 		if err := t.sealed.Unmarshal(e.Ticket); err != nil {
@@ -82,7 +84,7 @@ func readTicketCache(conf *Conf, path string) (*account, error) {
 	return a, err
 }
 
-func newKeytabAccount(conf *Conf, name Name, path string, data []byte) (*account, error) {
+func newKeytabAccount(conf *Conf, rotations kdcRotations, name Name, path string, data []byte) (*account, error) {
 	table := new(keytab.Keytab)
 	if err := table.Unmarshal(data); err != nil {
 		return nil, fmt.Errorf("the keytab %s is malformed", path)
@@ -115,7 +117,7 @@ func newKeytabAccount(conf *Conf, name Name, path string, data []byte) (*account
 		rank[e.Key.KeyType] = max(rank[e.Key.KeyType], 1+int64(e.KVNO))
 	}
 	slices.SortStableFunc(settings.LibDefaults.DefaultTktEnctypeIDs, func(a, b int32) int { return cmp.Compare(rank[b], rank[a]) })
-	return &account{name: types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name.withoutRealm()), realm: name.Realm,
+	return &account{name: types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, name.withoutRealm()), realm: name.Realm, rotations: rotations,
 		conf: conf, settings: settings, keys: table, digest: sha256.Sum256(data)}, nil
 }
 
@@ -201,7 +203,7 @@ func (a *account) requestTGT(proof types.PADataSequence) (*ticket, error) {
 	}
 	types.UnsetFlag(&request.ReqBody.KDCOptions, flags.Canonicalize) // the ticket must have the configured name
 	request.PAData = append(request.PAData, proof...)
-	der, err := askKDC(a.settings, a.realm, &request)
+	der, err := a.askKDC(a.realm, &request)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,8 @@ type ClientOptions struct {
 // It never renews a ticket. It replaces one that is old or was not accepted, with what its files hold then. Until that
 // succeeds, it uses the old ticket as long as that is valid.
 type Client struct {
-	options ClientOptions
+	options   ClientOptions
+	rotations kdcRotations
 
 	mu      sync.Mutex         // a leaf
 	servers map[string]*server // by host
@@ -74,11 +75,12 @@ func NewClient(o ClientOptions) (*Client, error) {
 	if err := checkFIPS(); err != nil {
 		return nil, err
 	}
-	a, err := readAccount(o)
+	rotations := newKDCRotations(net.DefaultResolver)
+	a, err := readAccount(o, rotations)
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{options: o, account: a, servers: map[string]*server{}}
+	c := &Client{options: o, rotations: rotations, account: a, servers: map[string]*server{}}
 	for service, t := range a.cached {
 		if host, ok := strings.CutPrefix(service, o.ServiceName+"/"); ok {
 			c.servers[host] = &server{ticket: t}
@@ -209,7 +211,7 @@ func (c *Client) requestTicket(host string, afresh bool) (t *ticket, err error) 
 func (c *Client) logIn(afresh bool) (*account, *ticket, error) {
 	c.loginMu.Lock()
 	defer c.loginMu.Unlock()
-	a, readErr := readAccount(c.options)
+	a, readErr := readAccount(c.options, c.rotations)
 	if readErr == nil {
 		if a.digest != c.account.digest {
 			c.rejections, c.nextLogin = 0, time.Time{}

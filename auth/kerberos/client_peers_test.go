@@ -224,6 +224,28 @@ func TestLoginPassesASilentKDCAndAClosedUDPPort(t *testing.T) {
 	s.must(s.logIn())
 }
 
+func TestLoginPassesASilentAddressOfTheKDC(t *testing.T) {
+	s := newSite(t, "")
+	_, port, _ := net.SplitHostPort(s.client.account.settings.Realms[0].KDC[0])
+	silent, err := net.Listen("tcp", "127.0.0.2:"+port)
+	s.must(err)
+	defer silent.Close()
+	s.editConf("kdc = 127.0.0.1", "kdc = kdc.test")
+	s.client.rotations = newKDCRotations(testkit.Hosts{"kdc.test": {"127.0.0.2", "127.0.0.1"}})
+	s.must(s.logIn())
+
+	// The login has made two requests, and only the first has gone to the silent address.
+	silent.(*net.TCPListener).SetDeadline(time.Now().Add(time.Second))
+	connections := 0
+	for c, err := silent.Accept(); err == nil; c, err = silent.Accept() {
+		c.Close()
+		connections++
+	}
+	if connections != 1 {
+		t.Errorf("%d connections to the silent address", connections)
+	}
+}
+
 func TestTicketForAServiceOfATrustingRealm(t *testing.T) {
 	s := newSite(t, "")
 	const trust = "krbtgt/OTHER@" + kerberostest.Realm

@@ -14,6 +14,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
 	"github.com/jcmturner/gokrb5/v8/messages"
+
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
 )
 
 const (
@@ -32,6 +34,13 @@ var (
 
 // kdcEndpoint is one way to reach a KDC.
 type kdcEndpoint struct{ network, address string }
+
+// kdcRotations has the addresses of KDCs that have failed, by network. A KDC that ignores UDP may well respond over TCP.
+type kdcRotations map[string]*failover.Rotation
+
+func newKDCRotations(resolver failover.Resolver) kdcRotations {
+	return kdcRotations{"udp": failover.NewRotation(resolver), "tcp": failover.NewRotation(resolver)}
+}
 
 // findKDCs returns the KDCs of a realm in the order of krb5.conf, or else of DNS: all by the preferred transport, then by the other.
 func findKDCs(settings *config.Config, realm string, requestBytes int) (endpoints []kdcEndpoint, err error) {
@@ -62,12 +71,12 @@ func findKDCs(settings *config.Config, realm string, requestBytes int) (endpoint
 }
 
 // askKDC returns the first response of a realm's KDCs. If that is a rejection, the error wraps a messages.KRBError.
-func askKDC(settings *config.Config, realm string, request interface{ Marshal() ([]byte, error) }) ([]byte, error) {
+func (a *account) askKDC(realm string, request interface{ Marshal() ([]byte, error) }) ([]byte, error) {
 	der, err := request.Marshal()
 	if err != nil {
 		return nil, err
 	}
-	endpoints, err := findKDCs(settings, realm, len(der))
+	endpoints, err := findKDCs(a.settings, realm, len(der))
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +91,7 @@ func askKDC(settings *config.Config, realm string, request interface{ Marshal() 
 	for next := 0; len(failures) < len(endpoints); next++ {
 		if next < len(endpoints) {
 			go func() {
-				response, err := endpoints[next].exchange(ctx, der)
+				response, err := endpoints[next].ask(ctx, a.rotations, der)
 				results <- result{response, err}
 			}()
 		}
@@ -95,7 +104,7 @@ func askKDC(settings *config.Config, realm string, request interface{ Marshal() 
 				failures = append(failures, r.err.Error())
 			case rejection.Unmarshal(r.response) != nil:
 				return r.response, nil
-			case rejection.ErrorCode == errorcode.KRB_ERR_RESPONSE_TOO_BIG, rejection.ErrorCode == errorcode.KDC_ERR_SVC_UNAVAILABLE:
+			case rejection.ErrorCode == errorcode.KRB_ERR_RESPONSE_TOO_BIG:
 				failures = append(failures, rejection.Error())
 			default:
 				return nil, explainRejection(rejection)
@@ -115,6 +124,28 @@ func explainRejection(rejection messages.KRBError) error {
 		return fmt.Errorf("%w; %s", rejection, useAESAdvice)
 	}
 	return rejection
+}
+
+// ask returns the first response of the KDCs that the endpoint's name stands for. In Active Directory, for example, the name of
+// the domain has the addresses of all its controllers.
+func (e kdcEndpoint) ask(ctx context.Context, rotations kdcRotations, request []byte) ([]byte, error) {
+	rotation := rotations[e.network]
+	resolving, cancel := context.WithTimeout(ctx, kdcTimeout)
+	defer cancel()
+	addresses, err := rotation.Resolve(resolving, e.address)
+	if err != nil {
+		return nil, err
+	}
+	exchange := func(ctx context.Context, address string) ([]byte, error) {
+		response, err := kdcEndpoint{e.network, address}.exchange(ctx, request)
+		var rejection messages.KRBError
+		if err == nil && rejection.Unmarshal(response) == nil && rejection.ErrorCode == errorcode.KDC_ERR_SVC_UNAVAILABLE {
+			return nil, rejection
+		}
+		return response, err
+	}
+	response, _, err := failover.First(ctx, rotation, addresses, kdcPatience, exchange, func([]byte) {})
+	return response, err
 }
 
 // exchange sends a request and reads the response (RFC 4120 §7.2).

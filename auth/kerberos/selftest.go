@@ -3,6 +3,7 @@ package kerberos
 import (
 	"errors"
 	"fmt"
+	"net"
 
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
 	"github.com/jcmturner/gokrb5/v8/iana/nametype"
@@ -21,7 +22,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	a, err := newKeytabAccount(conf, m.service, m.path, keytabData)
+	a, err := newKeytabAccount(conf, newKDCRotations(net.DefaultResolver), m.service, m.path, keytabData)
 	if err != nil {
 		return err
 	}

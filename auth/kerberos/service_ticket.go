@@ -71,7 +71,7 @@ func (a *account) requestTicket(tgt *ticket, service types.PrincipalName, realm 
 		if err != nil {
 			return nil, err
 		}
-		der, err := askKDC(a.settings, realm, &request)
+		der, err := a.askKDC(realm, &request)
 		if err != nil {
 			return nil, err
 		}

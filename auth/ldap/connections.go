@@ -3,10 +3,12 @@ package ldap
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
 )
 
 const (
@@ -29,6 +32,7 @@ const (
 // link is a pair of connections to one server. One goroutine uses it at a time.
 type link struct {
 	server   int          // index in Directory.servers
+	address  string       // the one of the server's addresses to which both connections go
 	searches *goldap.Conn // bound as the service account
 	binds    *goldap.Conn // checks passwords, and does nothing else
 	usedAt   time.Time
@@ -43,32 +47,37 @@ func (l *link) close() {
 // the one that has worked last. If it gets no link at all, an outage begins. No request of a client can cause that.
 func (d *Directory) withLink(ctx context.Context, work func(*link) error) error {
 	var reasons []string
-	asked := -1 // the server that has responded on the idle link
+	var asked *link // an idle link on which the server has responded
 	if l := d.takeIdleLink(); l != nil {
 		err := d.useLink(ctx, l, work)
-		if err == nil || isRejection(err) {
+		switch {
+		case err == nil || isRejection(err):
 			return err
-		}
-		if isIncomplete(err) {
-			asked, reasons = l.server, []string{fmt.Sprintf("%s: %v", d.servers[l.server].url, err)}
+		case isIncomplete(err):
+			asked, reasons = l, []string{fmt.Sprintf("%s: %v", d.servers[l.server].url, err)}
+		default: // if the server hangs, each other idle link to it would make a login wait too
+			d.closeIdleLinks()
 		}
 	}
-	first, hasConnected := int(d.preferred.Load()), asked >= 0
+	first, hasConnected := int(d.preferred.Load()), asked != nil
 	for i := range d.servers {
 		index := (first + i) % len(d.servers)
-		if index == asked {
-			continue
+		skipped := ""
+		if asked != nil && asked.server == index {
+			skipped = asked.address
 		}
-		l, err := d.connect(ctx, index)
-		if err == nil {
+		err := d.withNewLink(ctx, index, skipped, func(l *link) error {
 			hasConnected = true
 			d.outage.Store(nil)
-			if err = d.useLink(ctx, l, work); err == nil || isRejection(err) {
-				d.preferred.Store(int32(index))
-				return err
-			}
+			return work(l)
+		})
+		if err == nil || isRejection(err) {
+			d.preferred.Store(int32(index))
+			return err
 		}
-		reasons = append(reasons, fmt.Sprintf("%s: %v", d.servers[index].url, err))
+		if !errors.Is(err, errNoOtherAddress) {
+			reasons = append(reasons, fmt.Sprintf("%s: %v", d.servers[index].url, err))
+		}
 	}
 	err := fmt.Errorf("no LDAP server can be used: %s", strings.Join(reasons, "; "))
 	if !hasConnected {
@@ -76,6 +85,55 @@ func (d *Directory) withLink(ctx context.Context, work func(*link) error) error 
 		return err
 	}
 	return incomplete{err}
+}
+
+var (
+	errNoOtherAddress  = errors.New("the server has no other address")
+	errServiceRejected = errors.New("bind as barnabas.ldap.bind.dn")
+)
+
+// withNewLink calls work with a new link to one address of a server after the other, until work succeeds or returns a rejection.
+// It leaves out the address skipped.
+func (d *Directory) withNewLink(ctx context.Context, index int, skipped string, work func(*link) error) (failures error) {
+	resolving, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	addresses, err := d.rotation.Resolve(resolving, d.servers[index].address)
+	if err != nil {
+		return err
+	}
+	addresses = slices.DeleteFunc(addresses, func(address string) bool { return address == skipped })
+	if len(addresses) == 0 {
+		return errNoOtherAddress
+	}
+	dial := func(ctx context.Context, address string) (*goldap.Conn, error) {
+		return d.dial(ctx, d.servers[index], address)
+	}
+	discard := func(c *goldap.Conn) { _ = c.Close() } // no request is pending
+	for len(addresses) > 0 {
+		searches, i, err := failover.First(ctx, d.rotation, addresses, failover.ConnectPatience, dial, discard)
+		if err != nil {
+			return failover.Join(failures, err)
+		}
+		l := &link{server: index, address: addresses[i], searches: searches}
+		addresses = addresses[i+1:]
+		if err = d.completeLink(ctx, l); err != nil {
+			d.rotation.Fail(l.address)
+		} else {
+			// Idle links may lead to an address that has given an incomplete response. Later logins would ask there first again.
+			if failures != nil || skipped != "" {
+				d.closeIdleLinks()
+			}
+			if err = d.useLink(ctx, l, work); err == nil || isRejection(err) {
+				return err
+			}
+		}
+		failures = failover.Join(failures, err)
+		// A name can stand for dozens of domain controllers. A wrong password at each of them would lock the service account.
+		if errors.Is(err, errServiceRejected) {
+			break
+		}
+	}
+	return failures
 }
 
 func (d *Directory) takeIdleLink() *link {
@@ -97,6 +155,9 @@ func (d *Directory) useLink(ctx context.Context, l *link, work func(*link) error
 	stop := context.AfterFunc(ctx, l.close)
 	err := work(l)
 	isOpen := stop()
+	if isOpen && err != nil && !isRejection(err) {
+		d.rotation.Fail(l.address)
+	}
 	if isOpen && (err == nil || isRejection(err) || isIncomplete(err)) {
 		l.usedAt = time.Now()
 		select {
@@ -109,29 +170,28 @@ func (d *Directory) useLink(ctx context.Context, l *link, work func(*link) error
 	return err
 }
 
-func (d *Directory) connect(ctx context.Context, index int) (*link, error) {
-	s := d.servers[index]
+// completeLink opens the second connection of a link, and binds the first as the service account. It closes the link if it fails.
+func (d *Directory) completeLink(ctx context.Context, l *link) error {
 	password, stamp, err := d.readServicePassword()
+	if err == nil {
+		l.binds, err = d.dial(ctx, d.servers[l.server], l.address)
+	}
 	if err != nil {
-		return nil, err
-	}
-	l := &link{server: index}
-	if l.searches, err = d.dial(ctx, s); err != nil {
-		return nil, err
-	}
-	if l.binds, err = d.dial(ctx, s); err != nil {
 		_ = l.searches.Close() // no request is pending
-		return nil, err
+		return err
 	}
 	a := bindAttempt{password: d.digest(password), state: bindState{stamp: stamp}}
-	err = d.serviceFailures[index].attempt(&d.options, a, d.now(), func() (bindState, error) {
+	err = d.serviceFailures[l.server].attempt(&d.options, a, d.now(), func() (bindState, error) {
 		return bindState{}, bind(l.searches, d.options.BindDN, password)
 	})
-	if err != nil {
-		l.close()
-		return nil, fmt.Errorf("bind as barnabas.ldap.bind.dn: %v", err) // not a rejection of the client
+	if err == nil {
+		return nil
 	}
-	return l, nil
+	l.close()
+	if isRejection(err) {
+		return fmt.Errorf("%w: %v", errServiceRejected, err) // not a rejection of the client
+	}
+	return fmt.Errorf("bind as barnabas.ldap.bind.dn: %w", err)
 }
 
 // readServicePassword also returns a stamp that changes when the file is written or touched.
@@ -150,11 +210,11 @@ func (d *Directory) readServicePassword() (password, stamp string, err error) {
 	return password, info.ModTime().String(), nil
 }
 
-// dial returns a connection whose server has proved its host name by TLS.
-func (d *Directory) dial(ctx context.Context, s server) (*goldap.Conn, error) {
+// dial returns a connection to one address of a server, which has proved its host name by TLS.
+func (d *Directory) dial(ctx context.Context, s server, address string) (*goldap.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func TestResponseBeforeTLSIsBounded(t *testing.T) {
 	if d.trust, err = tlsconf.NewClient(tlsconf.Options{}, true); err != nil {
 		t.Fatal(err)
 	}
-	_, err = d.dial(t.Context(), server{host: "localhost", address: listener.Addr().String(), usesStartTLS: true})
+	_, err = d.dial(t.Context(), server{host: "localhost", usesStartTLS: true}, listener.Addr().String())
 	if err == nil || !strings.Contains(err.Error(), "before TLS") {
 		t.Errorf("got %.100v", err)
 	}

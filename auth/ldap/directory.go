@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
@@ -43,11 +45,12 @@ var ErrTooManyLogins = errors.New("too many logins from this address are waiting
 // Directory is a set of LDAP servers with the same content.
 type Directory struct {
 	// Constant after New.
-	options Options
-	servers []server
-	trust   *tlsconf.Client
-	key     [sha256.Size]byte // of digests
-	now     func() time.Time
+	options  Options
+	servers  []server
+	trust    *tlsconf.Client
+	rotation *failover.Rotation // of the addresses of all servers
+	key      [sha256.Size]byte  // of digests
+	now      func() time.Time
 
 	idle      chan *link            // a link that does not fit is closed
 	preferred atomic.Int32          // the index of the server that has worked last
@@ -85,7 +88,7 @@ func New(options Options) (*Directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Directory{options: options, servers: servers, now: time.Now, idle: make(chan *link, clientLinks),
+	d := &Directory{options: options, servers: servers, rotation: failover.NewRotation(net.DefaultResolver), now: time.Now, idle: make(chan *link, clientLinks),
 		turns: limit.NewFairSemaphore(clientLinks, maxWaiting), serviceFailures: make([]failedBinds, len(servers))}
 	rand.Read(d.key[:])
 	d.logins = loginCache{options: &d.options, memory: options.Memory.Open(mempool.DirectoryLogins), byUser: map[string][]*login{}}
@@ -296,21 +299,17 @@ func (d *Directory) refresh(ctx context.Context) {
 
 // Check tests each server: its certificate, the service account, and that this can read an account and its groups.
 func (d *Directory) Check(ctx context.Context) error {
+	defer d.closeIdleLinks()
 	var all []error
 	for i, s := range d.servers {
-		if err := d.checkServer(ctx, i); err != nil {
+		if err := d.withNewLink(ctx, i, "", d.checkServer); err != nil {
 			all = append(all, fmt.Errorf("%s: %w", s.url, err))
 		}
 	}
 	return errors.Join(all...)
 }
 
-func (d *Directory) checkServer(ctx context.Context, index int) error {
-	l, err := d.connect(ctx, index)
-	if err != nil {
-		return err
-	}
-	defer l.close()
+func (d *Directory) checkServer(l *link) error {
 	found, err := l.findExample(&d.options, "barnabas.ldap.user.filter", d.options.UserFilter)
 	if err != nil {
 		return err

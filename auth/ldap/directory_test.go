@@ -4,16 +4,21 @@ package ldap
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/failover"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -235,6 +240,77 @@ func TestOnlyAVerifiedServerGetsPasswords(t *testing.T) {
 	}
 	syscall.Kill(other.Pid, syscall.SIGSTOP)
 	open(t, s, func(o *Options) { o.URLs = other.StartTLSURL + "," + s.URL }).accepts("alice", "alice-secret")
+}
+
+// front is another address of a server. It passes connections on, and drops their requests while isSilent is set.
+type front struct {
+	isSilent atomic.Bool
+	accepted atomic.Int32
+}
+
+// openUnderOneName returns a directory with one URL, whose name has an address for each of the fronts.
+func openUnderOneName(t *testing.T, s *peers.OpenLDAP, fronts []front) *testDirectory {
+	target := strings.TrimPrefix(s.URL, "ldaps://")
+	_, port, _ := net.SplitHostPort(target)
+	var ips []string
+	for i := range fronts {
+		ips = append(ips, fmt.Sprint("127.0.0.", i+2))
+		listener, err := net.Listen("tcp", ips[i]+":"+port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { listener.Close() })
+		go func() {
+			for in, err := listener.Accept(); err == nil; in, err = listener.Accept() {
+				fronts[i].accepted.Add(1)
+				go fronts[i].serve(in, target)
+			}
+		}()
+	}
+	d := open(t, s, func(o *Options) { o.URLs = "ldaps://localhost:" + port }) // the certificate has this name, and none of the addresses
+	d.rotation = failover.NewRotation(testkit.Hosts{"localhost": ips})
+	return d
+}
+
+func (f *front) serve(in net.Conn, target string) {
+	defer in.Close()
+	out, err := net.Dial("tcp", target)
+	if err != nil {
+		return
+	}
+	defer out.Close()
+	go io.Copy(in, out)
+	for buffer := make([]byte, 4096); ; {
+		n, err := in.Read(buffer)
+		if err != nil {
+			return
+		}
+		if !f.isSilent.Load() {
+			out.Write(buffer[:n])
+		}
+	}
+}
+
+func TestLoginPassesSilentAddressesOfOneName(t *testing.T) {
+	fronts := make([]front, 3)
+	d := openUnderOneName(t, startServer(t, peers.LDAPUser("bob")), fronts)
+	fronts[0].isSilent.Store(true)
+	d.accepts("alice", "alice-secret")
+
+	// The server that has the idle link hangs too. The next attempt begins after it.
+	fronts[1].isSilent.Store(true)
+	d.accepts("bob", "bob-secret")
+	if n := fronts[0].accepted.Load(); n != 1 {
+		t.Errorf("%d connections to the first address", n)
+	}
+}
+
+func TestWrongServicePasswordGoesToOneAddress(t *testing.T) {
+	s := startServer(t, replace("cn=kafka", "userPassword", "new"))
+	openUnderOneName(t, s, make([]front, 3)).fails("alice", "alice-secret", "barnabas.ldap.bind.dn retry")
+	if binds := s.Binds("cn=kafka"); binds != 1 {
+		t.Errorf("%d binds", binds)
+	}
 }
 
 func TestWrongSettingsAreNamed(t *testing.T) {
