@@ -6,6 +6,8 @@ type ZooKeeperStatus struct {
 	IsConnected bool
 	// HasMoved is true once the cluster has left ZooKeeper. No change of the metadata reaches this store any more.
 	HasMoved bool
+	// HasLostRegistration is true from the moment the broker finds its znode gone until it has registered again.
+	HasLostRegistration bool
 	// These count events since the store was opened.
 	Connects, Disconnects, Expirations, AuthFailures int64
 	// Unreadable has the sorted paths of the znodes with ACLs, users, quotas or tokens that cannot be read or parsed.

@@ -14,7 +14,7 @@ import (
 )
 
 // findOrBecomeController finds out which broker is the controller. If there is none, this broker becomes the controller, except
-// in three cases: an Apache Kafka broker is a member, other brokers are registered while this one is not yet, or it is withdrawn.
+// in two cases: an Apache Kafka broker is a member, or this broker is an outsider; see isOutsider.
 // In a new session it also reads all metadata. The caller must hold mu.
 func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) error {
 	isFrozen, err := s.checkMove(isNewSession)
@@ -42,6 +42,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
+	hasWaited := false
 	for attempts := 0; attempts < maxAttempts; {
 		data, stat, err := s.session.getOrWatch(controllerPath)
 		if err != nil {
@@ -62,9 +63,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 			if err != nil {
 				return err
 			}
-			delete(all, s.opts.NodeID)
-			isOutsider := s.isWithdrawn.Load() || (len(all) > 0 && s.registration == nil)
-			if isOutsider || s.nonBarnabasBrokerID(all) >= 0 {
+			if s.isOutsider(all) || s.nonBarnabasBrokerID(all) >= 0 {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
 			epoch, err := s.tryBecomeController(stat)
@@ -86,7 +85,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 		}
 		// The znode names this broker. If it belongs to the current session, the response to the election was lost. If it
 		// belongs to the previous session, it is stale. In both cases, delete it and run the election again.
-		if s.ownsController(stat) {
+		if s.owns(stat) {
 			if err := s.resign(); err != nil {
 				return err
 			}
@@ -95,6 +94,10 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 		}
 		// Otherwise the znode belongs to an earlier process of this broker. It disappears when that process's session
 		// expires.
+		if !hasWaited {
+			s.logger.Info("waiting for the session of the previous controller with this id to expire")
+			hasWaited = true
+		}
 		select {
 		case <-waitCtx.Done():
 			return errors.New("an earlier process of this broker is still the controller in ZooKeeper")
@@ -102,6 +105,21 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 		}
 	}
 	return errTooManyAttempts(controllerPath)
+}
+
+// isOutsider reports whether this broker must leave the election to the given members. It must if it is withdrawn, if another
+// process has its id, if it stops without a registration, or if others are registered while it is not yet.
+func (s *Store) isOutsider(members map[int32]brokerZnode) bool {
+	own, hasZnode := members[s.opts.NodeID]
+	switch {
+	case s.isWithdrawn.Load():
+		return true
+	case hasZnode:
+		return !s.isOwnSession(own.session)
+	case s.isStopping.Load():
+		return true
+	}
+	return len(members) > 0 && s.registration == nil
 }
 
 // tryBecomeController tries to make this broker the controller in ZooKeeper: it creates the znode /controller and raises the controller
@@ -153,7 +171,7 @@ func (s *Store) resign() error {
 		return err
 	}
 	_, stat, err := s.session.get(controllerPath)
-	if err != nil || !s.ownsController(stat) {
+	if err != nil || !s.owns(stat) {
 		return err
 	}
 	operations := []any{&zk.DeleteRequest{Path: controllerPath, Version: -1}}
@@ -165,11 +183,6 @@ func (s *Store) resign() error {
 		return nil
 	}
 	return err
-}
-
-// ownsController reports whether the znode /controller, with the given stat, belongs to this session or the previous one.
-func (s *Store) ownsController(stat *zk.Stat) bool {
-	return (stat != nil && stat.EphemeralOwner == s.session.conn.SessionID()) || s.ownedByPreviousSession(stat)
 }
 
 // startAsController makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous

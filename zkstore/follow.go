@@ -101,6 +101,12 @@ func (s *Store) renewSession(ctx context.Context) {
 // rereadChanged rereads the znodes that have changed. These include this broker's own writes, for which rereading has no effect.
 // If another broker is the controller, broker changes and most topic changes arrive in the controller's requests instead.
 func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) error {
+	_, isOwnZnode := changed[brokerPath(s.opts.NodeID)]
+	if _, mayLackWatches := changed[configPath]; isOwnZnode || mayLackWatches {
+		if err := s.restoreOwnZnode(); err != nil {
+			return err
+		}
+	}
 	if _, ok := changed[controllerPath]; ok {
 		if err := s.findOrBecomeController(ctx, false); err != nil {
 			return err

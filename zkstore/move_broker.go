@@ -259,7 +259,7 @@ func commitWhenAgreed(ctx context.Context, s *session, frozen *Move, digest stri
 			if v.Copy != nil && v.Copy.Digest != digest {
 				return fmt.Errorf("broker %d has read other metadata: a program writes to the znodes, or the brokers differ in their version", v.Broker.ID)
 			}
-			checks = append(checks, &zk.CheckVersionRequest{Path: brokersPath + "/" + strconv.Itoa(int(v.Broker.ID)), Version: -1})
+			checks = append(checks, &zk.CheckVersionRequest{Path: brokerPath(v.Broker.ID), Version: -1})
 		}
 		if s.barrier() != nil || s.mayHaveChanged() {
 			return errors.New("a program has written to the znodes during the freeze, or the connection to ZooKeeper was lost")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -15,7 +14,7 @@ import (
 )
 
 // RegisterBroker implements metadata.Store. The registration lasts as long as the ZooKeeper session, and the store renews it
-// in each new session.
+// in each new session, and when another program deletes it.
 func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistration) (int64, error) {
 	if ctx.Err() != nil {
 		return 0, protocol.ErrRequestTimedOut
@@ -41,6 +40,8 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	s.registered = max(s.registered, created)
 	if r.ID == s.opts.NodeID {
 		s.brokerEpoch = created
+		s.hasLostZnode.Store(false)
+		s.session.noteChange(brokerPath(r.ID)) // makes Store.restoreOwnZnode watch the znode
 	}
 	if !s.isController.Load() {
 		broker := metadata.Broker{ID: r.ID, Epoch: created, Incarnation: r.Incarnation, Endpoints: r.Endpoints, Rack: r.Rack}
@@ -68,22 +69,20 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	})
 	if err != nil {
 		// Delete the znode, or the broker would appear to be registered.
-		_, _ = s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1})
+		_, _ = s.session.multi(&zk.DeleteRequest{Path: brokerPath(r.ID), Version: -1})
 		return 0, err
 	}
 	return epoch, s.electInitialLeaders()
 }
 
 // createBrokerZnode writes the znode of a broker and returns the id of the creating transaction, which is the broker's epoch. If
-// an earlier process left a znode, createBrokerZnode may have to wait until that process's session expires.
+// another process has the znode, createBrokerZnode waits as awaitFreeID does.
 func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
-	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
+	path := brokerPath(r.ID)
 	content := brokerNodeOf(r, time.Now().UnixMilli())
 	content.Voters = s.opts.MoveVoters
 	node := encode(content)
-	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
-	defer cancel()
-	for {
+	for range maxAttempts {
 		responses, err := s.session.multi(&zk.CreateRequest{Path: path, Acl: s.aclFor(path), Flags: zk.FlagEphemeral},
 			&zk.SetDataRequest{Path: path, Data: node, Version: 0})
 		if err == nil {
@@ -103,17 +102,17 @@ func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistr
 			}
 			return responses[0].Stat.Czxid, nil
 		}
-		if s.ownedByPreviousSession(stat) {
-			if _, err := s.session.multi(&zk.DeleteRequest{Path: path, Version: stat.Version}); err == nil || errors.Is(err, zk.ErrNoNode) {
-				continue
-			}
+		// A znode of this process's previous session is still there if ZooKeeper was down when that session ended.
+		if s.owns(stat) {
+			_, err = s.session.multi(&zk.DeleteRequest{Path: path, Version: stat.Version})
+		} else {
+			err = s.awaitFreeID(ctx, r.ID)
 		}
-		select {
-		case <-waitCtx.Done():
-			return 0, protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Another broker is registered with the id %d.", r.ID)
-		case <-time.After(200 * time.Millisecond):
+		if err != nil && !isConflict(err) && !errors.Is(err, errUnknown) {
+			return 0, err
 		}
 	}
+	return 0, errTooManyAttempts(path)
 }
 
 // UnregisterBroker implements metadata.Store.
@@ -132,7 +131,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(id)), Version: -1})
+	_, err = s.session.multi(&zk.DeleteRequest{Path: brokerPath(id), Version: -1})
 	if err != nil && !errors.Is(err, zk.ErrNoNode) {
 		return protocol.ErrRequestTimedOut
 	}

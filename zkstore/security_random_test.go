@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -100,8 +99,7 @@ func testCachesEqualZooKeeper(t *testing.T, resources, changes int) {
 	}
 	t.Logf("-security.seed %d", seed)
 	r := randomSecurityChanges{rand.New(rand.NewPCG(seed, 0)), resources}
-	dir := t.TempDir()
-	c, relays := newRelayedCluster(t, 3, func(o *zkstore.Options) { o.SessionFile = filepath.Join(dir, fmt.Sprint(o.NodeID)) })
+	c, relays := newRelayedCluster(t, 3)
 	var acls []metadata.ACL
 	for i := range 4 * resources {
 		acls = append(acls, allowRead(fmt.Sprint("t", i/4), fmt.Sprint("user", i%randomUsers)))
@@ -159,6 +157,7 @@ func testCachesEqualZooKeeper(t *testing.T, resources, changes int) {
 			}
 			<-dead
 			relay.isDown.Store(false)
+			c.deleteZnodesOf(victim)
 			c.start(victim)
 		}
 	}

@@ -369,7 +369,7 @@ func second[T any](_ T, err error) error { return err }
 func TestSessionIsGivenUpWhenNoServerResponds(t *testing.T) {
 	t.Parallel()
 	c, relays := newRelayedCluster(t, 1, func(o *zkstore.Options) {
-		o.SessionTimeout = 4 * time.Second // the least that the server grants
+		o.SessionTimeout = shortSession
 		o.ConnectTimeout = time.Minute
 	})
 	s := c.stores[1]

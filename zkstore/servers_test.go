@@ -83,7 +83,7 @@ func TestStartPassesBadServersOfOneName(t *testing.T) {
 func TestSessionLeavesAServerThatHangs(t *testing.T) {
 	t.Parallel()
 	options, listeners := listenUnderOneName(t)
-	options.SessionTimeout = 4 * time.Second
+	options.SessionTimeout = shortSession
 	first := newRelayAt(t, listeners[0])
 	newRelayAt(t, listeners[1])
 	newRelayAt(t, listeners[2])

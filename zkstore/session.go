@@ -48,7 +48,7 @@ type session struct {
 	moveFence atomic.Pointer[zk.CheckVersionRequest]
 
 	endOnce   sync.Once
-	isGivenUp atomic.Bool // Store.SetWithdrawn has ended the session
+	isGivenUp atomic.Bool // the store has ended the session on purpose, so it has not expired
 
 	connected       atomic.Bool // a server serves the session
 	wasDisconnected atomic.Bool // the session has lost a connection

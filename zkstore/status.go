@@ -27,12 +27,13 @@ func (s *Store) ConnectError() error {
 func (s *Store) ZooKeeperStatus() metadata.ZooKeeperStatus {
 	events := s.opts.events
 	return metadata.ZooKeeperStatus{
-		IsConnected:  s.follower.Load().session.isConnected(),
-		HasMoved:     s.move.isCommitted.Load(),
-		Connects:     events.connects.Load(),
-		Disconnects:  events.disconnects.Load(),
-		Expirations:  events.expirations.Load(),
-		AuthFailures: events.authFailures.Load(),
-		Unreadable:   slices.Sorted(maps.Keys(s.security.unreadableZnodes())),
+		IsConnected:         s.follower.Load().session.isConnected(),
+		HasMoved:            s.move.isCommitted.Load(),
+		HasLostRegistration: s.hasLostZnode.Load(),
+		Connects:            events.connects.Load(),
+		Disconnects:         events.disconnects.Load(),
+		Expirations:         events.expirations.Load(),
+		AuthFailures:        events.authFailures.Load(),
+		Unreadable:          slices.Sorted(maps.Keys(s.security.unreadableZnodes())),
 	}
 }

@@ -3,7 +3,6 @@ package zkstore
 import (
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/go-zookeeper/zk"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,7 +43,7 @@ func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
 	if id == metadata.NoLeader {
 		return false, protocol.ErrNotController
 	}
-	path := brokersPath + "/" + strconv.Itoa(int(id))
+	path := brokerPath(id)
 	err = s.retryOnConnectionLoss(ctx, func(session *session) error {
 		data, err := session.peekOnce(path)
 		if err == nil {

@@ -33,11 +33,8 @@ type Options struct {
 	SetACL         bool                          // zookeeper.set.acl: only clients with this broker's credentials may write
 	// RequireProtection makes Open return the error of [Store.CheckProtection].
 	RequireProtection bool
-	// SessionFile is the file in which the session id is saved for the next process that uses the same data directories. The
-	// two processes must not run at the same time. If it is empty, the id is not saved.
-	SessionFile string
-	NodeID      int32
-	ClusterID   string // the expected id; "" accepts any cluster, or generates an id for a new one
+	NodeID            int32
+	ClusterID         string // the expected id; "" accepts any cluster, or generates an id for a new one
 	// CloseIfNew closes the cluster to Apache Kafka if this store generates its id, and no broker has used the znodes before.
 	CloseIfNew bool
 	// LacksLog is set if a data directory of the broker is new. It reports whether the broker has no log of a partition. Open
@@ -116,8 +113,11 @@ type Store struct {
 	reportedRecoveries     atomic.Int64
 	// isWithdrawn is true while the broker stays unregistered; see SetWithdrawn.
 	isWithdrawn atomic.Bool
-	// savingSession is held while Options.SessionFile is written.
-	savingSession sync.Mutex
+	// isStopping is true from the beginning of the broker's hand-over; see SetStopping.
+	isStopping atomic.Bool
+	// hasLostZnode is true from the moment the broker finds its znode gone until it has registered again. It stays false while
+	// ZooKeeper is not reached.
+	hasLostZnode atomic.Bool
 	// balanceTimer fires when leaders are to be balanced.
 	balanceTimer *time.Timer
 
@@ -152,7 +152,7 @@ type Store struct {
 	epochVersion int32 // version of the znode /controller_epoch; the controller's writes check it
 	registration *metadata.BrokerRegistration
 	brokerEpoch  int64 // epoch of this broker's registration
-	lastSession  int64 // the id of the session before this one, 0 if none is known
+	lastSession  int64 // the id of this process's session before the current one, or 0
 	registered   int64 // the highest broker epoch seen so far
 	// clusterCtime is the Ctime of the znode /cluster/id in the first session, or 0 before that.
 	clusterCtime int64
@@ -183,7 +183,8 @@ func (opts *Options) setDefaults() {
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 }
 
-// Open connects to ZooKeeper, becomes the cluster's controller if there is none, and reads all metadata.
+// Open connects to ZooKeeper, becomes the cluster's controller if there is none, and reads all metadata. If another process is
+// registered with the broker's id, Open first waits for its session to expire, and may return an [IDInUseError].
 func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	opts.Controller.LocalBroker = opts.NodeID
@@ -201,8 +202,12 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s.published.Store(new(make(chan struct{})))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastSession = readSessionFile(opts.SessionFile)
-	if err := s.beginSession(ctx); err != nil {
+	err := s.beginSession(ctx)
+	for errors.Is(err, errWaitInterrupted) { // as at the beginning, the start fails only if ZooKeeper stays down for ConnectTimeout
+		s.session.close()
+		err = s.beginSession(ctx)
+	}
+	if err != nil {
 		if s.session != nil {
 			s.session.close()
 		}
@@ -280,11 +285,6 @@ func (s *Store) beginSession(ctx context.Context) error {
 	s.session = session
 	s.currentSession.Store(session)
 	s.wg.Go(session.endWhenAbandoned)
-	if s.registration == nil {
-		s.saveSession()
-	} else {
-		s.wg.Go(s.saveSession) // the file is on a data disk, which may hang
-	}
 	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
 	}
@@ -298,6 +298,15 @@ func (s *Store) beginSession(ctx context.Context) error {
 		}
 	}
 	if _, err := s.checkMove(true); err != nil {
+		return err
+	}
+	// A process that may be a copy of a running broker must not become the controller, or write that broker's passwords.
+	if s.Image().ClusterID() == "" {
+		if err := s.awaitFreeID(ctx, s.opts.NodeID); err != nil {
+			return err
+		}
+	}
+	if _, err := s.checkOwnZnode(); err != nil {
 		return err
 	}
 	if s.opts.LacksLog != nil && s.Image().ClusterID() == "" { // in the first session, before this broker can become the controller
@@ -325,7 +334,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.findOrBecomeController(ctx, true); err != nil {
 		return err
 	}
-	if s.registration != nil && !s.isWithdrawn.Load() {
+	if s.registration != nil && !s.staysUnregistered() {
 		if _, err := s.register(ctx, s.registration); err != nil {
 			return err
 		}
@@ -578,12 +587,6 @@ func (s *Store) reload() error {
 		return err
 	}
 	return s.apply(append(records, changed...))
-}
-
-// ownedByPreviousSession reports whether a znode is an ephemeral znode of the previous session. That session belonged either to
-// this process or to one that has ended, so the znode can safely be removed.
-func (s *Store) ownedByPreviousSession(stat *zk.Stat) bool {
-	return stat != nil && stat.EphemeralOwner != 0 && stat.EphemeralOwner == s.lastSession
 }
 
 // HasSession reports whether the session in which this broker has got its roles is certainly alive. It is false from the moment the

@@ -64,7 +64,7 @@ func (n *Node) Register(ctx context.Context) error {
 }
 
 // previousSessionTimeout is how long the session of this broker's previous process normally lasts at most. The default
-// timeouts are 9 s with controllers and 18 s with ZooKeeper.
+// timeout is 9 s. On ZooKeeper, the store does the waiting.
 const previousSessionTimeout = 30 * time.Second
 
 // logRegistrationWait logs why the broker is not registered yet. The wait for the previous session is normal at first.
@@ -313,10 +313,16 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 // immediately if no other broker is alive. It gives up after controlledShutdownTimeout. Before the hand-over it may wait for the
 // controller's permission; see awaitPermissionToStop.
 func (n *Node) Resign(ctx context.Context) {
-	if !n.opts.Clustered || !n.opts.Ready() || !n.Config().Broker().Network.ControlledShutdownEnable {
+	isControlled := n.opts.Clustered && n.opts.Ready() && n.Config().Broker().Network.ControlledShutdownEnable
+	if isControlled {
+		n.awaitPermissionToStop(ctx)
+	}
+	if store, ok := metadata.Serving(n.Metadata).(sessionStore); ok {
+		store.SetStopping()
+	}
+	if !isControlled {
 		return
 	}
-	n.awaitPermissionToStop(ctx)
 	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout)
 	defer cancel()
 	if !n.isLastAlive() {

@@ -89,8 +89,13 @@ func (n *Node) currentStanding() standing {
 	if n.opts.Clustered && !n.RoutingImage().IsAlive(n.NodeID) {
 		return standing{absence: "this broker is fenced", isFenced: true}
 	}
-	if verdict := n.verdictOfSurvey.Load(); verdict != nil {
+	if verdict := n.verdictOfSurvey.Load(); verdict != nil && verdict.absence != "" {
 		return *verdict
+	}
+	// On ZooKeeper, a broker's own image always lists it. The broker does not count as fenced here, because all brokers may have
+	// lost their znodes at once, and no other would then lead its partitions.
+	if store, ok := metadata.Serving(n.Metadata).(metadata.ZooKeeperStore); ok && store.ZooKeeperStatus().HasLostRegistration {
+		return standing{absence: "this broker has lost its registration in ZooKeeper"}
 	}
 	return standing{}
 }

@@ -28,7 +28,10 @@ type topicReader interface {
 }
 
 // sessionStore is a store in which a session, and no heartbeat, keeps a broker registered.
-type sessionStore interface{ SetWithdrawn(bool) }
+type sessionStore interface {
+	SetWithdrawn(bool)
+	SetStopping()
+}
 
 // CanTakeOver implements [adminapi.CanTakeOver].
 func (n *Node) CanTakeOver() bool {

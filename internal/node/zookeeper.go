@@ -108,7 +108,6 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	options.RebalanceInterval, options.ImbalancePercentage = b.Replication.LeaderImbalanceCheckInterval, b.Replication.LeaderImbalancePercentage
 	options.NoRebalance, options.NoTopicDeletion = !b.Replication.AutoLeaderRebalanceEnable, !b.Topics.DeleteEnable
 	options.MoveVoters = moveVoters(b)
-	options.SessionFile = filepath.Join(b.LogDirs[0], "zookeeper-session")
 	options.RequireProtection = c.IsStrict()
 	// Apache Kafka does not start on ZooKeeper with this protocol, so the file is not meant for a rollback.
 	options.CloseIfNew = slices.Contains(b.Group.RebalanceProtocols, "consumer")
@@ -119,6 +118,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	opened, err := zkstore.Open(ctx, options)
 	if moved, ok := errors.AsType[*zkstore.MovedError](err); ok {
 		return moved
+	}
+	if IsIDInUse(err) {
+		return err
 	}
 	var empty *zkstore.EmptyDiskError
 	if errors.As(err, &empty) {
@@ -152,6 +154,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	n.store = opened
 	return nil
 }
+
+// IsIDInUse reports whether a start has failed because a running broker has the same id in ZooKeeper.
+func IsIDInUse(err error) bool { return errors.As(err, new(*zkstore.IDInUseError)) }
 
 // missingMetaProperties returns the paths at which data directories lack their meta.properties. Such a directory is new.
 func missingMetaProperties(dirs []string) (paths []string) {

@@ -128,17 +128,18 @@ func runNode(c *config.Config, version string, stdout, stderr io.Writer, run fun
 	}
 	var apache *node.ApacheDirError
 	switch {
-	case errors.As(err, &apache):
-		return exitApacheDir
+	case errors.As(err, &apache), node.IsIDInUse(err):
+		return exitNoRestart
 	case err != nil:
 		return 1
 	}
 	return 0
 }
 
-// exitApacheDir is the exit code when the broker rejects a data directory of Apache Kafka. It is EX_CONFIG from sysexits.h,
-// after which systemd does not restart the service.
-const exitApacheDir = 78
+// exitNoRestart is EX_CONFIG from sysexits.h, after which systemd does not restart the service. It is the exit code when the broker
+// rejects a data directory of Apache Kafka, or when another broker has its id. A copy of a broker that was restarted again and
+// again would take the id as soon as the real broker stops.
+const exitNoRestart = 78
 
 // stopSignals returns the signals that stop the broker cleanly, the same as for Apache's broker. They include SIGHUP, which
 // a closing terminal sends, unless the broker was started with nohup.

@@ -197,7 +197,9 @@ func TestApacheToolsWorkOnAClosedCluster(t *testing.T) {
 	waitForLogins(c, nil, "the first password")
 	expectOutput(c, "is valid until", "the second password\n", "user", "password", "bob", "--password-stdin", "--keep-old", "1h")
 	tool("3.9.2", configs+" --entity-type users --entity-name bob --describe", "SCRAM-SHA-256=")
-	c.Brokers[2].Kill()
+	if err := c.Brokers[2].Stop(cluster.WaitTimeout); err != nil { // after a kill, the start would wait for the long session
+		t.Fatal(err)
+	}
 	if err := c.Brokers[2].Start(); err != nil {
 		t.Fatal(err)
 	}

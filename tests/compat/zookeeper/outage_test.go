@@ -17,7 +17,7 @@ import (
 // in-sync replicas: the others have to copy from it before it can load them.
 func TestBrokersStartAfterAllWereKilled(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, map[string]string{"transaction.state.log.replication.factor": "3",
+	c := startCluster(t, map[string]string{"zookeeper.session.timeout.ms": "4000", "transaction.state.log.replication.factor": "3",
 		"transaction.state.log.min.isr": "2", "transaction.state.log.num.partitions": "3"},
 		peers.Barnabas, peers.Barnabas, peers.Barnabas)
 	c.CreateTopic("orders", []int32{1, 2, 3})
