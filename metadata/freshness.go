@@ -1,5 +1,7 @@
 package metadata
 
+import "time"
+
 // ZooKeeperStatus describes a store's session with ZooKeeper.
 type ZooKeeperStatus struct {
 	// IsConnected is true while the store has a session that has read all ACLs, users and quotas, and that is notified of changes.
@@ -12,6 +14,15 @@ type ZooKeeperStatus struct {
 	Connects, Disconnects, Expirations, AuthFailures int64
 	// Unreadable has the sorted paths of the znodes with ACLs, users, quotas or tokens that cannot be read or parsed.
 	Unreadable []string
+	// AwaitedBrokers has the brokers for which deletions of topics wait, by id. Only the controller knows them. The caller must not
+	// change it.
+	AwaitedBrokers map[int32]AwaitedBroker
+}
+
+// AwaitedBroker is a broker that has not deleted its replicas of deleted topics yet. Until it has, their names cannot be used again.
+type AwaitedBroker struct {
+	Topics []string  // sorted
+	Since  time.Time // when this controller began to wait
 }
 
 // ZooKeeperStore is a Store that keeps the metadata in ZooKeeper.

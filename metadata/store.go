@@ -106,7 +106,8 @@ type BrokerCommands interface {
 	RegisterBroker(ctx context.Context, r BrokerRegistration) (epoch int64, err error)
 	// Heartbeat keeps the broker alive. If h.AsksToStop is set, the image is current when it returns, except with ZooKeeper.
 	Heartbeat(ctx context.Context, h BrokerHeartbeat) (BrokerHeartbeatResult, error)
-	// UnregisterBroker removes a broker's registration. Its replicas stay assigned to it.
+	// UnregisterBroker removes a broker's registration. Its replicas stay assigned to it. On ZooKeeper, a stopped
+	// broker has no registration, and UnregisterBroker ends the wait of deleted topics for it.
 	UnregisterBroker(ctx context.Context, id int32) error
 	// AllocateProducerIDs reserves a block of producer ids for the broker.
 	AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (ProducerIDBlock, error)

@@ -58,7 +58,7 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 		case errors.Is(err, zk.ErrNodeExists):
 			rejected[topic.Name] = protocol.ErrTopicAlreadyExists
 			// The topic exists and is not being deleted, so another broker created it first.
-			if _, mark, err := s.session.get(deleteTopicsPath + "/" + topic.Name); err == nil && mark == nil {
+			if _, mark, err := s.session.get(markerPath(topic.Name)); err == nil && mark == nil {
 				assigned = append(assigned, topic)
 			}
 		case errors.As(err, &lasting):

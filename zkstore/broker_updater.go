@@ -288,10 +288,13 @@ func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.To
 		if d == nil || d.topic != t {
 			continue
 		}
-		d.waitsFor = slices.DeleteFunc(d.waitsFor, func(id int32) bool { return id == broker })
+		d.stopWaitingFor(broker)
 		if len(d.waitsFor) == 0 {
 			s.wakeRemoval()
 		}
+	}
+	if len(topics) > 0 {
+		s.publishAwaitedBrokers()
 	}
 }
 

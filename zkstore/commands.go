@@ -56,9 +56,8 @@ func (s *Store) createTopicsAsController(ctx context.Context, in metadata.Create
 		kept := metadata.CreateTopics{ValidateOnly: in.ValidateOnly}
 		var rejected []metadata.CreateTopicResult
 		for _, t := range in.Topics {
-			if s.deletions[t.Name] != nil {
-				rejected = append(rejected,
-					metadata.CreateTopicResult{Name: t.Name, Err: protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", t.Name)})
+			if d := s.deletions[t.Name]; d != nil {
+				rejected = append(rejected, metadata.CreateTopicResult{Name: t.Name, Err: d.rejectCreation(m)})
 			} else {
 				kept.Topics = append(kept.Topics, t)
 			}

@@ -18,10 +18,12 @@ import (
 // A deletion has three steps, and a new controller resumes it from the marker:
 //
 //  1. A marker znode is created under deleteTopicsPath, and the topic leaves the image.
-//  2. Each other broker with a replica acknowledges the deletion, and leaves waitsFor.
+//  2. Each other broker with a replica acknowledges the deletion, and leaves waitsFor. So does a broker that an
+//     operator removes; see Store.stopWaitingFor.
 //  3. Store.removalLoop removes the topic's znodes, and the marker last. It does not hold Store.mu while it does so.
 type deletedTopic struct {
 	topic    *metadata.Topic
+	began    time.Time
 	waitsFor []int32       // guarded by Store.mu
 	tried    chan struct{} // closed after the first attempt at step 3
 	// topicCzxid is the Czxid of the topic's znode at the first attempt, or 0. Only Store.removalLoop uses it.
@@ -30,7 +32,7 @@ type deletedTopic struct {
 
 // beginDeletion starts to track the deletion of a topic, and records which other brokers have replicas of it.
 func (s *Store) beginDeletion(topic *metadata.Topic) {
-	d := &deletedTopic{topic: topic, tried: make(chan struct{})}
+	d := &deletedTopic{topic: topic, began: time.Now(), tried: make(chan struct{})}
 	s.deletions[topic.Name] = d
 	if s.opts.Dial == nil {
 		return
@@ -55,15 +57,24 @@ func (s *Store) deleteMarkedTopics() error {
 	if s.opts.NoTopicDeletion {
 		for _, name := range names {
 			s.logger.Warn("an admin tool requested a topic deletion, but delete.topic.enable is false", "topic", name)
-			err = errors.Join(err, s.deleteAsController(deleteTopicsPath+"/"+name))
+			err = errors.Join(err, s.deleteAsController(markerPath(name)))
 		}
 		return err
 	}
-	var records []metadata.Record
-	for _, name := range names {
-		if s.deletions[name] != nil {
-			continue
+	names = slices.DeleteFunc(names, func(name string) bool { return s.deletions[name] != nil })
+	markers := make([]markerNode, len(names))
+	err = parallel(len(names), func(i int) (err error) {
+		markers[i], _, err = s.readMarker(markerPath(names[i]))
+		if errors.Is(err, zk.ErrNoAuth) { // the name alone requests the deletion
+			return nil
 		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	var records []metadata.Record
+	for i, name := range names {
 		t := s.Image().Topic(name)
 		if t != nil {
 			records = append(records, &metadata.RemoveTopicRecord{ID: t.ID})
@@ -71,7 +82,9 @@ func (s *Store) deleteMarkedTopics() error {
 			t = &metadata.Topic{Name: name}
 		}
 		s.beginDeletion(t)
+		s.deletions[name].stopWaitingFor(markers[i].RemovedBrokers...)
 	}
+	s.publishAwaitedBrokers()
 	if err := s.apply(records); err != nil {
 		return err
 	}
@@ -85,6 +98,7 @@ func (s *Store) forgetDeletions() {
 		d.markTried()
 	}
 	clear(s.deletions)
+	s.publishAwaitedBrokers()
 }
 
 // markTried ends the wait of Store.awaitRemoval. The caller must hold Store.mu.
@@ -197,7 +211,7 @@ type topicRemover struct {
 // interrupted deletion is resumed, and a new topic with the same name loses nothing.
 func (r topicRemover) remove(d *deletedTopic) error {
 	name := d.topic.Name
-	roots := []string{topicsPath + "/" + name, configPath + "/topics/" + name, deleteTopicsPath + "/" + name}
+	roots := []string{topicsPath + "/" + name, configPath + "/topics/" + name, markerPath(name)}
 	stats := make([]*zk.Stat, len(roots))
 	err := parallel(len(roots), func(i int) (err error) {
 		_, stats[i], err = r.session.peek(roots[i])

@@ -125,6 +125,17 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	if s.closed {
 		return metadata.ErrClosed
 	}
+	if s.isController.Load() && s.Image().Broker(id) == nil {
+		switch hasWaited, err := s.stopWaitingFor(id); {
+		case errors.Is(err, errNotController):
+			return protocol.ErrNotController
+		case err != nil:
+			s.logger.Warn("the removal of a broker could not be written to ZooKeeper", "broker", id, "err", err)
+			return protocol.ErrRequestTimedOut
+		case hasWaited:
+			return nil
+		}
+	}
 	err := s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.UnregisterBroker(m, id)
 	})

@@ -34,6 +34,7 @@ func (s *Store) ZooKeeperStatus() metadata.ZooKeeperStatus {
 		Disconnects:         events.disconnects.Load(),
 		Expirations:         events.expirations.Load(),
 		AuthFailures:        events.authFailures.Load(),
+		AwaitedBrokers:      *s.awaitedBrokers.Load(),
 		Unreadable:          slices.Sorted(maps.Keys(s.security.unreadableZnodes())),
 	}
 }

@@ -124,6 +124,9 @@ type Store struct {
 	// removalWake holds one token while the znodes of a deleted topic may be ready for removal.
 	removalWake chan struct{}
 
+	// awaitedBrokers is what Store.deletions waits for. Written with mu held.
+	awaitedBrokers atomic.Pointer[map[int32]metadata.AwaitedBroker]
+
 	recentChanges recentChanges
 
 	openZnodes atomic.Pointer[OpenZnodesError]
@@ -202,6 +205,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s.published.Store(new(make(chan struct{})))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.publishAwaitedBrokers()
 	err := s.beginSession(ctx)
 	for errors.Is(err, errWaitInterrupted) { // as at the beginning, the start fails only if ZooKeeper stays down for ConnectTimeout
 		s.session.close()
@@ -466,10 +470,9 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 			}
 		}
 	} else {
-		// Another broker is the controller and sends the commands. But if that controller fails before it has stopped a
-		// replica that was moved away, the next controller does not know about the replica, which would remain a leader.
-		// So stop such replicas here, and keep their logs.
-		commands = slices.DeleteFunc(commands, func(c metadata.ReplicaCommand) bool { return c.State != nil || c.TopicDeleted })
+		commands = slices.DeleteFunc(commands, func(c metadata.ReplicaCommand) bool {
+			return !stopsWithoutController(c, image, s.opts.NodeID, s.mayBeReplaced.Load())
+		})
 		for i := range commands {
 			commands[i].Delete = false
 		}

@@ -85,7 +85,7 @@ func (s *Store) write(delta *metadata.Delta) error {
 	// topic's own znodes stay until its replicas are gone; see deletedTopic.
 	for _, topic := range delta.TopicsDeleted {
 		deleted[topic.Name] = true
-		t.create(deleteTopicsPath+"/"+topic.Name, nil)
+		t.create(markerPath(topic.Name), nil)
 	}
 	if len(deleted) > 0 {
 		if err := t.commit(); err != nil {
@@ -94,6 +94,7 @@ func (s *Store) write(delta *metadata.Delta) error {
 		for _, topic := range delta.TopicsDeleted {
 			s.beginDeletion(topic)
 		}
+		s.publishAwaitedBrokers()
 	}
 	for _, topic := range delta.TopicsCreated {
 		created[topic.Name] = true

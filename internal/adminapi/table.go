@@ -20,7 +20,7 @@ func Methods() []*Info {
 		UndeleteTopic.Info, UndeleteRecords.Info, PurgeTopic.Info, LowerKeptPositions.Info, GroupsBeyondEnds.Info(),
 		Clients.Info(), TopicTraffic.Info, ClientEvidence.Info,
 		LagSeconds.Info, Backlogs.Info,
-		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info,
+		GroupChanges.Info, DescribeGroupActivity.Info, CanTakeOver.Info, WaitingDeletions.Info,
 		SecurityFacts.Info, CheckNames.Info, UnusedACLs.Info(), Passwords.Info(),
 		PasswordSalts.Info, ChangePassword.Info, ExpireOldPassword.Info, UserTokens.Info(), ExpireToken.Info,
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
@@ -64,6 +64,11 @@ var (
 	CanTakeOver = newMethod[None, bool](Info{
 		Name: "broker.can-take-over", Doc: "whether the broker can take the roles of one whose disk hangs",
 		OnCluster: all(acl.ClusterAction),
+	}, nil)
+
+	WaitingDeletions = newMethod[None, map[int32]int](Info{
+		Name: "topics.waiting-deletions", Doc: "on the controller of a cluster on ZooKeeper: how many deletions of topics wait for each broker",
+		OnCluster: all(acl.Describe),
 	}, nil)
 
 	UnappliedBrokers = newMethod[None, []int32](Info{

@@ -26,6 +26,8 @@ type removePlan struct {
 	Done       bool  `json:"done"`
 	// KeepsVote is true if the node is no longer a broker, but still runs as a controller and votes.
 	KeepsVote bool `json:"keepsVote,omitempty"`
+	// Deletions is how many deletions of topics wait for the broker. Only a cluster on ZooKeeper has any.
+	Deletions int `json:"deletions,omitempty"`
 
 	directory [16]byte // directory id of the voter, or of an observer that is not a broker
 	address   string   // the broker's host and port
@@ -33,9 +35,9 @@ type removePlan struct {
 }
 
 // planRemoval plans the removal of a node, which must have been drained and stopped. The same command removes the nodes
-// in earlier first; in a dry run they are still in the state.
-func planRemoval(s *ops.State, id int32, earlier []int32) (removePlan, error) {
-	plan := removePlan{Broker: id}
+// in earlier first; in a dry run they are still in the state. deletions is [removePlan.Deletions].
+func planRemoval(s *ops.State, id int32, earlier []int32, deletions int) (removePlan, error) {
+	plan := removePlan{Broker: id, Deletions: deletions}
 	what := fmt.Sprintf("broker %d cannot be removed", id)
 	if s.Quorum != nil {
 		for _, v := range s.Quorum.Voters {
@@ -51,8 +53,9 @@ func planRemoval(s *ops.State, id int32, earlier []int32) (removePlan, error) {
 	if b == nil && !plan.Votes && s.Quorum != nil { // a node that has joined, and has stopped before it registered
 		plan.directory = s.Quorum.Observers[id]
 	}
-	// With ZooKeeper, a stopped broker appears only in the replica lists of partitions.
-	if b == nil && !plan.Votes && !plan.drained && plan.directory == [16]byte{} {
+	// With ZooKeeper, a stopped broker appears only in the replica lists of partitions, and in the deletions that wait for it.
+	isKnown := b != nil || plan.Votes || plan.drained || plan.directory != [16]byte{} || deletions > 0
+	if !isKnown {
 		return plan, planning.UnknownBroker(s, id)
 	}
 	if b != nil {
@@ -80,7 +83,7 @@ func clusterRemoveCommand() *command {
 	return &command{
 		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
 		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\n" +
-			"unregistered, and the node remains a voter.",
+			"unregistered, and the node remains a voter. On ZooKeeper, deletions of topics then no longer wait for the broker.",
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
@@ -116,9 +119,19 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 		if err != nil {
 			return false, err
 		}
-		plan, err := planRemoval(s, id, earlier)
+		var deletions int
+		var controller kmsg.Requestor
+		if isOnZooKeeper := s.Quorum == nil; isOnZooKeeper && !s.IsLive(id) {
+			if deletions, controller, err = a.WaitingDeletions(ctx, id); err != nil {
+				return false, err
+			}
+		}
+		plan, err := planRemoval(s, id, earlier, deletions)
 		if err == nil {
 			err = a.checkRemoval(ctx, &plan)
+		}
+		if err == nil && execute && deletions > 0 {
+			err = endDeletionWaits(ctx, controller, &plan)
 		}
 		if err == nil && execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
@@ -148,6 +161,13 @@ func (p *removePlan) writeTo(w io.Writer) error {
 	if p.Registered || (!p.Votes && (p.drained || p.directory != [16]byte{})) {
 		fmt.Fprintf(w, broker, p.Broker)
 	}
+	if p.Deletions > 0 {
+		verb := "would no longer wait"
+		if p.Done {
+			verb = "no longer waits"
+		}
+		fmt.Fprintf(w, "the deletion of %s %s for broker %d\n", ops.FormatCount(p.Deletions, "topic"), verb, p.Broker)
+	}
 	switch {
 	case p.KeepsVote:
 		fmt.Fprintf(w, "node %d stays in the metadata quorum: its controller runs\n", p.Broker)
@@ -174,12 +194,27 @@ func (a *admin) checkRemoval(ctx context.Context, p *removePlan) error {
 	if p.Registered && a.isResponding(ctx, p.address) {
 		return &session.Failure{What: fmt.Sprintf("broker %d cannot be removed", p.Broker), Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}
+	if p.Registered && p.Deletions > 0 { // it does not respond, and the controller waits for it until its session has expired
+		return &session.Failure{What: fmt.Sprintf("broker %d cannot be removed", p.Broker), Why: "it is still registered in ZooKeeper",
+			Advice: "Stop it, and wait for its session to expire.", RequestErr: errRuns}
+	}
 	if p.Votes && p.directory == [16]byte{} {
 		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker),
 			Why:    "the voters of this cluster are fixed by controller.quorum.voters",
 			Advice: "Remove it from there on every controller, and restart them one by one."}
 	}
 	return nil
+}
+
+// endDeletionWaits lets the deletions of topics on ZooKeeper go on without the broker.
+func endDeletionWaits(ctx context.Context, controller kmsg.Requestor, p *removePlan) error {
+	req := kmsg.NewPtrUnregisterBrokerRequest()
+	req.BrokerID = p.Broker
+	resp, err := req.RequestWith(ctx, controller)
+	if err != nil {
+		return session.WrapFailure(err, "cannot unregister broker %d", p.Broker)
+	}
+	return ops.ResponseError(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker)
 }
 
 // removeVoterAndBroker removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure

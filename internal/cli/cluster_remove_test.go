@@ -8,7 +8,7 @@ import (
 
 func TestDryRunCountsEarlierRemovals(t *testing.T) {
 	s := &ops.State{Quorum: &ops.Quorum{Leader: 1, Voters: []ops.Voter{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}, {ID: 5}}}}
-	if plan, err := planRemoval(s, 5, []int32{4}); err != nil || plan.VotersLeft != 3 {
+	if plan, err := planRemoval(s, 5, []int32{4}, 0); err != nil || plan.VotersLeft != 3 {
 		t.Errorf("%d voters are left, want 3 (%v)", plan.VotersLeft, err)
 	}
 }
@@ -16,10 +16,10 @@ func TestDryRunCountsEarlierRemovals(t *testing.T) {
 // A node that starts without the cluster's key joins and exits. It holds up rotations until it is removed.
 func TestObserverThatNeverRegisteredCanBeRemoved(t *testing.T) {
 	s := &ops.State{Quorum: &ops.Quorum{Leader: 1, Voters: []ops.Voter{{ID: 1}}, Observers: map[int32][16]byte{6: {6}}}}
-	if plan, err := planRemoval(s, 6, nil); err != nil || plan.directory != [16]byte{6} {
+	if plan, err := planRemoval(s, 6, nil, 0); err != nil || plan.directory != [16]byte{6} {
 		t.Errorf("%+v, %v", plan, err)
 	}
-	if _, err := planRemoval(s, 7, nil); err == nil {
+	if _, err := planRemoval(s, 7, nil, 0); err == nil {
 		t.Error("an unknown node is removed")
 	}
 }

@@ -15,6 +15,7 @@ func (n *Node) registerMethods(mux *adminapi.Mux) {
 	adminapi.Handle(mux, adminapi.SecurityFacts, n.securityFacts)
 	adminapi.Handle(mux, adminapi.CheckNames, n.checkNames)
 	adminapi.Handle(mux, adminapi.UnappliedBrokers, n.unappliedBrokers)
+	adminapi.Handle(mux, adminapi.WaitingDeletions, n.waitingDeletions)
 	adminapi.Handle(mux, adminapi.KeyStatus, n.keyStatus)
 	adminapi.Handle(mux, adminapi.RotateOperatorKey,
 		func(ctx context.Context, _ adminapi.Filter, in adminapi.OperatorKeyRotation) (adminapi.None, error) {
@@ -24,6 +25,16 @@ func (n *Node) registerMethods(mux *adminapi.Mux) {
 		func(ctx context.Context, _ adminapi.Filter, in adminapi.TopicKeyRotation) (adminapi.None, error) {
 			return adminapi.None{}, n.rotateKey(ctx, metadata.KeyRotation{Topic: in.Topic, ValidateOnly: in.ValidateOnly})
 		})
+}
+
+func (n *Node) waitingDeletions(context.Context, adminapi.Filter, adminapi.None) (map[int32]int, error) {
+	counts := map[int32]int{}
+	if store := n.znodes(); store != nil {
+		for id, b := range store.ZooKeeperStatus().AwaitedBrokers {
+			counts[id] = len(b.Topics)
+		}
+	}
+	return counts, nil
 }
 
 func (n *Node) keyStatus(ctx context.Context, _ adminapi.Filter, _ adminapi.None) (metadata.KeyStatus, error) {

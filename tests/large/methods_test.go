@@ -94,6 +94,7 @@ func (c *fixture) calls() []call {
 		paged(adminapi.Notices, incident.Subject{Topic: c.topics.name(0)}),
 		single(adminapi.CheckNextStart, none),
 		single(adminapi.CanTakeOver, none),
+		single(adminapi.WaitingDeletions, none),
 		single(adminapi.UnappliedBrokers, none),
 		single(adminapi.Latency, none, times(`"windowMs"`, brokerCount)),
 		single(adminapi.HiddenSettings, none),

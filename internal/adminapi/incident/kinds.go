@@ -39,6 +39,7 @@ const (
 	KindConnections     Kind = "connections"
 	KindLDAP            Kind = "ldap"
 	KindUnreadable      Kind = "unreadable"
+	KindDeletion        Kind = "deletion"
 	KindFormerZooKeeper Kind = "former-zookeeper"
 	KindMirror          Kind = "mirror"
 	KindRemote          Kind = "remote"
@@ -211,6 +212,9 @@ var table = []Row{
 	{Kind: KindUnreadable, Severity: Warning,
 		Meaning: "Znodes with ACLs, users or quotas cannot be read.",
 		Guide:   "guides/zookeeper.md#limits-and-damaged-znodes"},
+	{Kind: KindDeletion, Severity: Warning, NamesBroker: true, LogAfter: restartTime,
+		Meaning: "On ZooKeeper, the deletion of a topic waits for a broker, so no topic with that name can be created.",
+		Guide:   "guides/zookeeper.md#delete-a-topic-while-a-broker-is-down"},
 	{Kind: KindFormerZooKeeper, Severity: Warning,
 		Meaning: "A program has changed the metadata in ZooKeeper after the cluster has left it."},
 	{Kind: KindMirror, Severity: Warning, Page: "/mirrors",

@@ -207,6 +207,9 @@ var testsOfAdvice = map[string]string{
 	// It needs ZooKeeper. TestOpenZnodesAreReportedAndProtected in tests/compat/zookeeper runs it.
 	"ProtectZnodesAdvice: security protect-znodes": "",
 
+	// It needs ZooKeeper. TestDeletionThatWaitsForABrokerIsReportedAndEnded in tests/compat/zookeeper runs it.
+	"checkDeletions: cluster remove": "",
+
 	// A half-broken node needs root. Each case in tests/faults/gray runs this command at another broker.
 	"checkQuorum: cluster status": "",
 }

@@ -24,6 +24,7 @@ func (w *Watch) checkLocalState(now time.Time) []incident.Incident {
 		w.markAsThisBroker(w.checkClosedListeners(), w.checkLosses()), w.checkInternalCleanup(),
 		w.markAsThisBroker(w.checkReplicaCount(), w.checkLastingPools(), w.checkBatchSize()),
 		w.markAsThisBroker(w.checkGivenUp(), w.checkDeadLetters(), w.checkDirectories(), w.checkSoleCopies(), w.checkProducers()), w.checkClientRacks())
+	found = append(found, w.checkDeletions(now)...)
 	if w.Services != nil {
 		found = append(found, w.Services()...)
 	}

@@ -1,6 +1,14 @@
 package health
 
-import "github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
 
 // ProtectZnodesAdvice says what to do about open znodes.
 const ProtectZnodesAdvice = "give all brokers a login to ZooKeeper, then zookeeper.set.acl=true, " +
@@ -29,4 +37,37 @@ func (w *Watch) checkOpenZnodes() []incident.Incident {
 	return []incident.Incident{{Kind: incident.KindOpenZnodes,
 		Headline: "The metadata is not protected, because " + open,
 		Advice:   ProtectZnodesAdvice}}
+}
+
+const (
+	// deletionTime is how long a running broker may take to delete its replicas of a topic.
+	deletionTime = 30 * time.Second
+	// maxNamedDeletions is how many topics an incident names.
+	maxNamedDeletions = 5
+)
+
+// checkDeletions finds the brokers for which deletions of topics wait. Only the controller knows them.
+func (w *Watch) checkDeletions(now time.Time) (found []incident.Incident) {
+	store, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore)
+	if !ok {
+		return nil
+	}
+	for id, b := range store.ZooKeeperStatus().AwaitedBrokers {
+		advice := fmt.Sprintf("start broker %d; if it will not return, `barnabas cluster remove %d --execute` ends the wait", id, id)
+		if store.Image().Broker(id) != nil {
+			if now.Sub(b.Since) < deletionTime {
+				continue
+			}
+			advice = fmt.Sprintf("broker %d runs, but does not confirm the deletion; its log and that of broker %d say why", id, w.NodeID)
+		}
+		named := b.Topics[:min(len(b.Topics), maxNamedDeletions)]
+		i := incident.Incident{Kind: incident.KindDeletion, Key: fmt.Sprint(id), Broker: &id, Since: b.Since, Advice: advice,
+			Headline: fmt.Sprintf("The deletion of %s waits for broker %d", incident.Count(len(b.Topics), "topic", "topics"), id),
+			Detail:   "no new topic can have the name " + strings.Join(named, " or ")}
+		for _, topic := range named {
+			i.Names = append(i.Names, acl.Topic(topic))
+		}
+		found = append(found, i)
+	}
+	return found
 }
