@@ -46,8 +46,8 @@ func parseSubscription(metadata []byte) (memberSubscription, error) {
 	return s, r.Err()
 }
 
-// parseAssignment decodes the assignment that the leader of a classic consumer group has computed for a member. Only custom
-// assignors add user data.
+// parseAssignment decodes the assignment that the leader of a classic consumer group has computed for a member. Custom
+// assignors may add user data; see also cooperativeStickyAssignor.
 func parseAssignment(b []byte) (partitions []partitionKey, userData []byte, err error) {
 	if len(b) == 0 {
 		return nil, nil, nil

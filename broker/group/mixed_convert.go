@@ -98,6 +98,11 @@ func (g *group) clearClassicState() {
 	g.newMemberAdded = false
 }
 
+// cooperativeStickyAssignor is built into the clients. In librdkafka, it copies a member's former partitions into the user data of
+// the assignment. The member does not need them, so that user data does not prevent an upgrade. Otherwise each member that is
+// restarted with the consumer protocol would end with a fatal error.
+const cooperativeStickyAssignor = "cooperative-sticky"
+
 // convertClassicMember adds a member of the classic group to the new consumer group, with the partitions that it was last assigned.
 // It returns "" on success, and otherwise the reason why the member cannot be converted.
 func (c *core) convertClassicMember(cg *consumerGroup, g *group, m *member) (why string) {
@@ -113,7 +118,7 @@ func (c *core) convertClassicMember(cg *consumerGroup, g *group, m *member) (why
 	switch {
 	case err != nil:
 		return "the assignment of a member cannot be read"
-	case len(userData) > 0:
+	case len(userData) > 0 && g.protocol != cooperativeStickyAssignor:
 		return "it has a custom assignor, whose user data would be lost"
 	case m.assignment == nil:
 		has = s.owned // the member has no assignment from a rebalance yet

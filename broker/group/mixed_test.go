@@ -431,6 +431,32 @@ func TestSyncThatMeetsTheUpgradeIsRepeated(t *testing.T) {
 	}
 }
 
+// The assignor cooperative-sticky of librdkafka copies each member's former partitions into the user data of its assignment.
+func TestUserDataPreventsOnlyTheUpgradeOfACustomAssignor(t *testing.T) {
+	for assignor, want := range map[string]bool{"cooperative-sticky": true, "custom": false} {
+		s := newConsumers(t, map[string]int32{"a": 2})
+		join := kmsg.NewPtrJoinGroupRequest()
+		join.Version, join.Group, join.InstanceID, join.ProtocolType = 9, "g", ptr("old"), consumerProtocolType
+		join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = 45_000, 60_000
+		join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: assignor, Metadata: subscription("a")}}
+		var joined kmsg.JoinGroupResponse
+		s.step(joinEvent{req: join, topics: s.topics, done: func(r *kmsg.JoinGroupResponse) { joined = *r }})
+		assignment := kmsg.ConsumerMemberAssignment{UserData: []byte("former partitions"),
+			Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{0, 1}}}}
+		sync := &kmsg.SyncGroupRequest{Version: 3, Group: "g", MemberID: joined.MemberID, Generation: joined.Generation, InstanceID: join.InstanceID,
+			GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberID: joined.MemberID, MemberAssignment: assignment.AppendTo(nil)}}}
+		s.step(syncEvent{req: sync, done: func(*kmsg.SyncGroupResponse) {}})
+
+		s.beat(&client{id: "new", names: []string{"a"}})
+		upgraded := s.core.groups["g"].consumer
+		if (upgraded != nil) != want {
+			t.Errorf("%s: the group is upgraded: %t", assignor, upgraded != nil)
+		} else if want && len(upgraded.members[joined.MemberID].assigned) != 2 {
+			t.Errorf("%s: the classic member has lost partitions that it still reads", assignor)
+		}
+	}
+}
+
 // commitClassic commits an offset as a classic member does.
 func (s *consumers) commitClassic(m *classicClient) protocol.ErrorCode {
 	offsets := []partitionOffset{{partition: partitionKey{"a", 0}, offset: offsetAndMetadata{offset: 5, expireTimestampMs: -1}}}
