@@ -44,6 +44,36 @@ func TestTheBrokerOfALostControllerIsFencedInTime(t *testing.T) {
 	}
 }
 
+func TestPartitionsAddedDuringAReassignmentGetTheIntendedReplicas(t *testing.T) {
+	id := protocol.NewUUID()
+	moving := &metadata.Partition{Replicas: []int32{1, 3, 2}, ISR: []int32{1, 2}, Adding: []int32{3}, Removing: []int32{2}, Leader: 1}
+	records := []metadata.Record{&metadata.TopicRecord{Name: "t", ID: id}, &metadata.PartitionsRecord{TopicID: id, Partitions: []*metadata.Partition{moving}}}
+	for broker := int32(1); broker <= 3; broker++ {
+		records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: broker, Epoch: 1}})
+	}
+	image := imageAfter(metadata.EmptyImage(), records)
+	for _, tt := range []struct {
+		assignments [][]int32
+		want        int // replicas; 0 if the request is rejected
+	}{
+		{nil, 2},
+		{[][]int32{{2, 3}, {3, 1}}, 2},
+		{[][]int32{{1, 2, 3}, {2, 3, 1}}, 3}, // what Apache Kafka demands
+		{[][]int32{{1, 2, 3}, {2, 3}}, 0},
+		{[][]int32{{1}, {2}}, 0},
+	} {
+		grow := metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "t", Count: 3, Assignments: tt.assignments}}}
+		records, results := New(Options{}).CreatePartitions(image, grow)
+		got := 0
+		if results[0].Err == nil {
+			got = len(imageAfter(image, records).Topic("t").Partitions[2].Replicas)
+		}
+		if got != tt.want {
+			t.Errorf("%v: %d replicas, %v", tt.assignments, got, results[0].Err)
+		}
+	}
+}
+
 // A broker that stops sends heartbeats from two places, so one that does not ask for the shutdown may come last.
 func TestABrokerThatMayStopIsNotLetInAgain(t *testing.T) {
 	for _, fenced := range []bool{false, true} {

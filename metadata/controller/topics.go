@@ -449,6 +449,18 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 	return records, results
 }
 
+// replicationFactorOfAdded returns how many replicas each partition needs that is added to a topic with this first partition.
+//
+// During a reassignment, that partition has both its old and its new replicas, and only the new ones count. Apache Kafka counts
+// both, and demands that number of a manual assignment. So an assignment with that number is accepted too.
+func replicationFactorOfAdded(first *metadata.Partition, assignments [][]int32) int {
+	target := len(without(first.Replicas, first.Removing))
+	if target == 0 || (len(assignments) > 0 && len(assignments[0]) == len(first.Replicas)) {
+		return len(first.Replicas)
+	}
+	return target
+}
+
 func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (*metadata.PartitionsRecord, error) {
 	topic := k.m.Topic(t.Topic)
 	if topic == nil {
@@ -470,7 +482,7 @@ func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (*metadata.Partiti
 	case additional > k.room:
 		return nil, errTooLarge
 	}
-	replicationFactor := len(topic.Partitions[0].Replicas)
+	replicationFactor := replicationFactorOfAdded(topic.Partitions[0], t.Assignments)
 	if err := k.tenants.CheckPartitions(t.Topic, additional, replicationFactor); err != nil {
 		return nil, err
 	}
