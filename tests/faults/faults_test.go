@@ -41,13 +41,15 @@ const (
 	encrypted                        // Options.Encrypted
 	tiered                           // Options.Tiering
 	ourControllers                   // neither ZooKeeper nor any node of Apache Kafka
+	ensemble                         // three servers of ZooKeeper or more
+	kerberos                         // scenario.secure
 )
 
 func (n needs) String() string {
 	var names []string
 	for i, name := range []string{"Options.Machines", "Options.ZooKeeper", "three brokers", "only brokers of Barnabas",
 		"three controllers", "Options.Encrypted", "Options.Tiering",
-		"only controllers and brokers of Barnabas"} {
+		"only controllers and brokers of Barnabas", "three servers of ZooKeeper", "Kerberos"} {
 		if n&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -402,6 +404,27 @@ var faults = []fault{
 			}
 			return r.c.StartZooKeeper, nil
 		}},
+	{name: "cutOffController", what: "the controller's session with ZooKeeper expires, and clients and brokers still reach it",
+		needs: zookeeper | others, onlyByName: true, least: cluster.SessionTimeout, most: 2 * cluster.SessionTimeout, start: cutOffController},
+	{name: "killZooKeeperLeader", what: "kill -9 of the leader of the ensemble, so that another server leads",
+		needs: ensemble, least: time.Second, most: 2 * cluster.SessionTimeout, start: harmZooKeeper(theLeader, killServer)},
+	{name: "freezeZooKeeperLeader", what: "SIGSTOP of the leader of the ensemble; after 20 s another server leads",
+		needs: ensemble, least: 5 * time.Second, most: 40 * time.Second, start: harmZooKeeper(theLeader, freezeServer)},
+	{name: "freezeZooKeeperFollower", what: "SIGSTOP of another server, which still accepts connections",
+		needs: ensemble, least: 5 * time.Second, most: 30 * time.Second, start: harmZooKeeper(aFollower, freezeServer)},
+	{name: "killZooKeeperQuorum", what: "kill -9 of a majority of the servers",
+		needs: ensemble, least: time.Second, most: 3 * cluster.SessionTimeout, start: harmZooKeeper(aMajority, killServer)},
+	{name: "freezeZooKeeperQuorum", what: "SIGSTOP of a majority of the servers",
+		needs: ensemble, least: 5 * time.Second, most: 3 * cluster.SessionTimeout, start: harmZooKeeper(aMajority, freezeServer)},
+
+	// Kerberos. The longer outages outlast all tickets.
+	{name: "killKDC", what: "kill -9 of the KDC", needs: kerberos, least: 5 * time.Second, most: 2 * ticketLifetime, start: killKDC},
+	{name: "freezeKDC", what: "SIGSTOP of the KDC, which still accepts connections",
+		needs: kerberos, least: 5 * time.Second, most: 2 * ticketLifetime, start: freezeKDC},
+	{name: "reconnectWithoutKDC", what: "the KDC is offline until all tickets have expired, and then the leader of the ensemble is killed",
+		needs: kerberos | ensemble, least: time.Second, most: 3 * cluster.SessionTimeout, start: reconnectWithoutKDC},
+	{name: "replaceZooKeeperKeys", what: "ZooKeeper and the brokers' login there get new keys, and then the leader of the ensemble is killed",
+		needs: kerberos | ensemble, least: time.Second, most: cluster.SessionTimeout, start: replaceZooKeeperKeys},
 }
 
 // replicas matches the directories of all partitions but those of internal topics.

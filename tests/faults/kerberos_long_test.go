@@ -83,14 +83,9 @@ func TestKerberosTicketsForOldKeysAreReplaced(t *testing.T) {
 // startKerberosCluster starts brokers whose sessions with each other are short, so that they need tickets all the time. The clients
 // have a password.
 func startKerberosCluster(t *testing.T, kdc *kerberostest.KDC) *cluster.Cluster {
-	module := func(principal string) string {
-		kdc.AddService(principal, "+requires_preauth")
-		return fmt.Sprintf("com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=%q principal=%q",
-			kdc.KeytabPath(principal), principal+"@"+kerberostest.Realm)
-	}
 	l, jaas := &leaving{t: t}, filepath.Join(kdc.Dir, "jaas.conf")
 	l.must(os.WriteFile(jaas, fmt.Appendf(nil, "KafkaServer { %s; }; Client { %s; }; Server { %s isInitiator=false; };",
-		module("kafka/localhost"), module("znodes"), module("zookeeper/localhost")), 0o600))
+		kdc.LoginModule("kafka/localhost"), kdc.LoginModule("znodes"), kdc.LoginModule("zookeeper/localhost")), 0o600))
 	jvm := []string{"-Djava.security.krb5.conf=" + kdc.Conf(), "-Djava.security.auth.login.config=" + jaas}
 	t.Setenv("KAFKA_OPTS", strings.Join(jvm, " "))
 	c := cluster.NewForTest(t, cluster.Options{Dir: workdir.New(t), Brokers: 3, Faults: true, ZooKeeper: true, ZooKeeperRoot: "/kafka", ZooKeeperJVM: jvm,

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/kerberostest"
 	"github.com/barnabas-broker/barnabas/tests/faults/internal/ledger"
 	"github.com/barnabas-broker/barnabas/tests/internal/cluster"
 )
@@ -23,6 +24,8 @@ type run struct {
 	probes       *ledger.Probes       // one of them, or nil
 	transactions *ledger.Transactions // the same
 	reads        *ledger.Reads        // the same
+	revocations  *ledger.Revocations  // the same
+	kdc          *kerberostest.KDC    // nil unless the scenario is secure
 	counts       map[string]int       // of faults, by name
 	waits        []stepWait
 	health       healthWatch
@@ -99,6 +102,9 @@ func (r *run) cycle(n int) error {
 	if !f.sparesBroker {
 		r.health.harm(node.ID)
 	}
+	if r.revocations != nil {
+		r.revocations.BeginFault()
+	}
 	began := time.Now()
 	heal, err := f.start(r, node)
 	if err == nil && heal != nil {
@@ -108,6 +114,9 @@ func (r *run) cycle(n int) error {
 		return fmt.Errorf("%s of broker %d: %w", f.name, node.ID, err)
 	}
 	over := time.Now()
+	if r.revocations != nil {
+		r.revocations.EndFault()
+	}
 	r.health.harm(fencing.restarted()...)
 	r.health.heal(over)
 	if err := r.waitForProgress(); err != nil {

@@ -37,6 +37,7 @@ type scenario struct {
 	protocol   string   // group protocol of Kafka Streams: "classic" by default, or "streams"
 	leaderAcks bool     // acks=1, which is safe only where no leader loses its log or is replaced by force
 	compresses bool     // the brokers are in three racks, and the compression between them is switched on and off
+	secure     bool     // TLS, Kerberos and ACLs on ZooKeeper; see startSecureCluster
 
 	// Planned steps take the place of faults.
 	replace     bool          // brokers of Apache Kafka are replaced by ours, one after the other, and back, twice
@@ -166,7 +167,12 @@ func (s *scenario) test(t *testing.T) {
 	t.Logf("%d kinds of faults, -seed %d, directory %s", len(chosen), seed, s.Dir)
 	random := rand.New(rand.NewSource(seed))
 	s.Random = rand.New(rand.NewSource(random.Int63()))
-	r := &run{scenario: s, c: cluster.Start(t, s.Options), faults: chosen, counts: map[string]int{}}
+	r := &run{scenario: s, faults: chosen, counts: map[string]int{}}
+	if s.secure {
+		r.c, r.kdc = startSecureCluster(t, s.Options)
+	} else {
+		r.c = cluster.Start(t, s.Options)
+	}
 	if err := r.addLedgers(random); err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +269,7 @@ func (s *scenario) offers() (has needs) {
 	for need, there := range map[needs]bool{
 		ourControllers: !s.ZooKeeper && !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache) && !s.ControllerKind.IsApache(),
 		machines:       s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3, controllers: s.Controllers >= 3,
-		encrypted: s.Encrypted, tiered: s.Tiering > 0,
+		encrypted: s.Encrypted, tiered: s.Tiering > 0, ensemble: s.ZooKeeperServers >= 3, kerberos: s.secure,
 		onlyOurs: !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache),
 	} {
 		if there {
@@ -298,6 +304,12 @@ func (r *run) addLedgers(random *rand.Rand) error {
 		case "reads":
 			r.reads = ledger.NewReads(r.c, own)
 			r.ledgers = append(r.ledgers, r.reads)
+		case "revocations":
+			if !r.secure {
+				return errors.New("the ledger revocations needs the secure setup")
+			}
+			r.revocations = ledger.NewRevocations(r.c, metricsAddress)
+			r.ledgers = append(r.ledgers, r.revocations)
 		case "input":
 			r.ledgers = append(r.ledgers, input)
 		case "copies":

@@ -15,6 +15,9 @@ var (
 	crashes         = []string{"kill", "tear"}
 	kills           = []string{"kill", "killTwo", "freeze"}
 	zooKeeperFaults = []string{"kill", "killTwo", "freeze", "stop", "pause", "deposeController", "cutOff", "loseZooKeeper"}
+	secureFaults    = slices.Concat(zooKeeperFaults, []string{"killController", "cutOffController", "killZooKeeperServer", "killZooKeeperLeader",
+		"freezeZooKeeperLeader", "freezeZooKeeperFollower", "killZooKeeperQuorum", "freezeZooKeeperQuorum",
+		"killKDC", "freezeKDC", "reconnectWithoutKDC", "replaceZooKeeperKeys"})
 
 	leaderLoad = []string{"records", "probes"}
 	tieredLoad = []string{"records", "compacted", "offsets", "transactions"}
@@ -88,6 +91,9 @@ var zooKeeperScenarios = []scenario{
 	{name: "closed", Options: cluster.Options{ZooKeeper: true, ZooKeeperServers: 3, Closed: true},
 		victim: "turn", only: append([]string{"killZooKeeperServer"}, zooKeeperFaults...), rate: 20, length: length{duration: time.Hour},
 		ledgers: []string{"input", "records", "compacted", "offsets", "created", "probes", "transactions", "copies", "members", "shares"}},
+	{name: "secure", Options: cluster.Options{ZooKeeper: true, ZooKeeperServers: 3, Paced: true}, secure: true,
+		only: secureFaults, rate: 10, length: length{duration: time.Hour},
+		ledgers: []string{"input", "records", "offsets", "transactions", "copies", "revocations"}},
 	{name: "replace", Options: cluster.Options{ZooKeeper: true}, replace: true},
 }
 

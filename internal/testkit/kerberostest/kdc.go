@@ -78,6 +78,9 @@ func (k *KDC) Stop() {
 	k.process.Wait()
 }
 
+// Signal sends a signal to the KDC, such as SIGSTOP.
+func (k *KDC) Signal(s os.Signal) error { return k.process.Process.Signal(s) }
+
 // Count returns how often the KDC has logged a text, such as AS_REQ.
 func (k *KDC) Count(text string) int {
 	log, _ := os.ReadFile(k.path("kdc.log"))
@@ -150,6 +153,15 @@ func (k *KDC) AddService(principal string, options ...string) []byte {
 	k.t.Helper()
 	k.Run("kadmin.local", "-r", Realm, "-q", fmt.Sprintf("addprinc -randkey %s %s", strings.Join(options, " "), principal))
 	return k.Keytab(principal)
+}
+
+// LoginModule adds a principal that needs preauthentication, and returns the JAAS entry that logs in with its key table. The
+// entry lacks the final semicolon, so that options can follow.
+func (k *KDC) LoginModule(principal string) string {
+	k.t.Helper()
+	k.AddService(principal, "+requires_preauth")
+	return fmt.Sprintf("com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=%q principal=%q",
+		k.KeytabPath(principal), principal+"@"+Realm)
 }
 
 // KeytabPath returns the file that AddService and Keytab write.

@@ -14,6 +14,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -68,6 +69,12 @@ type Options struct {
 	// Configure, if not nil, has the last word on a node's options: at its first start, and when it is replaced. It runs on
 	// the goroutine that starts the nodes, in their order.
 	Configure func(*Node, *peers.BrokerOptions) error
+
+	// TLS, if not nil, is for the connections of clients to the brokers, and of this package to ZooKeeper. It needs a ServerName.
+	// The caller configures the servers for it.
+	TLS *tls.Config
+	// Paced has the loads pause between their transactions and commits; see [Cluster.Pace].
+	Paced bool
 
 	// Faults gives the nodes small segments, short timeouts and small JVMs, and enables the faults of ZooKeeper.
 	Faults      bool
@@ -328,7 +335,7 @@ func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
 		more = slices.Concat(c.Login(name), more)
 	}
 	return slices.Concat([]kgo.Opt{
-		kgo.SeedBrokers(c.Addresses()...), kgo.Dialer(c.Connections.Dial), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.SeedBrokers(c.Addresses()...), c.Dialer(&c.Connections), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.WithContext(c.ctx),
 		// A client leaves a frozen broker soon.
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(2 * time.Second),

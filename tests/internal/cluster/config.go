@@ -60,7 +60,7 @@ func (n *Node) brokerOptions() (peers.BrokerOptions, error) {
 func (n *Node) addZooKeeper(config map[string]string) {
 	address := n.cluster.ZooKeeperAddress()
 	if n.link != nil {
-		address = n.link.Addr().String()
+		address = n.link.addresses()
 	}
 	config["broker.id"] = fmt.Sprint(n.ID)
 	config["zookeeper.connect"] = address + n.cluster.ZooKeeperRoot

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
@@ -15,6 +16,25 @@ type Connections struct {
 	mu      sync.Mutex
 	open    map[*net.TCPConn]struct{}
 	crashed bool
+}
+
+// Dialer returns the option with which a client adds its connections to connections, and uses Options.TLS.
+func (c *Cluster) Dialer(connections *Connections) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := connections.Dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return c.withTLS(conn), nil
+	})
+}
+
+// withTLS adds Options.TLS to a new connection. The handshake is part of its first read or write.
+func (c *Cluster) withTLS(conn net.Conn) net.Conn {
+	if c.TLS == nil {
+		return conn
+	}
+	return tls.Client(conn, c.TLS)
 }
 
 // Dial connects a client.

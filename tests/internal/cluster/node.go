@@ -76,7 +76,7 @@ func (c *Cluster) addNode() (*Node, error) {
 		n.Disks = append(n.Disks, d)
 	}
 	if c.ZooKeeper && (c.Faults || c.Machines) {
-		if n.link, err = c.ensemble.newLink(n.ID, c.Machines); err != nil {
+		if n.link, err = c.ensemble.newLink(c.Machines); err != nil {
 			return nil, err
 		}
 	}
@@ -153,7 +153,7 @@ func (n *Node) close() {
 		d.Unmount()
 	}
 	if n.link != nil {
-		n.link.Close()
+		n.link.close()
 	}
 	n.releasePorts()
 }

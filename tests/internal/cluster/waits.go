@@ -47,10 +47,10 @@ type note struct {
 	text string
 }
 
-// Pace pauses a client that would else repeat its work as fast as it can, if Planned or Tiering is set. Such a client uses up
-// the CPUs that all nodes share. The waits would then be those for a CPU, whatever the brokers do.
+// Pace pauses a client that would else repeat its work as fast as it can, if Paced, Planned or Tiering is set. Such a client
+// uses up the CPUs that all nodes share. The waits would then be those for a CPU, whatever the brokers do.
 func (c *Cluster) Pace() {
-	if c.Planned || c.Store != nil {
+	if c.Paced || c.Planned || c.Store != nil {
 		time.Sleep(pace)
 	}
 }

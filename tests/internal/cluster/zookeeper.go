@@ -34,12 +34,20 @@ func (c *Cluster) startEnsemble() (*ensemble, error) {
 	if !c.Faults {
 		return &ensemble{Ensemble: servers}, nil
 	}
-	conn, _, err := zk.Connect(strings.Split(servers.Connect(), ","), 10*time.Second, zk.WithLogger(silent{}))
+	conn, _, err := zk.Connect(strings.Split(servers.Connect(), ","), 10*time.Second, zk.WithLogger(silent{}), zk.WithDialer(c.dialZooKeeper))
 	if err != nil {
 		servers.Close()
 		return nil, err
 	}
 	return &ensemble{Ensemble: servers, conn: conn}, nil
+}
+
+func (c *Cluster) dialZooKeeper(network, address string, timeout time.Duration) (net.Conn, error) {
+	conn, err := net.DialTimeout(network, address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return c.withTLS(conn), nil
 }
 
 func (e *ensemble) close() {
@@ -64,7 +72,7 @@ func (e *ensemble) waitForEnd(c *Cluster, broker int32) error {
 // DeposeController ends the time of whichever broker is the controller. It hears so from ZooKeeper, and goes on as a broker.
 func (c *Cluster) DeposeController() error {
 	return c.WaitFor("ZooKeeper to delete /controller", func(context.Context) error {
-		if err := c.ensemble.conn.Delete("/controller", -1); !errors.Is(err, zk.ErrNoNode) {
+		if err := c.ensemble.conn.Delete(c.ZooKeeperRoot+"/controller", -1); !errors.Is(err, zk.ErrNoNode) {
 			return err
 		}
 		return nil
@@ -99,6 +107,44 @@ func (c *Cluster) KillZooKeeperServer() (start func() error) {
 	return server.Start
 }
 
+// ZooKeeperServersByRole waits until all servers are in the quorum. It returns them with the leader first.
+func (c *Cluster) ZooKeeperServersByRole() (servers []*peers.ZooKeeper, err error) {
+	err = c.WaitFor("all servers of ZooKeeper to be in the quorum", func(context.Context) error {
+		var leaders, followers []*peers.ZooKeeper
+		for _, server := range c.ensemble.Servers {
+			switch status, err := c.askZooKeeperStatus(server); {
+			case strings.Contains(status, "Mode: leader"):
+				leaders = append(leaders, server)
+			case strings.Contains(status, "Mode: follower"):
+				followers = append(followers, server)
+			default:
+				return errors.Join(fmt.Errorf("%s responds %q", server.Addr, status), err)
+			}
+		}
+		if len(leaders) != 1 {
+			return fmt.Errorf("%d servers lead", len(leaders))
+		}
+		servers = append(leaders, followers...)
+		return nil
+	})
+	return servers, err
+}
+
+// askZooKeeperStatus returns the response to the four-letter command srvr.
+func (c *Cluster) askZooKeeperStatus(server *peers.ZooKeeper) (string, error) {
+	conn, err := c.dialZooKeeper("tcp", server.Addr, 3*time.Second)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	if _, err := io.WriteString(conn, "srvr"); err != nil {
+		return "", err
+	}
+	status, err := io.ReadAll(conn)
+	return string(status), err
+}
+
 // closeToApache closes a running cluster if it has Options.Closed.
 func (c *Cluster) closeToApache() error {
 	if !c.Closed || !c.ZooKeeper {
@@ -121,30 +167,49 @@ func (n *Node) CutFromZooKeeper() (connect func()) {
 
 // link leads the connections of one node to ZooKeeper. While it is cut, connections are open and silent.
 type link struct {
-	net.Listener
-	cut sync.RWMutex // held for writing while it is
+	listeners []net.Listener // one for each server
+	cut       sync.RWMutex   // held for writing while it is
 }
 
-func (e *ensemble) newLink(node int32, machines bool) (*link, error) {
+func (e *ensemble) newLink(machines bool) (*link, error) {
 	host := "127.0.0.1"
 	if machines {
 		host = gateway
 	}
-	listener, err := net.Listen("tcp", host+":0")
-	if err != nil {
-		return nil, err
-	}
-	l := &link{Listener: listener}
-	go func() {
-		for turn := int(node); ; turn++ { // each node begins with another server
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go l.serve(conn, e.Servers[turn%len(e.Servers)].Addr)
+	l := &link{}
+	for _, server := range e.Servers {
+		listener, err := net.Listen("tcp", host+":0")
+		if err != nil {
+			l.close()
+			return nil, err
 		}
-	}()
+		l.listeners = append(l.listeners, listener)
+		go func() {
+			for {
+				conn, err := listener.Accept()
+				if err != nil {
+					return
+				}
+				go l.serve(conn, server.Addr)
+			}
+		}()
+	}
 	return l, nil
+}
+
+// addresses returns the addresses for zookeeper.connect.
+func (l *link) addresses() string {
+	var list []string
+	for _, listener := range l.listeners {
+		list = append(list, listener.Addr().String())
+	}
+	return strings.Join(list, ",")
+}
+
+func (l *link) close() {
+	for _, listener := range l.listeners {
+		listener.Close()
+	}
 }
 
 func (l *link) serve(conn net.Conn, target string) {

@@ -84,7 +84,7 @@ func (l *Copies) ReadAgain() error { return l.input.compareCopy(l.topic()) }
 func (l *Copies) member(number int, random *rand.Rand) {
 	connections := new(cluster.Connections)
 	id := fmt.Sprintf("%s-%d", l.topic(), number)
-	options := l.input.c.ClientOptions(id, kgo.Dialer(connections.Dial), kgo.TransactionalID(id), kgo.ConsumerGroup(l.topic()),
+	options := l.input.c.ClientOptions(id, l.input.c.Dialer(connections), kgo.TransactionalID(id), kgo.ConsumerGroup(l.topic()),
 		kgo.ConsumeTopics(words), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second), kgo.DefaultProduceTopic(l.topic()), kgo.ProducerLinger(0))
 	if l.protocol == "consumer" {

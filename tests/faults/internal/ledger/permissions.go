@@ -28,7 +28,8 @@ type Permissions struct {
 	gap     time.Duration
 }
 
-const grantee = "User:grantee"
+// Grantee is the principal whose ACLs the ledgers grant and revoke.
+const Grantee = "User:grantee"
 
 // NewPermissions returns the ledger.
 func NewPermissions(c *cluster.Cluster) *Permissions {
@@ -47,7 +48,7 @@ func (l *Permissions) Start() (err error) {
 		for n := 0; ctx.Err() == nil; n++ {
 			time.Sleep(100 * time.Millisecond)
 			topic, keeps := fmt.Sprint("granted-", n), n%2 == 0
-			if l.grant(ctx, n/2, topic) && (keeps || l.revoke(ctx, n/2+1, topic)) {
+			if grant(ctx, l.broker(n/2), Grantee, topic) && (keeps || revoke(ctx, l.broker(n/2+1), topic)) {
 				l.mu.Lock()
 				l.granted[topic], l.gap, l.newest = keeps, max(l.gap, time.Since(l.newest)), time.Now()
 				l.mu.Unlock()
@@ -59,18 +60,21 @@ func (l *Permissions) Start() (err error) {
 
 func (l *Permissions) broker(turn int) *kgo.Broker { return l.client.Broker(1 + turn%l.c.Brokers) }
 
-func (l *Permissions) grant(ctx context.Context, turn int, topic string) bool {
+// grant lets a principal read a topic, and reports whether the broker has acknowledged that.
+func grant(ctx context.Context, broker *kgo.Broker, principal, topic string) bool {
 	r := kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: topic,
-		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: grantee, Host: "*",
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: principal, Host: "*",
 		Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow}}}
-	response, err := r.RequestWith(ctx, l.broker(turn))
+	response, err := r.RequestWith(ctx, broker)
 	return err == nil && response.Results[0].ErrorCode == 0
 }
 
-func (l *Permissions) revoke(ctx context.Context, turn int, topic string) bool {
+// revoke deletes the ACL of Grantee for a topic, and reports whether the broker has acknowledged that.
+func revoke(ctx context.Context, broker *kgo.Broker, topic string) bool {
 	r := kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &topic,
-		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}}}
-	response, err := r.RequestWith(ctx, l.broker(turn))
+		ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: new(Grantee),
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}}}
+	response, err := r.RequestWith(ctx, broker)
 	return err == nil && response.Results[0].ErrorCode == 0
 }
 
@@ -103,7 +107,7 @@ func (l *Permissions) Finish() error {
 // ReadAgain implements Ledger.
 func (l *Permissions) ReadAgain() (err error) {
 	r := kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeTopic, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		Principal: new(grantee), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}
+		Principal: new(Grantee), Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}
 	for turn := range l.c.Brokers {
 		err = errors.Join(err, l.c.WaitFor("the acknowledged ACLs", func(ctx context.Context) error {
 			response, err := r.RequestWith(ctx, l.broker(turn))

@@ -108,7 +108,7 @@ func (l *Transactions) begin(producer int) (number int, tx *transaction) {
 
 func (l *Transactions) open(id string, timeout time.Duration, more ...kgo.Opt) (*kgo.Client, *cluster.Connections) {
 	connections := new(cluster.Connections)
-	client, err := kgo.NewClient(l.c.ClientOptions(id, append(more, kgo.Dialer(connections.Dial), kgo.TransactionalID(id), kgo.DefaultProduceTopic(transactional),
+	client, err := kgo.NewClient(l.c.ClientOptions(id, append(more, l.c.Dialer(connections), kgo.TransactionalID(id), kgo.DefaultProduceTopic(transactional),
 		kgo.TransactionTimeout(timeout), kgo.ProducerLinger(0))...)...)
 	if err != nil {
 		panic(err) // options that do not fit together
