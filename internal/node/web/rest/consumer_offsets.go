@@ -70,7 +70,7 @@ func (c *apiRequest) seek(req seekRequest) (any, error) {
 	if slices.ContainsFunc(targets, func(t seekTarget) bool { return t.value < 0 }) {
 		return nil, errorf(codeUnprocessable, "An offset must not be negative, and a timestamp not before 1970")
 	}
-	return withInstance(c, func(i *consumerInstance) (any, error) { return noContent{}, i.seek(c.Context(), targets) })
+	return withInstance(c, func(i *consumerInstance) (any, error) { return noContent{}, i.seek(c, targets) })
 }
 
 func (c *apiRequest) seekToBeginning(req partitionList) (any, error) {
@@ -85,19 +85,26 @@ func (c *apiRequest) seekToEnd(req partitionList) (any, error) {
 func (c *apiRequest) seekToEdge(partitions []topicPartition, edge int64) (any, error) {
 	return withInstance(c, func(i *consumerInstance) (any, error) {
 		if len(partitions) == 0 {
-			partitions = i.assignment()
+			partitions = i.visibleAssignment(c)
 		}
 		var targets []seekTarget
 		for _, p := range partitions {
 			targets = append(targets, seekTarget{topicPartition: p, value: edge, isLookUp: true})
 		}
-		return noContent{}, i.seek(c.Context(), targets)
+		return noContent{}, i.seek(c, targets)
 	})
 }
 
 // seek moves the consumer to all the targets, or to none.
-func (i *consumerInstance) seek(ctx context.Context, targets []seekTarget) error {
-	own, to := i.positions(), positions{}
+func (i *consumerInstance) seek(c *apiRequest, targets []seekTarget) error {
+	// The consumer's client may have the permissions of another address, or of other groups. It would commit the new positions, so
+	// the broker cannot deny them.
+	for _, t := range targets {
+		if err := c.authorizeTopicReads(t.Topic); err != nil {
+			return err
+		}
+	}
+	ctx, own, to := c.Context(), i.positions(), positions{}
 	byTime := map[int64][]protocol.TopicPartition{}
 	for _, t := range targets {
 		p := protocol.TopicPartition(t.topicPartition)
@@ -149,7 +156,11 @@ func (c *apiRequest) commitOffsets(req offsetList) (any, error) {
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {
 		// The consumer's client may have the permissions of another address, or of other groups.
-		if err := c.authorizeTopicReads(slices.Sorted(maps.Keys(offsets))...); err != nil {
+		topics := slices.Sorted(maps.Keys(offsets))
+		if req.Offsets == nil && i.reader != nil && i.reader.caller != identityOf(c.who) {
+			topics = slices.Sorted(maps.Keys(byTopic(i.positions(), unchanged)))
+		}
+		if err := c.authorizeTopicReads(topics...); err != nil {
 			return nil, err
 		}
 		switch {

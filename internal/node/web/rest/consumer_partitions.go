@@ -130,7 +130,7 @@ func (c *apiRequest) assignPartitions(req assignment) (any, error) {
 }
 
 func (c *apiRequest) assignments() (any, error) {
-	return withInstance(c, func(i *consumerInstance) (any, error) { return partitionList{i.assignment()}, nil })
+	return withInstance(c, func(i *consumerInstance) (any, error) { return partitionList{i.visibleAssignment(c)}, nil })
 }
 
 // positions returns the positions of the consumer. The caller holds i.mu.
@@ -141,11 +141,14 @@ func (i *consumerInstance) positions() positions {
 	return i.reader.positions.all()
 }
 
-// assignment returns the partitions that the consumer has, sorted. The caller holds i.mu.
-func (i *consumerInstance) assignment() []topicPartition {
+// visibleAssignment returns the partitions that the consumer has, sorted. A pattern may have matched topics for another address, or
+// for other groups, so it leaves out those that the client of this request may not describe. The caller holds i.mu.
+func (i *consumerInstance) visibleAssignment(c *apiRequest) []topicPartition {
 	list := []topicPartition{}
 	for p := range i.positions() {
-		list = append(list, topicPartition(p))
+		if c.who.MayQuietly(acl.Describe, acl.Topic(p.Topic)) {
+			list = append(list, topicPartition(p))
+		}
 	}
 	slices.SortFunc(list, func(a, b topicPartition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

@@ -48,7 +48,14 @@ func TestConsumerLendsNoTopicPermissionsToAnotherAddress(t *testing.T) {
 		}
 	}
 	alice.doFrom("10.0.0.9", "POST", instance+"/offsets", offsets, 403, "topic orders")
+	alice.doFrom("10.0.0.9", "POST", instance+"/offsets", "", 403, "topic orders")
 	wantCommitted(false)
+	alice.doFrom("10.0.0.9", "GET", instance+"/assignments", "", 200, `{"partitions":[]}`)
+	alice.doFrom("127.0.0.1", "GET", instance+"/assignments", "", 200, `"orders"`)
+	alice.doFrom("10.0.0.9", "POST", instance+"/positions", offsets, 403, "topic orders")
+	alice.doFrom("127.0.0.1", "POST", instance+"/positions", offsets, 204, "")
+	alice.doFrom("10.0.0.9", "POST", instance+"/positions/end", "{}", 204, "") // it sees no partition, and so moves none
+	alice.read(instance, binaryV2, 1)
 	alice.doFrom("127.0.0.1", "POST", instance+"/offsets", offsets, 204, "")
 	wantCommitted(true)
 }
