@@ -246,7 +246,10 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 			continue
 		}
 		bound, err := b.listen(ctx, l)
-		if _, isStored := errors.AsType[*security.StoredSettingsError](err); isStored && !l.InterBroker {
+		if _, isStored := errors.AsType[*security.StoredSettingsError](err); isStored {
+			if l.InterBroker {
+				return fmt.Errorf(`%w; to change them while the broker is down, follow "Dynamic settings of a listener" in the security guide`, err)
+			}
 			continue
 		}
 		if err != nil {

@@ -32,15 +32,22 @@ func ProtectiveKeys(t ResourceType) []string {
 // IsProtective reports whether a key is one of the [ProtectiveKeys].
 func IsProtective(t ResourceType, key string) bool { return slices.Contains(ProtectiveKeys(t), key) }
 
-const clientAuthKey = "ssl.client.auth"
+// loginKeys decide which clients can log in at a listener, and as which principal. sasl.kerberos.service.name is among them because
+// a JAAS line may not load without it.
+var loginKeys = []string{"principal.builder.class", "sasl.enabled.mechanisms", "sasl.jaas.config", "sasl.kerberos.principal.to.local.rules",
+	"sasl.kerberos.service.name", "sasl.server.callback.handler.class"}
 
-// ProtectsListener reports whether a setting of a broker, with any listener's prefix, asks clients for a certificate or gives tokens
-// their groups. ssl.client.auth=none does not count: it overrides the file, so the listener can only gain by its end.
+const trustStorePrefix = "ssl.truststore."
+
+// ProtectsListener reports whether a dynamic setting of a broker, with any listener's prefix, decides who can log in. An operator sets
+// such a key, for example, to remove an authority or a password that the broker's file still has. If the key went, the file would apply
+// again. ssl.client.auth=none does not count, because the listener can only gain by its end.
 func ProtectsListener(key, value string) bool {
-	if key == clientAuthKey || strings.HasSuffix(key, "."+clientAuthKey) {
+	is := func(name string) bool { return key == name || strings.HasSuffix(key, "."+name) }
+	if is("ssl.client.auth") {
 		return !strings.EqualFold(strings.TrimSpace(value), "none")
 	}
-	return strings.HasSuffix(key, ".oauthbearer.sasl.jaas.config") && strings.Contains(value, "oauth.groups.claim")
+	return strings.Contains(key, trustStorePrefix) || slices.ContainsFunc(loginKeys, is)
 }
 
 // KeptByReplacement returns the present settings of a resource that stay although the entries of AlterConfigs leave them out. A tool
@@ -50,22 +57,14 @@ func KeptByReplacement(t ResourceType, present map[string]string, entries []Conf
 	for _, e := range entries {
 		isNamed[e.Name] = true
 	}
-	isOmitted := func(key string) bool { return present[key] != "" && !isNamed[key] }
-	keepsProtection := func(key string) bool {
-		return isOmitted(key) && (IsProtective(t, key) || (t == BrokerResource && ProtectsListener(key, present[key])))
-	}
-	// If ssl.client.auth stayed and its trust store went, the listener would accept the certificates of authorities that the
-	// operator has replaced. So the trust store stays too, unless the entries have another one.
-	keepsTrust := func(key string) bool {
-		prefix, _, isOfTrustStore := strings.Cut(key, "ssl.truststore.")
-		if !isOfTrustStore || !isOmitted(key) {
-			return false
-		}
-		isReplaced := isNamed[prefix+"ssl.truststore.location"] || isNamed[prefix+"ssl.truststore.certificates"]
-		return !isReplaced && (keepsProtection(prefix+clientAuthKey) || keepsProtection(clientAuthKey))
+	// If the entries have another trust store, the type and the password of the present one would not fit it.
+	isOfReplacedTrustStore := func(key string) bool {
+		listener, _, isOfTrustStore := strings.Cut(key, trustStorePrefix)
+		return isOfTrustStore && (isNamed[listener+trustStorePrefix+"location"] || isNamed[listener+trustStorePrefix+"certificates"])
 	}
 	for _, key := range slices.Sorted(maps.Keys(present)) {
-		if keepsProtection(key) || keepsTrust(key) {
+		isOmitted := present[key] != "" && !isNamed[key] && !isOfReplacedTrustStore(key)
+		if isOmitted && (IsProtective(t, key) || (t == BrokerResource && ProtectsListener(key, present[key]))) {
 			kept = append(kept, ConfigEntry{Name: key, Value: new(present[key])})
 		}
 	}

@@ -15,7 +15,8 @@ import (
 type StoredSettingsError struct {
 	Listener string
 	Keys     []string // the dynamic settings
-	AtFault  []string // those without which the listener would load; empty if no deletion helps, or each one would weaken the listener
+	AtFault  []string // those without which the listener would load; empty if no deletion helps
+	MayGo    bool     // there are some, and none of them decides who can log in; see [metadata.ProtectsListener]
 	Err      error    // it may quote a file with secrets
 }
 
@@ -41,28 +42,25 @@ func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, e
 		return nil, err
 	}
 	closed := &StoredSettingsError{Listener: cfg.Name, Keys: keys, AtFault: keysAtFault(ctx, c, cfg), Err: err}
+	closed.MayGo = len(closed.AtFault) > 0 && !slices.ContainsFunc(closed.AtFault, func(key string) bool {
+		value, _ := c.Value(key)
+		return metadata.ProtectsListener(key, value)
+	})
 	m.logger.Error("a listener stays closed, because its settings do not load", "listener", cfg.Name, "err", closed)
 	m.closed = append(m.closed, closed)
 	return nil, closed
 }
 
-// keysAtFault returns the dynamic settings that an operator can delete to open a listener. The others must stay: one of them may be all
-// that asks for a certificate. An error does not say which setting causes it, so the function tries deletions.
+// keysAtFault returns the dynamic settings that keep a listener closed. An error does not say which setting causes it, so the function
+// tries which deletions would let the listener load.
 func keysAtFault(ctx context.Context, c *config.Config, l config.Listener) []string {
-	loadsWithout := func(keys []string) bool {
-		rest := c.WithoutDynamic(keys)
-		// A listener without a trust store accepts the certificates of all public authorities.
-		losesTrustStore := hasTrustStore(c, l) && !hasTrustStore(rest, l)
-		return !losesTrustStore && CheckListener(ctx, rest, l, true).loads()
-	}
+	loadsWithout := func(keys []string) bool { return CheckListener(ctx, c.WithoutDynamic(keys), l, true).loads() }
+
 	// A file and its password work only together, so whole parts are deleted first. The bits of choice select them, and a choice comes
 	// after all its subsets.
 	var deleted []string
 	for choice := 1; choice < 1<<partCount && deleted == nil; choice++ {
-		keys := slices.DeleteFunc(c.DynamicSecurityKeys(l), func(key string) bool {
-			value, _ := c.Value(key)
-			return choice&(1<<partOf(key)) == 0 || metadata.ProtectsListener(key, value)
-		})
+		keys := slices.DeleteFunc(c.DynamicSecurityKeys(l), func(key string) bool { return choice&(1<<partOf(key)) == 0 })
 		if len(keys) > 0 && loadsWithout(keys) {
 			deleted = keys
 		}
@@ -96,12 +94,6 @@ func partOf(key string) int {
 		return otherTLSPart
 	}
 	return saslPart
-}
-
-func hasTrustStore(c *config.Config, l config.Listener) bool {
-	location, _ := c.ListenerValue(l.Name, "", "ssl.truststore.location")
-	certificates, _ := c.ListenerValue(l.Name, "", "ssl.truststore.certificates")
-	return location != "" || certificates != ""
 }
 
 // ClosedListeners returns each [StoredSettingsError] of Listen.

@@ -11,8 +11,9 @@ import (
 )
 
 // referencePattern matches a reference to a config provider, and captures the provider's name. It is stricter than variablePattern,
-// because it also applies without config.providers, where a password may have $ and braces.
-var referencePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$\{([\w.-]+):[^}]*\}`) })
+// because it also applies without config.providers, where a password may have $ and braces. It stops at a quote, because
+// two passwords of one JAAS line could otherwise form a reference together.
+var referencePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$\{([\w.-]+):[^}"]*\}`) })
 
 // The reasons quote nothing of the value, because the text that looks like a reference may be a part of a password.
 const (

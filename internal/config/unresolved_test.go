@@ -27,6 +27,7 @@ func TestUnresolvedReferences(t *testing.T) {
 		{providers: providers, line: "ssl.key.password=${env:SET}"},
 		{providers: providers, line: "ssl.key.password=${env:ODD}"},
 		{providers: providers, line: "ssl.key.password=$a{b:c}${d}${e:f"},
+		{line: jaas + ` user_a="x${y:z" user_b="k}w";`},
 		{line: jaas + ` user_a="x${" user_b="a:b}" user_c="${}$$";`},
 	} {
 		c, err := Load(Options{Overrides: strings.Split(tt.providers+tt.line, "\n"), Environ: []string{"SET=a", "ODD=${a:b}"}})

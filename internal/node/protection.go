@@ -146,7 +146,9 @@ func (n *Node) keepProtection(d *Decisions) (stop func()) {
 	// Only the newest image waits in the channel.
 	images, done := make(chan *metadata.Image, 1), make(chan struct{})
 	unsubscribe := n.store.Subscribe(func(delta *metadata.Delta, image *metadata.Image) {
-		if len(delta.ACLsAdded)+len(delta.ACLsRemoved) > 0 || slices.ContainsFunc(delta.Configs, delta.ReconfiguresBrokers) {
+		// An update reads all ACLs, so a tool that creates thousands one by one must not cause one for each.
+		changesACLs := slices.ContainsFunc(delta.ACLsAdded, protection.DependsOn) || slices.ContainsFunc(delta.ACLsRemoved, protection.DependsOn)
+		if changesACLs || slices.ContainsFunc(delta.Configs, delta.ReconfiguresBrokers) {
 			select {
 			case <-images:
 			default:

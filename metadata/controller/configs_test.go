@@ -85,10 +85,13 @@ func TestReplacementKeepsWhatProtectsAListener(t *testing.T) {
 		{present: "ssl.client.auth=required " + prefix + "ssl.keystore.location=a", want: "ssl.client.auth"},
 		{present: trust + prefix + "ssl.client.auth=requested", want: "ssl.client.auth ssl.truststore.location ssl.truststore.password"},
 		{present: trust + prefix + "ssl.client.auth=required", named: prefix + "ssl.truststore.certificates", want: "ssl.client.auth"},
-		{present: trust + prefix + "ssl.client.auth=required", named: prefix + "ssl.client.auth"},
-		{present: trust + prefix + "ssl.client.auth=none"},
-		{present: prefix + "oauthbearer.sasl.jaas.config=oauth.groups.claim=a", want: "oauthbearer.sasl.jaas.config"},
-		{present: prefix + "oauthbearer.sasl.jaas.config=a"},
+		{present: trust + prefix + "ssl.client.auth=required", named: prefix + "ssl.client.auth", want: "ssl.truststore.location ssl.truststore.password"},
+		{present: prefix + "ssl.client.auth=none"},
+		{present: trust, want: "ssl.truststore.location ssl.truststore.password"}, // the file may ask for certificates
+		{present: prefix + "plain.sasl.jaas.config=a", want: "plain.sasl.jaas.config"},
+		{present: prefix + "oauthbearer.sasl.server.callback.handler.class=a", want: "oauthbearer.sasl.server.callback.handler.class"},
+		{present: "sasl.kerberos.principal.to.local.rules=a sasl.kerberos.ticket.renew.jitter=0", want: "sasl.kerberos.principal.to.local.rules"},
+		{present: prefix + "sasl.enabled.mechanisms=PLAIN", want: "sasl.enabled.mechanisms"},
 	} {
 		present := map[string]string{}
 		for setting := range strings.FieldsSeq(tt.present) {

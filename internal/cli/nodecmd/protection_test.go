@@ -274,10 +274,10 @@ func TestOnlyAChangeThatNamesItEndsTheDemandForCertificates(t *testing.T) {
 	n.restart()
 	expectDemand()
 
-	// Without its only trust store, the listener would trust the authorities of the system.
+	// Without its dynamic trust store, the listener would trust the former authority of the file again.
 	f.must(os.Remove(f.path("ca")))
-	n.restart("ssl.truststore.location=")
-	expectMatch(t, "^put back the files [^`]*$", n.advice(incident.KindListener).Advice)
+	n.restart()
+	expectMatch(t, "^give "+prefix+"truststore.location a valid value[^`]*$", n.advice(incident.KindListener).Advice)
 }
 
 func TestSoleReplicaWithoutItsSegmentsIsReported(t *testing.T) {

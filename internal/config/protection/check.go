@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,7 +59,7 @@ func reductions(before, next State) (found []Reduction) {
 		found = append(found, Reduction{"default-deny", "resources without an ACL are open to all (allow.everyone.if.no.acl.found)"})
 	}
 	for _, l := range next.Listeners {
-		if text := listenerReduction(before, next, l); text != "" {
+		if text := cmp.Or(listenerReduction(before, next, l), lostDynamicSettings(before, next, l)); text != "" {
 			found = append(found, Reduction{"listener:" + l.Name, "listener " + l.Name + " " + text})
 		}
 	}
@@ -97,6 +98,19 @@ func listenerReduction(before, next State, l Listener) string {
 		return "makes clients without a login super users (super.users)"
 	case replacesLogin, before.countLogins() > 0 && !had(wasOpen):
 		return "lets in clients without a login, and ACLs do not deny them everything"
+	}
+	return ""
+}
+
+// lostDynamicSettings describes the dynamic settings that the listener l of next lacks because it has a new name, or returns "". The
+// settings of the file would apply again, and these may trust an authority or a password that the operator has removed.
+func lostDynamicSettings(before, next State, l Listener) string {
+	for _, old := range before.predecessorsOf(l, next) {
+		// Another rule covers ssl.client.auth by its effect.
+		isKept := func(key string) bool { return key == "ssl.client.auth" || slices.Contains(l.Dynamic, key) }
+		if lost := slices.DeleteFunc(slices.Clone(old.Dynamic), isKept); len(lost) > 0 && old.Name != l.Name {
+			return "takes the place of " + old.Name + ", but not its dynamic settings " + strings.Join(lost, ", ")
+		}
 	}
 	return ""
 }

@@ -177,14 +177,18 @@ func named(prefix Source, names []string) (sources []Source) {
 	return sources
 }
 
-// listedGroups returns the sorted names of the groups in a value of barnabas.acl.principal.groups.
+// listedGroups returns the sorted names of the groups in a value of barnabas.acl.principal.groups. It leaves out a group with a
+// member that is still a reference to a config provider, because that group has lost the person whom the reference stands for.
 func listedGroups(list string) (names []string) {
 	byMember, _ := acl.ParseGroups(list) // the start reports the error
-	for _, groups := range byMember {
+	isIncomplete := map[string]bool{}
+	for member, groups := range byMember {
 		for _, group := range groups {
 			names = append(names, group.Name)
+			isIncomplete[group.Name] = isIncomplete[group.Name] || strings.Contains(member.String(), "${")
 		}
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return isIncomplete[name] })
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -249,7 +253,7 @@ func groupReductions(before, next State, denied denials) (found []Reduction) {
 		}
 	}
 	if text := denied.consequence(func(who auth.Principal) bool { return lost[who] }); text != "" && len(lost) > 0 {
-		found = append(found, Reduction{"groups", config.PrincipalGroupsKey + " has lost a group" + text})
+		found = append(found, Reduction{"groups", config.PrincipalGroupsKey + " has lost a group, or has an unresolved reference in one" + text})
 	}
 	for _, l := range next.Listeners {
 		if text := lostSource(before.predecessorsOf(l, next), l, denied); text != "" {
@@ -268,21 +272,23 @@ func (s State) predecessorsOf(l Listener, next State) []Listener {
 	return slices.DeleteFunc(slices.Clone(s.Listeners), func(old Listener) bool { return old.Kind != l.Kind || len(next.replacedBy(old)) > 0 })
 }
 
-// lostSource describes the first source that a Deny needs, and that the clients of the predecessors do not get at l. It returns "" if
-// there is none.
+// lostSource describes each login at l that lacks a source which its clients had at the predecessors, and which a Deny needs. It
+// returns "" if there is none. One entry of [Key] allows all these losses, so the operator must see them all: a small loss of one
+// login could otherwise hide that another login loses all its groups.
 func lostSource(predecessors []Listener, l Listener, denied denials) string {
+	lost := map[string]string{} // the first loss of each login
 	for _, old := range predecessors {
 		for _, was := range slices.Sorted(maps.Keys(old.Logins)) {
 			for _, login := range successors(old.Logins, was, l.Logins) {
 				for _, source := range old.Logins[was] {
 					if text := denied.consequence(source.gives); text != "" && !slices.Contains(l.Logins[login], source) {
-						return "does not give a login by " + login + " " + source.describe() + text
+						lost[login] = cmp.Or(lost[login], "does not give a login by "+login+" "+source.describe()+text)
 					}
 				}
 			}
 		}
 	}
-	return ""
+	return strings.Join(slices.Sorted(maps.Values(lost)), ", and ")
 }
 
 // successors returns the logins of next to which the people of one login of before move: the same login if it stays, and otherwise

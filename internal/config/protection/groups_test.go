@@ -38,6 +38,8 @@ func TestLossOfGroupsThatADenyNeeds(t *testing.T) {
 		{name: "group of the list", before: s + list + "a=User:eve;b=User:x", next: s + list + "b=User:x", denied: plain, want: "groups"},
 		{name: "other group of the list", before: s + list + "a=User:eve;b=User:x", next: s + list + "a=User:eve", denied: plain},
 		{name: "member", before: s + list + "a=User:eve|User:x", next: s + list + "a=User:x", denied: plain},
+		{name: "member is an unresolved reference", before: s + list + "a=User:eve|User:x", next: s + list + "a=User:${env:WHO}|User:x", denied: plain,
+			want: "groups"},
 		{name: "list has become dynamic", before: s + list + "a=User:eve", next: s, denied: plain, dynamicList: new("a=User:eve")},
 		{name: "tie", before: ssl + byDN + tie, next: ssl + byDN, denied: dn, want: "groups:T"},
 		{name: "tie and an account", before: ssl + byDN + tie, next: ssl, denied: person, want: "groups:T"},
@@ -84,6 +86,45 @@ func TestLossOfGroupsThatADenyNeeds(t *testing.T) {
 		}
 		if _, err := Check(before, next, stored, "before"); err != nil {
 			t.Errorf("%s, after a release that stored no sources: %v", tt.name, err)
+		}
+	}
+}
+
+// The operator allows the losses of a listener with one entry, and must know what that means for each login.
+func TestErrorNamesEachLoginThatLosesGroups(t *testing.T) {
+	const both = "P://:9,S://:1" + logins + "PLAIN,GSSAPI" + byDN
+	stored := Stored{Denied: []string{dn}}
+	_, err := Check(Of(load(t, both+tie), stored), load(t, both), stored, "before")
+	for _, login := range []string{byLDAPPassword, byTicket} {
+		if !strings.Contains(fmt.Sprint(err), "a login by "+login) {
+			t.Errorf("the login by %s is not named: %v", login, err)
+		}
+	}
+}
+
+// Dynamic settings have the name of their listener in their keys. Under a new name, the listener would use those of the file again,
+// which may trust an authority or a password that was removed.
+func TestRenamedListenerNeedsItsDynamicSettings(t *testing.T) {
+	const trust, otherTrust = "listener.name.t.ssl.truststore.location", "listener.name.t2.ssl.truststore.location"
+	for _, tt := range []struct {
+		next, want string
+		dynamic    []string
+	}{
+		{next: "P://:9,T://:2", dynamic: []string{trust}},
+		{next: "P://:9,T2://:1", dynamic: []string{trust}, want: "listener:T2"},
+		{next: "P://:9,T2://:2", dynamic: []string{trust}, want: "listener:T2"},
+		{next: "P://:9,T2://:1", dynamic: []string{trust, otherTrust}},
+		{next: "P://:9,T2://:1", dynamic: []string{"listener.name.t.ssl.keystore.location"}},
+		{next: "P://:9,T://:1,T2://:2", dynamic: []string{trust}},
+	} {
+		var records []metadata.Record
+		for _, key := range tt.dynamic {
+			records = append(records, &metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.BrokerResource, Name: "1"}, Name: key, Value: new("a")})
+		}
+		stored := reread(t, StoredIn(imageOf(t, records...), 1))
+		before := reread(t, Of(load(t, "P://:9,T://:1"+certs), stored))
+		if _, err := Check(before, load(t, tt.next+certs), stored, "before"); suggested(err) != tt.want {
+			t.Errorf("%+v: %v", tt, err)
 		}
 	}
 }

@@ -30,6 +30,8 @@ type Listener struct {
 	IsLocal   bool   `json:"local,omitempty"` // it is bound to loopback
 	Anonymous Access `json:"anonymous"`
 	Logins    Logins `json:"logins,omitempty"`
+	// Dynamic has those of [Stored.Protective] that have the prefix of this listener, without it.
+	Dynamic []string `json:"dynamic,omitempty"`
 }
 
 // Kind says what a listener serves.
@@ -57,6 +59,8 @@ const (
 type Stored struct {
 	// Dynamic has the broker's dynamic values of ssl.client.auth and of the choice of mechanisms, by their full keys.
 	Dynamic map[string]string `json:"clientAuth,omitempty"`
+	// Protective has the sorted keys of the broker's dynamic settings for which [metadata.ProtectsListener] is true.
+	Protective []string `json:"protective,omitempty"`
 	// Claims has oauth.groups.claim, which may be empty, for each listener with a dynamic JAAS line for OAUTHBEARER.
 	Claims          map[string]string `json:"claims,omitempty"`
 	List            *string           `json:"list,omitempty"`            // the dynamic barnabas.acl.principal.groups
@@ -75,11 +79,15 @@ func StoredIn(image *metadata.Image, node int32) Stored {
 		if slices.ContainsFunc([]string{"ssl.client.auth", "sasl.enabled.mechanisms", "sasl.server.callback.handler.class"}, hasSuffix) {
 			s.Dynamic[key] = value
 		}
+		if metadata.ProtectsListener(key, value) {
+			s.Protective = append(s.Protective, key)
+		}
 		if prefix, isOfTokens := strings.CutSuffix(key, ".oauthbearer.sasl.jaas.config"); isOfTokens {
 			entry, _ := config.ParseJAASConfig(value) // an invalid line closes its listener
 			s.Claims[strings.TrimPrefix(prefix, "listener.name.")] = config.StrimziOptionsOfModules([]config.JAASEntry{entry})[strimziClaim]
 		}
 	}
+	slices.Sort(s.Protective)
 	if list, isSet := image.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]; isSet {
 		if _, err := acl.ParseGroups(list); err == nil { // brokers ignore an invalid one
 			s.List = &list
@@ -95,18 +103,40 @@ func StoredIn(image *metadata.Image, node int32) Stored {
 	return s
 }
 
+func (s *Stored) protectiveKeysOf(listener string) (keys []string) {
+	for _, key := range s.Protective {
+		if rest, isOwn := strings.CutPrefix(key, "listener.name."+strings.ToLower(listener)+"."); isOwn {
+			keys = append(keys, rest)
+		}
+	}
+	return keys
+}
+
 // SetACLs takes what matters of the principals and permissions of all ACLs.
 func (s *Stored) SetACLs(all iter.Seq2[string, acl.Permission]) {
-	anonymous, denied := auth.Anonymous.String(), map[string]bool{}
+	denied := map[string]bool{}
 	for principal, permission := range all {
 		switch {
-		case permission == acl.Allow && (principal == acl.WildcardPrincipal || principal == anonymous):
+		case grantsAnonymous(principal, permission):
 			s.GrantsAnonymous = true
-		case permission == acl.Deny && needsSource(auth.ParsePrincipal(principal)):
+		case deniesGroup(principal, permission):
 			denied[principal] = true
 		}
 	}
 	s.Denied = slices.Sorted(maps.Keys(denied))
+}
+
+// DependsOn reports whether adding or removing an ACL can change a [Stored].
+func DependsOn(a *metadata.ACL) bool {
+	return grantsAnonymous(a.Principal, a.Permission) || deniesGroup(a.Principal, a.Permission)
+}
+
+func grantsAnonymous(principal string, permission acl.Permission) bool {
+	return permission == acl.Allow && (principal == acl.WildcardPrincipal || auth.ParsePrincipal(principal) == auth.Anonymous)
+}
+
+func deniesGroup(principal string, permission acl.Permission) bool {
+	return permission == acl.Deny && needsSource(auth.ParsePrincipal(principal))
 }
 
 // Of returns the protection that a configuration without dynamic values gives, together with the metadata.
@@ -130,7 +160,8 @@ func Of(static *config.Config, stored Stored) State {
 		} else if b.Metadata.Secret == "" { // with the secret, the listener has none of its own
 			logins = loginsOf(static, l, kind, Stored{JAASFile: stored.JAASFile})
 		}
-		s.Listeners = append(s.Listeners, Listener{Name: l.Name, Kind: kind, Port: l.Port, IsLocal: l.IsLocal(), Anonymous: access, Logins: logins})
+		s.Listeners = append(s.Listeners, Listener{Name: l.Name, Kind: kind, Port: l.Port, IsLocal: l.IsLocal(), Anonymous: access, Logins: logins,
+			Dynamic: stored.protectiveKeysOf(l.Name)})
 	}
 	for _, l := range b.Listeners {
 		needsSASL := l.Protocol.SASL() && !c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")

@@ -14,9 +14,13 @@ func (w *Watch) checkClosedListeners() (found []incident.Incident) {
 	}
 	for _, l := range w.ClosedListeners() {
 		advice := "put back the files that its settings name, or give its dynamic settings new values; then restart the broker"
-		if len(l.AtFault) > 0 {
+		switch {
+		case l.MayGo:
 			advice = fmt.Sprintf("put back the files that its dynamic settings name, or return to the broker's own file with "+
 				"`barnabas config delete broker %d %s`; then restart the broker", w.NodeID, strings.Join(l.AtFault, " "))
+		case len(l.AtFault) > 0:
+			advice = fmt.Sprintf("give %s a valid value, or put back a missing file; then restart the broker. After a deletion, "+
+				"the authorities and users of the broker's own file could log in again", strings.Join(l.AtFault, " and "))
 		}
 		found = append(found, incident.Incident{Kind: incident.KindListener, Key: l.Listener,
 			Headline: "Listener " + l.Listener + " is closed, because its settings did not load at the start",
