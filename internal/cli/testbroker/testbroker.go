@@ -10,7 +10,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
@@ -39,12 +41,47 @@ func CheckOverride(override string) error {
 	return nil
 }
 
+const (
+	// parentInterval is how often Run checks whether the parent process is still running.
+	parentInterval = 200 * time.Millisecond
+	// orphanTimeout is how long the broker may take to stop after its parent process has exited. It usually takes milliseconds.
+	orphanTimeout = 5 * time.Second
+)
+
 // Run runs a broker until ctx ends, standard input is closed, or the parent process exits. The overrides are options of
 // brokertest.Open that have passed [CheckOverride].
-func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) (err error) {
+func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) error {
+	// If the parent is killed, no process reads the log any longer. SIGPIPE would then end this process at its next line, before it
+	// has removed its data.
+	signal.Ignore(syscall.SIGPIPE)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go watchStdinAndParent(ctx, cancel, stdin)
+	parent := os.Getppid()
+	go watchStdin(cancel, stdin)
+	ended := make(chan error, 1)
+	go func() { ended <- serve(ctx, overrides, stdout) }()
+	tick := time.NewTicker(parentInterval)
+	defer tick.Stop()
+	for os.Getppid() == parent {
+		select {
+		case err := <-ended:
+			return err
+		case <-tick.C:
+		}
+	}
+	// The parent has exited, perhaps because its test has timed out while the broker's start or stop was blocked. No process is left
+	// that would kill this one, so it does not wait for long. The next test broker removes the data.
+	cancel()
+	select {
+	case err := <-ended:
+		return err
+	case <-time.After(orphanTimeout):
+		return errors.New("the parent process has exited, and the broker does not stop")
+	}
+}
+
+// serve runs a broker and its control API until ctx ends.
+func serve(ctx context.Context, overrides []string, stdout io.Writer) (err error) {
 	b, err := brokertest.Open(overrides...)
 	if err != nil {
 		return err
@@ -81,28 +118,12 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 	}
 }
 
-// parentInterval is how often watchStdinAndParent checks whether the parent process is still running.
-const parentInterval = 200 * time.Millisecond
-
-// watchStdinAndParent calls end when standard input is closed or the parent process has ended. It reads standard input only if that is
-// a pipe or a socket, for two reasons. Programs often give a child /dev/null, which returns EOF immediately. And a
-// background process that reads from a terminal gets suspended.
-func watchStdinAndParent(ctx context.Context, end func(), stdin *os.File) {
+// watchStdin calls end when standard input is closed. It reads standard input only if that is a pipe or a socket, for two
+// reasons. Programs often give a child /dev/null, which returns EOF immediately. And a background process that reads from a
+// terminal gets suspended.
+func watchStdin(end func(), stdin *os.File) {
 	if info, err := stdin.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
-		go func() {
-			_, _ = io.Copy(io.Discard, stdin)
-			end()
-		}()
+		_, _ = io.Copy(io.Discard, stdin)
+		end()
 	}
-	parent := os.Getppid()
-	tick := time.NewTicker(parentInterval)
-	defer tick.Stop()
-	for os.Getppid() == parent {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
-	end()
 }
