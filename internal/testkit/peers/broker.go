@@ -285,7 +285,7 @@ func (b *Broker) prepareApache(controllerPort, zookeeperPort int) error {
 	classPath := cmp.Or(b.Options.classPath, logging+":"+filepath.Join(libs, "*"))
 	firstDir, _, _ := strings.Cut(config["log.dirs"], ",")
 	if ownZooKeeper {
-		if b.zookeeper, err = runZooKeeper(b.Options.Dir, classPath, fmt.Sprintf("127.0.0.1:%d", zookeeperPort), nil); err != nil {
+		if b.zookeeper, err = runZooKeeper(b.Options.Dir, classPath, fmt.Sprintf("127.0.0.1:%d", zookeeperPort), nil, nil, nil); err != nil {
 			return err
 		}
 	} else if _, err := os.Stat(filepath.Join(cmp.Or(firstDir, b.DataDir), "meta.properties")); err != nil && !overZK {

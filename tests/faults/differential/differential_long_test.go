@@ -32,9 +32,12 @@ var (
 const shortestTimeout = 5 * time.Second
 
 // TestApplicationsFareNoWorse runs each situation on both brokers.
-func TestApplicationsFareNoWorse(t *testing.T) {
+func TestApplicationsFareNoWorse(t *testing.T) { compareAll(t, situations) }
+
+// compareAll takes situations that have the same clients.
+func compareAll(t *testing.T, situations []situation) {
 	if !netns.HasOwnMounts() {
-		install(t)
+		install(t, situations[0].clients())
 	}
 	slots := make(chan struct{}, *atOnceFlag)
 	var running sync.WaitGroup
@@ -56,7 +59,7 @@ func check(t *testing.T, err error) {
 }
 
 // install prepares what the runs need, because their networks reach no registry.
-func install(t *testing.T) {
+func install(t *testing.T, clients []*peers.Peer) {
 	if os.Geteuid() != 0 {
 		t.Skip("networks and file systems for the nodes need root")
 	}
@@ -65,7 +68,7 @@ func install(t *testing.T) {
 	program, err := cache.Barnabas()
 	check(t, err)
 	t.Setenv("BARNABAS_PROGRAM", program)
-	for _, client := range clients() {
+	for _, client := range clients {
 		opened, err := client.Open(cache, "127.0.0.1:1", filepath.Join(t.TempDir(), "log"))
 		check(t, err)
 		opened.Close()
@@ -79,10 +82,14 @@ func install(t *testing.T) {
 // again. An error, a stall or a repetition counts if each round has it. A lost or skipped record counts even once, unless Apache Kafka
 // has it in some round too.
 func (sit situation) compare(t *testing.T) {
-	cells := map[peers.Kind]map[string][]outcome{peers.Barnabas: {}, peers.Apache44: {}}
+	apache := peers.Apache44
+	if sit.isOnZooKeeper() {
+		apache = peers.Apache39OverZK
+	}
+	cells := map[peers.Kind]map[string][]outcome{peers.Barnabas: {}, apache: {}}
 	var worse, allowed map[string]string
 	for run := 0; run < 2**roundsFlag; run++ {
-		kind, round := []peers.Kind{peers.Barnabas, peers.Apache44}[run%2], run/2+1
+		kind, round := []peers.Kind{peers.Barnabas, apache}[run%2], run/2+1
 		outcomes := sit.run(t, kind, round, slices.Sorted(maps.Keys(worse)))
 		for name, o := range outcomes {
 			cells[kind][name] = append(cells[kind][name], o)
@@ -93,7 +100,7 @@ func (sit situation) compare(t *testing.T) {
 		if outcomes == nil || t.Failed() {
 			return
 		}
-		worse, allowed = sit.findWorse(cells[peers.Barnabas], cells[peers.Apache44])
+		worse, allowed = sit.findWorse(cells[peers.Barnabas], cells[apache])
 		t.Logf("%s, round %d: of %d cells, %d are worse, and %d differ as allowed", sit.name, round, len(cells[peers.Barnabas]),
 			len(worse), len(allowed))
 		if len(worse) == 0 {
@@ -149,7 +156,7 @@ func (sit situation) run(t *testing.T, kind peers.Kind, round int, only []string
 	name := fmt.Sprint(kind, "-", round)
 	path := filepath.Join(*outcomesFlag, sit.name+"."+name+".json")
 	t.Run(name, func(t *testing.T) {
-		options := cluster.Options{Brokers: 3, Kinds: []peers.Kind{kind}, Machines: true}
+		options := cluster.Options{Brokers: 3, Kinds: []peers.Kind{kind}, Machines: true, ZooKeeper: sit.isOnZooKeeper()}
 		if _, err := os.Stat(path); err == nil {
 			return
 		}

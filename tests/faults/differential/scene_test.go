@@ -44,8 +44,11 @@ const (
 	late   = "late"
 )
 
-func clients() []*peers.Peer {
+func (sit situation) clients() []*peers.Peer {
 	names := []string{"java-4.4.0", "librdkafka", "franz-go", "sarama", "kafka-go", "kafka-python-3.0", "aiokafka", "kafkajs"}
+	if sit.isOnZooKeeper() {
+		names = names[:4]
+	}
 	return slices.DeleteFunc(append(peers.All(), peers.LeaderReaders()...), func(p *peers.Peer) bool { return !slices.Contains(names, p.Name) })
 }
 
@@ -58,7 +61,7 @@ func kindsOf(client *peers.Peer) []string {
 
 // application is one cell. Its name is that of its group, or of the topic that it writes.
 type application struct {
-	host         peers.ApplicationHost
+	start        func(kind, name, topic string) error
 	kind, moment string
 
 	endAtStart int64 // what had been acknowledged in the input
@@ -77,6 +80,7 @@ type scene struct {
 	*testing.T
 	c                            *cluster.Cluster
 	leader, follower, controller *cluster.Node
+	server                       cluster.Server // on ZooKeeper, it has the sessions of all brokers until the fault
 	inputEnd                     atomic.Int64
 
 	mu           sync.Mutex
@@ -100,8 +104,14 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 		o.Config["broker.rack"], o.Env = fmt.Sprint("zone", n.ID), sit.env
 		return nil
 	}
-	s := &scene{T: t, c: cluster.Start(t, options), applications: map[string]*application{}}
-	s.prepare(only)
+	s := &scene{T: t, applications: map[string]*application{}}
+	if sit.isOnZooKeeper() {
+		s.startOnZooKeeper(sit, options)
+		s.addAdministrators(only)
+	} else {
+		s.c = cluster.Start(t, options)
+	}
+	s.prepare(sit.clients(), only)
 	s.start(before)
 	s.awaitStart()
 
@@ -119,7 +129,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	return s.judge()
 }
 
-func (s *scene) prepare(only []string) {
+func (s *scene) prepare(clients []*peers.Peer, only []string) {
 	var err error
 	s.controller, err = s.c.Controller()
 	s.must(err)
@@ -129,10 +139,14 @@ func (s *scene) prepare(only []string) {
 		s.must(s.c.Command(s.Context(), "config", "set", "cluster", fmt.Sprint("barnabas.client.racks=0.0.0.0/0=zone", s.follower.ID)))
 	}
 	replicas := []*cluster.Node{s.leader, s.follower, s.controller}
-	s.must(s.leader.CreateTopic("__consumer_offsets", replicas))
-	s.must(s.leader.CreateTopic(inputTopic, replicas))
+	creator := s.leader
+	if s.c.ZooKeeper { // there, the other brokers reject CreateTopics
+		creator = s.controller
+	}
+	s.must(creator.CreateTopic("__consumer_offsets", replicas))
+	s.must(creator.CreateTopic(inputTopic, replicas))
 	s.feedInput()
-	for _, client := range clients() {
+	for _, client := range clients {
 		s.openHost(client, only)
 	}
 	conn, err := peers.Dial(s.leader.Addr, "setup")
@@ -141,7 +155,7 @@ func (s *scene) prepare(only []string) {
 	for name, a := range s.applications {
 		switch a.kind {
 		case "write":
-			s.must(s.leader.CreateTopic(name, replicas))
+			s.must(creator.CreateTopic(name, replicas))
 		case "subscribe", "assign":
 			s.must(s.c.WaitFor("a commit", func(context.Context) error {
 				return offsets.Commit(conn, name, protocol.TopicPartition{Topic: inputTopic}, committedOffset)
@@ -182,7 +196,7 @@ func (s *scene) openHost(client *peers.Peer, only []string) {
 			name := client.Name + "." + kind + "." + moment
 			meetsFault := kind != "scan" || moment != before
 			if meetsFault && (len(only) == 0 || slices.Contains(only, name)) {
-				s.applications[name] = &application{host: host, kind: kind, moment: moment}
+				s.applications[name] = &application{start: host.Start, kind: kind, moment: moment}
 			}
 		}
 	}
@@ -202,7 +216,7 @@ func (s *scene) start(moment string) {
 		}
 		a.endAtStart, a.lastEvent = s.inputEnd.Load(), time.Now()
 		a.pauseFrom = a.lastEvent
-		if err := a.host.Start(a.kind, name, topic); err != nil {
+		if err := a.start(a.kind, name, topic); err != nil {
 			a.err, a.ending = "the process has ended", "fatal"
 		}
 	}
@@ -283,6 +297,8 @@ func (s *scene) judge() map[string]outcome {
 		switch {
 		case a.kind == "write":
 			o = judgeWrites(a.numbers, s.readNumbers(name))
+		case administrators[a.kind].change != nil:
+			o = s.judgeChanges(name, a)
 		case a.kind != "scan":
 			o = judgeReads(a.numbers, committedOffset, 0)
 		case a.ending == "end":

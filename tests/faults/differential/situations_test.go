@@ -28,9 +28,14 @@ type situation struct {
 	isDemotion bool
 	// rejectsGroups allows an error of an application that needs a new group.
 	rejectsGroups bool
+	// server puts the cluster on ZooKeeper, and selects the server with which all brokers begin their sessions.
+	server     func(*cluster.Cluster) (cluster.Server, error)
+	hasOneName bool // one name stands for the servers in zookeeper.connect
 	// inject returns the function that ends the fault.
 	inject func(*scene) (repair func() error, err error)
 }
+
+func (sit situation) isOnZooKeeper() bool { return sit.server != nil }
 
 const (
 	short = 20 * time.Second // longer than a broker's session
@@ -65,10 +70,11 @@ var situations = []situation{
 		}},
 }
 
-func pause(nodes ...*cluster.Node) (resume func() error, err error) {
+// pause stops nodes, or servers of ZooKeeper.
+func pause[P interface{ Signal(syscall.Signal) error }](processes ...P) (resume func() error, err error) {
 	signal := func(s syscall.Signal) (err error) {
-		for _, n := range nodes {
-			err = errors.Join(err, n.Signal(s))
+		for _, p := range processes {
+			err = errors.Join(err, p.Signal(s))
 		}
 		return err
 	}

@@ -60,6 +60,9 @@ type Options struct {
 
 	ZooKeeperServers int  // 1 by default
 	Closed           bool // with ZooKeeper: StartAll and StartInOrder close the cluster to Apache Kafka, without a login
+	// ZooKeeperMachines gives each server a network of its own, which the nodes reach directly; see [Server]. It needs Machines.
+	ZooKeeperMachines bool
+	ZooKeeperName     bool // one name stands for all servers, in their order; it needs ZooKeeperMachines
 
 	Config     map[string]string // more settings of all nodes; it may be set after New, when the ports are known
 	JVM        []string          // options of Apache Kafka's JVM instead of those of its start script
@@ -179,7 +182,7 @@ func (c *Cluster) prepare() (err error) {
 			return err
 		}
 	}
-	if c.VoterNames {
+	if c.VoterNames || c.ZooKeeperName {
 		if err := c.replaceHostsFile(); err != nil {
 			return err
 		}

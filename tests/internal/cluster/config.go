@@ -42,8 +42,7 @@ func (n *Node) brokerOptions() (peers.BrokerOptions, error) {
 	}
 	maps.Copy(config, c.Config)
 	if c.Machines {
-		// Not "ip netns exec", which would keep the disks of other nodes mounted.
-		options.Wrap = []string{"nsenter", fmt.Sprint("--net=/run/netns/node", n.ID)}
+		options.Wrap = enterMachine(n.ID)
 	}
 	if c.Machines || (c.Planned && c.Brokers > 1) {
 		if err := c.cache.ForLongRun(n.Kind, &options); err != nil {
@@ -61,6 +60,9 @@ func (n *Node) addZooKeeper(config map[string]string) {
 	address := n.cluster.ZooKeeperAddress()
 	if n.link != nil {
 		address = n.link.Addr().String()
+	}
+	if n.cluster.ZooKeeperName {
+		address = ensembleName
 	}
 	config["broker.id"] = fmt.Sprint(n.ID)
 	config["zookeeper.connect"] = address + n.cluster.ZooKeeperRoot

@@ -83,12 +83,12 @@ func (n *Node) RejectNode(other *Node) error { return n.reject(other.host) }
 
 // reject lets resets pass, so that two nodes can reject each other.
 func (n *Node) reject(source string) error {
-	return n.addRules("reject with tcp reset", "input iifname eth0 ip saddr "+source+" tcp flags & rst == 0")
+	return addRules(n.ID, "reject with tcp reset", "input iifname eth0 ip saddr "+source+" tcp flags & rst == 0")
 }
 
 // ForgetConnections acts as a firewall that has lost its table: the open connections with other nodes go silent, and new ones work.
 func (n *Node) ForgetConnections() error {
-	open, err := n.runInside("", "ss", "--no-header", "--tcp", "--numeric", "state", "established", "dst", nodeAddresses)
+	open, err := runInside(n.ID, "", "ss", "--no-header", "--tcp", "--numeric", "state", "established", "dst", nodeAddresses)
 	if err != nil {
 		return err
 	}
@@ -116,15 +116,17 @@ func (n *Node) ForgetConnections() error {
 }
 
 // ClearFirewall removes all rules of the node.
-func (n *Node) ClearFirewall() error {
-	_, err := n.runInside("", "nft", "flush", "ruleset")
+func (n *Node) ClearFirewall() error { return clearFirewall(n.ID) }
+
+func clearFirewall(machine int32) error {
+	_, err := runInside(machine, "", "nft", "flush", "ruleset")
 	return err
 }
 
-func (n *Node) drop(matches ...string) error { return n.addRules("drop", matches...) }
+func (n *Node) drop(matches ...string) error { return addRules(n.ID, "drop", matches...) }
 
-// addRules adds a rule for each match, all at once. A match begins with its chain, which is "input" or "output".
-func (n *Node) addRules(verdict string, matches ...string) error {
+// addRules adds a rule for each match to a machine, all at once. A match begins with its chain, which is "input" or "output".
+func addRules(machine int32, verdict string, matches ...string) error {
 	rules := `add table ip faults
 		add chain ip faults input { type filter hook input priority 0; }
 		add chain ip faults output { type filter hook output priority 0; }
@@ -132,17 +134,18 @@ func (n *Node) addRules(verdict string, matches ...string) error {
 	for _, match := range matches {
 		rules += "add rule ip faults " + match + " " + verdict + "\n"
 	}
-	_, err := n.runInside(rules, "nft", "--file", "-")
+	_, err := runInside(machine, rules, "nft", "--file", "-")
 	return err
 }
 
-// runInside runs a command in the network of the node, and returns its output.
-func (n *Node) runInside(input string, command ...string) (string, error) {
-	cmd := exec.Command("nsenter", append([]string{fmt.Sprint("--net=/run/netns/node", n.ID)}, command...)...)
+// runInside runs a command in the network of a machine, and returns its output.
+func runInside(machine int32, input string, command ...string) (string, error) {
+	entered := append(enterMachine(machine), command...)
+	cmd := exec.Command(entered[0], entered[1:]...)
 	cmd.Stdin = strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("%s on node %d: %w: %s", strings.Join(command, " "), n.ID, err, out)
+		return "", fmt.Errorf("%s on machine %d: %w: %s", strings.Join(command, " "), machine, err, out)
 	}
 	return string(out), nil
 }

@@ -47,6 +47,12 @@ func openNetwork() error {
 		ip link set faults up`)
 }
 
+// enterMachine returns the command that runs a program in the network of a machine. It is not "ip netns exec", which would keep the
+// disks of other nodes mounted.
+func enterMachine(id int32) []string {
+	return []string{"nsenter", fmt.Sprint("--net=/run/netns/node", id)}
+}
+
 // addMachine adds the network of a node, and returns its address.
 func addMachine(id int32) (address string, err error) {
 	address = fmt.Sprint("10.77.0.", id)
@@ -74,6 +80,11 @@ func (c *Cluster) publishNames() error {
 	hosts := "127.0.0.1 localhost\n"
 	for _, n := range c.nodes {
 		hosts += fmt.Sprintln(n.host, n.name())
+	}
+	if c.ZooKeeperName {
+		for _, server := range c.Servers() {
+			hosts += fmt.Sprintln(server.host(), ensembleName)
+		}
 	}
 	return os.WriteFile(filepath.Join(c.Dir, "hosts"), []byte(hosts), 0o644)
 }

@@ -75,7 +75,7 @@ func (c *Cluster) addNode() (*Node, error) {
 		}
 		n.Disks = append(n.Disks, d)
 	}
-	if c.ZooKeeper && (c.Faults || c.Machines) {
+	if c.ZooKeeper && (c.Faults || c.Machines) && !c.ZooKeeperMachines {
 		if n.link, err = c.ensemble.newLink(n.ID, c.Machines); err != nil {
 			return nil, err
 		}

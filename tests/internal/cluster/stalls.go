@@ -51,10 +51,12 @@ func (c *Cluster) SlowDisk(d *Disk) (stop func() error) {
 }
 
 // PauseRepeatedly pauses the process for 1 s in every 1.25 s, until stop is called or the cluster is closed.
-func (n *Node) PauseRepeatedly() (stop func() error) {
-	pause := func() error { return n.Signal(syscall.SIGSTOP) }
-	resume := func() error { return n.Signal(syscall.SIGCONT) }
-	return n.cluster.stallRepeatedly(pause, resume, 250*time.Millisecond)
+func (n *Node) PauseRepeatedly() (stop func() error) { return n.cluster.pauseRepeatedly(n.Signal) }
+
+func (c *Cluster) pauseRepeatedly(signal func(syscall.Signal) error) (stop func() error) {
+	pause := func() error { return signal(syscall.SIGSTOP) }
+	resume := func() error { return signal(syscall.SIGCONT) }
+	return c.stallRepeatedly(pause, resume, 250*time.Millisecond)
 }
 
 // stallRepeatedly causes stalls of a second, with a given time between them. stop returns when the last stall has ended.

@@ -27,7 +27,13 @@ type ensemble struct {
 }
 
 func (c *Cluster) startEnsemble() (*ensemble, error) {
-	servers, err := c.cache.StartEnsemble(c.Dir, cmp.Or(c.ZooKeeperServers, 1), c.ZooKeeperConfig, c.ZooKeeperJVM...)
+	machines := make([]peers.Machine, cmp.Or(c.ZooKeeperServers, 1))
+	if c.ZooKeeperMachines {
+		if err := addServerMachines(machines); err != nil {
+			return nil, err
+		}
+	}
+	servers, err := c.cache.StartEnsembleOn(machines, c.Dir, c.ZooKeeperConfig, c.ZooKeeperJVM...)
 	if err != nil {
 		return nil, err
 	}
