@@ -37,6 +37,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	if err != nil {
 		return 0, err
 	}
+	s.session.hasRegistration.Store(true)
 	s.registered = max(s.registered, created)
 	if r.ID == s.opts.NodeID {
 		s.brokerEpoch = created

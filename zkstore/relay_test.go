@@ -24,12 +24,18 @@ type zkRequest []byte
 func (r zkRequest) op() int32            { return int32(binary.BigEndian.Uint32(r[8:])) }
 func (r zkRequest) has(text string) bool { return bytes.Contains(r, []byte(text)) }
 
+// continuesSession reports whether the first request of a connection has a session id.
+func (r zkRequest) continuesSession() bool { return binary.BigEndian.Uint64(r[20:]) != 0 }
+
 // relay stands between one store and ZooKeeper.
 type relay struct {
 	listener net.Listener
 	isDown   atomic.Bool  // it refuses connections
 	isSilent atomic.Bool  // it passes no request on
 	accepted atomic.Int32 // counts the connections
+	// If isRestored is true, the relay closes each connection that continues a session. A server that was restored from an older copy
+	// does so, because the client has seen newer transactions.
+	isRestored atomic.Bool
 	// filter gets each request but the first of a connection. If it returns true, the relay sends the request.
 	// Otherwise the function may send it later.
 	filter atomic.Pointer[func(r zkRequest, send func()) bool]
@@ -88,6 +94,9 @@ func (r *relay) serve(in net.Conn) {
 		}
 		request = append(request, make([]byte, binary.BigEndian.Uint32(request))...)
 		if _, err := io.ReadFull(in, request[4:]); err != nil {
+			return
+		}
+		if isFirst && r.isRestored.Load() && request.continuesSession() {
 			return
 		}
 		if r.isSilent.Load() {

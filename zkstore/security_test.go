@@ -366,7 +366,7 @@ func testDeletionHoldsUpNothing(t *testing.T, partitions int32) {
 func second[T any](_ T, err error) error { return err }
 
 // A server that was restored from an older copy never says that the session has expired.
-func TestSessionIsGivenUpWhenNoServerResponds(t *testing.T) {
+func TestSessionIsGivenUpWhenServersTakeOnlyNewOnes(t *testing.T) {
 	t.Parallel()
 	c, relays := newRelayedCluster(t, 1, func(o *zkstore.Options) {
 		o.SessionTimeout = shortSession
@@ -374,15 +374,14 @@ func TestSessionIsGivenUpWhenNoServerResponds(t *testing.T) {
 	})
 	s := c.stores[1]
 	c.grant(1, allowRead("orders", "bob"))
-	relays[1].isDown.Store(true)
+	relays[1].isRestored.Store(true)
 	relays[1].cut()
 	waitForImage(t, s, "the loss", func(*metadata.Image) bool { return metadata.IsCutOff(s) })
-	c.must(c.other.Delete(c.path("/kafka-acl/Topic/orders"), -1))
-	waitForImage(t, s, "the end of the session", func(*metadata.Image) bool { return s.ZooKeeperStatus().Expirations > 0 })
 	if status := s.ZooKeeperStatus(); status.IsConnected || status.Disconnects == 0 {
 		t.Errorf("%+v", status)
 	}
-	relays[1].isDown.Store(false)
+	c.must(c.other.Delete(c.path("/kafka-acl/Topic/orders"), -1))
+	waitForImage(t, s, "the end of the session", func(*metadata.Image) bool { return s.ZooKeeperStatus().Expirations > 0 })
 	waitForImage(t, s, "a new session", func(*metadata.Image) bool { return !metadata.IsCutOff(s) })
 	if countACLs(s.Image(), "bob") > 0 {
 		t.Error("the store reports its ACLs as current, and has a revoked ACL")

@@ -120,11 +120,12 @@ func (s *Store) awaitCurrentSecurity(ctx context.Context) (*session, error) {
 		default:
 		}
 		f := s.follower.Load()
-		err := f.catchUp()
+		// Without a connection, catchUp would ignore ctx and block until the outage ends.
+		isCurrent := f.session.connected.Load() && f.catchUp() == nil
 		if ctx.Err() != nil {
 			return nil, protocol.ErrRequestTimedOut
 		}
-		if err == nil {
+		if isCurrent {
 			return f.session, nil
 		}
 		time.Sleep(retryPause(1))

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -46,6 +48,8 @@ type session struct {
 	// moveFence is added to each write. It fails once the cluster has begun to leave ZooKeeper, and is nil unless the broker is
 	// prepared for that.
 	moveFence atomic.Pointer[zk.CheckVersionRequest]
+
+	hasRegistration atomic.Bool // a broker has registered in this session
 
 	endOnce   sync.Once
 	isGivenUp atomic.Bool // the store has ended the session on purpose, so it has not expired
@@ -171,22 +175,46 @@ func (s *session) isConnected() bool {
 	return s.connected.Load() && !s.dead.Load() && s.lease.isCertainlyAlive()
 }
 
-// endWhenAbandoned ends the session when its lease has been over for another session timeout. Only a server can say that a
-// session has expired, and it may never do so: a server that was restored from an older copy rejects a client that has seen
-// newer transactions. It returns when the session has ended.
-func (s *session) endWhenAbandoned() {
-	for {
-		left := time.Until(s.lease.heard.Load().Add(2 * time.Duration(s.lease.timeout.Load())))
-		if left <= 0 {
-			s.close()
-			return
+// endWhenAbandoned ends a session that no server will continue. It returns when the session has ended.
+//
+// Only a server can say that a session has expired, and it may never do so: a server that was restored from an older copy rejects
+// a client that has seen newer transactions. So the session ends when its lease has been over for another session timeout.
+//
+// But no session expires while ZooKeeper is down or has no quorum. If the brokers gave up their sessions then, they would all
+// register anew after the outage, and all partitions and coordinators would change their leaders. So for a session with a
+// registration, that second timeout begins only when ZooKeeper has granted another session.
+func (s *session) endWhenAbandoned(opts Options) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		<-s.ended
+		cancel()
+	}()
+	for ctx.Err() == nil {
+		heard, timeout := s.lease.heard.Load(), time.Duration(s.lease.timeout.Load())
+		if left := time.Until(heard.Add(timeout)); left > 0 {
+			_ = pace.Sleep(ctx, left)
+			continue
 		}
-		select {
-		case <-s.ended:
-			return
-		case <-time.After(left):
+		if s.hasRegistration.Load() && !grantsSession(ctx, opts) {
+			continue
+		}
+		if pace.Sleep(ctx, timeout) == nil && s.lease.heard.Load() == heard {
+			s.close()
 		}
 	}
+}
+
+// grantsSession reports whether ZooKeeper grants a new session within the session timeout. It closes that session at once.
+func grantsSession(ctx context.Context, opts Options) bool {
+	ctx, cancel := context.WithTimeout(ctx, opts.SessionTimeout)
+	defer cancel()
+	// The session is not one of the store, so the metrics and the log leave it out. It makes no request, and needs no login.
+	opts.events, opts.Logger, opts.SASL = new(sessionEvents), slog.New(slog.DiscardHandler), nil
+	probe, err := connect(ctx, &opts)
+	if err == nil {
+		probe.close()
+	}
+	return err == nil
 }
 
 func (s *session) end() {

@@ -81,8 +81,8 @@ type Conn interface {
 // ZooKeeper, but it is never ahead.
 //
 // The image has two parts with a lock each, so that work on topics never holds up a revocation. ACLs, users, quotas and tokens
-// change under security.mu, and all else under mu. Lock order: mu or security.growing, securityFollower.mu, security.mu,
-// publishing.
+// change under security.mu, and all else under mu. Lock order: commandTurn, mu or security.growing,
+// securityFollower.mu, security.mu, publishing.
 type Store struct {
 	metadata.UnsupportedCommands
 
@@ -134,6 +134,9 @@ type Store struct {
 	offsets offsetsBudget
 	// offsetRequests limits the requests for the offsets of all clients together, so that a revocation waits behind few of them.
 	offsetRequests semaphore
+
+	// commandTurn is held by the one goroutine of withLock that waits for mu, or holds it.
+	commandTurn semaphore
 
 	move moveView
 
@@ -199,6 +202,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s.security.controller = controller.New(controller.Options{Budget: opts.Controller.Budget})
 	s.topicLink = newControllerLink()
 	s.security.growing = make(semaphore, 1)
+	s.commandTurn = make(semaphore, 1)
 	s.offsets.creating = make(semaphore, 1)
 	s.offsetRequests = make(semaphore, maxReads)
 	s.security.znodes = map[string][]metadata.ACL{}
@@ -288,7 +292,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	}
 	s.session = session
 	s.currentSession.Store(session)
-	s.wg.Go(session.endWhenAbandoned)
+	s.wg.Go(func() { session.endWhenAbandoned(s.opts) })
 	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
 	}
@@ -678,8 +682,14 @@ func (s *Store) withLock(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}
+	// The wait for a mutex cannot be cancelled. Without the turn, each command that times out during an outage of ZooKeeper would
+	// leave a goroutine behind.
+	if err := s.commandTurn.acquire(ctx); err != nil {
+		return err
+	}
 	done := make(chan error, 1)
 	go func() {
+		defer s.commandTurn.release()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
