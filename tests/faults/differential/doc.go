@@ -3,4 +3,6 @@
 // The rule: what Barnabas adds to Kafka may make a client wait. It never gives it a loss, a wrong result or a fatal error that the
 // same situation does not give it on Apache Kafka. A situation is a fault in which Barnabas acts otherwise on purpose, and
 // docs/reference/differences.md has a row for each. A cell is one application of one client in one situation.
+//
+// On ZooKeeper, a situation is a fault of the ensemble or of a session, and Barnabas has to survive all that Apache Kafka 3.9.2 survives.
 package differential
