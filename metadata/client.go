@@ -29,3 +29,17 @@ func ClientOf(ctx context.Context) (Client, bool) {
 	c, ok := ctx.Value(clientKey{}).(Client)
 	return c, ok
 }
+
+type abandonedKey struct{}
+
+// WithAbandonedCheck returns a context for the commands of a client. The function reports whether that client has closed its
+// connection, and so no longer waits for the result.
+func WithAbandonedCheck(ctx context.Context, isAbandoned func() bool) context.Context {
+	return context.WithValue(ctx, abandonedKey{}, isAbandoned)
+}
+
+// IsAbandoned calls the function of [WithAbandonedCheck]. It reports false if the context has none.
+func IsAbandoned(ctx context.Context) bool {
+	isAbandoned, ok := ctx.Value(abandonedKey{}).(func() bool)
+	return ok && isAbandoned()
+}

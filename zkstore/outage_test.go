@@ -5,14 +5,18 @@ package zkstore_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"runtime/pprof"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
@@ -70,5 +74,61 @@ func TestCommandsLeaveNoGoroutinesDuringAnOutage(t *testing.T) {
 	}, testkit.Within(10*time.Second)) // less than the session lasts
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// A client gives up on a broker that is cut off, repeats its change at another broker, and later undoes the change. The first broker
+// must not execute the old request when it is back. A client that still waits gets its change.
+func TestAbandonedCommandIsDroppedAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	c, relays := newRelayedCluster(t, 1)
+	s := c.stores[1]
+	c.createTopic("orders", 1)
+	abandoned := metadata.WithAbandonedCheck(t.Context(), func() bool { return true })
+	grant := func(ctx context.Context, user string) error {
+		return second(s.CreateACLs(ctx, []metadata.ACL{allowRead("orders", user)}))
+	}
+	alter := func(ctx context.Context, key string) error {
+		return second(s.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+			Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"},
+			Changes:  []metadata.ConfigChange{{Name: key, Op: metadata.ConfigSet, Value: new("1000")}}}}}))
+	}
+	c.must(grant(abandoned, "alice")) // without an outage, a client need not wait for the response
+
+	// Each command loses its connection at another request: at the barrier before its decision, or at its write.
+	loseOnce := func(isLost func(zkRequest) bool) {
+		var hasLost atomic.Bool
+		relays[1].setFilter(func(r zkRequest, _ func()) bool {
+			if r.op() != opMulti || !isLost(r) || hasLost.Swap(true) {
+				return true
+			}
+			relays[1].cut()
+			return false
+		})
+	}
+	first := func(zkRequest) bool { return true }
+	write := func(r zkRequest) bool { return r.has("User:") }
+	for _, isLost := range []func(zkRequest) bool{first, write} {
+		loseOnce(isLost)
+		if err := grant(abandoned, "eve"); !errors.Is(err, protocol.ErrRequestTimedOut) {
+			t.Errorf("the abandoned grant has returned %v", err)
+		}
+		c.must(second(s.DeleteACLs(t.Context(), allOf("none")))) // waits for the connection
+	}
+	loseOnce(first)
+	if err := alter(abandoned, "retention.ms"); !errors.Is(err, protocol.ErrRequestTimedOut) {
+		t.Errorf("the abandoned change has returned %v", err)
+	}
+	loseOnce(first)
+	c.must(alter(t.Context(), "delete.retention.ms"))
+	loseOnce(write)
+	c.must(grant(t.Context(), "bob"))
+
+	m := s.Image()
+	if got := []int{countACLs(m, "alice"), countACLs(m, "bob"), countACLs(m, "eve")}; !slices.Equal(got, []int{1, 1, 0}) {
+		t.Errorf("alice, bob and eve have %v ACLs", got)
+	}
+	if config := m.Config(metadata.TopicResource, "orders"); len(config) != 1 || config["delete.retention.ms"] == "" {
+		t.Errorf("the topic has the settings %v", config)
 	}
 }

@@ -59,8 +59,9 @@ func (s *Store) changeSecurity(ctx context.Context, decide func(*controller.Cont
 
 func (s *Store) decideAndWriteSecurity(ctx context.Context,
 	decide func(*controller.Controller, *metadata.Image) []metadata.Record) (securityRejections, error) {
+	isObsolete := s.newObsoleteCheck(ctx)
 	// A revocation that is decided on a stale image would miss what another broker has just granted, and report success.
-	session, err := s.awaitCurrentSecurity(ctx)
+	session, err := s.awaitCurrentSecurity(ctx, isObsolete)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func (s *Store) decideAndWriteSecurity(ctx context.Context,
 			return nil, err
 		}
 		defer s.security.growing.release()
-		session, err = s.awaitCurrentSecurity(ctx)
+		session, err = s.awaitCurrentSecurity(ctx, isObsolete)
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +81,7 @@ func (s *Store) decideAndWriteSecurity(ctx context.Context,
 	}
 	changes := groupByZnode(image, records)
 	for batch := range slices.Chunk(changes, securityBatchSize) {
-		if err := s.writeSecurity(session, batch); err != nil {
+		if err := s.writeSecurity(session, batch, isObsolete); err != nil {
 			s.logger.Warn("cannot write ACLs, users or quotas to ZooKeeper", "err", err)
 			return nil, protocol.ErrRequestTimedOut
 		}
@@ -112,7 +113,7 @@ func needsRoom(image *metadata.Image, records []metadata.Record) bool {
 }
 
 // awaitCurrentSecurity waits until the image has the security data that ZooKeeper has, and returns the session that follows it.
-func (s *Store) awaitCurrentSecurity(ctx context.Context) (*session, error) {
+func (s *Store) awaitCurrentSecurity(ctx context.Context, isObsolete func() bool) (*session, error) {
 	for {
 		select {
 		case <-s.closing:
@@ -122,7 +123,7 @@ func (s *Store) awaitCurrentSecurity(ctx context.Context) (*session, error) {
 		f := s.follower.Load()
 		// Without a connection, catchUp would ignore ctx and block until the outage ends.
 		isCurrent := f.session.connected.Load() && f.catchUp() == nil
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || isObsolete() {
 			return nil, protocol.ErrRequestTimedOut
 		}
 		if isCurrent {
@@ -191,10 +192,10 @@ func userPath(user string) string              { return usersPath + "/" + escape
 func tokenPath(id string) string               { return tokensPath + "/" + id }
 
 // writeSecurity executes a batch of changes. If it returns nil, all are done.
-func (s *Store) writeSecurity(session *session, batch []*securityChange) (err error) {
+func (s *Store) writeSecurity(session *session, batch []*securityChange, isObsolete func() bool) (err error) {
 	for range maxAttempts {
 		batch = slices.DeleteFunc(slices.Clone(batch), func(c *securityChange) bool { return c.isDone })
-		err = s.tryWriteSecurity(session, batch)
+		err = s.tryWriteSecurity(session, batch, isObsolete)
 		switch {
 		case errors.Is(err, zk.ErrNoNode):
 			err = errors.Join(err, s.createParents(session, batch))
@@ -242,7 +243,7 @@ func (c *securityChange) reject(reason error) {
 }
 
 // tryWriteSecurity reads the znodes of a batch, writes their new content, and publishes what ZooKeeper has taken.
-func (s *Store) tryWriteSecurity(session *session, batch []*securityChange) error {
+func (s *Store) tryWriteSecurity(session *session, batch []*securityChange, isObsolete func() bool) error {
 	s.security.mu.Lock()
 	defer s.security.mu.Unlock()
 	var paths []string
@@ -266,6 +267,9 @@ func (s *Store) tryWriteSecurity(session *session, batch []*securityChange) erro
 		}
 	}
 	for len(steps) > 0 {
+		if isObsolete() {
+			return errObsolete
+		}
 		count := batchLength(steps, session.chroot)
 		failed, err := session.commit(nil, steps[:count])
 		var rejected *rejectedError

@@ -661,7 +661,31 @@ func (s *Store) changeAsController(decide decision) error {
 
 // runOnAnyBroker is like Store.runAsController, but for changes that any broker may write to ZooKeeper itself.
 func (s *Store) runOnAnyBroker(ctx context.Context, decide decision) error {
-	return s.withLock(ctx, func() error { return s.decideBehindBarrier(ctx, decide) })
+	isObsolete := s.newObsoleteCheck(ctx)
+	return s.withLock(ctx, func() error {
+		return s.decideBehindBarrier(ctx, func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
+			if isObsolete() {
+				return nil, protocol.ErrRequestTimedOut
+			}
+			return decide(c, m, version)
+		})
+	})
+}
+
+// errObsolete says that a command is not executed; see newObsoleteCheck.
+var errObsolete = errors.New("the client has disconnected while its change waited for the connection to ZooKeeper")
+
+// newObsoleteCheck is called at the start of a command that any broker may write. The function that it returns reports whether
+// the command has met an outage of ZooKeeper, and its client has left.
+//
+// Such a command must not be written any more. Its client may have repeated it at another broker, and undone it since. For example,
+// a grant would otherwise come back after its revocation.
+func (s *Store) newObsoleteCheck(ctx context.Context) (isObsolete func() bool) {
+	connects := s.opts.events.connects.Load()
+	return func() bool {
+		hasMetOutage := s.opts.events.connects.Load() != connects || !s.currentSession.Load().isConnected()
+		return hasMetOutage && metadata.IsAbandoned(ctx)
+	}
 }
 
 // decideBehindBarrier is Store.decideAndWrite for a command, which must see all that was acknowledged before it. The caller must
