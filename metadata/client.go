@@ -32,14 +32,14 @@ func ClientOf(ctx context.Context) (Client, bool) {
 
 type abandonedKey struct{}
 
-// WithAbandonedCheck returns a context for the commands of a client. The function reports whether that client has closed its
-// connection, and so no longer waits for the result.
+// WithAbandonedCheck returns a context for a command whose client waits for the result. The function reports whether that client has
+// closed its connection. On ZooKeeper, such a command may outlast the deadline of its context while the client is connected.
 func WithAbandonedCheck(ctx context.Context, isAbandoned func() bool) context.Context {
 	return context.WithValue(ctx, abandonedKey{}, isAbandoned)
 }
 
-// IsAbandoned calls the function of [WithAbandonedCheck]. It reports false if the context has none.
-func IsAbandoned(ctx context.Context) bool {
-	isAbandoned, ok := ctx.Value(abandonedKey{}).(func() bool)
-	return ok && isAbandoned()
+// AbandonedCheckOf returns the function of [WithAbandonedCheck], or nil if the context has none.
+func AbandonedCheckOf(ctx context.Context) (isAbandoned func() bool) {
+	isAbandoned, _ = ctx.Value(abandonedKey{}).(func() bool)
+	return isAbandoned
 }

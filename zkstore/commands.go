@@ -42,6 +42,8 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 }
 
 func (s *Store) createTopicsAsController(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
+	ctx, cancel := whileClientWaits(ctx) // awaitRemoval can wait for ZooKeeper too
+	defer cancel()
 	var names []string
 	for _, t := range in.Topics {
 		names = append(names, t.Name)

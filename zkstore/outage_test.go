@@ -77,6 +77,53 @@ func TestCommandsLeaveNoGoroutinesDuringAnOutage(t *testing.T) {
 	}
 }
 
+// Apache Kafka does not count the wait for ZooKeeper against the timeout of CreateTopics, and clients do not retry REQUEST_TIMED_OUT.
+func TestCommandOutlastsItsTimeoutWhileItsClientWaits(t *testing.T) {
+	t.Parallel()
+	c, relays := newRelayedCluster(t, 1)
+	s := c.stores[1]
+	// create calls whileHeld when the timeout has passed, and ZooKeeper has not yet got the first request of the command.
+	create := func(name string, hasLeft *atomic.Bool, whileHeld func(send func())) error {
+		var isHeld atomic.Bool
+		held := make(chan func(), 1)
+		relays[1].setFilter(func(r zkRequest, send func()) bool {
+			if r.op() != opMulti || isHeld.Swap(true) {
+				return true
+			}
+			held <- send
+			return false
+		})
+		ctx, cancel := context.WithTimeout(metadata.WithAbandonedCheck(t.Context(), hasLeft.Load), time.Second)
+		defer cancel()
+		done := make(chan error, 1)
+		go func() {
+			done <- second(s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}}))
+		}()
+		send := <-held
+		<-ctx.Done()
+		whileHeld(send)
+		return <-done
+	}
+	var hasLeft atomic.Bool
+	if err := create("late", &hasLeft, func(send func()) { send() }); err != nil || s.Image().Topic("late") == nil {
+		t.Errorf("a client that waits gets %v", err)
+	}
+	// The client retries NOT_CONTROLLER at the successor.
+	if err := create("expired", &hasLeft, func(func()) { s.SetWithdrawn(false) }); !errors.Is(err, protocol.ErrNotController) {
+		t.Errorf("a command whose session has ended gets %v", err)
+	}
+	testkit.Eventually(t, "a new session", func() bool { return s.HasSession() && !metadata.IsCutOff(s) })
+	c.createTopic("between", 1)
+	if err := create("left", &hasLeft, func(func()) { hasLeft.Store(true) }); !errors.Is(err, protocol.ErrRequestTimedOut) {
+		t.Errorf("a client that has left gets %v", err)
+	}
+	relays[1].cut()
+	c.createTopic("last", 1)
+	if s.Image().Topic("left") != nil || s.Image().Topic("expired") != nil {
+		t.Error("a command that has failed has created its topic")
+	}
+}
+
 // A client gives up on a broker that is cut off, repeats its change at another broker, and later undoes the change. The first broker
 // must not execute the old request when it is back. A client that still waits gets its change.
 func TestAbandonedCommandIsDroppedAfterAnOutage(t *testing.T) {

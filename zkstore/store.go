@@ -630,13 +630,25 @@ func (s *Store) runAsController(ctx context.Context, decide decision) error {
 		if !s.isController.Load() {
 			return protocol.ErrNotController
 		}
-		return s.decideBehindBarrier(ctx, s.requireController(decide))
+		hasDecided := false
+		err := s.decideBehindBarrier(ctx, s.requireController(func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
+			hasDecided = true
+			return decide(c, m, version)
+		}))
+		// If the session ends while the command waits at the barrier, nothing is written, and the role is lost. With this error, a
+		// client asks the successor.
+		if !hasDecided && s.session.dead.Load() {
+			return protocol.ErrNotController
+		}
+		return err
 	})
 }
 
 // runAndAwaitDelivery is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
 // the other brokers have acknowledged them.
 func (s *Store) runAndAwaitDelivery(ctx context.Context, decide decision) error {
+	ctx, cancel := whileClientWaits(ctx)
+	defer cancel()
 	err := s.runAsController(ctx, decide)
 	if err == nil {
 		s.awaitDelivery(ctx)
@@ -670,22 +682,6 @@ func (s *Store) runOnAnyBroker(ctx context.Context, decide decision) error {
 			return decide(c, m, version)
 		})
 	})
-}
-
-// errObsolete says that a command is not executed; see newObsoleteCheck.
-var errObsolete = errors.New("the client has disconnected while its change waited for the connection to ZooKeeper")
-
-// newObsoleteCheck is called at the start of a command that any broker may write. The function that it returns reports whether
-// the command has met an outage of ZooKeeper, and its client has left.
-//
-// Such a command must not be written any more. Its client may have repeated it at another broker, and undone it since. For example,
-// a grant would otherwise come back after its revocation.
-func (s *Store) newObsoleteCheck(ctx context.Context) (isObsolete func() bool) {
-	connects := s.opts.events.connects.Load()
-	return func() bool {
-		hasMetOutage := s.opts.events.connects.Load() != connects || !s.currentSession.Load().isConnected()
-		return hasMetOutage && metadata.IsAbandoned(ctx)
-	}
 }
 
 // decideBehindBarrier is Store.decideAndWrite for a command, which must see all that was acknowledged before it. The caller must

@@ -206,7 +206,8 @@ func (h *Handlers) autoCreateAndAudit(r *network.Request, names []string) map[st
 		names = nil
 	}
 	if len(names) > 0 {
-		r.Await(func() { maps.Copy(rejected, h.autoCreateTopics(commandContext(r), names)) })
+		// With commandContext, the client would get no metadata for as long as ZooKeeper is down.
+		r.Await(func() { maps.Copy(rejected, h.autoCreateTopics(request.OnBehalfOf(r.Context(), r), names)) })
 		h.NoteCreator(r, names...)
 	}
 	unmade := 0

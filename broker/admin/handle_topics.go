@@ -13,7 +13,9 @@ import (
 )
 
 // commandContext returns the context for the metadata commands that a request asks for.
-func commandContext(r *network.Request) context.Context { return request.OnBehalfOf(r.Context(), r) }
+func commandContext(r *network.Request) context.Context {
+	return metadata.WithAbandonedCheck(request.OnBehalfOf(r.Context(), r), r.Conn.IsAbandoned)
+}
 
 // commandContextWithTimeout is like commandContext, with the timeout that the client has set.
 func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {

@@ -33,8 +33,8 @@ func (r *Request) MayKeepWaiting() bool {
 	return !isClosed && (!memory.IsReserved() || memory.HasRoomToWait())
 }
 
-// IsAbandoned reports whether a response would no longer reach the client. Only the reading goroutine may call it, or a goroutine
-// for which that one waits.
+// IsAbandoned reports whether a response would no longer reach the client. Only the reading goroutine may call it, or another
+// goroutine while that one waits for a handler.
 func (c *Conn) IsAbandoned() bool { return c.isClosed() || c.hasClientDisconnected() }
 
 // readAhead reads the requests that wait behind the present one, so that they have the same time of arrival. One read does that

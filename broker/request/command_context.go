@@ -11,7 +11,6 @@ import (
 // would execute the command with the permissions and the quota of this broker. The handler still has to authorize the request.
 func OnBehalfOf(ctx context.Context, r *network.Request) context.Context {
 	s := r.Session
-	ctx = metadata.WithAbandonedCheck(ctx, r.Conn.IsAbandoned)
 	return metadata.WithClient(ctx, metadata.Client{PrincipalType: s.Principal.Type, PrincipalName: s.Principal.Name, ByToken: s.TokenID != "",
 		Host: s.Host, ID: r.ClientID})
 }
