@@ -29,3 +29,17 @@ func ClientOf(ctx context.Context) (Client, bool) {
 	c, ok := ctx.Value(clientKey{}).(Client)
 	return c, ok
 }
+
+type abandonedKey struct{}
+
+// WithAbandonedCheck returns a context for a command whose client waits for the result. The function reports whether that client has
+// closed its connection. On ZooKeeper, such a command may outlast the deadline of its context while the client is connected.
+func WithAbandonedCheck(ctx context.Context, isAbandoned func() bool) context.Context {
+	return context.WithValue(ctx, abandonedKey{}, isAbandoned)
+}
+
+// AbandonedCheckOf returns the function of [WithAbandonedCheck], or nil if the context has none.
+func AbandonedCheckOf(ctx context.Context) (isAbandoned func() bool) {
+	isAbandoned, _ = ctx.Value(abandonedKey{}).(func() bool)
+	return isAbandoned
+}

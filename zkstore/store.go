@@ -81,8 +81,8 @@ type Conn interface {
 // ZooKeeper, but it is never ahead.
 //
 // The image has two parts with a lock each, so that work on topics never holds up a revocation. ACLs, users, quotas and tokens
-// change under security.mu, and all else under mu. Lock order: mu or security.growing, securityFollower.mu, security.mu,
-// publishing.
+// change under security.mu, and all else under mu. Lock order: commandTurn, mu or security.growing,
+// securityFollower.mu, security.mu, publishing.
 type Store struct {
 	metadata.UnsupportedCommands
 
@@ -134,6 +134,9 @@ type Store struct {
 	offsets offsetsBudget
 	// offsetRequests limits the requests for the offsets of all clients together, so that a revocation waits behind few of them.
 	offsetRequests semaphore
+
+	// commandTurn is held by the one goroutine of withLock that waits for mu, or holds it.
+	commandTurn semaphore
 
 	move moveView
 
@@ -199,6 +202,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s.security.controller = controller.New(controller.Options{Budget: opts.Controller.Budget})
 	s.topicLink = newControllerLink()
 	s.security.growing = make(semaphore, 1)
+	s.commandTurn = make(semaphore, 1)
 	s.offsets.creating = make(semaphore, 1)
 	s.offsetRequests = make(semaphore, maxReads)
 	s.security.znodes = map[string][]metadata.ACL{}
@@ -288,7 +292,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	}
 	s.session = session
 	s.currentSession.Store(session)
-	s.wg.Go(session.endWhenAbandoned)
+	s.wg.Go(func() { session.endWhenAbandoned(s.opts) })
 	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
 	}
@@ -626,13 +630,25 @@ func (s *Store) runAsController(ctx context.Context, decide decision) error {
 		if !s.isController.Load() {
 			return protocol.ErrNotController
 		}
-		return s.decideBehindBarrier(ctx, s.requireController(decide))
+		hasDecided := false
+		err := s.decideBehindBarrier(ctx, s.requireController(func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
+			hasDecided = true
+			return decide(c, m, version)
+		}))
+		// If the session ends while the command waits at the barrier, nothing is written, and the role is lost. With this error, a
+		// client asks the successor.
+		if !hasDecided && s.session.dead.Load() {
+			return protocol.ErrNotController
+		}
+		return err
 	})
 }
 
 // runAndAwaitDelivery is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
 // the other brokers have acknowledged them.
 func (s *Store) runAndAwaitDelivery(ctx context.Context, decide decision) error {
+	ctx, cancel := whileClientWaits(ctx)
+	defer cancel()
 	err := s.runAsController(ctx, decide)
 	if err == nil {
 		s.awaitDelivery(ctx)
@@ -657,7 +673,15 @@ func (s *Store) changeAsController(decide decision) error {
 
 // runOnAnyBroker is like Store.runAsController, but for changes that any broker may write to ZooKeeper itself.
 func (s *Store) runOnAnyBroker(ctx context.Context, decide decision) error {
-	return s.withLock(ctx, func() error { return s.decideBehindBarrier(ctx, decide) })
+	isObsolete := s.newObsoleteCheck(ctx)
+	return s.withLock(ctx, func() error {
+		return s.decideBehindBarrier(ctx, func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
+			if isObsolete() {
+				return nil, protocol.ErrRequestTimedOut
+			}
+			return decide(c, m, version)
+		})
+	})
 }
 
 // decideBehindBarrier is Store.decideAndWrite for a command, which must see all that was acknowledged before it. The caller must
@@ -678,8 +702,14 @@ func (s *Store) withLock(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}
+	// The wait for a mutex cannot be cancelled. Without the turn, each command that times out during an outage of ZooKeeper would
+	// leave a goroutine behind.
+	if err := s.commandTurn.acquire(ctx); err != nil {
+		return err
+	}
 	done := make(chan error, 1)
 	go func() {
+		defer s.commandTurn.release()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch {
