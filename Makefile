@@ -1,7 +1,7 @@
 # `make help` lists the targets: it prints the text after ##. CONTRIBUTING.md shows how to run single tests.
 
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+VERSION ?= $(shell git describe --tags --match='v*' --always --dirty 2>/dev/null || echo devel)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 BIN     ?= bin/barnabas
 
@@ -28,10 +28,12 @@ cluster: build ## three brokers on this machine, until interrupted
 PARALLEL ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 TEST     := -vet=off -count=1 -p $(PARALLEL)
 
-# Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see.
+# Only this tier uses Go's test cache. The other tiers depend on programs that the cache does not see. So do the tests of the module
+# testbroker: the program's sources are outside that module.
 test: ## tier 1: needs only Go, and no root; skips unchanged packages, unless TEST_FLAGS=-count=1
 	@mkdir -p bin # a test that created it would change the root folder, and so discard the results of others
 	$(GO) test -vet=off -p $(PARALLEL) $(TEST_FLAGS) ./...
+	$(GO) -C testbroker test $(TEST) $(TEST_FLAGS) ./...
 
 # The tests in ALONE measure latencies. Those of deploy mostly wait, so the chart's run beside them.
 ALONE := tests/faults/robustness
@@ -63,7 +65,7 @@ test-long: tools ## tier 3: takes days; ONLY=PATH selects files or folders
 	tests/tier.sh run long $(ONLY) -- $(GO) test -vet=off -count=1 -p 1 -v -tags peers,long -timeout 0
 
 lint: bin/golangci-lint ## all linters, and a type check for macOS and Windows
-	for module in . deploy deploy/helm; do (cd $$module && $(CURDIR)/bin/golangci-lint run) || exit; done
+	for module in . deploy deploy/helm testbroker; do (cd $$module && $(CURDIR)/bin/golangci-lint run) || exit; done
 	$(GO) run ./tests/tools/othersystems
 
 bin/golangci-lint bin/gotestsum: tools/go.mod

@@ -20,7 +20,9 @@
 //
 //	import _ "github.com/barnabas-broker/barnabas/brokertest/full"
 //
-// The program's command test-broker does the same for tests in other languages, see docs/guides/testing.md.
+// This package brings the broker's dependencies into the application's go.mod, and can raise their versions. The module
+// github.com/barnabas-broker/barnabas/testbroker has the same calls and no dependencies: it starts the program's command
+// test-broker, as the packages for other languages do. See docs/guides/testing.md.
 package brokertest
 
 import (
@@ -28,6 +30,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -39,6 +42,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -155,13 +159,8 @@ func (b *Broker) start() error {
 			return err
 		}
 	}
-	var log *slog.Logger
-	if b.t != nil {
-		log = slog.New(slog.NewTextHandler(testWriter{b.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	} else {
-		log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
-	}
-	s, err := node.Open(context.Background(), node.Options{Config: b.config, Logger: log, Intercept: b.intercept, Clock: b.clock.Load(),
+	logger, levels := b.newLogger()
+	s, err := node.Open(context.Background(), node.Options{Config: b.config, Logger: logger, Loggers: levels, Intercept: b.intercept, Clock: b.clock.Load(),
 		Env: env.Env{FS: &b.disk}, Ports: b.ports, NoSync: true, Extensions: inspect.Extensions})
 	if err != nil {
 		return fmt.Errorf("start the broker: %w", err)
@@ -172,6 +171,19 @@ func (b *Broker) start() error {
 	inspect.SetNode(&b.nodeHandle, s)
 	b.stopped.Store(false)
 	return nil
+}
+
+// newLogger returns a logger for warnings in the test's log, or without a test for errors on standard error. The option
+// barnabas.log.level sets another level.
+func (b *Broker) newLogger() (*slog.Logger, *loggers.Registry) {
+	out, level := io.Writer(os.Stderr), slog.LevelError
+	if b.t != nil {
+		out, level = testWriter{b.t}, slog.LevelWarn
+	}
+	if chosen, ok := loggers.ParseLevel(b.config.Broker().LogLevel); ok && b.config.IsSet("barnabas.log.level") {
+		level = chosen
+	}
+	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: level})), loggers.New(min(level, slog.LevelInfo))
 }
 
 // failOnError ends the test if there is an error, or panics if there is no test.

@@ -34,6 +34,7 @@ var floors = [][]string{
 	{"internal/config"},
 	{"acl", "auth", "log", "metadata", "protocol", "replication", "zkstore"},
 	{"internal/base"},
+	{"testbroker"},
 }
 
 // allowed lists, for each package of the core and of the broker, what it may import of these two floors. A name stands for the
@@ -236,6 +237,21 @@ func TestBrokertestDependsOnNoExtension(t *testing.T) {
 	for pkg, by := range importersFrom(t, module+"brokertest") {
 		if unwanted.MatchString(pkg) {
 			t.Errorf("brokertest depends on %s, through %s", pkg, by)
+		}
+	}
+}
+
+// Whatever the module testbroker imports, even in a test, becomes a dependency of each application that uses it. And the main module
+// could import testbroker only with a replace directive, with which `go install` rejects a module.
+func TestTestbrokerStandsAlone(t *testing.T) {
+	for _, s := range sources(t) {
+		isInside := strings.HasPrefix(s.name, "testbroker/")
+		for _, imported := range s.imports() {
+			host, _, _ := strings.Cut(imported, "/")
+			isStandard := !strings.Contains(host, ".")
+			if !isStandard && isInside != strings.HasPrefix(imported+"/", module+"testbroker/") {
+				t.Errorf("%s imports %s", s.name, imported)
+			}
 		}
 	}
 }

@@ -92,6 +92,39 @@ func TestTierRunsOnlyItsTests(t *testing.T) {
 	}
 }
 
+func TestReleaseNeedsTheTagOfTheGoModule(t *testing.T) {
+	var workflow struct {
+		Jobs map[string]struct{ Steps []struct{ Name, Run string } }
+	}
+	content, err := os.ReadFile("../.github/workflows/release.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := yaml.Unmarshal(content, &workflow); err != nil {
+		t.Fatal(err)
+	}
+	check := ""
+	for _, step := range workflow.Jobs["build"].Steps {
+		if step.Name == "Check the tag of the Go module" {
+			check = step.Run
+		}
+	}
+	const history = `GITHUB_REF_NAME=v1.2.3
+git config user.name a && git config user.email a@example.com && git config commit.gpgSign false && git config tag.gpgSign false
+git commit -q --allow-empty -m one && git commit -q --allow-empty -m two && git tag v1.2.3
+`
+	for tagging, isValid := range map[string]bool{
+		"git tag testbroker/v1.2.3":           true,
+		"git tag -m module testbroker/v1.2.3": true,
+		"git tag testbroker/v1.2.3 HEAD~":     false,
+		"git tag testbroker/v1.2.2":           false,
+	} {
+		if out, err := inRepository(t, history+tagging+"\n"+check); (err == nil) != isValid {
+			t.Errorf("%s: %v\n%s", tagging, err, out)
+		}
+	}
+}
+
 func TestReleaseNotesComeFromChangelog(t *testing.T) {
 	if err := testkit.DependOn("../.github/release-notes.sh", "../CHANGELOG.md"); err != nil {
 		t.Fatal(err)

@@ -26,6 +26,14 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # with all tags
+      - name: Check the tag of the Go module # the module builds the program of its own version
+        run: |
+          tag="testbroker/$GITHUB_REF_NAME"
+          if [ "$(git rev-parse --verify --quiet "refs/tags/$tag^{commit}")" != "$(git rev-parse HEAD)" ]; then
+            echo "the tag $tag must name the same commit as $GITHUB_REF_NAME" >&2
+            exit 1
+          fi
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x

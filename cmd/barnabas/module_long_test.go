@@ -48,9 +48,9 @@ func TestDocumentedModuleUsesBrokertest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	script := strings.ReplaceAll(walk.Parse([]byte(document), "module").Script, "../barnabas", repository)
+	script := walk.Parse([]byte(document), "module").Script
 	cmd := exec.Command("sh", "-e", "-c", script)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0")
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "BARNABAS="+repository, "GOWORK=off", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("ok  \texample.com/app")) {
 		t.Errorf("%v\n%s", err, out)

@@ -1,11 +1,12 @@
 package testbroker_test
 
 import (
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 )
+
+const guide = "../../../docs/guides/testing.md"
 
 // example is what the page on testing shows for one language.
 type example struct {
@@ -22,15 +23,11 @@ var failure = regexp.MustCompile("`([^`]+)`\\sfails:\\s`([^`]+)`")
 // commands that install our package.
 func exampleOf(t *testing.T, title string) example {
 	t.Helper()
-	document, err := os.ReadFile("../../../docs/guides/testing.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, ok := strings.Cut(string(document), "\n## "+title+"\n")
+	_, section, ok := strings.Cut(read(t, guide), "\n## "+title+"\n")
 	if !ok {
 		t.Fatalf("docs/guides/testing.md has no section %s", title)
 	}
-	section, _, _ = strings.Cut(section, "\n## ")
+	section, _, _ = strings.Cut(section, "\n##") // also ends at a subsection
 	e := example{files: map[string]string{}, changes: map[string]string{}}
 	if m := failure.FindStringSubmatch(section); m != nil {
 		e.command, e.fails = m[1], m[2]

@@ -1,5 +1,5 @@
-// Command othersystems checks the types of the program, and of package brokertest, for the systems that they are written for beside
-// Linux. It compiles nothing, which would take minutes for each system.
+// Command othersystems checks the types of the program, of package brokertest and of the module testbroker, for the systems that they
+// are written for beside Linux. It compiles nothing, which would take minutes for each system.
 package main
 
 import (
@@ -12,23 +12,30 @@ import (
 func main() {
 	failed := false
 	for _, system := range []string{"darwin", "windows"} {
-		all, err := packages.Load(&packages.Config{
-			Env: append(os.Environ(), "GOOS="+system, "CGO_ENABLED=0"),
-			Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps |
-				packages.NeedTypes | packages.NeedTypesInfo | packages.NeedSyntax,
-		}, "./brokertest", "./cmd/barnabas")
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "othersystems:", err)
-			os.Exit(1)
+		for _, problem := range append(check(system, ".", "./brokertest", "./cmd/barnabas"), check(system, "testbroker", "./...")...) {
+			failed = true
+			fmt.Fprintf(os.Stderr, "%s: %v\n", system, problem)
 		}
-		packages.Visit(all, nil, func(p *packages.Package) {
-			for _, e := range p.Errors {
-				failed = true
-				fmt.Fprintf(os.Stderr, "%s: %v\n", system, e)
-			}
-		})
 	}
 	if failed {
 		os.Exit(1)
 	}
+}
+
+// check returns the errors that packages of the module in dir have on a system.
+func check(system, dir string, patterns ...string) (problems []error) {
+	all, err := packages.Load(&packages.Config{
+		Dir: dir, Env: append(os.Environ(), "GOOS="+system, "CGO_ENABLED=0"),
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps |
+			packages.NeedTypes | packages.NeedTypesInfo | packages.NeedSyntax,
+	}, patterns...)
+	if err != nil {
+		return []error{err}
+	}
+	packages.Visit(all, nil, func(p *packages.Package) {
+		for _, e := range p.Errors {
+			problems = append(problems, e)
+		}
+	})
+	return problems
 }
