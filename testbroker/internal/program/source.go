@@ -3,14 +3,15 @@ package program
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 )
 
 const (
@@ -47,8 +48,8 @@ func compiledDir() string {
 	return path.Dir(path.Dir(path.Dir(file)))
 }
 
-// findSource returns the source of this module, which was compiled in dir. That name usually suffices, and using it is far quicker
-// than asking the go command. The build information is of no use: in a test, it does not list the modules in every release of Go.
+// findSource returns the source of this module, which was compiled in dir. It asks the go command only as a last resort, because
+// that takes half as long as the start of a broker. The build information is of no use: that of a test lists no modules.
 func findSource(dir string) (source, error) {
 	_, version, hasVersion := strings.Cut(path.Base(dir), "@")
 	if filepath.IsAbs(dir) {
@@ -110,43 +111,58 @@ func isClone(root string) bool {
 }
 
 func cloned(root string) (source, error) {
-	hash := sha256.New()
-	if err := listFiles(hash, root, inProgram); err != nil {
+	stamp, err := stampOf(root, inProgram)
+	if err != nil {
 		return source{}, fmt.Errorf("read the clone: %w", err)
 	}
-	return source{clone: root, stamp: fmt.Sprintf("%x", hash.Sum(nil))}, nil
+	return source{clone: root, stamp: stamp}, nil
 }
 
 // inProgram has the entries of the repository's root from which the program is built.
 var inProgram = map[string]bool{"go.mod": true, "go.sum": true, "acl": true, "auth": true, "broker": true, "brokertest": true, "cmd": true,
 	"internal": true, "log": true, "metadata": true, "protocol": true, "replication": true, "zkstore": true}
 
-// listFiles writes the name, size and time of each file below dir that can be a part of the program. If only is not nil, it skips
-// all other entries of dir. Each test process does this once, so it reads no file.
-func listFiles(w io.Writer, dir string, only map[string]bool) error {
+// stampOf returns a hash of the name, size and time of each file below dir that can be a part of the program. If only is not nil, it
+// skips all other entries of dir. The first start of each test process waits for this, and the clone has thousands of files. So
+// stampOf reads no file, and examines the directories concurrently.
+func stampOf(dir string, only map[string]bool) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return err
+		return "", err
 	}
-	for _, entry := range entries {
-		name := entry.Name()
+	stamps, errs := make([]string, len(entries)), make([]error, len(entries))
+	var wg sync.WaitGroup
+	for i, entry := range entries {
+		i, name := i, entry.Name()
 		isIgnoredByBuild := name == "testdata" || strings.HasSuffix(name, "_test.go") || name[0] == '.'
-		if isIgnoredByBuild || (only != nil && !only[name]) {
-			continue
+		switch {
+		case isIgnoredByBuild || (only != nil && !only[name]):
+		case entry.IsDir():
+			wg.Add(1)
+			go func() {
+				defer wg.Done()
+				stamps[i], errs[i] = stampOf(filepath.Join(dir, name), nil)
+			}()
+		default:
+			stamps[i], errs[i] = stampOfFile(entry)
 		}
-		if entry.IsDir() {
-			if err := listFiles(w, filepath.Join(dir, name), nil); err != nil {
-				return err
-			}
-			continue
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		fmt.Fprintln(w, dir, name, info.Size(), info.ModTime().UnixNano())
 	}
-	return nil
+	wg.Wait()
+	hash := sha256.New()
+	for i, stamp := range stamps {
+		if stamp != "" {
+			fmt.Fprintln(hash, entries[i].Name(), stamp)
+		}
+	}
+	return fmt.Sprintf("%x", hash.Sum(nil)), errors.Join(errs...)
+}
+
+func stampOfFile(file os.DirEntry) (string, error) {
+	info, err := file.Info()
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprint(info.Size(), info.ModTime().UnixNano()), nil
 }
 
 // matches reports whether a program that reports this version was built from the source.

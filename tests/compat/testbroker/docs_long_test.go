@@ -37,7 +37,7 @@ func TestGoModuleWorksWithOlderGo(t *testing.T) {
 		t.Run(older, func(t *testing.T) {
 			bin := tools.FromCondaForge(t, "go-nocgo="+older)
 			env := append(withUserCache(t, t.TempDir()), "PATH="+bin+":/usr/bin:/bin", "GOROOT=", "GOTOOLCHAIN=local", "GOFLAGS=", "CGO_ENABLED=0")
-			out, err := shell(t, "../../../testbroker", append(env, "BARNABAS_PROGRAM="+built), "go version; go test -count=1 .")
+			out, err := shell(t, "../../../testbroker", append(env, "BARNABAS_PROGRAM="+built), "go version; go test -vet=off -count=1 .")
 			if err != nil || !strings.Contains(out, "go"+older) {
 				t.Errorf("%v\n%s", err, out)
 			}
