@@ -92,7 +92,7 @@ func TestLossOfGroupsThatADenyNeeds(t *testing.T) {
 
 // The operator allows the losses of a listener with one entry, and must know what that means for each login.
 func TestErrorNamesEachLoginThatLosesGroups(t *testing.T) {
-	const both = "P://:9,S://:1" + logins + "PLAIN,GSSAPI" + byDN
+	const both = "P://:9,S://:1" + logins + "PLAIN,GSSAPI" + byDN + acls
 	stored := Stored{Denied: []string{dn}}
 	_, err := Check(Of(load(t, both+tie), stored), load(t, both), stored, "before")
 	for _, login := range []string{byLDAPPassword, byTicket} {
@@ -157,7 +157,7 @@ func TestLossOfStrimzisClaim(t *testing.T) {
 	if _, err := Check(Of(c, inFile(withClaim)), c, dynamic, "before"); err != nil {
 		t.Errorf("moved to a dynamic line: %v", err)
 	}
-	if _, err := Check(Of(c, dynamic), load(t, "P://:9,S2://:1"+acls+" sasl.enabled.mechanisms=OAUTHBEARER"), dynamic, "before"); suggested(err) != "groups:S2" {
+	if _, err := Check(Of(c, dynamic), load(t, "P://:9,S2://:1"+acls+" sasl.enabled.mechanisms=OAUTHBEARER"), dynamic, "before"); suggested(err) != "listener:S2,groups:S2" {
 		t.Errorf("in a dynamic line of a renamed listener: %v", err)
 	}
 }

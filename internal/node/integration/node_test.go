@@ -137,7 +137,7 @@ func TestAnInterruptedImportIsTakenUp(t *testing.T) {
 					}
 				}
 				interrupted(t, filepath.Join(dir, raftstore.DirName))
-				c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dir, "barnabas.admin.listener="}})
+				c, err := config.Load(config.Options{Overrides: settingsForApachesData(dir)})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -171,7 +171,7 @@ func TestOneOfSeveralApacheControllersDoesNotStartAlone(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(apache, "quorum-state"), []byte(`{"currentVoters":[`+voters+`],"data_version":0}`), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dir, "barnabas.admin.listener="}})
+		c, err := config.Load(config.Options{Overrides: settingsForApachesData(dir)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,7 +223,7 @@ func TestApacheDirectoryIsConvertedOnlyOnDemand(t *testing.T) {
 			t.Errorf("%s: files were changed", more)
 		}
 	}
-	c, err := config.Load(config.Options{Overrides: []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dir, "barnabas.admin.listener="}})
+	c, err := config.Load(config.Options{Overrides: settingsForApachesData(dir)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -297,4 +297,10 @@ func TestApacheNodeWithALostDirectoryIsTakenOver(t *testing.T) {
 			}
 		}
 	}
+}
+
+// settingsForApachesData has an authorizer, because the metadata in testdata has ACLs. A start without one would stop.
+func settingsForApachesData(dir string) []string {
+	return []string{"listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=" + dir, "barnabas.admin.listener=",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 }

@@ -76,8 +76,8 @@ func TestInstallReportsMissingTools(t *testing.T) {
 // Tests ask Need or Install, so that what they use is in the list.
 func TestNoTestLooksForProgramsItself(t *testing.T) {
 	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
-		if path == "../../../deploy/helm" {
-			return filepath.SkipDir // that module does not require this one
+		if path == "../../../deploy/helm" || path == "../../../testbroker" {
+			return filepath.SkipDir // those modules do not require this one
 		}
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || filepath.Dir(path) == "../../../internal/testkit/tools" {
 			return err
