@@ -76,6 +76,9 @@ func (b *bobsBroker) wantBurstsRejected(topic string, want protocol.ErrorCode) {
 	single := produceBurst(b.bob, topic)[0]
 	b.wantCode("a single request for "+topic, single.ErrorCode, want)
 	for i, got := range rejected {
+		if (got.ErrorMessage == nil) == (single.ErrorMessage == nil) {
+			got.ErrorMessage = single.ErrorMessage // that of a full tenant has its size, which the broker measures again
+		}
 		if !reflect.DeepEqual(got, single) {
 			b.t.Errorf("pipelined request %d for %s gets %+v, and a single one %+v", i, topic, got, single)
 			break

@@ -24,6 +24,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -182,6 +183,9 @@ func TestAnyShownValueFindsItsRecord(t *testing.T) {
 		for offset, line := range topic.lines(topic.name) {
 			finds := func(flag string, texts ...string) {
 				for _, text := range texts {
+					if len(cmdline.SplitList(text)) == 0 {
+						continue // a random city can be blank, and the flags reject a blank value on purpose
+					}
 					if found, _ := topic.search(flag, text); !slices.Contains(found, fmt.Sprint(offset)) {
 						t.Errorf("%s '%s' misses %s", flag, text, line)
 					}
