@@ -219,6 +219,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Loggers:     b.opts.Loggers,
 		Tokens:      b.security.Tokens(),
 		MoveReplica: b.node.MoveReplica,
+		IsFenced:    b.node.IsFenced,
 		WaitLoaded:  b.waitForCoordinator,
 		Reports:     b.incidentEntries,
 	})

@@ -30,16 +30,24 @@ func ClientOf(ctx context.Context) (Client, bool) {
 	return c, ok
 }
 
-type abandonedKey struct{}
-
-// WithAbandonedCheck returns a context for a command whose client waits for the result. The function reports whether that client has
-// closed its connection. On ZooKeeper, such a command may outlast the deadline of its context while the client is connected.
-func WithAbandonedCheck(ctx context.Context, isAbandoned func() bool) context.Context {
-	return context.WithValue(ctx, abandonedKey{}, isAbandoned)
+// WaitingClient is a client that waits for the result of its command. A store on ZooKeeper asks it whether to go on during an
+// outage, also after the deadline of the command's context. Other stores ignore it.
+type WaitingClient struct {
+	// HasLeft reports whether the client has closed its connection.
+	HasLeft func() bool
+	// IsAtFencedBroker reports whether the cluster is known to go on without the broker that the client has asked.
+	IsAtFencedBroker func() bool
 }
 
-// AbandonedCheckOf returns the function of [WithAbandonedCheck], or nil if the context has none.
-func AbandonedCheckOf(ctx context.Context) (isAbandoned func() bool) {
-	isAbandoned, _ = ctx.Value(abandonedKey{}).(func() bool)
-	return isAbandoned
+type waitingClientKey struct{}
+
+// WithWaitingClient returns a context for the command of such a client.
+func WithWaitingClient(ctx context.Context, c WaitingClient) context.Context {
+	return context.WithValue(ctx, waitingClientKey{}, c)
+}
+
+// WaitingClientOf returns the waiting client of a context. It reports false if there is none.
+func WaitingClientOf(ctx context.Context) (WaitingClient, bool) {
+	c, ok := ctx.Value(waitingClientKey{}).(WaitingClient)
+	return c, ok
 }

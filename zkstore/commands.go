@@ -42,7 +42,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 }
 
 func (s *Store) createTopicsAsController(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
-	ctx, cancel := whileClientWaits(ctx) // awaitRemoval can wait for ZooKeeper too
+	ctx, cancel := s.whileClientWaits(ctx) // awaitRemoval can wait for ZooKeeper too
 	defer cancel()
 	var names []string
 	for _, t := range in.Topics {

@@ -77,6 +77,34 @@ func TestCommandsLeaveNoGoroutinesDuringAnOutage(t *testing.T) {
 	}
 }
 
+func always() bool { return true }
+func never() bool  { return false }
+
+func waitingClient(t *testing.T, hasLeft, isAtFencedBroker func() bool) context.Context {
+	return metadata.WithWaitingClient(t.Context(), metadata.WaitingClient{HasLeft: hasLeft, IsAtFencedBroker: isAtFencedBroker})
+}
+
+// The other brokers have elected a successor. Only NOT_CONTROLLER makes a client look for it.
+func TestFencedControllerSendsClientsAwayWhileItIsCutOff(t *testing.T) {
+	t.Parallel()
+	c, relays := newRelayedCluster(t, 1)
+	s := c.stores[1]
+	ctx, cancel := context.WithCancel(waitingClient(t, never, always))
+	defer cancel()
+	create := func(name string) error {
+		return second(s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}}))
+	}
+	c.must(create("first")) // with a connection, the store knows better
+	relays[1].isDown.Store(true)
+	relays[1].cut()
+	defer time.AfterFunc(30*time.Second, cancel).Stop()
+	for _, name := range []string{"at-the-barrier", "behind-it"} {
+		if err := create(name); !errors.Is(err, protocol.ErrNotController) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 // Apache Kafka does not count the wait for ZooKeeper against the timeout of CreateTopics, and clients do not retry REQUEST_TIMED_OUT.
 func TestCommandOutlastsItsTimeoutWhileItsClientWaits(t *testing.T) {
 	t.Parallel()
@@ -93,7 +121,7 @@ func TestCommandOutlastsItsTimeoutWhileItsClientWaits(t *testing.T) {
 			held <- send
 			return false
 		})
-		ctx, cancel := context.WithTimeout(metadata.WithAbandonedCheck(t.Context(), hasLeft.Load), time.Second)
+		ctx, cancel := context.WithTimeout(waitingClient(t, hasLeft.Load, never), time.Second)
 		defer cancel()
 		done := make(chan error, 1)
 		go func() {
@@ -131,7 +159,7 @@ func TestAbandonedCommandIsDroppedAfterAnOutage(t *testing.T) {
 	c, relays := newRelayedCluster(t, 1)
 	s := c.stores[1]
 	c.createTopic("orders", 1)
-	abandoned := metadata.WithAbandonedCheck(t.Context(), func() bool { return true })
+	abandoned := waitingClient(t, always, never)
 	grant := func(ctx context.Context, user string) error {
 		return second(s.CreateACLs(ctx, []metadata.ACL{allowRead("orders", user)}))
 	}

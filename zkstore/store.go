@@ -647,11 +647,14 @@ func (s *Store) runAsController(ctx context.Context, decide decision) error {
 // runAndAwaitDelivery is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
 // the other brokers have acknowledged them.
 func (s *Store) runAndAwaitDelivery(ctx context.Context, decide decision) error {
-	ctx, cancel := whileClientWaits(ctx)
+	ctx, cancel := s.whileClientWaits(ctx)
 	defer cancel()
 	err := s.runAsController(ctx, decide)
-	if err == nil {
+	switch {
+	case err == nil:
 		s.awaitDelivery(ctx)
+	case errors.Is(err, protocol.ErrRequestTimedOut) && errors.Is(context.Cause(ctx), protocol.ErrNotController):
+		return protocol.ErrNotController
 	}
 	return err
 }

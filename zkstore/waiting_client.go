@@ -7,35 +7,42 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // A command can wait long for ZooKeeper. Whether it is still executed then depends on whether its client is still connected.
 
-// disconnectCheckInterval is how often a command that is past its deadline looks whether its client has left.
-const disconnectCheckInterval = 100 * time.Millisecond
+// clientCheckInterval is how often a command that waits asks its [metadata.WaitingClient].
+const clientCheckInterval = 100 * time.Millisecond
 
-// whileClientWaits returns a context that outlasts the deadline of ctx for as long as the command's client is connected. It is ctx
-// itself if that has no such client, or has ended already.
+// whileClientWaits returns the context for a command of the controller. It outlasts the deadline of ctx for as long as the command's
+// client is connected. It is ctx itself if that has no waiting client, or has ended already.
 //
 // An election in the ensemble, or a server that hangs, can take longer than the timeout in a request such as CreateTopics. Apache
-// Kafka does not count the wait for ZooKeeper against that timeout. So its clients succeed afterwards, or give up the connection and
-// retry. They do not retry REQUEST_TIMED_OUT, which would therefore reach the application.
-func whileClientWaits(ctx context.Context) (context.Context, context.CancelFunc) {
-	isAbandoned := metadata.AbandonedCheckOf(ctx)
-	if isAbandoned == nil || ctx.Err() != nil {
+// Kafka does not count the wait for ZooKeeper against that timeout, so its clients succeed afterwards. They do not retry
+// REQUEST_TIMED_OUT, which would therefore reach the application.
+//
+// If only this broker is cut off, the others elect a new controller. A client keeps asking the old one until it gets
+// NOT_CONTROLLER, and would use up its retries here. So the context ends with that error as its cause, as soon as the broker knows
+// that it is fenced.
+func (s *Store) whileClientWaits(ctx context.Context) (context.Context, context.CancelFunc) {
+	client, ok := metadata.WaitingClientOf(ctx)
+	if !ok || ctx.Err() != nil {
 		return ctx, func() {}
 	}
-	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() {
-		defer cancel()
-		for errors.Is(ctx.Err(), context.DeadlineExceeded) && extended.Err() == nil && !isAbandoned() {
-			_ = pace.Sleep(extended, disconnectCheckInterval)
+	extended, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	go func() {
+		for pace.Sleep(extended, clientCheckInterval) == nil {
+			isLate := errors.Is(ctx.Err(), context.DeadlineExceeded)
+			switch {
+			case !s.currentSession.Load().isConnected() && client.IsAtFencedBroker():
+				cancel(protocol.ErrNotController)
+			case errors.Is(ctx.Err(), context.Canceled), isLate && client.HasLeft():
+				cancel(context.Cause(ctx))
+			}
 		}
-	})
-	return extended, func() {
-		stop()
-		cancel()
-	}
+	}()
+	return extended, func() { cancel(nil) }
 }
 
 // errObsolete says that a command is not executed; see newObsoleteCheck.
@@ -47,9 +54,10 @@ var errObsolete = errors.New("the client has disconnected while its change waite
 // Such a command must not be written any more. Its client may have repeated it at another broker, and undone it since. For example,
 // a grant would otherwise come back after its revocation.
 func (s *Store) newObsoleteCheck(ctx context.Context) (isObsolete func() bool) {
-	connects, isAbandoned := s.opts.events.connects.Load(), metadata.AbandonedCheckOf(ctx)
+	connects := s.opts.events.connects.Load()
+	client, hasClient := metadata.WaitingClientOf(ctx)
 	return func() bool {
 		hasMetOutage := s.opts.events.connects.Load() != connects || !s.currentSession.Load().isConnected()
-		return hasMetOutage && isAbandoned != nil && isAbandoned()
+		return hasMetOutage && hasClient && client.HasLeft()
 	}
 }

@@ -51,7 +51,7 @@ func (h *Handlers) HandleAlterClientQuotas(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	results, err := h.Metadata.AlterClientQuotas(commandContext(r), alterations, req.ValidateOnly)
+	results, err := h.Metadata.AlterClientQuotas(h.commandContext(r), alterations, req.ValidateOnly)
 	if err != nil {
 		for _, a := range alterations {
 			add(a.Entity, err)

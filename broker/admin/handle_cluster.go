@@ -313,7 +313,7 @@ func (h *Handlers) HandleElectLeaders(r *network.Request) {
 	// store returns, so a timeout of 0 is accepted, as by Apache Kafka with ZooKeeper. Apache Kafka with KRaft rejects 0.
 	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	if req.TimeoutMillis <= 0 {
-		ctx = commandContext(r)
+		ctx = h.commandContext(r)
 	}
 	defer cancel()
 	results, err := h.Metadata.ElectLeaders(ctx, c)
@@ -478,7 +478,7 @@ func (h *Handlers) HandleUpdateFeatures(r *network.Request) {
 		at[up.Name] = len(updates)
 		updates = append(updates, up)
 	}
-	results, err := h.Metadata.UpdateFeatures(commandContext(r), updates, r.Version >= 1 && req.ValidateOnly)
+	results, err := h.Metadata.UpdateFeatures(h.commandContext(r), updates, r.Version >= 1 && req.ValidateOnly)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	}

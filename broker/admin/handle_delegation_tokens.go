@@ -140,7 +140,7 @@ func (h *Handlers) createToken(r *network.Request, req kmsg.CreateDelegationToke
 	if !ok {
 		return h.Metadata.CreateDelegationToken(r.Context(), *t)
 	}
-	made, err := forwardTokenRequest[*kmsg.CreateDelegationTokenResponse](commandContext(r), issuer, &req)
+	made, err := forwardTokenRequest[*kmsg.CreateDelegationTokenResponse](h.commandContext(r), issuer, &req)
 	if err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	case err != nil:
 	case forwards:
 		var renewed *kmsg.RenewDelegationTokenResponse
-		if renewed, err = forwardTokenRequest[*kmsg.RenewDelegationTokenResponse](commandContext(r), issuer, &kmsg.RenewDelegationTokenRequest{
+		if renewed, err = forwardTokenRequest[*kmsg.RenewDelegationTokenResponse](h.commandContext(r), issuer, &kmsg.RenewDelegationTokenRequest{
 			HMAC: req.HMAC, RenewTimeMillis: req.RenewTimeMillis}); err == nil {
 			resp.ExpiryTimestamp, err = renewed.ExpiryTimestamp, errorOfCode(renewed.ErrorCode)
 		}
@@ -269,7 +269,7 @@ func (h *Handlers) HandleExpireDelegationToken(r *network.Request) {
 	case err != nil:
 	case forwards:
 		var expired *kmsg.ExpireDelegationTokenResponse
-		if expired, err = forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](commandContext(r), issuer, &kmsg.ExpireDelegationTokenRequest{
+		if expired, err = forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](h.commandContext(r), issuer, &kmsg.ExpireDelegationTokenRequest{
 			HMAC: req.HMAC, ExpiryPeriodMillis: req.ExpiryPeriodMillis}); err == nil {
 			resp.ExpiryTimestamp, err = expired.ExpiryTimestamp, errorOfCode(expired.ErrorCode)
 		}

@@ -125,7 +125,7 @@ func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 	case req.BrokerID == h.NodeID:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
 	default:
-		if err = h.Metadata.UnregisterBroker(commandContext(r), req.BrokerID); err == nil {
+		if err = h.Metadata.UnregisterBroker(h.commandContext(r), req.BrokerID); err == nil {
 			err = removeFromDrainedBrokers(r.Context(), h.Metadata, req.BrokerID)
 		}
 	}
@@ -177,7 +177,7 @@ func (h *Handlers) HandleRemoveRaftVoter(r *network.Request) {
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Remove voter request didn't include a valid voter")
 	default:
-		err = store.RemoveVoter(commandContext(r), req.VoterID, req.VoterDirectoryID)
+		err = store.RemoveVoter(h.commandContext(r), req.VoterID, req.VoterDirectoryID)
 	}
 	resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	r.Reply(resp)
@@ -199,7 +199,7 @@ func (h *Handlers) HandleUnregisterController(r *network.Request) {
 	case !h.Authorize(r, acl.Alter, acl.Cluster()):
 		err = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", *request.DefaultMessage(protocol.ErrClusterAuthorizationFailed))
 	case isRegistered:
-		err = registry.UnregisterController(commandContext(r), req.ControllerID)
+		err = registry.UnregisterController(h.commandContext(r), req.ControllerID)
 	case req.ControllerID == h.Image().ControllerID():
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Controller %d is the active controller.", req.ControllerID)
 	default:

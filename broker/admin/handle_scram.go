@@ -104,7 +104,7 @@ func (h *Handlers) HandleAlterUserSCRAMCredentials(r *network.Request) {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		err = &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *clusterUnauthorizedMessage(acl.Alter)}
 	} else {
-		results, err = h.Metadata.AlterUserScramCredentials(commandContext(r), deletions, upsertions)
+		results, err = h.Metadata.AlterUserScramCredentials(h.commandContext(r), deletions, upsertions)
 	}
 	if err != nil {
 		slices.Sort(users)

@@ -13,13 +13,14 @@ import (
 )
 
 // commandContext returns the context for the metadata commands that a request asks for.
-func commandContext(r *network.Request) context.Context {
-	return metadata.WithAbandonedCheck(request.OnBehalfOf(r.Context(), r), r.Conn.IsAbandoned)
+func (h *Handlers) commandContext(r *network.Request) context.Context {
+	client := metadata.WaitingClient{HasLeft: r.Conn.IsAbandoned, IsAtFencedBroker: h.opts.IsFenced}
+	return metadata.WithWaitingClient(request.OnBehalfOf(r.Context(), r), client)
 }
 
 // commandContextWithTimeout is like commandContext, with the timeout that the client has set.
 func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
+	return context.WithTimeout(h.commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
 }
 
 // HandleCreateTopics serves API key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster or on each topic, and

@@ -24,6 +24,8 @@ type Options struct {
 	Tokens       *security.Tokens
 	// MoveReplica moves a replica of this broker to another data directory.
 	MoveReplica func(partition protocol.TopicPartition, dir string) error
+	// IsFenced reports whether the cluster is known to go on without this broker. Only a broker on ZooKeeper needs it.
+	IsFenced func() bool
 	// WaitLoaded blocks until the coordinator of an internal topic has loaded the partitions that this broker leads.
 	WaitLoaded func(ctx context.Context, topic string) error
 	// Reports returns the entries that DescribeConfigs adds to the settings of this broker if they are among the names.
