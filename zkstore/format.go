@@ -38,6 +38,8 @@ type (
 		Program string `json:"program,omitempty"`
 		// Voters is Options.MoveVoters.
 		Voters []int32 `json:"barnabas_voters,omitempty"`
+		// SessionTimeoutMs is the timeout that ZooKeeper has granted to the session of this znode; see Store.awaitFreeID.
+		SessionTimeoutMs int32 `json:"barnabas_session_timeout_ms,omitempty"`
 	}
 	controllerNode struct {
 		Version    int    `json:"version"`

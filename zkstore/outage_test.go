@@ -196,6 +196,18 @@ func TestAbandonedCommandIsDroppedAfterAnOutage(t *testing.T) {
 	}
 	loseOnce(first)
 	c.must(alter(t.Context(), "delete.retention.ms"))
+
+	// ZooKeeper only stalls, and the connection survives.
+	var hasStalled atomic.Bool
+	relays[1].setFilter(func(r zkRequest, _ func()) bool {
+		if r.op() == opMulti && !hasStalled.Swap(true) {
+			time.Sleep(1200 * time.Millisecond)
+		}
+		return true
+	})
+	if err := grant(abandoned, "eve"); !errors.Is(err, protocol.ErrRequestTimedOut) {
+		t.Errorf("the abandoned grant has returned %v after a stall", err)
+	}
 	loseOnce(write)
 	c.must(grant(t.Context(), "bob"))
 

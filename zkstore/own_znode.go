@@ -57,7 +57,10 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 		if err != nil || stat == nil || s.owns(stat) {
 			return err
 		}
-		limit := 2 * time.Duration(s.session.lease.timeout.Load()) // the server may have granted another timeout than the configured one
+		// The server may have granted another timeout than the configured one, and the earlier process may have had a longer one.
+		var other brokerNode
+		_ = decode(brokerPath(id), data, &other) // a znode of another program has no timeout
+		limit := 2 * max(time.Duration(s.session.lease.timeout.Load()), time.Duration(other.SessionTimeoutMs)*time.Millisecond)
 		if since.IsZero() {
 			s.logger.Info("waiting for the session of the previous broker with this id to expire", "address", addressesOf(id, data), "atMost", limit.String())
 		}

@@ -87,10 +87,25 @@ func TestStartWaitsOnlyAfterAKill(t *testing.T) {
 	}
 }
 
+// The operator has lowered the timeout in the file, and then the broker is killed. Its old session still has the longer timeout, so
+// the new process must not take that session for a running copy of itself.
+func TestStartWaitsForAnOldSessionWithALongerTimeout(t *testing.T) {
+	t.Parallel()
+	timeout := 3 * shortSession
+	c, relays := newRelayedCluster(t, 1, func(o *zkstore.Options) { o.SessionTimeout = timeout })
+	relays[1].isDown.Store(true)
+	relays[1].cut()
+	c.stores[1].Close()
+	relays[1].isDown.Store(false)
+	timeout = shortSession
+	c.start(1)
+}
+
 // The copy loses its connection while it waits. ZooKeeper may have been down, so the two session timeouts begin again.
 func TestSecondProcessWithTheSameIDFails(t *testing.T) {
 	t.Parallel()
-	c, relay := newCluster(t, 1), newRelay(t)
+	c, _ := newRelayedCluster(t, 1, func(o *zkstore.Options) { o.SessionTimeout = shortSession })
+	relay := newRelay(t)
 	epoch, controllerEpoch := c.registrationOf(1), c.stores[1].Image().ControllerEpoch()
 	var log logText
 	options := zkstore.Options{Connect: relay.listener.Addr().String() + c.path(""), NodeID: 1, SessionTimeout: shortSession}

@@ -82,6 +82,7 @@ func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistr
 	path := brokerPath(r.ID)
 	content := brokerNodeOf(r, time.Now().UnixMilli())
 	content.Voters = s.opts.MoveVoters
+	content.SessionTimeoutMs = int32(time.Duration(s.session.lease.timeout.Load()).Milliseconds())
 	node := encode(content)
 	for range maxAttempts {
 		responses, err := s.session.multi(&zk.CreateRequest{Path: path, Acl: s.aclFor(path), Flags: zk.FlagEphemeral},

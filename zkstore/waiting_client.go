@@ -48,16 +48,20 @@ func (s *Store) whileClientWaits(ctx context.Context) (context.Context, context.
 // errObsolete says that a command is not executed; see newObsoleteCheck.
 var errObsolete = errors.New("the client has disconnected while its change waited for the connection to ZooKeeper")
 
+// stallTime is the wait after which ZooKeeper counts as out, although the connection to it has not ended.
+const stallTime = time.Second
+
 // newObsoleteCheck is called at the start of a command that any broker may write. The function that it returns reports whether
 // the command has met an outage of ZooKeeper, and its client has left.
 //
 // Such a command must not be written any more. Its client may have repeated it at another broker, and undone it since. For example,
 // a grant would otherwise come back after its revocation.
 func (s *Store) newObsoleteCheck(ctx context.Context) (isObsolete func() bool) {
-	connects := s.opts.events.connects.Load()
+	began, connects := time.Now(), s.opts.events.connects.Load()
 	client, hasClient := metadata.WaitingClientOf(ctx)
 	return func() bool {
-		hasMetOutage := s.opts.events.connects.Load() != connects || !s.currentSession.Load().isConnected()
+		hasLostConnection := s.opts.events.connects.Load() != connects || !s.currentSession.Load().isConnected()
+		hasMetOutage := hasLostConnection || time.Since(began) > stallTime
 		return hasMetOutage && hasClient && client.HasLeft()
 	}
 }
