@@ -43,9 +43,7 @@ type candidate struct {
 	Digest       string // of its file
 
 	// The results of its run without a mutation.
-	Passes   bool
 	Duration time.Duration
-	CPUTime  time.Duration
 	Reaches  []string // the mutations whose checks it has reached
 	Denies   []string // those of them that would have changed a result
 
@@ -153,9 +151,10 @@ func (s *suite) findCandidates(folder string) (found []*candidate) {
 	return found
 }
 
-// run runs one test in a process of its own, with one more environment variable.
-func (s *suite) run(c *candidate, timeout time.Duration, variable string) (output []byte, result *os.ProcessState) {
-	command := overlay.Command(s.t, s.programs[c.Folder](), "-test.run=^"+c.Name+"$", "-test.failfast", "-test.timeout="+timeout.String())
+// run runs one test in a process of its own, with one more environment variable. The kernel ends it after the CPU time cpuLimit.
+func (s *suite) run(c *candidate, timeout, cpuLimit time.Duration, variable string) (output []byte, result *os.ProcessState) {
+	command := overlay.Command(s.t, "sh", "-c", fmt.Sprintf(`ulimit -t %.0f && exec "$@"`, cpuLimit.Seconds()), "sh",
+		s.programs[c.Folder](), "-test.run=^"+c.Name+"$", "-test.failfast", "-test.timeout="+timeout.String())
 	command.Dir, command.Env = filepath.Join(root, c.Folder), append(os.Environ(), variable)
 	output, err := command.CombinedOutput()
 	if command.ProcessState == nil {
@@ -192,9 +191,12 @@ func (s *suite) traceAll() {
 func (s *suite) trace(c *candidate, file string) {
 	s.programs[c.Folder]() // the compiler's time is not the test's
 	began := time.Now()
-	output, result := s.run(c, 5*time.Minute, "MUTATION_TRACE="+file)
-	c.Passes, c.Duration, c.CPUTime = result.Success(), time.Since(began), result.UserTime()+result.SystemTime()
-	if !c.Passes { // for example, a test that counts allocations also counts those of the trace
+	output, result := s.run(c, 5*time.Minute, maxCPUTime, "MUTATION_TRACE="+file)
+	c.Duration = time.Since(began)
+	if !result.Exited() { // see maxCPUTime
+		return
+	}
+	if !result.Success() { // for example, a test that counts allocations also counts those of the trace
 		s.t.Logf("%s in %s fails without a mutation, so it cannot kill one:\n%.600s", c.Name, c.Folder, output)
 		return
 	}
@@ -253,14 +255,14 @@ func (s *suite) mutations() (names []string) {
 	return names
 }
 
-// maxCPUTime excludes the sweeps that measure memory or robustness. They are denied by most checks without looking at the result, so
-// each mutation that survives the other tests would run them all in vain.
-const maxCPUTime = 2 * time.Second
+// maxCPUTime ends the first run of a test, which then kills no mutation. That excludes the sweeps that measure memory or robustness.
+// Most checks deny them, but they do not look at the result, so each mutation that survives the other tests would run them all in vain.
+const maxCPUTime = 3 * time.Second
 
 // candidatesFor returns the tests in which the check of a mutation denies something, the fastest first.
 func (s *suite) candidatesFor(mutations ...string) []*candidate {
 	return slices.DeleteFunc(slices.Clone(s.candidates), func(c *candidate) bool {
-		return c.CPUTime > maxCPUTime || !slices.ContainsFunc(mutations, func(name string) bool { return slices.Contains(c.Denies, name) })
+		return !slices.ContainsFunc(mutations, func(name string) bool { return slices.Contains(c.Denies, name) })
 	})
 }
 
@@ -288,7 +290,7 @@ func (s *suite) kills(c *candidate, mutations []string) bool {
 		keys = append(keys, s.keyOf(name))
 	}
 	failsOnce := func() bool {
-		_, result := s.run(c, 30*time.Second+5*c.Duration, "MUTATIONS="+strings.Join(keys, "\n"))
+		_, result := s.run(c, 30*time.Second+5*c.Duration, time.Minute, "MUTATIONS="+strings.Join(keys, "\n"))
 		return !result.Success()
 	}
 	fails = failsOnce()
