@@ -157,7 +157,8 @@ func TestLossOfStrimzisClaim(t *testing.T) {
 	if _, err := Check(Of(c, inFile(withClaim)), c, dynamic, "before"); err != nil {
 		t.Errorf("moved to a dynamic line: %v", err)
 	}
-	if _, err := Check(Of(c, dynamic), load(t, "P://:9,S2://:1"+acls+" sasl.enabled.mechanisms=OAUTHBEARER"), dynamic, "before"); suggested(err) != "listener:S2,groups:S2" {
+	renamed := load(t, "P://:9,S2://:1"+acls+" sasl.enabled.mechanisms=OAUTHBEARER")
+	if _, err := Check(Of(c, dynamic), renamed, dynamic, "before"); suggested(err) != "listener:S2,groups:S2" {
 		t.Errorf("in a dynamic line of a renamed listener: %v", err)
 	}
 }

@@ -72,7 +72,7 @@ var otherChecks = []otherCheck{
 type coveredCheck struct {
 	check     string
 	coveredBy []string
-	why       string
 }
 
+// coveredChecks is empty, because a test reaches each check alone. Give a new entry a comment that says why no test can.
 var coveredChecks = []coveredCheck{}
