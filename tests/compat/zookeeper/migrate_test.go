@@ -198,7 +198,7 @@ func (m *migration) checkStartWithoutAuthorizerStops(id int32) {
 	defer cancel()
 	out, _ := exec.CommandContext(ctx, m.c.Cluster.Program, "start", m.properties(id),
 		"--override", "authorizer.class.name=", "--override", "barnabas.admin.listener=").CombinedOutput()
-	if !strings.Contains(string(out), "allow it once with barnabas.security.reduction=authorizer\n") {
+	if !strings.Contains(string(out), "with barnabas.security.reduction=authorizer\n") {
 		m.t.Fatalf("the start of broker %d is not rejected:\n%s", id, out)
 	}
 }

@@ -53,6 +53,7 @@ func TestConsumerLendsNoTopicPermissionsToAnotherAddress(t *testing.T) {
 	alice.doFrom("10.0.0.9", "GET", instance+"/assignments", "", 200, `{"partitions":[]}`)
 	alice.doFrom("127.0.0.1", "GET", instance+"/assignments", "", 200, `"orders"`)
 	alice.doFrom("10.0.0.9", "POST", instance+"/positions", offsets, 403, "topic orders")
+	alice.doFrom("10.0.0.9", "POST", instance+"/positions/beginning", `{"partitions":[{"topic":"orders","partition":0}]}`, 403, "topic orders")
 	alice.doFrom("127.0.0.1", "POST", instance+"/positions", offsets, 204, "")
 	alice.doFrom("10.0.0.9", "POST", instance+"/positions/end", "{}", 204, "") // it sees no partition, and so moves none
 	alice.read(instance, binaryV2, 1)
