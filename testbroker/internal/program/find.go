@@ -95,7 +95,7 @@ func advice(s source, onPath string) string {
 }
 
 // matchesRemembered reports whether a program matches the source. Asking the program takes almost as long as the start of a
-// broker, so the answer is kept in the directory dir until the program or the source changes. If dir is "", it is not kept.
+// broker, so the result is kept in the directory dir until the program or the source changes. If dir is "", it is not kept.
 func matchesRemembered(s source, path, dir string) bool {
 	identity := identify(path)
 	if identity == "" || dir == "" {

@@ -19,7 +19,7 @@ func addLiteralACL(t *testing.T, b *brokertest.Broker, principal string, permiss
 }
 
 // A person who opens a page has not tried anything forbidden. So the page leaves out a part that needs a further permission, and
-// does not send the request for it. Otherwise the list of denials would suggest a grant that nobody has asked for.
+// does not send the request for it. Otherwise the list of denials would suggest a grant that no user has asked for.
 func TestOptionalPartOfAPageCausesNoDenial(t *testing.T) {
 	b := brokertest.Start(t, secured(withSCRAM...)...)
 	addLiteralACL(t, b, "User:bob", acl.Allow, acl.Describe, acl.Cluster())
