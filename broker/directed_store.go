@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -99,6 +100,7 @@ func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata
 	for i, err := range b.Replicas.Apply(replication.CommandsFor(kept, b.NodeID), b.topicSettings(image)) {
 		errs[places[i]] = err
 	}
+	b.node.SetAside(b.logsToSetAside(kept))
 	b.node.ResumeMoves()
 	b.node.StartWantedMoves()
 	leads := false
@@ -130,6 +132,20 @@ func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata
 	return errs
 }
 
+// logsToSetAside returns the logs of the stopped replicas whose commands have SetsAside.
+func (b *Broker) logsToSetAside(commands []metadata.ReplicaCommand) (strays []*log.Log) {
+	for i := range commands {
+		c := &commands[i]
+		if !c.SetsAside || b.Replicas.Get(c.Topic, c.Partition) != nil {
+			continue
+		}
+		if l := b.logs.Get(c.TopicPartition); l != nil {
+			strays = append(strays, l)
+		}
+	}
+	return strays
+}
+
 // rejectStaleCommand rejects a command that is not newer than the replica's current role. It returns the replica's leader epoch,
 // or -1 if there is no replica.
 //
@@ -141,7 +157,7 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 	leaderEpoch = -1
 	if l := b.logs.Get(c.TopicPartition); c.State != nil && l != nil && !c.TopicID.IsZero() && !l.TopicID().IsZero() && l.TopicID() != c.TopicID {
 		if !c.IsNew && c.State.InISR(b.NodeID) {
-			return leaderEpoch, protocol.ErrInconsistentTopicID
+			return leaderEpoch, b.rejectOtherTopicID(c, l)
 		}
 		return leaderEpoch, nil
 	}
@@ -159,4 +175,19 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 		return role.LeaderEpoch, protocol.ErrStaleControllerEpoch
 	}
 	return role.LeaderEpoch, nil
+}
+
+// rejectOtherTopicID returns the error for a command whose partition has a log with another topic id, and logs what the operator can do.
+//
+// A replica that is running goes on in its old role. But if the broker has just started, the partition has no replica here. The
+// controller must then learn of that by a storage error. Otherwise this broker would stay in the ISR, or even be the leader of a
+// partition that it does not serve, and the cluster would count as healthy.
+func (b *Broker) rejectOtherTopicID(c *metadata.ReplicaCommand, l *log.Log) error {
+	b.Logger.Error("a partition's log has another topic id than the controller's; stop the broker, and then remove the directory if it belongs to "+
+		"a deleted topic, or only its file partition.metadata if the topic has got a new id",
+		"topic", c.Topic, "partition", c.Partition, "found", l.TopicID().String(), "expected", c.TopicID.String(), "dir", l.Dir())
+	if b.Replicas.Get(c.Topic, c.Partition) == nil {
+		return protocol.ErrKafkaStorageError
+	}
+	return protocol.ErrInconsistentTopicID
 }

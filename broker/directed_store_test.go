@@ -167,6 +167,30 @@ func TestReplicasAreReconciledWhenDirectionEnds(t *testing.T) {
 	}
 }
 
+// A topic was deleted without this broker, and a new one has its name. If the broker has set the old log aside, it serves the new topic.
+// If the log is still in the way, the controller must learn that the replica is offline.
+func TestLogOfADeletedTopicIsSetAsideOrReported(t *testing.T) {
+	t.Parallel()
+	for setsAside, want := range map[bool]error{true: nil, false: protocol.ErrKafkaStorageError} {
+		b, _, stop := startWithStore(t, []string{t.TempDir(), t.TempDir()}, func(s metadata.Store) metadata.Store { return commandedStore{s} })
+		tp, oldID := protocol.TopicPartition{Topic: "orders"}, protocol.NewUUID()
+		state := &metadata.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}
+		var got []error
+		for _, c := range []metadata.ReplicaCommand{
+			{TopicID: oldID, IsNew: true, State: state},
+			{TopicID: oldID, LeaderEpoch: -1, TopicDeleted: true, SetsAside: setsAside},
+			{TopicID: protocol.NewUUID(), State: state},
+		} {
+			c.TopicPartition, c.ControllerEpoch = tp, b.Image().ControllerEpoch()
+			got = append(got, b.FollowController(b.Image(), []metadata.ReplicaCommand{c})...)
+		}
+		if !slices.Equal(got, []error{nil, nil, want}) {
+			t.Errorf("with SetsAside %v: %v", setsAside, got)
+		}
+		stop()
+	}
+}
+
 // On ZooKeeper, roles and topics come in separate requests.
 func TestReplicaWithoutItsTopicDeletesNothing(t *testing.T) {
 	t.Parallel()

@@ -331,7 +331,9 @@ func (b *Broker) replicationOptions() replication.Options {
 		IsEligible:  b.node.MayBeInSync,
 		IsAlive:     func(id int32) bool { return b.Image().IsAlive(id) },
 		IsDemoted:   func(id int32) bool { return b.Image().Broker(id).DelaysFollowing() },
-		IsOutdated:  func(topic string) bool { return b.IsStale() || b.updates.isOutdated(topic, name) },
+		IsOutdated: func(topic string) bool {
+			return b.IsStale() || b.updates.isOutdated(topic, name) || b.node.IsTopicDeleted(topic)
+		},
 		IsInSync: func(tp protocol.TopicPartition, id int32) bool {
 			p := b.Image().Partition(tp)
 			return p != nil && p.InISR(id)

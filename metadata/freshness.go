@@ -50,9 +50,10 @@ func IsCutOff(store Store) bool {
 	return false
 }
 
-// IsStale reports whether a store is cut off although the cluster has an active controller; see [CheckedStore].
+// IsStale reports whether a store is cut off although the cluster goes on without its broker. On the embedded store, the
+// controller has then fenced the broker; see [CheckedStore]. On ZooKeeper, another process has taken the broker's id.
 func IsStale(store Store) bool {
-	checked, ok := store.(CheckedStore)
+	checked, ok := store.(interface{ IsStale() bool })
 	return ok && checked.IsStale()
 }
 

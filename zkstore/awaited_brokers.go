@@ -57,7 +57,7 @@ func (d *deletedTopic) rejectCreation(image *metadata.Image) error {
 // first written into the markers.
 //
 // The broker keeps its logs. If it returns after all, their topic id keeps it from serving them: a start sets them aside, and
-// a broker that was only cut off stops their replicas; see stopsWithoutController.
+// so does a broker that was only cut off; see hasMissedDeletion.
 func (s *Store) stopWaitingFor(broker int32) (hasWaited bool, err error) {
 	var waiting []*deletedTopic
 	for _, d := range s.deletions {
@@ -126,4 +126,14 @@ func stopsWithoutController(c metadata.ReplicaCommand, image *metadata.Image, br
 	// znode. The controller's command decides then.
 	p := image.Partition(c.TopicPartition)
 	return p == nil || !p.HasReplica(broker)
+}
+
+// hasMissedDeletion reports whether a command stops the replica of a topic that was deleted without this broker. The broker has read
+// image from ZooKeeper in a new session. That image still has the topics whose deletions wait for the broker.
+//
+// No controller will delete such a log, so the broker sets it aside, as a start does. Otherwise the log would be in the way if the
+// broker later got a partition with the same name while it is down.
+func hasMissedDeletion(c metadata.ReplicaCommand, image *metadata.Image, broker int32) bool {
+	p := image.Partition(c.TopicPartition)
+	return c.TopicDeleted && (p == nil || !p.HasReplica(broker))
 }

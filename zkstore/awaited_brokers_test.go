@@ -4,11 +4,14 @@ package zkstore_test
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -74,6 +77,10 @@ func TestRemovedBrokerStopsItsReplicaOfADeletedTopic(t *testing.T) {
 				defer mu.Unlock()
 				for _, command := range commands {
 					hosted[command.TopicID] = command.State != nil
+					// A topic that stays on this broker may only have got a new id, so its log stays in place.
+					if command.State == nil && command.SetsAside != (replicas == "[1]") {
+						t.Errorf("SetsAside is %v", command.SetsAside)
+					}
 					if command.Delete {
 						t.Error("the log is deleted without a command of the controller")
 					}
@@ -96,5 +103,44 @@ func TestRemovedBrokerStopsItsReplicaOfADeletedTopic(t *testing.T) {
 			})
 			testkit.Eventually(t, "the old replica to stop", func() bool { return !isHosted(old) })
 		})
+	}
+}
+
+// The removal of a broker lets many deletions go on at once. A client that wants one of the names must not wait for all of them.
+func TestNewTopicDoesNotWaitForTheRemovalOfOtherTopics(t *testing.T) {
+	t.Parallel()
+	c, relays := newRelayedCluster(t, 2)
+	s := c.stores[1]
+	const count = 200
+	var topics []metadata.NewTopic
+	var refs []metadata.TopicRef
+	for i := range count {
+		topics = append(topics, metadata.NewTopic{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 2})
+		refs = append(refs, metadata.TopicRef{Name: topics[i].Name})
+	}
+	c.must(second(s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: topics})))
+	c.stores[2].Close()
+	waitForImage(t, s, "the broker to be gone", func(m *metadata.Image) bool { return m.Broker(2) == nil })
+	c.must(second(s.DeleteTopics(t.Context(), refs)))
+	var removals atomic.Int32
+	relays[1].setFilter(func(r zkRequest, _ func()) bool {
+		if r.op() == opMulti && r.has("/config/topics/t") && r.has("/admin/delete_topics/t") {
+			removals.Add(1)
+			time.Sleep(50 * time.Millisecond) // a distant ZooKeeper
+		}
+		return true
+	})
+	c.must(s.UnregisterBroker(t.Context(), 2))
+	wanted := topics[:10:10]
+	for i := range wanted {
+		wanted[i].ReplicationFactor = 1
+	}
+	results, err := s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: wanted})
+	c.must(err)
+	for _, r := range results {
+		c.must(r.Err)
+	}
+	if n := removals.Load(); n > count/2 {
+		t.Errorf("the client has waited for the removal of %d topics", n)
 	}
 }

@@ -101,8 +101,12 @@ func (l link) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error
 	l.cluster.mu.Lock()
 	target, frozen := l.cluster.stores[l.to], l.cluster.frozen[l.to]
 	l.cluster.mu.Unlock()
-	if target == nil {
+	_, isMetadata := r.(*kmsg.MetadataRequest)
+	if target == nil || (isMetadata && target.IsClosed()) {
 		return nil, errors.New("connection refused")
+	}
+	if isMetadata {
+		return &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: l.to, Host: "localhost", Port: 9000 + l.to}}}, nil
 	}
 	if frozen {
 		l.cluster.held <- struct{}{}

@@ -1,6 +1,7 @@
 package zkstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,6 +99,7 @@ func (s *Store) forgetDeletions() {
 		d.markTried()
 	}
 	clear(s.deletions)
+	s.awaitedRemovals = nil
 	s.publishAwaitedBrokers()
 }
 
@@ -112,12 +114,16 @@ func (d *deletedTopic) markTried() {
 
 // awaitRemoval waits for the removal of the znodes of those named topics that wait for no broker, so that a client can delete
 // a topic and create it again at once. It returns early if a removal fails or ctx ends.
+//
+// Thousands of topics may be waiting for their removal, which takes minutes if ZooKeeper is far away. So the named topics move to the
+// front.
 func (s *Store) awaitRemoval(ctx context.Context, names []string) {
 	var waits []chan struct{}
 	err := s.withLock(ctx, func() error {
 		for _, name := range names {
 			if d := s.deletions[name]; d != nil && len(d.waitsFor) == 0 {
 				waits = append(waits, d.tried)
+				s.awaitedRemovals = append(s.awaitedRemovals, d)
 			}
 		}
 		return nil
@@ -172,33 +178,69 @@ func (s *Store) removalLoop() {
 // removeAcknowledgedDeletions makes one attempt for each deletion that waits for no broker. Until an attempt succeeds, the
 // topic stays in s.deletions, so that the store ignores its remaining znodes when it reads ZooKeeper.
 func (s *Store) removeAcknowledgedDeletions() error {
+	round := removalRound{isTaken: map[*deletedTopic]bool{}}
 	s.mu.Lock()
-	remover := topicRemover{s.session, s.fence()}
-	var ready []*deletedTopic
 	for _, d := range s.deletions {
 		if len(d.waitsFor) == 0 {
-			ready = append(ready, d)
+			round.ready = append(round.ready, d)
 		}
 	}
+	session := s.session
 	s.mu.Unlock()
-	if len(ready) == 0 {
+	if len(round.ready) == 0 {
 		return nil
 	}
-	defer remover.session.noteChange(topicsPath) // another program may have used a name again already
-	return parallelUpTo(maxRemovals, len(ready), func(i int) error {
-		d := ready[i]
-		err := remover.remove(d)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		d.markTried()
-		if err != nil {
-			return fmt.Errorf("remove the znodes of the deleted topic %s: %w", d.topic.Name, err)
+	defer session.noteChange(topicsPath) // another program may have used a name again already
+	return parallel(maxRemovals, func(int) (failed error) {
+		for {
+			d, remover := s.nextRemoval(&round)
+			if d == nil {
+				return failed
+			}
+			err := s.finishRemoval(d, remover.remove(d))
+			failed = cmp.Or(failed, err)
 		}
-		if s.deletions[d.topic.Name] == d {
-			delete(s.deletions, d.topic.Name)
-		}
-		return nil
 	})
+}
+
+// removalRound is the state of one call of removeAcknowledgedDeletions. Store.mu guards it.
+type removalRound struct {
+	ready   []*deletedTopic        // those that waited for no broker at the beginning
+	isTaken map[*deletedTopic]bool // their attempt has begun
+}
+
+// nextRemoval returns the next deletion of a round, or nil at its end. It prefers the one for which a client has begun to wait last,
+// even if that has become ready during the round.
+func (s *Store) nextRemoval(round *removalRound) (*deletedTopic, topicRemover) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, queue := range []*[]*deletedTopic{&s.awaitedRemovals, &round.ready} {
+		for len(*queue) > 0 {
+			last := len(*queue) - 1
+			d := (*queue)[last]
+			*queue = slices.Delete(*queue, last, last+1)
+			// If this broker has stopped being the controller since, the deletion is no longer its task.
+			if !round.isTaken[d] && s.deletions[d.topic.Name] == d {
+				round.isTaken[d] = true
+				return d, topicRemover{s.session, s.fence()}
+			}
+		}
+	}
+	return nil, topicRemover{}
+}
+
+// finishRemoval records the result of an attempt to remove a topic's znodes.
+func (s *Store) finishRemoval(d *deletedTopic, err error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d.markTried()
+	if err != nil {
+		return fmt.Errorf("remove the znodes of the deleted topic %s: %w", d.topic.Name, err)
+	}
+	if s.deletions[d.topic.Name] == d {
+		delete(s.deletions, d.topic.Name)
+	}
+	return nil
 }
 
 // topicRemover removes znodes for as long as one controller epoch lasts.

@@ -76,3 +76,13 @@ func (s *Store) SetACL(path string, acl []zk.ACL) error {
 
 // SetResolver replaces DNS.
 func (opts *Options) SetResolver(r failover.Resolver) { opts.rotation = failover.NewRotation(r) }
+
+// IsClosed reports whether Close has been called.
+func (s *Store) IsClosed() bool {
+	select {
+	case <-s.closing:
+		return true
+	default:
+		return false
+	}
+}

@@ -11,23 +11,34 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Only ZooKeeper can tell whether the process that has registered a broker id still runs: it deletes the znode when the session
 // of that process expires. Nothing on the broker's disk is a proof, because the disk may be a copy of that of a running broker.
 // So a store deletes only the znodes of its own sessions, and waits for all others.
+//
+// A znode that disappears is no proof of the opposite either. Its broker may only be cut off from ZooKeeper, or an operator may have
+// deleted the znode. So a starting store also asks at the address that the znode had; see previousOwnerResponds. If two processes
+// end up with one id all the same, the one without the znode stops serving; see IsStale.
 
 // expiryPollInterval is how often a store looks whether the znode of another process is gone.
 const expiryPollInterval = 100 * time.Millisecond
 
-// IDInUseError says that another process has kept its registration under this broker's id for two session timeouts.
+// ownerProbeTimeout limits the question whether the previous owner of the id still runs. A start takes that much longer if the
+// owner's machine is down, because nothing then refuses the connection.
+const ownerProbeTimeout = 3 * time.Second
+
+// IDInUseError says that another process has been running with this broker's id for two session timeouts.
 type IDInUseError struct {
 	ID        int32
 	Addresses string // of the other process
 }
 
 func (e *IDInUseError) Error() string {
-	return fmt.Sprintf("broker %d is already running at %s: its registration in ZooKeeper has outlived two session timeouts. "+
+	return fmt.Sprintf("broker %d is already running at %s: it has outlived two ZooKeeper session timeouts. "+
 		"If this machine is a copy of that broker, give it another broker.id and empty data directories", e.ID, e.Addresses)
 }
 
@@ -43,9 +54,10 @@ func (s *Store) isOwnSession(id int64) bool {
 	return id != 0 && (id == s.session.conn.SessionID() || id == s.lastSession)
 }
 
-// awaitFreeID waits while another process is registered with a broker id. That is normally an earlier process of this broker
-// that was killed. If the registration lasts, the process is alive, and awaitFreeID returns an [IDInUseError]. If it waited for
-// ever, a forgotten copy of a broker would take the id at the next restart of the real one. The caller must hold mu.
+// awaitFreeID waits while another process has a broker id. That is normally an earlier process of this broker that was killed, and
+// whose znode lasts until its session expires. If the process outlasts that time, it is alive, and awaitFreeID returns an
+// [IDInUseError]. If it waited for ever, a forgotten copy of a broker would take the id at the next restart of the real one. The
+// caller must hold mu.
 func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 	var since time.Time
 	var connects int64
@@ -54,15 +66,22 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 		if errors.Is(err, errSessionEnded) {
 			return errWaitInterrupted
 		}
-		if err != nil || stat == nil || s.owns(stat) {
+		if err != nil || s.owns(stat) {
 			return err
+		}
+		if stat != nil {
+			s.previousOwner = data
+			s.noteForeignZnode(id, stat)
+		} else if !s.previousOwnerResponds(ctx, id) {
+			return nil
 		}
 		// The server may have granted another timeout than the configured one, and the earlier process may have had a longer one.
 		var other brokerNode
-		_ = decode(brokerPath(id), data, &other) // a znode of another program has no timeout
+		_ = decode(brokerPath(id), s.previousOwner, &other) // a znode of another program has no timeout
 		limit := 2 * max(time.Duration(s.session.lease.timeout.Load()), time.Duration(other.SessionTimeoutMs)*time.Millisecond)
 		if since.IsZero() {
-			s.logger.Info("waiting for the session of the previous broker with this id to expire", "address", addressesOf(id, data), "atMost", limit.String())
+			s.logger.Info("waiting for the session of the previous broker with this id to expire", "address", addressesOf(id, s.previousOwner),
+				"atMost", limit.String())
 		}
 		// No session expires while ZooKeeper is down, and a new leader of the ensemble gives each session its full timeout again.
 		// Both end this store's connection, so the time counts from the last connection.
@@ -70,7 +89,7 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 			connects, since = now, time.Now()
 		}
 		if time.Since(since) > limit {
-			return &IDInUseError{ID: id, Addresses: addressesOf(id, data)}
+			return &IDInUseError{ID: id, Addresses: addressesOf(id, s.previousOwner)}
 		}
 		// A read without a connection would block, and ignore ctx.
 		for isConnected := false; !isConnected; isConnected = s.session.isConnected() {
@@ -84,6 +103,72 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 		}
 	}
 }
+
+// previousOwnerResponds reports whether the process that last had the znode of a broker id still serves under that id. The caller must
+// hold mu.
+//
+// Only a store that is starting asks. Later this broker's own listeners are open, and it could take itself for the other process.
+func (s *Store) previousOwnerResponds(ctx context.Context, id int32) bool {
+	isStarting := s.Image().ClusterID() == ""
+	if !isStarting || s.previousOwner == nil || s.opts.Dial == nil {
+		return false
+	}
+	owner, _, err := brokerOf(brokerPath(id), id, s.previousOwner)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownerProbeTimeout)
+	defer cancel()
+	conn, err := s.opts.Dial(ctx, owner)
+	if err != nil {
+		return false
+	}
+	defer conn.Close() //nolint:errcheck // the response has been read
+	request := kmsg.NewPtrMetadataRequest()
+	request.Version, request.Topics = 4, []kmsg.MetadataRequestTopic{} // nil would ask for all topics
+	response, err := request.RequestWith(ctx, conn)
+	return err == nil && isResponseOf(owner, s.opts.ClusterID, response)
+}
+
+// isResponseOf reports whether a Metadata response that came from the address of a broker is from that broker itself. clusterID is
+// "" if any cluster will do.
+//
+// The address of a killed broker may have passed to another one, for example with the IP address of a pod. That broker can still
+// have the killed one in its metadata, but it also lists itself at the same address. If we took it for the owner, the start would
+// fail although the id is free.
+func isResponseOf(broker *metadata.Broker, clusterID string, response *kmsg.MetadataResponse) bool {
+	if clusterID != "" && response.ClusterID != nil && *response.ClusterID != clusterID {
+		return false
+	}
+	var atAddress []int32
+	for _, listed := range response.Brokers {
+		if slices.ContainsFunc(broker.Endpoints, func(e metadata.Endpoint) bool { return e.Host == listed.Host && e.Port == listed.Port }) {
+			atAddress = append(atAddress, listed.NodeID)
+		}
+	}
+	return slices.Equal(atAddress, []int32{broker.ID})
+}
+
+// noteForeignZnode is called with the znode of a broker id if no session that the store remembers owns it. It records whether another
+// process has taken this broker's place. The caller must hold mu.
+func (s *Store) noteForeignZnode(id int32, stat *zk.Stat) {
+	self := s.Image().Broker(s.opts.NodeID)
+	if id != s.opts.NodeID || s.registration == nil || self == nil {
+		return
+	}
+	// After several sessions in a row have failed, the store no longer remembers the one in which it has registered. But the epoch of
+	// that registration identifies the znode. A znode without a session belongs to no running broker.
+	if stat.Czxid != self.Epoch && stat.EphemeralOwner != 0 && !s.isDisplaced.Swap(true) {
+		s.logger.Error("another process has registered with the id of this broker, which therefore stops serving; stop the other process if it is a copy")
+	}
+}
+
+// IsStale reports whether another process has registered with this broker's id while the broker was without its znode. It stays true
+// until the broker has registered again, and takes no lock.
+//
+// The cluster then sends consumers to the other process. If this broker went on leading, it would acknowledge writes that no consumer
+// gets.
+func (s *Store) IsStale() bool { return s.isDisplaced.Load() }
 
 // addressesOf describes the listeners in the znode of a broker.
 func addressesOf(id int32, data []byte) string {
@@ -107,8 +192,12 @@ func (s *Store) checkOwnZnode() (isLost bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s.hasLostZnode.Store(!s.owns(stat))
-	return !s.owns(stat), nil
+	isLost = !s.owns(stat)
+	s.hasLostZnode.Store(isLost)
+	if isLost && stat != nil {
+		s.noteForeignZnode(s.opts.NodeID, stat)
+	}
+	return isLost, nil
 }
 
 // restoreOwnZnode makes the broker register again if another program has deleted its znode. It then returns errSessionEnded. The

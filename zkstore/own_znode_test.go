@@ -131,6 +131,31 @@ func TestSecondProcessWithTheSameIDFails(t *testing.T) {
 	}
 }
 
+// The running broker is cut off from ZooKeeper while its copy waits, so its znode disappears. It still serves its clients.
+func TestCopyDoesNotTakeTheIDOfABrokerThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	c, relays := newRelayedCluster(t, 1, func(o *zkstore.Options) { o.SessionTimeout = shortSession })
+	var log logText
+	options := zkstore.Options{Connect: c.connect, NodeID: 1, SessionTimeout: shortSession,
+		Dial: func(context.Context, *metadata.Broker) (zkstore.Conn, error) { return link{c, 1}, nil }}
+	log.attach(&options)
+	result := make(chan error, 1)
+	go func() {
+		s, err := zkstore.Open(t.Context(), options)
+		if err == nil {
+			s.Close()
+		}
+		result <- err
+	}()
+	testkit.Eventually(t, "the wait", func() bool { return log.has(waitsForExpiry) })
+	relays[1].isDown.Store(true)
+	relays[1].cut()
+	c.deleteZnodesOf(1)
+	if err := <-result; !errors.As(err, new(*zkstore.IDInUseError)) {
+		t.Errorf("the start of the copy gives %v", err)
+	}
+}
+
 func TestWaitForTheIDOutlastsAnOutage(t *testing.T) {
 	t.Parallel()
 	c, relay := newCluster(t, 1), newRelay(t)
@@ -175,11 +200,11 @@ func TestBrokerWhoseIDIsTakenIsUnregisteredUntilItIsFree(t *testing.T) {
 	c.must(err)
 	taken := c.registrationOf(1)
 	waitForImage(t, s, "a session without the controller's role", func(m *metadata.Image) bool { return m.ControllerID() == metadata.NoLeader })
-	if !s.ZooKeeperStatus().HasLostRegistration || s.HasSession() || c.registrationOf(1) != taken {
+	if !s.ZooKeeperStatus().HasLostRegistration || s.HasSession() || !metadata.IsStale(s) || c.registrationOf(1) != taken {
 		t.Errorf("the broker counts as registered: %+v", s.ZooKeeperStatus())
 	}
 	c.must(c.other.Delete(path, -1))
-	testkit.Eventually(t, "the return", func() bool { return !s.ZooKeeperStatus().HasLostRegistration && s.HasSession() })
+	testkit.Eventually(t, "the return", func() bool { return !s.ZooKeeperStatus().HasLostRegistration && s.HasSession() && !metadata.IsStale(s) })
 }
 
 func TestStoppingOrWithdrawnBrokerDoesNotRegisterAgain(t *testing.T) {

@@ -42,13 +42,10 @@ const maxReads = 128
 
 // parallel calls f(0) to f(n-1), with up to maxReads calls running concurrently. It makes all calls, and returns
 // the error with the lowest index.
-func parallel(n int, f func(i int) error) error { return parallelUpTo(maxReads, n, f) }
-
-// parallelUpTo is like parallel, with up to limit calls running concurrently.
-func parallelUpTo(limit, n int, f func(i int) error) error {
+func parallel(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	var g errgroup.Group
-	g.SetLimit(limit)
+	g.SetLimit(maxReads)
 	for i := range n {
 		g.Go(func() error {
 			errs[i] = f(i)

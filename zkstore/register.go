@@ -42,6 +42,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	if r.ID == s.opts.NodeID {
 		s.brokerEpoch = created
 		s.hasLostZnode.Store(false)
+		s.isDisplaced.Store(false)
 		s.session.noteChange(brokerPath(r.ID)) // makes Store.restoreOwnZnode watch the znode
 	}
 	if !s.isController.Load() {

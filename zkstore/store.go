@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -118,6 +119,8 @@ type Store struct {
 	// hasLostZnode is true from the moment the broker finds its znode gone until it has registered again. It stays false while
 	// ZooKeeper is not reached.
 	hasLostZnode atomic.Bool
+	// isDisplaced is the result of IsStale.
+	isDisplaced atomic.Bool
 	// balanceTimer fires when leaders are to be balanced.
 	balanceTimer *time.Timer
 
@@ -160,6 +163,8 @@ type Store struct {
 	brokerEpoch  int64 // epoch of this broker's registration
 	lastSession  int64 // the id of this process's session before the current one, or 0
 	registered   int64 // the highest broker epoch seen so far
+	// previousOwner is the last content that another process had in the znode of this broker's id, or nil.
+	previousOwner []byte
 	// clusterCtime is the Ctime of the znode /cluster/id in the first session, or 0 before that.
 	clusterCtime int64
 	// applyReplicaCommands executes commands for this broker's replicas. It is nil until Direct is called.
@@ -171,10 +176,17 @@ type Store struct {
 	// takeoverFinished is true once this controller has completed what the previous one left unfinished.
 	takeoverFinished bool
 	deletions        map[string]*deletedTopic // topic deletions in progress, by topic name
+	// awaitedRemovals has the deletions whose names a client waits for. Store.removalLoop takes them before all others, and
+	// drops repeated ones.
+	awaitedRemovals []*deletedTopic
 	// reassignmentMzxid identifies the last reassignment request of an admin tool that this controller has started. It
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassignmentMzxid int64
 }
+
+// unregisteredEpoch is Store.brokerEpoch from the end of a session until the broker has registered again. It is above all epochs, so
+// the broker rejects the requests that were meant for its old registration, and its image changes only by what it reads itself.
+const unregisteredEpoch = math.MaxInt64
 
 // errNotController says that another controller has taken over.
 var errNotController = errors.New("another broker is the controller")
@@ -479,6 +491,7 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		})
 		for i := range commands {
 			commands[i].Delete = false
+			commands[i].SetsAside = s.brokerEpoch == unregisteredEpoch && hasMissedDeletion(commands[i], image, s.opts.NodeID)
 		}
 	}
 	s.commandLocalReplicas(image, commands)

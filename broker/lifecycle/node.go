@@ -63,7 +63,10 @@ type Node struct {
 	verdict        atomic.Int32 // see noteVerdict
 	// verdictOfSurvey is nil until the broker has been cut off; see watchStanding.
 	verdictOfSurvey atomic.Pointer[standing]
-	wg              sync.WaitGroup
+	// deletedTopics has, by name, the ids of the topics that were deleted while this broker was cut off; see IsTopicDeleted. It is nil
+	// while the broker is connected. A stored map never changes.
+	deletedTopics atomic.Pointer[map[string]protocol.UUID]
+	wg            sync.WaitGroup
 }
 
 // New returns a node that is not registered yet.
@@ -132,6 +135,11 @@ func (n *Node) SetAsideStrays(image *metadata.Image) {
 			strays = append(strays, l)
 		}
 	}
+	n.SetAside(strays)
+}
+
+// SetAside renames logs that no replica uses, and keeps their files.
+func (n *Node) SetAside(strays []*log.Log) {
 	for _, l := range strays {
 		n.Logger.Warn("setting aside a log that the metadata does not know", "topic", l.Partition().Topic,
 			"partition", l.Partition().Partition, "dir", l.Dir())

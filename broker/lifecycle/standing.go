@@ -49,6 +49,8 @@ type survey struct {
 	fencing int // their metadata does not
 	refused int // their machine refuses the connection
 	silent  int // all others
+	// informant is one of the brokers that are counted in fencing, if there is any.
+	informant int32
 	// witness is nil if barnabas.ready.brokers.dns.name is not set, or if all brokers have responded.
 	witness *witness
 }
@@ -114,6 +116,7 @@ func (n *Node) watchStanding(ctx context.Context) {
 			if !first.IsZero() && time.Since(last) >= reconnectPeriod && !n.isStillFenced(ctx) {
 				first = time.Time{}
 				n.setVerdictOfSurvey(standing{})
+				n.deletedTopics.Store(nil)
 			}
 			continue
 		}
@@ -123,12 +126,16 @@ func (n *Node) watchStanding(ctx context.Context) {
 		isDue := time.Since(surveyed) >= surveyPauseAmong(len(n.Image().Brokers()))
 		if isDue && time.Since(first) >= n.Config().Broker().Metadata.BrokerSessionTimeout {
 			began := time.Now()
-			verdict := n.survey(ctx).decide()
+			result := n.survey(ctx)
+			verdict := result.decide()
 			verdict.began = began
 			if ctx.Err() != nil {
 				return
 			}
 			n.setVerdictOfSurvey(verdict)
+			if result.fencing > 0 {
+				n.findDeletedTopics(ctx, result.informant)
+			}
 			surveyed = time.Now()
 		}
 		last = time.Now()
@@ -197,6 +204,7 @@ func (n *Node) survey(ctx context.Context) (s survey) {
 			reached = append(reached, b)
 		default:
 			s.fencing++
+			s.informant = b.ID
 		}
 	}
 	if name := n.Config().Broker().ReadyBrokersName; name != "" && s.fencing == 0 && s.refused+s.silent > 0 {
@@ -212,23 +220,32 @@ func (n *Node) survey(ctx context.Context) (s survey) {
 
 // isListedBy reports whether the metadata of another broker has this one as alive.
 func (n *Node) isListedBy(ctx context.Context, broker int32) (bool, error) {
+	resp, err := n.metadataOf(ctx, broker, []kmsg.MetadataRequestTopic{}) // nil would ask for all topics
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.NodeID }), nil
+}
+
+// metadataOf asks another broker for its metadata. The request creates no topic.
+func (n *Node) metadataOf(ctx context.Context, broker int32, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	conn, err := n.opts.Connect(ctx, broker)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the response has been read
 	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = 4, []kmsg.MetadataRequestTopic{} // nil would ask for all topics
+	req.Version, req.Topics, req.AllowAutoTopicCreation = 10, topics, false // the first version with topic ids
 	resp, err := req.RequestWith(ctx, conn)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if len(resp.Brokers) == 0 {
-		return false, errors.New("the broker has no metadata yet")
+		return nil, errors.New("the broker has no metadata yet")
 	}
-	return slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.NodeID }), nil
+	return resp, nil
 }
 
 // countReady returns how many addresses of a DNS name belong to the given brokers, and how many to none of them. A name that does not

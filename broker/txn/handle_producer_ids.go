@@ -17,40 +17,81 @@ type producerIDs struct {
 	*request.Context
 	epoch func() int64 // returns the broker epoch
 
+	lifetime context.Context // ends with close
+	cancel   context.CancelFunc
+
 	turn chan struct{} // guards next and end; it is a channel so that waiting for the lock can time out
 	next int64
 	end  int64
 }
 
 func newProducerIDs(c *request.Context, epoch func() int64) *producerIDs {
-	return &producerIDs{Context: c, epoch: epoch, turn: make(chan struct{}, 1)}
+	lifetime, cancel := context.WithCancel(context.Background())
+	return &producerIDs{Context: c, epoch: epoch, lifetime: lifetime, cancel: cancel, turn: make(chan struct{}, 1)}
 }
 
-// producerIDTimeout is how long a producer waits for an id while the controller is unavailable.
-const producerIDTimeout = 30 * time.Second
+const (
+	// producerIDTimeout is how long a producer waits for an id while the controller is unavailable. It then asks again, normally at
+	// another broker, which may have ids left.
+	producerIDTimeout = 5 * time.Second
+	// reservationTimeout limits the reservation of a block of ids.
+	reservationTimeout = 30 * time.Second
+)
 
 // nextID returns a producer id that has never been used. Every error wraps COORDINATOR_LOAD_IN_PROGRESS, whatever the cause,
 // because older Java clients retry after this code and give up after most others.
 func (p *producerIDs) nextID(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout)
 	defer cancel()
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
-		return -1, protocol.ErrCoordinatorLoadInProgress
+	for {
+		select {
+		case p.turn <- struct{}{}:
+		case <-ctx.Done():
+			return -1, protocol.ErrCoordinatorLoadInProgress
+		}
+		if p.hasID() {
+			id := p.next
+			p.next++
+			<-p.turn
+			return id, nil
+		}
+		select {
+		case err := <-p.refillInBackground():
+			if err != nil {
+				return -1, errors.Join(protocol.ErrCoordinatorLoadInProgress, err)
+			}
+		case <-ctx.Done():
+			return -1, protocol.ErrCoordinatorLoadInProgress
+		}
 	}
-	if err := p.refill(ctx); err != nil {
-		return -1, errors.Join(protocol.ErrCoordinatorLoadInProgress, err)
-	}
-	id := p.next
-	p.next++
-	return id, nil
+}
+
+// hasID reports whether the reserved block has an id left. The caller must have the turn.
+func (p *producerIDs) hasID() bool { return p.next < p.end && p.next >= p.Image().LowestProducerID() }
+
+// refillInBackground takes the turn over from its caller, and gives it up when the reservation has ended. The reservation outlasts
+// the wait of the producer. Otherwise a store that needs more than producerIDTimeout would never complete one.
+func (p *producerIDs) refillInBackground() <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(p.lifetime, reservationTimeout)
+		defer cancel()
+		result <- p.refill(ctx)
+		<-p.turn
+	}()
+	return result
+}
+
+// close cancels a reservation that is under way, and waits for its end.
+func (p *producerIDs) close() {
+	p.cancel()
+	p.turn <- struct{}{}
+	<-p.turn
 }
 
 // refill reserves a new block if no id is left. The caller must have the turn.
 func (p *producerIDs) refill(ctx context.Context) error {
-	if p.next < p.end && p.next >= p.Image().LowestProducerID() {
+	if p.hasID() {
 		return nil
 	}
 	block, err := p.Metadata.AllocateProducerIDs(ctx, p.NodeID, p.epoch())

@@ -62,6 +62,7 @@ func (h *Handlers) Coordinator() *Coordinator { return h.coordinator }
 // Close stops the coordinator and the sending of requests to other brokers.
 func (h *Handlers) Close() {
 	h.coordinator.Close()
+	h.ids.close()
 	h.markers.Close()
 	h.verifications.Close()
 }

@@ -64,6 +64,9 @@ func (w *Watch) checkDeletions(now time.Time) (found []incident.Incident) {
 		i := incident.Incident{Kind: incident.KindDeletion, Key: fmt.Sprint(id), Broker: &id, Since: b.Since, Advice: advice,
 			Headline: fmt.Sprintf("The deletion of %s waits for broker %d", incident.Count(len(b.Topics), "topic", "topics"), id),
 			Detail:   "no new topic can have the name " + strings.Join(named, " or ")}
+		if others := len(b.Topics) - len(named); others > 0 {
+			i.Detail += ", or that of " + incident.Count(others, "other topic", "other topics")
+		}
 		for _, topic := range named {
 			i.Names = append(i.Names, acl.Topic(topic))
 		}
