@@ -1,14 +1,9 @@
 package cluster
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
-	"net"
+	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -49,41 +44,12 @@ func (c *Cluster) Servers() (all []Server) {
 }
 
 // EnsembleLeader waits until one server leads and all others follow it, and returns the leader.
-func (c *Cluster) EnsembleLeader() (leader Server, err error) {
-	err = c.WaitFor("a leader of the ensemble", func(context.Context) error {
-		leader = Server{}
-		for _, s := range c.Servers() {
-			status, err := s.status()
-			switch {
-			case err != nil:
-				return err
-			case strings.Contains(status, "Mode: leader"):
-				leader = s
-			case !strings.Contains(status, "Mode: follower"):
-				return fmt.Errorf("%s responds with %q", s.Addr, status)
-			}
-		}
-		if leader.ZooKeeper == nil {
-			return errors.New("all servers follow")
-		}
-		return nil
-	})
-	return leader, err
-}
-
-// status returns the server's response to the command srvr.
-func (s Server) status() (string, error) {
-	conn, err := net.DialTimeout("tcp", s.Addr, time.Second)
+func (c *Cluster) EnsembleLeader() (Server, error) {
+	byRole, err := c.ZooKeeperServersByRole()
 	if err != nil {
-		return "", err
+		return Server{}, err
 	}
-	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(3 * time.Second))
-	if _, err := io.WriteString(conn, "srvr"); err != nil {
-		return "", err
-	}
-	text, err := io.ReadAll(conn)
-	return string(text), err
+	return c.Servers()[slices.Index(c.ensemble.Servers, byRole[0])], nil
 }
 
 func (s Server) host() string {
