@@ -179,9 +179,9 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 
 // rejectOtherTopicID returns the error for a command whose partition has a log with another topic id, and logs what the operator can do.
 //
-// A replica that is running goes on in its old role. But if the broker has just started, the partition has no replica here. The
-// controller must then learn of that by a storage error. Otherwise this broker would stay in the ISR, or even be the leader of a
-// partition that it does not serve, and the cluster would count as healthy.
+// A replica that is running goes on in its old role. But if the broker has just started, the partition has no replica here. We then
+// return a storage error, because that is the only error after which the controller takes a replica offline. Otherwise this broker
+// would stay in the ISR, or even be the leader of a partition that it does not serve, and the cluster would count as healthy.
 func (b *Broker) rejectOtherTopicID(c *metadata.ReplicaCommand, l *log.Log) error {
 	b.Logger.Error("a partition's log has another topic id than the controller's; stop the broker, and then remove the directory if it belongs to "+
 		"a deleted topic, or only its file partition.metadata if the topic has got a new id",

@@ -332,7 +332,7 @@ func (b *Broker) replicationOptions() replication.Options {
 		IsAlive:     func(id int32) bool { return b.Image().IsAlive(id) },
 		IsDemoted:   func(id int32) bool { return b.Image().Broker(id).DelaysFollowing() },
 		IsOutdated: func(topic string) bool {
-			return b.IsStale() || b.updates.isOutdated(topic, name) || b.node.IsTopicDeleted(topic)
+			return b.IsStale() || b.updates.isOutdated(topic, name) || b.node.IsReplaced(topic)
 		},
 		IsInSync: func(tp protocol.TopicPartition, id int32) bool {
 			p := b.Image().Partition(tp)

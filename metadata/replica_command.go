@@ -24,7 +24,7 @@ type ReplicaCommand struct {
 	Delete       bool  // also delete the log
 	TopicDeleted bool
 	KeepsFiles   bool // the deleted topic can come back
-	SetsAside    bool // rename the log as a stray; only without Delete
+	SetsAside    bool // rename the log to *-stray and keep its files; never set together with Delete
 }
 
 // ReplicaCommands returns the commands for the replicas of one broker that follow from a change of the metadata.

@@ -1,6 +1,7 @@
 package zkstore
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -128,12 +129,53 @@ func stopsWithoutController(c metadata.ReplicaCommand, image *metadata.Image, br
 	return p == nil || !p.HasReplica(broker)
 }
 
-// hasMissedDeletion reports whether a command stops the replica of a topic that was deleted without this broker. The broker has read
-// image from ZooKeeper in a new session. That image still has the topics whose deletions wait for the broker.
+// readDeletionsWithoutUs returns the names of the topics whose deletions are under way, and no longer wait for this broker because an
+// operator has removed it. The broker treats these topics as gone although their znodes still exist. No controller will tell it to
+// delete their logs, which would otherwise be in the way of a new topic with the same name.
+func (s *Store) readDeletionsWithoutUs() (map[string]bool, error) {
+	names, err := s.session.list(deleteTopicsPath)
+	if errors.Is(err, zk.ErrNoAuth) {
+		names, err = nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	markers, err := s.readMarkers(names)
+	if err != nil {
+		return nil, err
+	}
+	deleted := map[string]bool{}
+	for i, name := range names {
+		if slices.Contains(markers[i].RemovedBrokers, s.opts.NodeID) {
+			deleted[name] = true
+		}
+	}
+	return deleted, nil
+}
+
+// readMarkers reads the markers of the named topics, in the same order.
+func (s *Store) readMarkers(names []string) ([]markerNode, error) {
+	markers := make([]markerNode, len(names))
+	err := parallel(len(names), func(i int) (err error) {
+		markers[i], _, err = s.readMarker(markerPath(names[i]))
+		if errors.Is(err, zk.ErrNoAuth) { // the name alone requests the deletion
+			return nil
+		}
+		return err
+	})
+	return markers, err
+}
+
+// hasMissedDeletion reports whether a command stops the replica of a topic that was deleted while this broker had no session. The
+// broker then sets the log aside, as a start does. image is the one that the command follows from. The caller must hold mu.
 //
-// No controller will delete such a log, so the broker sets it aside, as a start does. Otherwise the log would be in the way if the
-// broker later got a partition with the same name while it is down.
-func hasMissedDeletion(c metadata.ReplicaCommand, image *metadata.Image, broker int32) bool {
-	p := image.Partition(c.TopicPartition)
-	return c.TopicDeleted && (p == nil || !p.HasReplica(broker))
+// That needs a proof: the marker of the deletion, or a new topic with the same name on other brokers. A missing znode is none. An
+// operator may have deleted it by mistake, and may put it back. The broker would then lead the partition with an empty log.
+func (s *Store) hasMissedDeletion(c metadata.ReplicaCommand, image *metadata.Image) bool {
+	isFirstRead := s.deletedWithoutUs != nil
+	if !isFirstRead || !c.TopicDeleted {
+		return false
+	}
+	successor := image.Partition(c.TopicPartition)
+	return s.deletedWithoutUs[c.Topic] || (successor != nil && !successor.HasReplica(s.opts.NodeID))
 }

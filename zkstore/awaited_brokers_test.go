@@ -144,3 +144,36 @@ func TestNewTopicDoesNotWaitForTheRemovalOfOtherTopics(t *testing.T) {
 		t.Errorf("the client has waited for the removal of %d topics", n)
 	}
 }
+
+// A broker returns from a time without a session, and finds that a topic is gone, or marked for deletion.
+func TestBrokerSetsALogAsideOnlyWithAProofOfItsDeletion(t *testing.T) {
+	t.Parallel()
+	for _, hasMarker := range []bool{true, false} {
+		c := newCluster(t, 2)
+		stops := make(chan metadata.ReplicaCommand, 10)
+		c.createTopic("orders", 2)
+		waitForImage(t, c.stores[2], "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+		c.stores[2].Direct(func(_ *metadata.Image, commands []metadata.ReplicaCommand) []error {
+			for _, command := range commands {
+				if command.State == nil {
+					stops <- command
+				}
+			}
+			return make([]error, len(commands))
+		})
+		resume := c.stores[1].HoldChanges() // the controller removes no znode
+		c.stores[2].EndSessionAnd(func() {
+			if hasMarker {
+				c.write("/admin/delete_topics/orders", `{"removed_brokers":[2]}`)
+				return
+			}
+			for _, below := range []string{"/partitions/0/state", "/partitions/0", "/partitions", ""} { // an operator's mistake
+				c.must(c.other.Delete(c.path("/brokers/topics/orders"+below), -1))
+			}
+		})
+		if stop := <-stops; stop.SetsAside != hasMarker {
+			t.Errorf("with a marker: %v, sets aside: %v", hasMarker, stop.SetsAside)
+		}
+		resume()
+	}
+}

@@ -63,14 +63,7 @@ func (s *Store) deleteMarkedTopics() error {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return s.deletions[name] != nil })
-	markers := make([]markerNode, len(names))
-	err = parallel(len(names), func(i int) (err error) {
-		markers[i], _, err = s.readMarker(markerPath(names[i]))
-		if errors.Is(err, zk.ErrNoAuth) { // the name alone requests the deletion
-			return nil
-		}
-		return err
-	})
+	markers, err := s.readMarkers(names)
 	if err != nil {
 		return err
 	}
@@ -209,8 +202,8 @@ type removalRound struct {
 	isTaken map[*deletedTopic]bool // their attempt has begun
 }
 
-// nextRemoval returns the next deletion of a round, or nil at its end. It prefers the one for which a client has begun to wait last,
-// even if that has become ready during the round.
+// nextRemoval returns the next deletion of a round, or nil at its end. Deletions for which a client waits come first, also if
+// they have become ready during the round.
 func (s *Store) nextRemoval(round *removalRound) (*deletedTopic, topicRemover) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -247,6 +247,14 @@ func (s *Store) readAllMetadata(controller, epoch int32) error {
 	r := s.reader()
 	if controller == s.opts.NodeID {
 		s.enableTopicRepair(r)
+	} else { // a controller needs all marked topics, so that it can tell their other brokers
+		deleted, err := s.readDeletionsWithoutUs()
+		if err != nil {
+			return err
+		}
+		r.isDeleted = func(topic string) bool { return deleted[topic] }
+		s.deletedWithoutUs = deleted
+		defer func() { s.deletedWithoutUs = nil }()
 	}
 	records, err := r.readAll()
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -82,7 +83,7 @@ func (s *Store) renewSession(ctx context.Context) {
 		if id := s.session.conn.SessionID(); id != 0 {
 			s.lastSession = id
 		}
-		s.brokerEpoch = unregisteredEpoch
+		s.brokerEpoch = math.MaxInt64 // reject all requests that were meant for the old registration
 		err := s.beginSession(ctx)
 		s.mu.Unlock()
 		if err == nil {

@@ -20,9 +20,9 @@ import (
 // of that process expires. Nothing on the broker's disk is a proof, because the disk may be a copy of that of a running broker.
 // So a store deletes only the znodes of its own sessions, and waits for all others.
 //
-// A znode that disappears is no proof of the opposite either. Its broker may only be cut off from ZooKeeper, or an operator may have
-// deleted the znode. So a starting store also asks at the address that the znode had; see previousOwnerResponds. If two processes
-// end up with one id all the same, the one without the znode stops serving; see IsStale.
+// A znode that disappears does not prove that its broker has ended. The broker may only be cut off from ZooKeeper, or an operator may
+// have deleted the znode. So a starting store also asks at the address that the znode had; see previousOwnerResponds.
+// If two processes end up with one id all the same, the one without the znode stops serving; see IsStale.
 
 // expiryPollInterval is how often a store looks whether the znode of another process is gone.
 const expiryPollInterval = 100 * time.Millisecond
@@ -55,10 +55,10 @@ func (s *Store) isOwnSession(id int64) bool {
 }
 
 // awaitFreeID waits while another process has a broker id. That is normally an earlier process of this broker that was killed, and
-// whose znode lasts until its session expires. If the process outlasts that time, it is alive, and awaitFreeID returns an
-// [IDInUseError]. If it waited for ever, a forgotten copy of a broker would take the id at the next restart of the real one. The
-// caller must hold mu.
-func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
+// whose znode lasts until its session expires. If the id is still in use after two session timeouts, the process is alive,
+// and awaitFreeID returns an [IDInUseError]. If it waited for ever, a forgotten copy of a broker would take the id at the next restart
+// of the real one. The caller must hold mu.
+func (s *Store) awaitFreeID(ctx context.Context, clusterID string, id int32) error {
 	var since time.Time
 	var connects int64
 	for {
@@ -72,7 +72,7 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 		if stat != nil {
 			s.previousOwner = data
 			s.noteForeignZnode(id, stat)
-		} else if !s.previousOwnerResponds(ctx, id) {
+		} else if !s.previousOwnerResponds(ctx, clusterID, id) {
 			return nil
 		}
 		// The server may have granted another timeout than the configured one, and the earlier process may have had a longer one.
@@ -108,7 +108,7 @@ func (s *Store) awaitFreeID(ctx context.Context, id int32) error {
 // hold mu.
 //
 // Only a store that is starting asks. Later this broker's own listeners are open, and it could take itself for the other process.
-func (s *Store) previousOwnerResponds(ctx context.Context, id int32) bool {
+func (s *Store) previousOwnerResponds(ctx context.Context, clusterID string, id int32) bool {
 	isStarting := s.Image().ClusterID() == ""
 	if !isStarting || s.previousOwner == nil || s.opts.Dial == nil {
 		return false
@@ -127,17 +127,16 @@ func (s *Store) previousOwnerResponds(ctx context.Context, id int32) bool {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version, request.Topics = 4, []kmsg.MetadataRequestTopic{} // nil would ask for all topics
 	response, err := request.RequestWith(ctx, conn)
-	return err == nil && isResponseOf(owner, s.opts.ClusterID, response)
+	return err == nil && isResponseOf(owner, clusterID, response)
 }
 
-// isResponseOf reports whether a Metadata response that came from the address of a broker is from that broker itself. clusterID is
-// "" if any cluster will do.
+// isResponseOf reports whether a Metadata response that came from the address of a broker is from that broker itself.
 //
-// The address of a killed broker may have passed to another one, for example with the IP address of a pod. That broker can still
-// have the killed one in its metadata, but it also lists itself at the same address. If we took it for the owner, the start would
-// fail although the id is free.
+// The address of a killed broker may have passed to another broker, for example with the IP address of a pod. If we took that broker
+// for the killed one, the start would fail although the id is free. Each broker lists itself in its response. So we require that the
+// response lists the wanted id at the address, and no other id.
 func isResponseOf(broker *metadata.Broker, clusterID string, response *kmsg.MetadataResponse) bool {
-	if clusterID != "" && response.ClusterID != nil && *response.ClusterID != clusterID {
+	if response.ClusterID != nil && *response.ClusterID != clusterID {
 		return false
 	}
 	var atAddress []int32
@@ -149,16 +148,21 @@ func isResponseOf(broker *metadata.Broker, clusterID string, response *kmsg.Meta
 	return slices.Equal(atAddress, []int32{broker.ID})
 }
 
-// noteForeignZnode is called with the znode of a broker id if no session that the store remembers owns it. It records whether another
-// process has taken this broker's place. The caller must hold mu.
+// noteForeignZnode records whether another process has taken this broker's place. stat describes the znode of a broker id, and that
+// znode belongs neither to the current session nor to the previous one. The caller must hold mu.
 func (s *Store) noteForeignZnode(id int32, stat *zk.Stat) {
 	self := s.Image().Broker(s.opts.NodeID)
 	if id != s.opts.NodeID || s.registration == nil || self == nil {
 		return
 	}
-	// After several sessions in a row have failed, the store no longer remembers the one in which it has registered. But the epoch of
-	// that registration identifies the znode. A znode without a session belongs to no running broker.
-	if stat.Czxid != self.Epoch && stat.EphemeralOwner != 0 && !s.isDisplaced.Swap(true) {
+	// The znode may still be our own registration, from an even earlier session. Its Czxid is then our broker epoch.
+	isOurs := stat.Czxid == self.Epoch
+	// A znode that is not ephemeral was written by a tool, and no broker runs behind it.
+	isOfBroker := stat.EphemeralOwner != 0
+	if isOurs || !isOfBroker {
+		return
+	}
+	if !s.isDisplaced.Swap(true) {
 		s.logger.Error("another process has registered with the id of this broker, which therefore stops serving; stop the other process if it is a copy")
 	}
 }

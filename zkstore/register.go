@@ -109,7 +109,7 @@ func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistr
 		if s.owns(stat) {
 			_, err = s.session.multi(&zk.DeleteRequest{Path: path, Version: stat.Version})
 		} else {
-			err = s.awaitFreeID(ctx, r.ID)
+			err = s.awaitFreeID(ctx, s.Image().ClusterID(), r.ID)
 		}
 		if err != nil && !isConflict(err) && !errors.Is(err, errUnknown) {
 			return 0, err

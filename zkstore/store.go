@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
 	"slices"
 	"sync"
@@ -176,6 +175,8 @@ type Store struct {
 	// takeoverFinished is true once this controller has completed what the previous one left unfinished.
 	takeoverFinished bool
 	deletions        map[string]*deletedTopic // topic deletions in progress, by topic name
+	// deletedWithoutUs is nil except during readAllMetadata of a new session; see readDeletionsWithoutUs.
+	deletedWithoutUs map[string]bool
 	// awaitedRemovals has the deletions whose names a client waits for. Store.removalLoop takes them before all others, and
 	// drops repeated ones.
 	awaitedRemovals []*deletedTopic
@@ -183,10 +184,6 @@ type Store struct {
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassignmentMzxid int64
 }
-
-// unregisteredEpoch is Store.brokerEpoch from the end of a session until the broker has registered again. It is above all epochs, so
-// the broker rejects the requests that were meant for its old registration, and its image changes only by what it reads itself.
-const unregisteredEpoch = math.MaxInt64
 
 // errNotController says that another controller has taken over.
 var errNotController = errors.New("another broker is the controller")
@@ -322,7 +319,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	}
 	// A process that may be a copy of a running broker must not become the controller, or write that broker's passwords.
 	if s.Image().ClusterID() == "" {
-		if err := s.awaitFreeID(ctx, s.opts.NodeID); err != nil {
+		if err := s.awaitFreeID(ctx, clusterID, s.opts.NodeID); err != nil {
 			return err
 		}
 	}
@@ -491,7 +488,7 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		})
 		for i := range commands {
 			commands[i].Delete = false
-			commands[i].SetsAside = s.brokerEpoch == unregisteredEpoch && hasMissedDeletion(commands[i], image, s.opts.NodeID)
+			commands[i].SetsAside = s.hasMissedDeletion(commands[i], image)
 		}
 	}
 	s.commandLocalReplicas(image, commands)

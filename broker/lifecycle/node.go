@@ -63,10 +63,9 @@ type Node struct {
 	verdict        atomic.Int32 // see noteVerdict
 	// verdictOfSurvey is nil until the broker has been cut off; see watchStanding.
 	verdictOfSurvey atomic.Pointer[standing]
-	// deletedTopics has, by name, the ids of the topics that were deleted while this broker was cut off; see IsTopicDeleted. It is nil
-	// while the broker is connected. A stored map never changes.
-	deletedTopics atomic.Pointer[map[string]protocol.UUID]
-	wg            sync.WaitGroup
+	// peerReport is nil unless the broker is cut off and fenced; see renewPeerReport.
+	peerReport atomic.Pointer[peerReport]
+	wg         sync.WaitGroup
 }
 
 // New returns a node that is not registered yet.

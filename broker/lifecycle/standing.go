@@ -116,7 +116,7 @@ func (n *Node) watchStanding(ctx context.Context) {
 			if !first.IsZero() && time.Since(last) >= reconnectPeriod && !n.isStillFenced(ctx) {
 				first = time.Time{}
 				n.setVerdictOfSurvey(standing{})
-				n.deletedTopics.Store(nil)
+				n.peerReport.Store(nil)
 			}
 			continue
 		}
@@ -133,9 +133,7 @@ func (n *Node) watchStanding(ctx context.Context) {
 				return
 			}
 			n.setVerdictOfSurvey(verdict)
-			if result.fencing > 0 {
-				n.findDeletedTopics(ctx, result.informant)
-			}
+			n.renewPeerReport(ctx, result)
 			surveyed = time.Now()
 		}
 		last = time.Now()
@@ -224,7 +222,8 @@ func (n *Node) isListedBy(ctx context.Context, broker int32) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.NodeID }), nil
+	isListed, _ := n.findSelf(resp)
+	return isListed, nil
 }
 
 // metadataOf asks another broker for its metadata. The request creates no topic.

@@ -69,8 +69,8 @@ func (p *producerIDs) nextID(ctx context.Context) (int64, error) {
 // hasID reports whether the reserved block has an id left. The caller must have the turn.
 func (p *producerIDs) hasID() bool { return p.next < p.end && p.next >= p.Image().LowestProducerID() }
 
-// refillInBackground takes the turn over from its caller, and gives it up when the reservation has ended. The reservation outlasts
-// the wait of the producer. Otherwise a store that needs more than producerIDTimeout would never complete one.
+// refillInBackground reserves a block in a goroutine, which goes on if the producer stops waiting. Otherwise a store that needs more
+// than producerIDTimeout would never complete a reservation. The caller must have the turn, and the goroutine releases it.
 func (p *producerIDs) refillInBackground() <-chan error {
 	result := make(chan error, 1)
 	go func() {

@@ -196,12 +196,18 @@ func (w *Watch) checkQuorum() []incident.Incident {
 	if !metadata.IsCutOff(w.Store) {
 		return nil
 	}
+	store, isOnZooKeeper := metadata.Serving(w.Store).(metadata.ZooKeeperStore)
+	if isOnZooKeeper && metadata.IsStale(w.Store) {
+		return w.markAsThisBroker([]incident.Incident{{Kind: incident.KindQuorum,
+			Headline: fmt.Sprintf("Another process has registered as broker %d, so this one serves no records", w.NodeID),
+			Advice:   "stop the process that is the copy; the log of this broker has the other's address"}})
+	}
 	if metadata.IsStale(w.Store) {
 		return w.markAsThisBroker([]incident.Incident{{Kind: incident.KindQuorum,
 			Headline: fmt.Sprintf("The metadata of broker %d stays behind, so it is fenced, serves no records, and its permissions are stale", w.NodeID),
 			Advice:   "run `barnabas cluster status` at another broker, which names the cause; this broker returns by itself"}})
 	}
-	if store, ok := metadata.Serving(w.Store).(metadata.ZooKeeperStore); ok && !store.ZooKeeperStatus().HasMoved {
+	if isOnZooKeeper && !store.ZooKeeperStatus().HasMoved {
 		z, detail := w.zooKeeper(), "a permission that was revoked still holds there"
 		if z.ConnectError != nil {
 			detail += ". The last connection has failed: " + incident.Reason(z.ConnectError)

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,23 +13,29 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// peerWithTopics is a peer that also responds for topics.
-type peerWithTopics struct {
-	peer
+// informedPeer is another broker whose metadata a test changes.
+type informedPeer struct {
 	topics map[string]kmsg.MetadataResponseTopic
+	// host is where it lists broker 0, whose real host is "0". It is "" if the broker is not listed.
+	host atomic.Value
 }
 
-func (p peerWithTopics) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
-	resp, _ := p.peer.Request(ctx, r)
+func (*informedPeer) Close() error { return nil }
+
+func (p *informedPeer) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	resp := &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1}}}
+	if host := p.host.Load().(string); host != "" {
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: 0, Host: host})
+	}
 	for _, asked := range r.(*kmsg.MetadataRequest).Topics {
 		topic := p.topics[*asked.Topic]
 		topic.Topic = asked.Topic
-		resp.(*kmsg.MetadataResponse).Topics = append(resp.(*kmsg.MetadataResponse).Topics, topic)
+		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp, nil
 }
 
-func TestFencedBrokerLearnsOfDeletionsFromAnotherBroker(t *testing.T) {
+func TestFencedBrokerStopsServingWhatTheClusterHasReplaced(t *testing.T) {
 	cases := []struct {
 		name      string
 		theirs    kmsg.MetadataResponseTopic
@@ -40,11 +47,11 @@ func TestFencedBrokerLearnsOfDeletionsFromAnotherBroker(t *testing.T) {
 		{"without-id", kmsg.MetadataResponseTopic{}, false},
 		{"denied", kmsg.MetadataResponseTopic{ErrorCode: int16(protocol.ErrTopicAuthorizationFailed)}, false},
 	}
-	// A peer that still lists this broker may have the older metadata of the two.
-	for _, reaction := range []peer{fencing, listing} {
+	for _, isOnZooKeeper := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			n, store := nodeAmong(t, []peer{reaction}, nil)
-			other := peerWithTopics{reaction, map[string]kmsg.MetadataResponseTopic{}}
+			n, store := nodeAmong(t, []peer{fencing}, nil)
+			n.opts.Directed = isOnZooKeeper
+			other := &informedPeer{topics: map[string]kmsg.MetadataResponseTopic{}}
 			draft := metadata.NewDraft(store.Served)
 			for i, c := range cases {
 				id := protocol.UUID{1, byte(i + 1)}
@@ -58,13 +65,22 @@ func TestFencedBrokerLearnsOfDeletionsFromAnotherBroker(t *testing.T) {
 			}
 			store.Served, _ = draft.Finish(2)
 			n.opts.Connect = func(context.Context, int32) (PeerConnection, error) { return other, nil }
+			other.host.Store("")
 			store.isCutOff.Store(true)
 			go n.watchStanding(t.Context())
-			time.Sleep(time.Minute)
-			for _, c := range cases {
-				if got := n.IsTopicDeleted(c.name); got != (c.isDeleted && reaction == fencing) {
-					t.Errorf("%s, with a peer of kind %d: deleted is %v", c.name, reaction, got)
+			// The peer is behind, and then catches up. Later this broker is fenced, and then a copy takes its id.
+			for _, host := range []string{"", "0", "", "copy"} {
+				other.host.Store(host)
+				time.Sleep(time.Minute)
+				for _, c := range cases {
+					want := isOnZooKeeper && (host == "copy" || (host == "" && c.isDeleted))
+					if got := n.IsReplaced(c.name); got != want {
+						t.Errorf("%s, listed at %q, on ZooKeeper %v: replaced is %v", c.name, host, isOnZooKeeper, got)
+					}
 				}
+			}
+			if isOnZooKeeper && n.Absence() == "" {
+				t.Error("the broker is ready although a copy has its id")
 			}
 		})
 	}
