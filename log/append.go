@@ -25,6 +25,10 @@ func (l *Log) Append(records []byte, opts AppendOptions) (AppendInfo, error) {
 // append.
 func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs int64) error {
 	settings := validateSettings(l.partition, cfg, &a.Options, nowMs)
+	settings.Codecs = l.Codecs("")
+	if principal := a.Options.Principal; principal != nil {
+		settings.Codecs = l.Codecs(principal.Name)
+	}
 	if err := v.Validate(a.Records, &settings, &a.result); err != nil {
 		return err
 	}
@@ -37,6 +41,12 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 			size, l.partition, cfg.SegmentSize)
 	}
 	return nil
+}
+
+// Codecs returns the bound within which the batches of a principal's request are decompressed or compressed. All logs of a node
+// share it. The name is empty for the node itself.
+func (l *Log) Codecs(principal string) protocol.CodecUser {
+	return protocol.CodecUser{Pool: l.manager.codecs, Principal: principal}
 }
 
 // emptyAppendInfo returns the AppendInfo for an append that wrote nothing.

@@ -3,6 +3,7 @@ package log
 import (
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 	"github.com/barnabas-broker/barnabas/log/internal/producer"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -20,15 +21,8 @@ type GroupAppend struct {
 	appending bool // the records passed validation and there are batches to append
 }
 
-// validators is a pool of *protocol.Validator. A validator keeps only buffers between calls, so all log managers in a
-// process can share the pool. That helps tests, which run many brokers in one process: with a pool per manager, each broker
-// would allocate the buffers again.
+// validators is a pool of *protocol.Validator. A validator has no buffers after its Release.
 var validators = sync.Pool{New: func() any { return new(protocol.Validator) }}
-
-// sealBuffers is a pool of *[]byte for sealed batches. It keeps none that is larger than maxKeptSealBuffer.
-var sealBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-const maxKeptSealBuffer = 2 << 20
 
 // maxGroupBytes limits the total size of the batches that are combined into one write.
 const maxGroupBytes = 64 << 10
@@ -41,6 +35,7 @@ func (l *Log) AppendGroup(group []GroupAppend) {
 	now := l.manager.nowMs()
 	v := validators.Get().(*protocol.Validator)
 	defer validators.Put(v)
+	defer v.Release()
 	for len(group) > 0 {
 		n := l.validateAppendGroup(v, group, cfg, now)
 		l.appendValidated(group[:n], cfg, now)
@@ -78,13 +73,14 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		w.scratch = l.manager.groupBuffers.Get().(*[]byte)
 		defer l.manager.groupBuffers.Put(w.scratch)
 	}
-	if cfg.Cipher != nil {
-		w.sealed = sealBuffers.Get().(*[]byte)
-		defer putSealBuffer(w.sealed)
-	}
 	if !l.lockForAppend() {
 		l.rejectAsStalled(group)
 		return
+	}
+	if cfg.Cipher != nil {
+		// Any number of appends can wait for the lock, so only its holder takes a buffer.
+		w.sealed = freelist.GetBytes(sealedSize(group))
+		defer func() { freelist.PutBytes(w.sealed) }()
 	}
 	for w.at = range group {
 		a := &group[w.at]
@@ -120,10 +116,12 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 	}
 }
 
-func putSealBuffer(b *[]byte) {
-	if *b = (*b)[:0]; cap(*b) <= maxKeptSealBuffer {
-		sealBuffers.Put(b)
+// sealedSize returns the size of the batches of a group when they are sealed.
+func sealedSize(group []GroupAppend) (size int) {
+	for i := range group {
+		size += len(group[i].result.Batches) + protocol.SealOverhead
 	}
+	return size
 }
 
 // groupWriter gathers batches that follow each other in the active segment. Gathered batches already have their
@@ -141,7 +139,7 @@ type groupWriter struct {
 	end      int64   // log end offset after the gathered batches
 	gathered int     // number of gathered batches
 	scratch  *[]byte // nil in a group of one
-	sealed   *[]byte // the sealed batches of the group; nil unless the topic is encrypted
+	sealed   []byte  // the sealed batches of the group; nil unless the topic is encrypted
 	appended bool
 	writeErr error
 }
@@ -230,9 +228,9 @@ func (w *groupWriter) assignOffsets(r *protocol.ValidateResult, leaderEpoch int3
 
 // seal replaces a batch with its sealed form.
 func (w *groupWriter) seal(r *protocol.ValidateResult) {
-	start := len(*w.sealed)
-	*w.sealed = protocol.AppendSealed(*w.sealed, r.Batches, w.log.partition.Partition, w.cfg.Cipher)
-	r.Batches = (*w.sealed)[start:]
+	start := len(w.sealed)
+	w.sealed = protocol.AppendSealed(w.sealed, r.Batches, w.log.partition.Partition, w.cfg.Cipher)
+	r.Batches = w.sealed[start:]
 	r.Header, _ = protocol.ParseRecordBatch(r.Batches) // cannot fail: the batch is valid
 }
 

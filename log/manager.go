@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/env"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -143,7 +144,8 @@ type Manager struct {
 	opts      ManagerOptions
 	dirs      []*dataDir
 	cache     *segmentCache
-	cleaner   *Cleaner // nil if compaction is off
+	codecs    *limit.WorkPool // for all requests of the node
+	cleaner   *Cleaner        // nil if compaction is off
 	clusterID string
 	nodeID    int32
 	wasClean  bool
@@ -210,6 +212,7 @@ func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {
 		logs: make(map[protocol.TopicPartition]*Log), futures: make(map[protocol.TopicPartition]*Log),
 		broken: make(map[protocol.TopicPartition]*brokenLog), kick: make(chan struct{}, 1),
 	}
+	m.codecs = limit.NewWorkPool(opts.Memory.Open(mempool.Codecs))
 	m.groupBuffers.New = func() any { return new([]byte) }
 	m.scanners.New = func() any { return newBatchScanner(scanWindow) }
 	m.longScanners.New = func() any { return newBatchScanner(longScanWindow) }

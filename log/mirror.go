@@ -3,6 +3,7 @@ package log
 import (
 	"math"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -13,10 +14,10 @@ func (l *Log) AppendMirrored(batches []byte, leaderEpoch int32) error {
 	if cfg.LacksKey {
 		return errLacksKey
 	}
-	var sealed *[]byte
+	var sealed []byte
 	if cfg.Cipher != nil {
-		sealed = sealBuffers.Get().(*[]byte)
-		defer putSealBuffer(sealed)
+		sealed = freelist.GetBytes(len(batches) + len(batches)/8)
+		defer func() { freelist.PutBytes(sealed) }()
 	}
 	for len(batches) > 0 {
 		taken, stored, end := 0, int64(0), l.LogEndOffset()
@@ -34,13 +35,13 @@ func (l *Log) AppendMirrored(batches []byte, leaderEpoch int32) error {
 				if err := protocol.CheckCRC(batch); err != nil { // sealing replaces the checksum
 					return err
 				}
-				*sealed = protocol.AppendSealed(*sealed, batch, l.partition.Partition, cfg.Cipher)
+				sealed = protocol.AppendSealed(sealed, batch, l.partition.Partition, cfg.Cipher)
 			}
 			taken += h.Size()
 		}
 		part := batches[:taken]
 		if sealed != nil {
-			part, *sealed = *sealed, (*sealed)[:0]
+			part, sealed = sealed, sealed[:0]
 		}
 		if _, err := l.AppendAsFollower(part, leaderEpoch); err != nil {
 			return err

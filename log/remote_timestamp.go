@@ -6,7 +6,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // argument reader names the principal.
 func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
 	// The log comes first: records that leave it during the search are then below localStart.
-	local, err := l.OffsetForTimestamp(timestamp, upTo)
+	local, err := l.offsetForTimestamp(timestamp, upTo, reader)
 	localStart := l.LocalStartOffset()
 	store, remote := l.remotePart()
 	if err != nil || (remote.End == 0 && !l.Config().RemoteStorage) {
@@ -65,7 +65,7 @@ func (s remoteSearch) firstRecordFrom(timestamp int64) (TimestampOffset, error) 
 		if block == nil {
 			return noTimestampOffset, err
 		}
-		found, err := s.log.searchBlock(block, timestamp, from)
+		found, err := s.log.searchBlock(block, timestamp, from, s.reader)
 		if err != nil || (found.Offset >= 0 && found.Offset < s.end) {
 			return found, err
 		}
@@ -85,14 +85,14 @@ func (s remoteSearch) recordWithMaxTimestamp(least int64) (TimestampOffset, erro
 	if block == nil {
 		return noTimestampOffset, err
 	}
-	if largest, err = s.log.maxTimestampFrom(block, s.start); err != nil {
+	if largest, err = s.log.maxTimestampFrom(block, s.start, s.reader); err != nil {
 		return noTimestampOffset, err
 	}
 	return s.firstRecordFrom(max(least, largest))
 }
 
 // maxTimestampFrom returns the largest timestamp of the remote segments from an offset in block on. It releases the block.
-func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64) (largest int64, err error) {
+func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64, reader string) (largest int64, err error) {
 	o, largest := l.openBlock(block), block.LaterTimestamp
 	defer o.file.release()
 	for h := (batchHeader{}); err == nil && h.end() < int64(len(block.Batches)); {
@@ -101,7 +101,7 @@ func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64) (largest int64, e
 		case h.baseOffset >= from:
 			largest = max(largest, h.maxTime)
 		default:
-			err = l.walkBatch(o, h, func(r *protocol.Record) error {
+			err = l.walkBatch(o, h, reader, func(r *protocol.Record) error {
 				if r.Offset >= from {
 					largest = max(largest, r.Timestamp)
 				}
@@ -113,13 +113,13 @@ func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64) (largest int64, e
 }
 
 // searchBlock is searchSegment for a block, which it releases.
-func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64) (found TimestampOffset, err error) {
+func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64, reader string) (found TimestampOffset, err error) {
 	o := l.openBlock(block)
 	defer o.file.release()
 	found = noTimestampOffset
 	for h := (batchHeader{}); err == nil && found.Offset < 0 && h.end() < int64(len(block.Batches)); {
 		if h, err = block.header(h.end()); err == nil && h.maxTime >= timestamp && h.lastOffset >= from {
-			found, err = l.searchBatch(o, h, timestamp, from)
+			found, err = l.searchBatch(o, h, timestamp, from, reader)
 		}
 	}
 	return found, err

@@ -12,6 +12,11 @@ import (
 // OffsetForTimestamp finds the first record whose timestamp is at or after timestamp and whose offset is below the limit
 // that upTo selects. It also handles the special values such as TimestampLatest. If there is no match, Offset is -1.
 func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, error) {
+	return l.offsetForTimestamp(timestamp, upTo, "")
+}
+
+// offsetForTimestamp searches for a principal, which reader names.
+func (l *Log) offsetForTimestamp(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
 	none := TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	if err := l.Err(); err != nil {
 		return none, err
@@ -34,10 +39,12 @@ func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, e
 	case TimestampLatestTiered, TimestampEarliestPendingUpload:
 		return none, nil
 	case TimestampMax:
-		found, err = l.retrySearch(l.recordWithMaxTimestamp)
+		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) {
+			return l.recordWithMaxTimestamp(segments, reader)
+		})
 	default:
 		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) {
-			return l.firstRecordFromTimestamp(segments, timestamp)
+			return l.firstRecordFromTimestamp(segments, timestamp, reader)
 		})
 	}
 	if err != nil {
@@ -63,7 +70,7 @@ func (l *Log) retrySearch(search func(segmentList) (TimestampOffset, error)) (Ti
 var noTimestampOffset = TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
 // recordWithMaxTimestamp finds the first record with the largest timestamp of all.
-func (l *Log) recordWithMaxTimestamp(segments segmentList) (TimestampOffset, error) {
+func (l *Log) recordWithMaxTimestamp(segments segmentList, reader string) (TimestampOffset, error) {
 	var in *segment
 	largest := int64(noTimestamp)
 	for _, s := range segments {
@@ -81,11 +88,11 @@ func (l *Log) recordWithMaxTimestamp(segments segmentList) (TimestampOffset, err
 	if in == nil {
 		return noTimestampOffset, nil
 	}
-	return l.searchSegment(in, largest, 0)
+	return l.searchSegment(in, largest, 0, reader)
 }
 
 // firstRecordFromTimestamp finds the first record whose timestamp is not below timestamp.
-func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64) (TimestampOffset, error) {
+func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64, reader string) (TimestampOffset, error) {
 	start := l.logStartOffset.Load()
 	for i, s := range segments {
 		if s.size.Load() == 0 || (i+1 < len(segments) && segments[i+1].baseOffset <= start) {
@@ -98,7 +105,7 @@ func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64) (T
 		if t < timestamp {
 			continue
 		}
-		if found, err := l.searchSegment(s, timestamp, start); found.Offset >= 0 || err != nil {
+		if found, err := l.searchSegment(s, timestamp, start, reader); found.Offset >= 0 || err != nil {
 			return found, err
 		}
 	}
@@ -251,7 +258,7 @@ func (l *Log) lastModified(s *segment) (int64, error) {
 }
 
 // searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
-func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset, error) {
+func (l *Log) searchSegment(s *segment, timestamp, from int64, reader string) (TimestampOffset, error) {
 	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return noTimestampOffset, err
@@ -286,7 +293,7 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 		if h.maxTime < timestamp || h.lastOffset < from {
 			continue
 		}
-		if found, err := l.searchBatch(o, h, timestamp, from); found.Offset >= 0 || err != nil {
+		if found, err := l.searchBatch(o, h, timestamp, from, reader); found.Offset >= 0 || err != nil {
 			return found, err
 		}
 	}
@@ -295,9 +302,9 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 var errFound = errors.New("found")
 
 // searchBatch is searchSegment within one batch.
-func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64) (TimestampOffset, error) {
+func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64, reader string) (TimestampOffset, error) {
 	found := noTimestampOffset
-	err := l.walkBatch(o, h, func(r *protocol.Record) error {
+	err := l.walkBatch(o, h, reader, func(r *protocol.Record) error {
 		if r.Timestamp < timestamp || r.Offset < from {
 			return nil
 		}
@@ -307,8 +314,12 @@ func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64) 
 	return found, err
 }
 
-// walkBatch calls visit for the records of a batch, until it returns errFound.
-func (l *Log) walkBatch(o *openSegment, h batchHeader, visit func(*protocol.Record) error) error {
+// walkBatch calls visit for the records of a batch, until it returns errFound. They have only offsets and timestamps.
+func (l *Log) walkBatch(o *openSegment, h batchHeader, reader string, visit func(*protocol.Record) error) error {
+	// Any number of clients can search at the same time, and no pool of requests counts the batches that they read.
+	codecs := l.Codecs(reader)
+	release := codecs.Keep(int(h.size))
+	defer release()
 	b := make([]byte, h.size)
 	if _, err := o.file.f.ReadAt(b, h.pos); err != nil {
 		if errors.Is(err, io.EOF) {
@@ -322,7 +333,7 @@ func (l *Log) walkBatch(o *openSegment, h batchHeader, visit func(*protocol.Reco
 		header, b, err = new(batchOpener).open(l.Config(), l.partition.Partition, header, b)
 	}
 	if err == nil {
-		err = protocol.WalkRecords(b, header, nil, visit)
+		err = codecs.SkimRecords(b, header, visit)
 	}
 	if err != nil && err != errFound { //nolint:errorlint // only the bare sentinel is a success
 		return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err}

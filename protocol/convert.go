@@ -5,8 +5,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
@@ -52,17 +52,11 @@ func nextBatch(b []byte) (h RecordBatch, rest []byte, err error) {
 // Older formats have no number for zstd, so a zstd batch is an UNSUPPORTED_COMPRESSION_TYPE error. If earlier batches have
 // already produced output, DownConvert returns that output without an error, and the client gets the error on its next
 // fetch.
-func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ []byte, err error) {
+func (u CodecUser) DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ []byte, err error) {
 	defer fault.Recover(&err)
-	c := downConverters.Get().(*downConverter)
-	defer func() {
-		c.buf.dropLargeWindow()
-		if cap(c.set) > maxKeptWindow {
-			c.set = nil
-		}
-		c.buf.releaseLargeSlot()
-		downConverters.Put(c)
-	}()
+	c := downConverter{user: u, buf: recordsBuffers.Get().(*RecordsBuffer)}
+	defer recordsBuffers.Put(c.buf)
+	c.buf.maxRecordBytes = 0
 	start := len(dst)
 	for {
 		h, rest, err := nextBatch(batches)
@@ -75,7 +69,7 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 		if h.Magic <= toMagic {
 			dst = append(dst, batches[:h.Size()]...)
 		} else if !h.IsControl() {
-			dst, err = c.convert(dst, batches, &h, toMagic, fromOffset)
+			dst, err = c.convertBounded(dst, batches, &h, toMagic, fromOffset)
 			if errors.Is(err, ErrUnsupportedCompressionType) && len(dst) > start {
 				return dst, nil
 			}
@@ -87,20 +81,44 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 	}
 }
 
-var downConverters = sync.Pool{New: func() any { return new(downConverter) }}
+// DownConvert is [CodecUser.DownConvert] without a bound on the memory, for tests and tools.
+func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) ([]byte, error) {
+	return CodecUser{}.DownConvert(dst, batches, toMagic, fromOffset)
+}
 
-// downConverter holds the reusable buffers for down-conversion.
+// downConverter holds the buffers for down-conversion.
 type downConverter struct {
-	buf RecordsBuffer
-	set []byte // inner messages to compress
+	user CodecUser
+	buf  *RecordsBuffer
+	set  []byte // inner messages to compress
+}
+
+// convertBounded calls convert, for a compressed batch within the user's pool.
+func (c *downConverter) convertBounded(dst, b []byte, h *RecordBatch, toMagic int8, fromOffset int64) ([]byte, error) {
+	if h.Codec() == CodecZstd {
+		return dst, Errorf(ErrUnsupportedCompressionType, "zstd batches cannot be down-converted to magic %d", toMagic)
+	}
+	if h.Codec() == CodecNone {
+		return c.convert(dst, b, h, toMagic, fromOffset)
+	}
+	// A record can have as few as 7 bytes, and a message has far more overhead.
+	setSize := func(size int) int { return size + min(max(int(h.RecordCount), 0), size/7)*messageOverheadV1 }
+	cost := func(size int) codecCost {
+		return codecCost{bytes: windowCost(h, false, size) + 2*setSize(size) + compress.WriterBytes(int8(h.Codec()), compress.DefaultLevel, size)}
+	}
+	err := c.buf.runBounded(c.user, measureRecords(b, h), cost, func(size int) (err error) {
+		c.set = freelist.GetBytes(setSize(size))
+		dst, err = c.convert(dst, b, h, toMagic, fromOffset)
+		freelist.PutBytes(c.set)
+		c.set = nil
+		return err
+	})
+	return dst, err
 }
 
 // convert appends the records of one batch as legacy messages.
 func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fromOffset int64) ([]byte, error) {
 	codec := h.Codec()
-	if codec == CodecZstd {
-		return dst, Errorf(ErrUnsupportedCompressionType, "zstd batches cannot be down-converted to magic %d", toMagic)
-	}
 	attributes := byte(0)
 	if toMagic == 1 && h.TimestampType() == LogAppendTime {
 		attributes = attrTimestampType
@@ -139,7 +157,6 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 			inner -= baseOffset
 		}
 		set = appendMessage(set, toMagic, attributes, inner, r.Timestamp, r.Key, r.Value)
-		c.buf.acquireSlotIfLarge(len(set))
 	}
 	if codec == CodecNone {
 		return dst, nil

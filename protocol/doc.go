@@ -5,6 +5,7 @@
 // Bytes that come in here are untrusted: every parser checks lengths and counts against
 // the bytes that are there before it allocates, and rejects with an error, never a panic.
 //
-// This package depends only on the standard library, kmsg, kerr and its own sub-packages. The codecs are in
-// protocol/compress. The request schemas, and the check that runs before kmsg's decoders, are in protocol/schema.
+// This package depends only on the standard library, kmsg, kerr, internal/base and its own sub-packages. The codecs are in
+// protocol/compress, and a [CodecUser] bounds their memory. The request schemas, and the check that runs before kmsg's decoders, are
+// in protocol/schema.
 package protocol

@@ -2,11 +2,11 @@ package protocol
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
@@ -208,15 +208,16 @@ func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 		return fmt.Errorf("%w: compressed set is null", ErrRecord)
 	}
 	codec, most := compressCodec(wrapper.magic, wrapper.codec()), buf.maxDecompressed()
-	free := decompressionAllowance(wrapper.size)
-	set, err := compress.AppendDecompress(buf.window[:0], codec, wrapper.value, min(most, free))
-	if errors.Is(err, compress.ErrTooLarge) && most > free {
-		buf.acquireSlotIfLarge(free + 1)
-		set, err = compress.AppendDecompress(set[:0], codec, wrapper.value, most)
+	sizes := compress.Measure(codec, wrapper.value)
+	// The window gets its size in one step. AppendDecompress wants some room behind the output, to find its end.
+	if size := min(max(sizes.Likely, buf.attemptBytes), sizes.Most, most) + 1024; cap(buf.window) < size {
+		buf.releaseWindow()
+		buf.window = freelist.GetBytes(size)
 	}
+	set, err := compress.AppendDecompress(buf.window[:0], codec, wrapper.value, most)
 	buf.window = set[:cap(set)]
 	if err != nil {
-		return decompressError(err)
+		return buf.decompressError(err)
 	}
 	r.rest = set
 	r.legacy.inner = true

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
@@ -88,20 +89,17 @@ type RecordsBuffer struct {
 	window []byte
 	spare  [1]byte
 	reader recordReader
-	turn   bool // true while this buffer holds a slot in largeTurns
+
+	// For runBounded.
+	attemptBytes int  // if not 0, it takes the place of MaxDecompressedBytes
+	isCut        bool // the records have exceeded that limit
 }
 
-// maxKeptWindow is the size of the largest window that a RecordsBuffer keeps when it goes back to the pool.
-const maxKeptWindow = 1 << 20
+// firstWindowSize is the size of a window until a record needs more.
+const firstWindowSize = 64 << 10
 
+// recordsBuffers has buffers without a window.
 var recordsBuffers = sync.Pool{New: func() any { return new(RecordsBuffer) }}
-
-// dropLargeWindow drops a window that is too large to keep in the pool.
-func (buf *RecordsBuffer) dropLargeWindow() {
-	if cap(buf.window) > maxKeptWindow {
-		buf.window = nil
-	}
-}
 
 // WalkRecords calls fn for each record of the batch at the start of b, and decompresses the batch if necessary. h is
 // the batch's header, from ParseRecordBatch or, for any magic, from ParseBatch. fn gets the same Record each time. If
@@ -110,17 +108,19 @@ func (buf *RecordsBuffer) dropLargeWindow() {
 //
 // Every length is checked before it is used. A compressed magic 2 batch is decompressed piece by piece, so the memory
 // needed depends on its largest record, not on the whole batch. A compressed legacy set is in memory as a whole, up to the
-// limit. CRCs are not checked.
+// limit. CRCs are not checked. No pool counts that memory, so requests use [CodecUser.WalkRecords].
 func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) error) error {
 	if buf == nil {
 		buf = recordsBuffers.Get().(*RecordsBuffer)
-		defer func() {
-			buf.dropLargeWindow()
-			recordsBuffers.Put(buf)
-		}()
+		buf.maxRecordBytes = 0
+		defer recordsBuffers.Put(buf)
+		defer buf.releaseWindow()
 	}
-	defer buf.releaseLargeSlot()
-	if err := buf.beginWalk(b, h, false); err != nil {
+	return buf.walk(b, h, false, fn)
+}
+
+func (buf *RecordsBuffer) walk(b []byte, h *RecordBatch, skim bool, fn func(*Record) error) error {
+	if err := buf.beginWalk(b, h, skim); err != nil {
 		return err
 	}
 	defer buf.endWalk()
@@ -136,19 +136,6 @@ func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) 
 			return err
 		}
 	}
-}
-
-// WalkRecordsUpTo is WalkRecords with a limit on each record of a compressed batch; 0 is no limit. It returns
-// ErrDecompressedRecord for a larger record. In a magic 2 batch, it does so before decompressing that record.
-func WalkRecordsUpTo(b []byte, h *RecordBatch, maxRecordBytes int, fn func(*Record) error) error {
-	buf := recordsBuffers.Get().(*RecordsBuffer)
-	buf.maxRecordBytes = maxRecordBytes
-	defer func() {
-		buf.maxRecordBytes = 0
-		buf.dropLargeWindow()
-		recordsBuffers.Put(buf)
-	}()
-	return WalkRecords(b, h, buf, fn)
 }
 
 // ReadRecords returns copies of all records of the batch at the start of b, of any magic. It is for tests and tools;
@@ -211,24 +198,27 @@ func (buf *RecordsBuffer) beginWalk(b []byte, h *RecordBatch, skim bool) error {
 	}
 	if h.Codec() == CodecSealed {
 		if !h.IsControl() || len(r.rest) < SealOverhead {
-			return decompressError(ErrSealed)
+			return buf.decompressError(ErrSealed)
 		}
 		r.rest = r.rest[:len(r.rest)-SealOverhead]
 		return nil
 	}
 	source, err := compress.NewReader(int8(h.Codec()), r.rest, buf.maxDecompressed())
 	if err != nil {
-		return decompressError(err)
+		return buf.decompressError(err)
 	}
 	r.source = source
 	r.rest = nil
 	if buf.window == nil {
-		buf.window = make([]byte, 64<<10)
+		buf.window = freelist.GetBytes(firstWindowSize)[:firstWindowSize]
 	}
 	return nil
 }
 
 func (buf *RecordsBuffer) maxDecompressed() int {
+	if buf.attemptBytes > 0 {
+		return buf.attemptBytes
+	}
 	if buf.MaxDecompressedBytes > 0 {
 		return buf.MaxDecompressedBytes
 	}
@@ -283,7 +273,7 @@ func (buf *RecordsBuffer) checkNothingLeft() error {
 				return nil
 			}
 			if err != nil {
-				return decompressError(err)
+				return buf.decompressError(err)
 			}
 		}
 	} else if len(r.rest) == 0 {

@@ -183,7 +183,6 @@ func TestMalformedRecordsAreRejected(t *testing.T) {
 
 // walkAll is WalkRecords with the choice of skimming.
 func walkAll(b []byte, h *RecordBatch, buf *RecordsBuffer, skim bool, fn func(*Record)) error {
-	defer buf.releaseLargeSlot()
 	if err := buf.beginWalk(b, h, skim); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
@@ -45,9 +46,10 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 	have := copy(buf.window, r.rest)
 	for have < n {
 		if have == len(buf.window) {
-			buf.acquireSlotIfLarge(2 * len(buf.window))
-			larger := make([]byte, 2*len(buf.window))
-			copy(larger, buf.window)
+			// A record of many megabytes gets its memory in few steps, because each step leaves the former window as garbage.
+			size := min(max(n, 2*have), 8*have, max(buf.maxDecompressed(), have)+1)
+			larger := append(freelist.GetBytes(size), buf.window...)[:size]
+			freelist.PutBytes(buf.window)
 			buf.window = larger
 		}
 		got, err := r.source.Read(buf.window[have:])
@@ -57,15 +59,16 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 		}
 		if err != nil {
 			r.rest = buf.window[:have]
-			return decompressError(err)
+			return buf.decompressError(err)
 		}
 	}
 	r.rest = buf.window[:have]
 	return nil
 }
 
-func decompressError(err error) error {
+func (buf *RecordsBuffer) decompressError(err error) error {
 	if errors.Is(err, compress.ErrTooLarge) {
+		buf.isCut = true
 		return ErrDecompressedSize
 	}
 	return fmt.Errorf("%w: %w", ErrDecompress, err)

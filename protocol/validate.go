@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/protocol/compress"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
@@ -34,6 +37,7 @@ type ValidateSettings struct {
 	NowMs                int64
 	FirstOffset          int64
 	LeaderEpoch          int32
+	Codecs               CodecUser
 }
 
 // CodecProducer as a target codec keeps the codec that the producer chose.
@@ -85,9 +89,8 @@ func (r *ValidateResult) Assign(firstOffset int64, leaderEpoch int32) {
 // Two things are stricter than in Apache Kafka. The decompressed size of a batch is limited. And an uncompressed batch
 // whose offset deltas are not 0, 1, 2, … is rewritten, as a compressed one would be; Apache Kafka stores it unchanged.
 //
-// A Validator keeps scratch memory for later calls, so one goroutine at a time may use it. A compressed batch that needs no
-// rewriting is decompressed piece by piece. Other batches are in memory with all their decompressed records, up to the
-// limit.
+// One goroutine at a time may use a Validator. A compressed batch that needs no rewriting is decompressed piece by piece. Other
+// batches are in memory with all their decompressed records, up to the limit. Both wait for the pool of ValidateSettings.Codecs.
 type Validator struct {
 	// MaxDecompressedBytes bounds what the records of a batch may decompress to; 0 means
 	// DefaultMaxDecompressedBytes.
@@ -100,7 +103,11 @@ type Validator struct {
 	buf      RecordsBuffer
 	builder  BatchBuilder
 	producer Producer // passed to the builder
-	out      []byte   // memory of rewritten batches
+
+	// The last rewritten batch, until Release.
+	out       []byte
+	outPool   *limit.WorkPool
+	keptBytes int64 // what outPool counts for it
 
 	// State of the current call.
 	targetCodec  Codec
@@ -114,16 +121,27 @@ type Validator struct {
 // header has to change, these bytes are the input itself, patched in place. An error carries the code for the Produce
 // response and is an *Error, *InvalidRecordsError or *ShapeError. After an error r is empty.
 func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateResult) error {
+	v.Release()
 	err := v.validate(records, s, r)
 	if err != nil {
 		*r = ValidateResult{}
+		v.Release()
 		if fault.Is(err) { // after a panic the scratch memory may be in any state
-			v.buf.releaseLargeSlot()
 			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes, SkipRecords: v.SkipRecords}
 		}
 	}
-	v.releaseBuffers()
+	v.errs = nil
 	return err
+}
+
+// Release gives back the memory of the last rewritten batch, whose result must not be used afterwards. Further rewrites can wait
+// for that memory, so the caller must release it as soon as the batch is written.
+func (v *Validator) Release() {
+	if v.out != nil {
+		freelist.PutBytes(v.out)
+		v.outPool.AddKept(-v.keptBytes)
+		v.out, v.outPool, v.keptBytes = nil, nil, 0
+	}
 }
 
 func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateResult) (err error) {
@@ -152,50 +170,100 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	}
 
 	v.buf.MaxDecompressedBytes, v.buf.maxRecordBytes = v.MaxDecompressedBytes, int(s.MaxRecordBytes)
-	v.maxTimestamp = -1
-	v.count = 0
-	v.sequential = true
-	v.errs = nil
 	v.targetCodec = s.TargetCodec
 	if s.TargetCodec == CodecProducer {
 		v.targetCodec = set.codec
 	}
 	if set.first.Magic < 2 {
-		return v.convertMessageSet(records[:set.size], &set, s, r)
+		return v.rewrite(records[:set.size], &set, s, r)
 	}
 	if err := checkHeader(&set.first, s); err != nil {
 		return err
 	}
 	inPlace := set.codec == v.targetCodec || (set.codec == CodecNone && set.first.IsControl())
 	if !inPlace {
-		return v.rebuildBatch(records[:set.size], &set, s, r)
+		return v.rewrite(records[:set.size], &set, s, r)
 	}
 	if v.SkipRecords && !s.CompactedTopic && s.MaxRecordBytes == 0 {
 		if err := v.checkHeaderOnly(&set.first, s); err != nil {
 			return err
 		}
 	} else {
-		if err := v.checkRecords(records, &set.first, s, false); err != nil {
+		if err := v.checkInPlace(records, &set.first, s); err != nil {
 			return err
 		}
 		if !v.sequential && !set.first.IsControl() {
-			v.maxTimestamp, v.count = -1, 0
-			return v.rebuildBatch(records[:set.size], &set, s, r)
+			return v.rewrite(records[:set.size], &set, s, r)
 		}
 	}
 	v.assignInPlace(records[:set.size], &set.first, s, r)
 	return nil
 }
 
-// releaseBuffers drops references to the batch, and memory that is unusually large.
-func (v *Validator) releaseBuffers() {
-	v.buf.dropLargeWindow()
-	v.errs = nil
-	v.builder.dst = nil // still set if building a batch failed
-	if cap(v.builder.scratch) > maxKeptWindow {
-		v.builder.scratch = nil
+// resetCounts prepares for a pass over the records.
+func (v *Validator) resetCounts() {
+	v.maxTimestamp, v.count, v.sequential, v.errs = -1, 0, true, nil
+}
+
+// checkInPlace checks the records of a batch that may need no rewriting.
+func (v *Validator) checkInPlace(b []byte, h *RecordBatch, s *ValidateSettings) error {
+	check := func(int) error {
+		v.resetCounts()
+		return v.checkRecords(b, h, s, false)
 	}
-	v.buf.releaseLargeSlot()
+	if h.Codec() == CodecNone {
+		return check(0)
+	}
+	cost := func(size int) codecCost { return codecCost{bytes: windowCost(h, true, size)} }
+	return v.buf.runBounded(s.Codecs, measureRecords(b, h), cost, check)
+}
+
+// rewrite validates a batch or a message set, and builds a new batch from its records in v.out.
+func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *ValidateResult) error {
+	sizes := measureRecords(b, &set.first)
+	if set.codec == CodecNone {
+		sizes = compress.Measure(compress.None, b) // a message set has any number of messages
+	}
+	cost := func(size int) codecCost {
+		scratch, out := v.rewriteSizes(size)
+		bytes := windowCost(&set.first, false, size) + scratch + max(out, size) + compress.WriterBytes(int8(v.targetCodec), s.CodecLevel, size)
+		return codecCost{bytes: bytes, keepsResult: freelist.Capacity(out) > maxUncountedBytes}
+	}
+	return v.buf.runBounded(s.Codecs, sizes, cost, func(size int) (err error) {
+		v.resetCounts()
+		scratch, out := v.rewriteSizes(size)
+		v.out = freelist.GetBytes(out)
+		if scratch > 0 {
+			v.builder.scratch = freelist.GetBytes(scratch)
+		}
+		if set.first.Magic < 2 {
+			err = v.convertMessageSet(b, set, s, r)
+		} else {
+			err = v.rebuildBatch(b, set, s, r)
+		}
+		freelist.PutBytes(v.builder.scratch)
+		v.builder.scratch, v.builder.dst = nil, nil
+		if err != nil {
+			v.Release()
+			return err
+		}
+		// The batch now waits for the lock and the disk of its log. It can be far larger than its request, which another pool counts.
+		if freelist.Capacity(out) > maxUncountedBytes {
+			v.outPool, v.keptBytes = s.Codecs.Pool, int64(cap(v.out))
+			v.outPool.AddKept(v.keptBytes)
+		}
+		return nil
+	})
+}
+
+// rewriteSizes returns the sizes of the two buffers in which records of a size are rewritten. They are allocated in one step,
+// because a buffer that grows leaves several times its size as garbage. Only a very large compressed output has to grow.
+func (v *Validator) rewriteSizes(size int) (scratch, out int) {
+	const slack = 4096
+	if v.targetCodec == CodecNone {
+		return 0, size + slack
+	}
+	return size + slack, min(size+size/4+slack, 2<<20)
 }
 
 // checkHeaderOnly is used instead of Validator.checkRecords if SkipRecords is set. It makes the checks that the header alone allows.
@@ -252,7 +320,6 @@ func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, 
 			if err := v.builder.AppendWalked(v.builder.lastOffset+1, r); err != nil {
 				return recordsError(err, s)
 			}
-			v.buf.acquireSlotIfLarge(v.builder.Size())
 		}
 	}
 	return v.errs.err()
@@ -359,10 +426,7 @@ func (v *Validator) batchOptions(s *ValidateSettings) BatchOptions {
 
 func (v *Validator) rebuiltResult(s *ValidateSettings, r *ValidateResult) error {
 	b, err := v.builder.Finish()
-	v.out = b[:0]
-	if cap(b) > maxKeptWindow {
-		v.out = nil // too large to reuse; only the result keeps b
-	}
+	v.out = b
 	if err != nil {
 		return recordsError(err, s)
 	}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"reflect"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
@@ -121,7 +120,7 @@ func TestDecompressedSizeIsLimited(t *testing.T) {
 				t.Errorf("%s in magic 1: %v", codecName(codec), err)
 			}
 		}
-		if cap(v.buf.window) > maxKeptWindow || cap(v.out) > maxKeptWindow || cap(v.builder.scratch) > maxKeptWindow {
+		if cap(v.buf.window)+cap(v.out)+cap(v.builder.scratch) > 0 {
 			t.Errorf("%s: the validator keeps %d, %d and %d bytes", codecName(codec), cap(v.buf.window), cap(v.out), cap(v.builder.scratch))
 		}
 	}
@@ -323,7 +322,7 @@ func TestRewritingReusesItsMemory(t *testing.T) {
 }
 
 func TestRejectedRewriteReleasesMemory(t *testing.T) {
-	value := make([]byte, maxKeptWindow)
+	value := make([]byte, 1<<20)
 	good, err := AppendBatch(nil, BatchOptions{Codec: CodecGzip}, Record{Timestamp: captureTime, Value: value},
 		Record{Timestamp: captureTime, Value: value})
 	if err != nil {
@@ -354,7 +353,7 @@ func TestRejectedRewriteReleasesMemory(t *testing.T) {
 		if r, err := v.validated(tt.records, tt.s); err == nil {
 			t.Errorf("%s: %+v was taken", tt.name, r)
 		}
-		if kept := cap(v.builder.dst) + cap(v.builder.scratch) + cap(v.out) + cap(v.buf.window); kept > 2*maxKeptWindow {
+		if kept := cap(v.builder.dst) + cap(v.builder.scratch) + cap(v.out) + cap(v.buf.window); kept > 0 {
 			t.Errorf("%s: %d bytes are kept", tt.name, kept)
 		}
 	}
@@ -399,63 +398,6 @@ func TestDownConversionPassesOverCompactedEnds(t *testing.T) {
 			if out, err := DownConvert(nil, b, magic, 12); len(out) != 0 || err != nil {
 				t.Errorf("%s to magic %d, from offset 12: %d bytes, %v", codecName(codec), magic, len(out), err)
 			}
-		}
-	}
-}
-
-// A batch of some kilobytes may hold 100 MiB of records. Where they have to be in memory as a
-// whole, only cap(largeTurns) batches are at a time, however many clients send or fetch them.
-func TestFewLargeBatchesAreInMemoryAtOnce(t *testing.T) {
-	value := make([]byte, 5<<20)
-	batch, err := AppendBatch(nil, BatchOptions{Codec: CodecGzip}, Record{Timestamp: captureTime, Value: value},
-		Record{Timestamp: captureTime, Value: value})
-	if err != nil {
-		t.Fatal(err)
-	}
-	old, err := DownConvert(nil, batch, 1, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := clientSettings()
-	s.TargetCodec = CodecSnappy
-	oldSettings := s
-	oldSettings.RequestVersion = 2
-	for _, tt := range []struct {
-		name string
-		run  func() error
-	}{
-		{"rewrite", func() error { var v Validator; _, err := v.validated(bytes.Clone(batch), s); return err }},
-		{"convert", func() error { var v Validator; _, err := v.validated(bytes.Clone(old), oldSettings); return err }},
-		{"convert for an old consumer", func() error { _, err := DownConvert(nil, batch, 1, 0); return err }},
-		{"walk an old set", func() error { _, err := ReadRecords(old); return err }},
-	} {
-		for range cap(largeTurns) {
-			largeTurns <- struct{}{}
-		}
-		var given atomic.Bool
-		done := make(chan error)
-		go func() {
-			err := tt.run()
-			if !given.Load() {
-				err = errors.New("one more is in memory")
-			}
-			done <- err
-		}()
-		// Small ones, and others' time to go too far.
-		for range 100 {
-			if _, err := DownConvert(nil, testBatch(t, CodecGzip, 2, 10), 1, 0); err != nil {
-				t.Error(err)
-			}
-		}
-		given.Store(true)
-		for range cap(largeTurns) {
-			<-largeTurns
-		}
-		if err := <-done; err != nil {
-			t.Errorf("%s: %v", tt.name, err)
-		}
-		if len(largeTurns) != 0 {
-			t.Fatalf("%s: a turn was not given back", tt.name)
 		}
 	}
 }
@@ -584,8 +526,9 @@ func FuzzValidate(f *testing.F) {
 			// stays the batch's maximum; and our own must not be claimed again.
 			return
 		}
+		stored := bytes.Clone(r.Batches) // the next call ends the result
 		second, err := v.validated(again, s)
-		if err != nil || second.Rewritten || !bytes.Equal(second.Batches, r.Batches) {
+		if err != nil || second.Rewritten || !bytes.Equal(second.Batches, stored) {
 			t.Fatalf("%+v came back as %+v, %v", r.Header, second.Header, err)
 		}
 	})

@@ -361,7 +361,7 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 		if next, err = f.reserveRegion(l, p, res, next); err != nil || res.region.Size() == 0 {
 			return err
 		}
-		if err := f.downConvert(p, res, most); err != nil || res.to > res.from {
+		if err := f.downConvert(l, p, res, most); err != nil || res.to > res.from {
 			return err
 		}
 		p.fetchOffset = next
@@ -397,7 +397,7 @@ func (f *fetch) noteNoConversionMemory() {
 
 // downConvert converts the records of a region to the message format for a client of Fetch v0–v3: magic 0 up to v1, magic
 // 1 for v2 and v3.
-func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error {
+func (f *fetch) downConvert(l *log.Log, p *fetchPartition, res *fetchResult, most int) error {
 	defer res.region.Release()
 	defer func() { f.r.HoldConverted(int64(len(f.r.Scratch))) }()
 	magic := int8(0)
@@ -408,7 +408,7 @@ func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error
 	defer network.PutBuffer(stored)
 	batches, readErr := res.region.AppendOpened(stored[:0])
 	from := len(f.r.Scratch)
-	scratch, err := f.appendConverted(batches, magic, p.fetchOffset)
+	scratch, err := f.appendConverted(l.Codecs(f.r.Session.Principal.Name), batches, magic, p.fetchOffset)
 	if err != nil {
 		return err
 	}
@@ -427,7 +427,7 @@ func (f *fetch) downConvert(p *fetchPartition, res *fetchResult, most int) error
 // appendConverted appends the converted batches to the request's scratch buffer, and returns the result. The caller has
 // reserved memory for their stored size, but small records grow to several times that. appendConverted reserves the
 // difference as it goes, and leaves out the remaining batches if there is no more memory.
-func (f *fetch) appendConverted(batches []byte, magic int8, offset int64) ([]byte, error) {
+func (f *fetch) appendConverted(codecs protocol.CodecUser, batches []byte, magic int8, offset int64) ([]byte, error) {
 	scratch := f.r.Scratch
 	from, reserved := len(scratch), len(scratch)+len(batches)
 	for len(batches) > 0 {
@@ -442,7 +442,7 @@ func (f *fetch) appendConverted(batches []byte, magic int8, offset int64) ([]byt
 		if err != nil || size > len(batches) {
 			size = len(batches) // DownConvert distinguishes a truncated batch from a damaged one
 		}
-		longer, err := protocol.DownConvert(scratch, batches[:size], magic, offset)
+		longer, err := codecs.DownConvert(scratch, batches[:size], magic, offset)
 		if errors.Is(err, protocol.ErrUnsupportedCompressionType) && len(scratch) > from {
 			break // the next fetch gets the error
 		}

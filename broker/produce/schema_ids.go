@@ -69,8 +69,8 @@ func (part *keysOrValues) schemaID(r *protocol.Record) (id schemaid.Name) {
 }
 
 // checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's
-// subject. It collects all ids first and queries the registry afterwards. Reading a large compressed batch occupies one of
-// a few decompression slots shared by the whole broker, and that slot must not be held while waiting for the registry.
+// subject. It collects all ids first and queries the registry afterwards. Reading a compressed batch takes memory that all
+// requests of the broker share, and other producers would wait for the registry if it were held that long.
 func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Partition, topic string, records []byte) error {
 	if err := protocol.CheckProduceShape(records, p.r.Version); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	if err != nil {
 		return err
 	}
-	limits := l.Config()
+	limits, codecs := l.Config(), l.Codecs(p.r.Session.Principal.Name)
 	var parts []*keysOrValues
 	if checks.keys {
 		parts = append(parts, &keysOrValues{name: "key", header: schemaid.KeyHeader,
@@ -89,7 +89,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 		parts = append(parts, &keysOrValues{name: "value", header: schemaid.ValueHeader,
 			of: func(r *protocol.Record) []byte { return r.Value }, unknown: map[schemaid.Name]bool{}, headers: nil})
 	}
-	err = forEachRecord(records, limits, func(r *protocol.Record) error {
+	err = forEachRecord(codecs, records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
 			if part.of(r) != nil {
 				part.unknown[part.schemaID(r)] = true
@@ -112,7 +112,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 			}
 		}
 		if len(part.unknown) > 0 {
-			return part.unknownSchemaError(subject, records, limits)
+			return part.unknownSchemaError(codecs, subject, records, limits)
 		}
 	}
 	return nil
@@ -129,10 +129,10 @@ func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]boo
 
 // unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
 // was not queried and the other ids are unchecked. The error then lists only the records without an id.
-func (part *keysOrValues) unknownSchemaError(subject string, records []byte, limits *log.Config) error {
+func (part *keysOrValues) unknownSchemaError(codecs protocol.CodecUser, subject string, records []byte, limits *log.Config) error {
 	rejected := &protocol.InvalidRecordsError{}
 	index := int32(-1)
-	err := forEachRecord(records, limits, func(r *protocol.Record) error {
+	err := forEachRecord(codecs, records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
 		id := part.schemaID(r)
@@ -156,7 +156,7 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 
 // forEachRecord calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that
 // no record reaches the log unchecked. It applies the topic's size limits before it decompresses.
-func forEachRecord(records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
+func forEachRecord(codecs protocol.CodecUser, records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
 	for len(records) > 0 {
 		h, err := protocol.ParseBatch(records)
 		if err != nil || h.Size() > len(records) || (h.Magic >= 2 && protocol.CheckBatchCRC(records[:h.Size()]) != nil) {
@@ -165,7 +165,7 @@ func forEachRecord(records []byte, limits *log.Config, fn func(*protocol.Record)
 		if int64(h.Size()) > int64(limits.MaxMessageSize) {
 			return protocol.ErrMessageTooLarge
 		}
-		if err := protocol.WalkRecordsUpTo(records[:h.Size()], &h, limits.MaxDecompressedRecordSize, fn); errors.Is(err, protocol.ErrDecompressedSize) {
+		if err := codecs.WalkRecords(records[:h.Size()], &h, limits.MaxDecompressedRecordSize, fn); errors.Is(err, protocol.ErrDecompressedSize) {
 			return protocol.ErrMessageTooLarge
 		} else if err != nil {
 			return protocol.Errorf(protocol.ErrInvalidRecord, "The schemas of the records cannot be checked: %v", err)

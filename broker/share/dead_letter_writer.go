@@ -44,12 +44,12 @@ type deadLetterWriter struct {
 	to      protocol.TopicPartition
 	copies  bool // copy the key, value and headers of the original records
 	pending []locks.DeadLetters
+	codecs  protocol.CodecUser
 
 	next        int64               // the first offset that was not read
 	unread      []locks.DeadLetters // the ranges of pending that end at or after next
 	unsent      []deadLetter
 	unsentBytes int
-	buffer      protocol.RecordsBuffer
 }
 
 func (w *deadLetterWriter) write() error {
@@ -97,7 +97,7 @@ func (w *deadLetterWriter) readNext() error {
 		records = records[size:]
 	}
 	if w.next == from {
-		return w.add(nil)
+		return w.add(w.nextLetter(nil))
 	}
 	return nil
 }
@@ -124,25 +124,50 @@ func (w *deadLetterWriter) readLog() ([]byte, error) {
 	}
 }
 
+// errEnoughLetters ends a walk whose dead letters fill several batches of the queue.
+var errEnoughLetters = errors.New("enough dead letters for one walk")
+
 // addBatch adds the dead letters for the pending records of a source batch. Offsets that compaction has removed get none.
+//
+// A walk holds memory that producers wait for, and a write to the queue can need that memory too. So the walk only collects
+// dead letters, and they are sent after it. If they take much memory, a further walk continues behind them.
 func (w *deadLetterWriter) addBatch(batch []byte) (isIntact bool, sendErr error) {
 	h, err := protocol.ParseBatch(batch)
-	if err == nil && !h.IsControl() && h.LastOffset() >= w.next {
-		err = protocol.WalkRecords(batch, &h, &w.buffer, func(r *protocol.Record) error {
-			if w.seek(r.Offset) && r.Offset == w.next {
-				sendErr = w.add(r)
+	for hasMore := err == nil && !h.IsControl(); hasMore && h.LastOffset() >= w.next; hasMore = errors.Is(err, errEnoughLetters) {
+		var letters []deadLetter
+		letters, err = w.collect(batch, &h)
+		for _, letter := range letters {
+			if err := w.add(letter); err != nil {
+				return false, err
 			}
-			return sendErr
-		})
+		}
 	}
-	if err == nil {
-		w.next = max(w.next, h.NextOffset())
+	if err != nil && !errors.Is(err, errEnoughLetters) {
+		return false, nil
 	}
-	return err == nil, sendErr
+	w.next = max(w.next, h.NextOffset())
+	return true, nil
 }
 
-// add adds the dead letter for the offset w.next. r is nil if the record cannot be read.
-func (w *deadLetterWriter) add(r *protocol.Record) error {
+// collect returns the next dead letters of a source batch, also after an error.
+func (w *deadLetterWriter) collect(batch []byte, h *protocol.RecordBatch) (letters []deadLetter, err error) {
+	size := 0
+	err = w.codecs.WalkRecords(batch, h, 0, func(r *protocol.Record) error {
+		if !w.seek(r.Offset) || r.Offset != w.next {
+			return nil
+		}
+		letter := w.nextLetter(r)
+		letters, size = append(letters, letter), size+letter.size()
+		if size > 4*deadLetterBatchSize {
+			return errEnoughLetters
+		}
+		return nil
+	})
+	return letters, err
+}
+
+// nextLetter returns the dead letter for the offset w.next, and moves on. r is nil if the record cannot be read.
+func (w *deadLetterWriter) nextLetter(r *protocol.Record) deadLetter {
 	letter, d := deadLetter{offset: w.next}, w.unread[0]
 	w.next++
 	reason := "Offset delivery count exceeded the threshold."
@@ -161,6 +186,11 @@ func (w *deadLetterWriter) add(r *protocol.Record) error {
 			letter.headers = append(letter.headers, protocol.Header{Key: bytes.Clone(h.Key), Value: bytes.Clone(h.Value)})
 		}
 	}
+	return letter
+}
+
+// add adds a dead letter to the next batch of the queue.
+func (w *deadLetterWriter) add(letter deadLetter) error {
 	size := letter.size()
 	if w.unsentBytes+size > deadLetterBatchSize {
 		if err := w.flush(); err != nil {

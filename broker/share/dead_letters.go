@@ -196,7 +196,7 @@ func (p *sharedPartition) writeDeadLetters(pending []locks.DeadLetters, settings
 		return err
 	}
 	to := protocol.TopicPartition{Topic: queue.Name, Partition: p.key.Partition % int32(len(queue.Partitions))}
-	w := deadLetterWriter{p: p, to: to, copies: settings.DeadLetterCopies, pending: pending}
+	w := deadLetterWriter{p: p, to: to, copies: settings.DeadLetterCopies, pending: pending, codecs: l.Codecs("")}
 	if w.copies && isEncrypted && !queue.IsEncrypted() {
 		w.copies = false
 		if _, ok := p.h.LogLimiter.Allow("share groups", "no copies", p.hosted.Topic, time.Now()); ok {

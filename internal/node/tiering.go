@@ -33,7 +33,7 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 		Compresses: func(image *metadata.Image, topic protocol.UUID) bool {
 			return n.currentConfig().CompressesRemoteSegments(image, topic)
 		},
-		OperatorKeys: n.operatorKeys, Scheduler: n.opts.scheduler, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
+		OperatorKeys: n.operatorKeys, Scheduler: n.opts.scheduler, Memory: n.memory, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.memory.OnTick(func() {
 		// Reads need this cache to make progress, so it keeps an eighth of its size.
 		memory.Set(n.tiering.ResizeCaches(min(cacheBytes, max(memory.Limit(), cacheBytes/8))))

@@ -6,8 +6,8 @@
 // piece by piece, in memory that does not depend on the size of the output. Both ways to decompress take a limit on the
 // output and fail with [ErrTooLarge] beyond it, so that a small batch cannot cause a large allocation or a long computation.
 //
-// Any number of goroutines may use this package at once, but a Reader belongs to one goroutine at a time. A Reader that
-// needs much memory waits until others have released theirs, so a goroutine must not hold two Readers at once. The only
-// package state is the semaphore for this waiting, and pools of encoders and decoders. The pools never expose one caller's
-// data to a later caller.
+// [Measure] tells a caller beforehand how much memory that takes. The package itself never waits for memory.
+//
+// Any number of goroutines may use this package at once, but a Reader belongs to one goroutine at a time. The only package
+// state is lists of idle encoders and decoders, which never expose one caller's data to a later caller.
 package compress

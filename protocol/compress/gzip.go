@@ -2,19 +2,17 @@ package compress
 
 import (
 	"io"
-	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/klauspost/compress/gzip"
 )
 
-var gzipReaders sync.Pool // of *gzip.Reader
-
 func (r *Reader) startGzip() error {
 	r.in.Reset(r.src)
-	z, _ := gzipReaders.Get().(*gzip.Reader)
-	if z == nil {
-		z = new(gzip.Reader)
+	if r.idleGzip == nil {
+		r.idleGzip = new(gzip.Reader)
 	}
+	z := r.idleGzip
 	r.gzip = z
 	if err := z.Reset(&r.in); err != nil {
 		if err == io.EOF { //nolint:errorlint // only a bare io.EOF is a clean end
@@ -47,13 +45,6 @@ func (r *Reader) readGzip(p []byte) (int, error) {
 	}
 }
 
-func (r *Reader) closeGzip() {
-	if r.gzip != nil {
-		gzipReaders.Put(r.gzip)
-		r.gzip = nil
-	}
-}
-
 // gzipWriter is a gzip.Writer with the slice it appends to.
 type gzipWriter struct {
 	dst []byte
@@ -65,7 +56,7 @@ func (w *gzipWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-var gzipWriters [11]sync.Pool // of *gzipWriter, by level+1
+var gzipWriters [11]freelist.List[*gzipWriter] // by level+1
 
 func appendGzip(dst []byte, level int, src []byte) ([]byte, error) {
 	if level == DefaultLevel {
@@ -74,7 +65,7 @@ func appendGzip(dst []byte, level int, src []byte) ([]byte, error) {
 	if level < -1 || level > 9 {
 		return dst, levelError(Gzip, level)
 	}
-	w, _ := gzipWriters[level+1].Get().(*gzipWriter)
+	w := gzipWriters[level+1].Get()
 	if w == nil {
 		w = new(gzipWriter)
 		z, err := gzip.NewWriterLevel(w, level)

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sync"
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 )
 
@@ -30,9 +30,12 @@ var errPieceSize = errors.New("the content does not have the stated size")
 // Shrinks reports whether a compression has saved enough to be worth its CPU time.
 func Shrinks(plainSize, compressedSize int) bool { return compressedSize < plainSize-plainSize/8 }
 
-// Pieces compresses without a history. Any goroutine may use it, and the zero value is ready. Its pools are no package state, because
+// Pieces compresses without a history. Any goroutine may use it, and the zero value is ready. Its lists are no package state, because
 // the library's coders have channels, which must not pass from one bubble of testing/synctest to another.
-type Pieces struct{ encoders, decoders sync.Pool }
+type Pieces struct {
+	encoders freelist.List[*zstd.Encoder]
+	decoders freelist.List[*zstd.Decoder]
+}
 
 func newPieceEncoder(out io.Writer, window int, codesLiterals bool) (*zstd.Encoder, error) {
 	return zstd.NewWriter(out, zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true), zstd.WithNoEntropyCompression(!codesLiterals),
@@ -42,7 +45,7 @@ func newPieceEncoder(out io.Writer, window int, codesLiterals bool) (*zstd.Encod
 // AppendPiece appends src to dst, compressed.
 func (p *Pieces) AppendPiece(dst, src []byte) (_ []byte, err error) {
 	defer fault.Recover(&err)
-	e, _ := p.encoders.Get().(*zstd.Encoder)
+	e := p.encoders.Get()
 	if e == nil {
 		e, err = newPieceEncoder(nil, pieceWindow, true)
 		if err != nil {
@@ -57,7 +60,7 @@ func (p *Pieces) AppendPiece(dst, src []byte) (_ []byte, err error) {
 // ReadPiece reverses AppendPiece. It fails unless the content fills dst exactly.
 func (p *Pieces) ReadPiece(dst, piece []byte) (err error) {
 	defer fault.Recover(&err)
-	d, _ := p.decoders.Get().(*zstd.Decoder)
+	d := p.decoders.Get()
 	if d == nil {
 		d, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true))
 		if err != nil {

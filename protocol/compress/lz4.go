@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/pierrec/lz4/v4"
 )
 
@@ -94,6 +94,9 @@ func (r *Reader) fillLZ4() error {
 		if err == nil || room >= most {
 			return err
 		}
+		if room > r.left {
+			return ErrTooLarge // the caller has not reserved the memory that could tell the two apart
+		}
 	}
 }
 
@@ -133,8 +136,8 @@ func (r *Reader) lz4Header() error {
 }
 
 var (
-	lz4Fast sync.Pool // of *lz4.Compressor
-	lz4High sync.Pool // of *lz4.CompressorHC
+	lz4Fast freelist.List[*lz4.Compressor]
+	lz4High freelist.List[*lz4.CompressorHC]
 )
 
 // lz4Level maps a high-compression level of lz4-java to a level of our lz4 library.
@@ -166,13 +169,13 @@ func appendLZ4(dst []byte, codec int8, level int, src []byte) ([]byte, error) {
 	var fast *lz4.Compressor
 	var high *lz4.CompressorHC
 	if level == 9 {
-		fast, _ = lz4Fast.Get().(*lz4.Compressor)
+		fast = lz4Fast.Get()
 		if fast == nil {
 			fast = new(lz4.Compressor)
 		}
 		defer lz4Fast.Put(fast)
 	} else {
-		high, _ = lz4High.Get().(*lz4.CompressorHC)
+		high = lz4High.Get()
 		if high == nil {
 			high = new(lz4.CompressorHC)
 		}

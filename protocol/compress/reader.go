@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -28,13 +28,16 @@ type Reader struct {
 	in     bytes.Reader
 	gzip   *gzip.Reader
 	stream *zstd.Decoder
-	turn   bool // true while this Reader holds a slot in zstdTurns
+
+	// The decoders that an earlier use has left, or nil.
+	idleGzip *gzip.Reader
+	whole    *zstd.Decoder // for DecodeAll
 }
 
-var readers = sync.Pool{New: func() any { return new(Reader) }}
+var readers freelist.List[*Reader]
 
-// maxKeptBlock is the largest block memory that goes back to the pool with its Reader.
-const maxKeptBlock = 2 << 20
+// maxKeptBlock is the largest block memory that stays with an idle Reader. It is enough for small batches.
+const maxKeptBlock = 256 << 10
 
 // NewReader returns a Reader that decompresses src, which must not change until Close. The Reader produces at most maxSize
 // bytes.
@@ -44,7 +47,10 @@ func NewReader(codec int8, src []byte, maxSize int) (*Reader, error) {
 	default:
 		return nil, ErrCodec
 	}
-	r := readers.Get().(*Reader)
+	r := readers.Get()
+	if r == nil {
+		r = new(Reader)
+	}
 	r.codec, r.src, r.left = codec, src, maxSize
 	return r, nil
 }
@@ -123,21 +129,22 @@ func (r *Reader) nextBlock() error {
 // blockBuffer returns the Reader's block memory with room for size bytes.
 func (r *Reader) blockBuffer(size int) []byte {
 	if cap(r.block) < size {
-		r.block = make([]byte, max(size, 64<<10))
+		freelist.PutBytes(r.block)
+		r.block = freelist.GetBytes(size)
 	}
 	return r.block[:size]
 }
 
 // Close gives the Reader back. It must not be used after.
 func (r *Reader) Close() {
-	r.closeGzip()
 	r.closeZstd()
 	block := r.block
 	if cap(block) > maxKeptBlock {
+		freelist.PutBytes(block)
 		block = nil
 	}
 	r.in.Reset(nil)
-	*r = Reader{block: block, in: r.in}
+	*r = Reader{block: block, in: r.in, idleGzip: r.idleGzip, whole: r.whole}
 	readers.Put(r)
 }
 

@@ -23,6 +23,15 @@ const maxSnappyRatio = 22
 var errSnappyLength = errors.New("impossible block length")
 
 func (r *Reader) fillSnappy() error {
+	block, err := r.nextSnappyBlock()
+	if err != nil {
+		return err
+	}
+	return r.snappyBlock(block)
+}
+
+// nextSnappyBlock removes the next compressed block from the input, or returns io.EOF.
+func (r *Reader) nextSnappyBlock() ([]byte, error) {
 	if !r.started {
 		r.started = true
 		if len(r.src) >= len(xerialHeader) && string(r.src[:xerialMagicSize]) == xerialHeader[:xerialMagicSize] {
@@ -33,17 +42,17 @@ func (r *Reader) fillSnappy() error {
 			src := r.src
 			r.src = nil
 			if len(src) == 0 {
-				return errShort
+				return nil, errShort
 			}
-			return r.snappyBlock(src)
+			return src, nil
 		}
 	}
 	for {
 		if len(r.src) == 0 {
-			return io.EOF
+			return nil, io.EOF
 		}
 		if r.xerial && len(r.src) < 4 {
-			return errShort
+			return nil, errShort
 		}
 		size := int(binary.BigEndian.Uint32(r.src))
 		// Streams may be concatenated. The next stream's header then appears in place of a block length.
@@ -52,11 +61,11 @@ func (r *Reader) fillSnappy() error {
 			continue
 		}
 		if size > len(r.src)-4 {
-			return errShort
+			return nil, errShort
 		}
 		block := r.src[4 : 4+size]
 		r.src = r.src[4+size:]
-		return r.snappyBlock(block)
+		return block, nil
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 	"runtime"
-	"sync"
+	"slices"
 	"testing"
 )
 
@@ -53,71 +53,51 @@ func TestClaimedZstdWindowIsNotAllocated(t *testing.T) {
 	}
 }
 
-// The output of a frame with a large window is held in memory whole. However many clients
-// send such batches, only cap(zstdTurns) of them are decompressed at a time.
-func TestFewLargeZstdWindowsAreInMemoryAtOnce(t *testing.T) {
-	runs := make([]int, 80) // 10 MiB
-	for i := range runs {
-		runs[i] = 128 << 10
-	}
-	data := claimsWindow(27, runs...)
-	open := func() (*Reader, error) {
-		r, err := NewReader(Zstd, data, 100<<20)
+func fullRuns(size int) []int { return slices.Repeat([]int{zstdBlockSize}, size/zstdBlockSize) }
+
+// The memory that a caller reserves by Measure must cover what the Reader allocates.
+func TestReaderStaysWithinItsMeasure(t *testing.T) {
+	inputs := map[string][]byte{"a large window": claimsWindow(27, fullRuns(10<<20)...), "a stream": claimsWindow(21, fullRuns(5<<20)...)}
+	for name, data := range inputs {
+		sizes := Measure(Zstd, data)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		r, err := NewReader(Zstd, data, sizes.Most)
 		if err != nil {
-			return nil, err
-		}
-		_, err = r.Read(make([]byte, 1))
-		return r, err
-	}
-	first := make([]*Reader, cap(zstdTurns))
-	for i := range first {
-		var err error
-		if first[i], err = open(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	closed := false
-	for range 4 {
-		wg.Go(func() {
-			r, err := open()
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer r.Close()
-			mu.Lock()
-			if !closed {
-				t.Error("one more is in memory")
-			}
-			mu.Unlock()
-			if n, err := io.Copy(io.Discard, r); n != 10<<20-1 || err != nil {
-				t.Errorf("%d more bytes, %v", n, err)
-			}
-		})
-	}
-	if small, err := AppendDecompress(nil, Zstd, claimsWindow(27, 10), 100); err != nil || len(small) != 10 {
-		t.Errorf("a small batch has to wait, or fails: %v", err)
-	}
-	mu.Lock()
-	closed = true
-	mu.Unlock()
-	for _, r := range first {
+		n, err := io.Copy(io.Discard, r)
 		r.Close()
+		runtime.ReadMemStats(&after)
+		if int(n) != sizes.Most || err != nil {
+			t.Errorf("%s: %d of %d bytes, %v", name, n, sizes.Most, err)
+		}
+		// The attempt with the likely size leaves its buffer as garbage.
+		if cost := int(after.TotalAlloc - before.TotalAlloc); cost > 4*sizes.ReaderBytes(sizes.Most) || name == "a stream" && cost > 3<<20 {
+			t.Errorf("%s: allocated %d bytes, and measured %d", name, cost, sizes.ReaderBytes(sizes.Most))
+		}
+		if _, err := AppendDecompress(nil, Zstd, data, sizes.Most-1); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if _, err := AppendDecompress(nil, Zstd, data[:len(data)-2], 100<<20); err == nil {
+			t.Errorf("%s: a frame that is cut short was read", name)
+		}
 	}
-	wg.Wait()
-	if len(zstdTurns) != 0 {
-		t.Error("a turn was not given back")
-	}
-	// A frame that turns out to be too large, or cut short, gives its turn back too.
-	if _, err := AppendDecompress(nil, Zstd, data, 9<<20); !errors.Is(err, ErrTooLarge) {
-		t.Error(err)
-	}
-	if _, err := AppendDecompress(nil, Zstd, data[:len(data)-2], 100<<20); err == nil {
-		t.Error("a frame that is cut short was read")
-	}
-	if len(zstdTurns) != 0 {
-		t.Error("a turn was not given back")
+}
+
+func TestLikelySizeCoversOrdinaryData(t *testing.T) {
+	for _, size := range []int{1, 20_000, 300_000, 3 << 20} {
+		for _, codec := range codecs {
+			data, err := AppendCompress(nil, codec, DefaultLevel, bytes.Repeat([]byte("0123456789"), size)[:size])
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s := Measure(codec, data); s.Likely < size || s.Likely > size+zstdBlockSize || s.Most < s.Likely {
+				t.Errorf("%s, %d bytes: %+v", codecName(codec), size, s)
+			}
+			for cut := range min(len(data), 40) {
+				Measure(codec, data[:cut])
+			}
+		}
 	}
 }

@@ -18,6 +18,8 @@ const (
 	Decoded
 	Nodes
 	Responses
+	Codecs
+	Objects
 	Tasks
 	Caches
 
@@ -59,6 +61,8 @@ var table = [poolCount]struct {
 	Decoded:   {class: work, reserve: 8, most: 60, maxMiB: 512, content: "decoded requests", whenFull: "they wait"},
 	Nodes:     {class: work, reserve: 5, most: 30, maxMiB: 512, content: "each kind of request of nodes and followers", whenFull: "they wait"},
 	Responses: {class: work, reserve: 8, most: 30, maxMiB: 256, content: "large responses; records in responses", whenFull: "they wait, or get smaller"},
+	Codecs:    {class: work, reserve: 8, most: 80, content: "decompression and compression in requests", whenFull: "they wait"},
+	Objects:   {class: work, reserve: 3, most: 220, content: "uploads to the object store; their verification", whenFull: "they wait"},
 	Tasks:     {class: work, reserve: 3, most: 45, maxMiB: 1024, content: "each kind of task", whenFull: "it waits, or its client retries"},
 	Caches:    {class: cache, reserve: 3, most: 60, maxMiB: 3072, content: "each cache", whenFull: "it drops entries"},
 }

@@ -15,7 +15,7 @@ var update = flag.Bool("update", false, "rewrite the table in docs/reference/mem
 
 // openAll returns the accounts of a node that uses every feature.
 func openAll(b *Budget) (all []*Account) {
-	users := map[Pool]int{Buffers: 2, Nodes: 4, Responses: 2, Tasks: 6, Caches: 4}
+	users := map[Pool]int{Buffers: 2, Nodes: 4, Responses: 2, Objects: 2, Tasks: 6, Caches: 4}
 	for p := range poolCount {
 		for len(b.Accounts(p)) < max(1, users[p]) {
 			b.Open(p)

@@ -143,8 +143,8 @@ func (s *Scanner) Scan(ctx context.Context, chunk *records.Chunk, found func(*Re
 	return nil
 }
 
-// walk decompresses the whole batch before it visits a record. Decompression can hold slots that the node's producers need
-// too, and a visit can be slow.
+// walk decompresses the whole batch before it visits a record. A visit can be slow, and a decompressor would hold memory
+// for all that time which Limits do not cover.
 func (s *Scanner) walk(batch []byte, h protocol.RecordBatch, visit func(*protocol.Record) error) (err error) {
 	if h.Codec() == protocol.CodecNone {
 		return protocol.WalkRecords(batch, &h, nil, visit)

@@ -11,9 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
@@ -41,18 +39,6 @@ const (
 	slowestRate       = 1 << 20 // bytes a second; the deadline of a call grows with its size
 	entriesPerRead    = 1000
 )
-
-// buffers has *[]byte for the bodies of Put and Read.
-var buffers sync.Pool
-
-func takeBuffer(size int) *[]byte {
-	b, _ := buffers.Get().(*[]byte)
-	if b == nil {
-		b = new([]byte)
-	}
-	*b = slices.Grow((*b)[:0], size)[:size]
-	return b
-}
 
 func openDirectory(o Options, name string) (Store, error) {
 	if o != (Options{URL: o.URL, IsPatient: o.IsPatient, HostRule: o.HostRule, StallTimeout: o.StallTimeout, Scheduler: o.Scheduler}) {
@@ -136,12 +122,11 @@ func (d directory) withRoot(use func(*os.Root) error) error {
 
 // Put implements Store. The object appears whole, and is durable when Put returns.
 func (d directory) Put(ctx context.Context, key string, body []byte) error {
-	own := takeBuffer(len(body))
-	copy(*own, body)
+	lent := lend(body)
+	defer lent.takeBack()
 	return d.call(ctx, CheckKey(key), len(body), func(root *os.Root) error {
 		upload := uploadPrefix + rand.Text()
-		err := writeSynced(root, upload, *own)
-		buffers.Put(own)
+		err := writeSynced(root, upload, lent)
 		if err == nil {
 			err = moveIntoFolder(root, upload, key)
 		}
@@ -158,15 +143,22 @@ func (d directory) Put(ctx context.Context, key string, body []byte) error {
 	})
 }
 
-func writeSynced(root *os.Root, name string, body []byte) error {
+func writeSynced(root *os.Root, name string, body *lentBuffer) error {
 	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(body); err == nil {
+	err = body.eachChunk(func(pos int, chunk []byte) error {
+		if err := body.access(func(b []byte) { copy(chunk, b[pos:]) }); err != nil {
+			return err
+		}
+		_, err := f.Write(chunk)
+		return err
+	})
+	if err == nil {
 		err = platform.SyncData(f)
 	}
-	platform.Uncache(f, 0, int64(len(body)))
+	platform.Uncache(f, 0, int64(body.size))
 	closeErr := f.Close()
 	return cmp.Or(err, closeErr)
 }
@@ -189,16 +181,12 @@ func (d directory) Read(ctx context.Context, key string, pos int64, dst []byte) 
 	if len(dst) == 0 {
 		return nil
 	}
-	own := takeBuffer(len(dst))
-	err := d.call(ctx, CheckKey(key), len(dst), func(root *os.Root) error { return readAt(root, key, pos, *own) })
-	if err == nil {
-		copy(dst, *own)
-		buffers.Put(own)
-	}
-	return err
+	lent := lend(dst)
+	defer lent.takeBack()
+	return d.call(ctx, CheckKey(key), len(dst), func(root *os.Root) error { return readAt(root, key, pos, lent) })
 }
 
-func readAt(root *os.Root, key string, pos int64, dst []byte) error {
+func readAt(root *os.Root, key string, pos int64, dst *lentBuffer) error {
 	f, err := root.Open(key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read %s: %w", key, ErrNotFound)
@@ -207,13 +195,21 @@ func readAt(root *os.Root, key string, pos int64, dst []byte) error {
 	}
 	defer f.Close() //nolint:errcheck // read only
 	platform.DisableReadAhead(f)
-	defer platform.Uncache(f, pos, int64(len(dst)))
-	n, err := f.ReadAt(dst, pos)
+	defer platform.Uncache(f, pos, int64(dst.size))
+	n := 0
+	err = dst.eachChunk(func(at int, chunk []byte) error {
+		read, err := f.ReadAt(chunk, pos+int64(at))
+		n += read
+		if err != nil {
+			return err
+		}
+		return dst.access(func(b []byte) { copy(b[at:], chunk) })
+	})
 	if err == io.EOF { //nolint:errorlint // a file returns a bare io.EOF
 		err = ErrTooShort
 	}
 	if err != nil {
-		return fmt.Errorf("read %s: got %d of %d bytes at position %d: %w", key, n, len(dst), pos, err)
+		return fmt.Errorf("read %s: got %d of %d bytes at position %d: %w", key, n, dst.size, pos, err)
 	}
 	return nil
 }

@@ -1,10 +1,13 @@
 package objectstore
 
 import (
+	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -58,5 +61,19 @@ func TestWaitForAbandonedCallsIsBounded(t *testing.T) {
 	must(t, AwaitAbandonedCalls(t.Context(), s))
 	if len(calls) != 0 {
 		t.Errorf("%d slots are still taken", len(calls))
+	}
+}
+
+func TestDirectoryCopiesNoWholeObject(t *testing.T) {
+	s := open(t, Options{URL: "file://" + t.TempDir()})
+	body, read := make([]byte, 6*chunkSize+5), make([]byte, 6*chunkSize)
+	rand.Read(body)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	must(t, s.Put(t.Context(), "a/k", body))
+	must(t, s.Read(t.Context(), "a/k", 5, read))
+	runtime.ReadMemStats(&after)
+	if cost := after.TotalAlloc - before.TotalAlloc; cost > 3*chunkSize || !bytes.Equal(read, body[5:]) {
+		t.Errorf("%d bytes were allocated; the bytes are equal: %v", cost, bytes.Equal(read, body[5:]))
 	}
 }

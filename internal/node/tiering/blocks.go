@@ -94,12 +94,12 @@ func (m *Manager) verifyObject(ctx context.Context, s partitionStore, remote *me
 	if o.IsManifest() {
 		return verifyLastFrame(ctx, s, remote, o)
 	}
-	size := min(o.ObjectSize, maxObjectSize)
-	if err := m.verifying.Acquire(ctx, size); err != nil {
+	release, err := m.verifying.acquire(ctx, o.ObjectSize)
+	if err != nil {
 		return err
 	}
-	defer m.verifying.Release(size)
-	_, err := s.eachBlock(ctx, remote, o, func(blockEntry, []byte) error { return nil })
+	defer release()
+	_, err = s.eachBlock(ctx, remote, o, func(blockEntry, []byte) error { return nil })
 	return err
 }
 

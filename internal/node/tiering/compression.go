@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
@@ -32,20 +32,16 @@ func (c *blockCompressor) shrink(pieces *compress.Pieces, block []byte) []byte {
 	return c.compressed
 }
 
-// compressedCopies has memory for the content of a block while its batches take its place.
-var compressedCopies = sync.Pool{New: func() any { return new([]byte) }}
-
 // batchesOf returns the batches of a block from the content of its frame. If they are compressed, it puts them into buf as far as that
 // has room. The content may lie in buf.
 func (s partitionStore) batchesOf(e blockEntry, content, buf []byte) ([]byte, error) {
 	if e.PlainSize == 0 {
 		return content, nil
 	}
-	compressed := compressedCopies.Get().(*[]byte)
-	defer compressedCopies.Put(compressed)
-	*compressed = append((*compressed)[:0], content...)
+	compressed := append(freelist.GetBytes(len(content)), content...)
+	defer freelist.PutBytes(compressed)
 	buf = slices.Grow(buf[:0], int(e.PlainSize))[:e.PlainSize]
-	if err := s.pieces.ReadPiece(buf, *compressed); err != nil {
+	if err := s.pieces.ReadPiece(buf, compressed); err != nil {
 		return nil, fmt.Errorf("the block at position %d: %w: %v", e.Pos, errDamaged, err)
 	}
 	return buf, nil

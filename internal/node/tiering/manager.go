@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/freelist"
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/base/timeslice"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
@@ -17,7 +20,6 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/compress"
-	"golang.org/x/sync/semaphore"
 )
 
 // Options of a Manager. Store, OperatorKeys and Rand may be nil. Without a Store, so may Metadata and Cluster.
@@ -37,6 +39,8 @@ type Options struct {
 	Compresses func(image *metadata.Image, topic protocol.UUID) bool
 	// Scheduler lets waiting requests in between the steps of busy work. It may be nil.
 	Scheduler *timeslice.Scheduler
+	// Memory bounds uploads, merges and the verification of objects. It may be nil.
+	Memory *mempool.Budget
 }
 
 // Cluster is what a manager asks about the partitions of other brokers. Any goroutine may call it.
@@ -84,13 +88,15 @@ type Manager struct {
 
 	keyChanged chan struct{} // wakes the task that writes metadata snapshots; has room for one
 
-	writers  sync.Pool // of *segmentWriter
 	pieces   compress.Pieces
 	copyPace pace.Limiter
 	damaged  damagedFrames
 	failed   failedReads
 
-	verifying *semaphore.Weighted // bounds the bytes that verifyObject holds
+	// Verification has memory of its own, so that local files can be deleted while uploads wait for their rate.
+	uploading, verifying objectMemory
+	// The idle writers. A small upload must not take large buffers, because the next large upload would allocate further ones.
+	smallWriters, fullWriters freelist.List[*segmentWriter]
 
 	// For reads. Indexes have a cache of their own, so that the much larger blocks do not evict them.
 	blocks, indexes *cache
@@ -142,10 +148,13 @@ func New(opts Options) *Manager {
 		started:    opts.Now(),
 		keyChanged: make(chan struct{}, 1),
 		readers:    make(chan struct{}, downloadsPerReader*max(1, s.ReaderThreads)),
-		verifying:  semaphore.NewWeighted(int64(max(1, s.CopyThreads/2)) * maxObjectSize),
 		asideMarks: map[log.SetAside]downloadMark{},
 		failures:   map[string]Failure{},
 		runs:       map[string]*taskRun{},
+	}
+	if opts.Store != nil {
+		m.uploading = newObjectMemory(opts.Memory.Open(mempool.Objects), math.MaxInt64)
+		m.verifying = newObjectMemory(opts.Memory.Open(mempool.Objects), int64(max(1, s.CopyThreads/2))*maxObjectSize)
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.indexes, m.blocks = newCache(0, m.running.Go), newCache(0, m.running.Go)

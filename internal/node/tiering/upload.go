@@ -3,6 +3,7 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -104,17 +105,42 @@ func (u *uploader) uploadManifest(ctx context.Context, from int64, children []*m
 }
 
 // uploadSegment writes a remote segment with the batches that fill adds. The result is nil if it adds none.
-// fill is called once for each try, with an empty writer.
-func (u *uploader) uploadSegment(ctx context.Context, from int64, fill func(*segmentWriter) error) (
+// fill is called once for each try, with an empty writer. The first try reserves the given bytes of memory.
+//
+// The size of a segment shows only while it is read. If an upload then waited for more memory, all uploads could hold a part and wait
+// for each other. So it gives its memory back, and begins again with more.
+func (u *uploader) uploadSegment(ctx context.Context, from, bytes int64, fill func(*segmentWriter) error) (
 	*metadata.RemoteObject, error) {
-	w, _ := u.m.writers.Get().(*segmentWriter)
-	if w == nil {
-		w = new(segmentWriter)
+	for {
+		o, err := u.uploadSegmentWithin(ctx, from, bytes, fill)
+		needs, isShort := errors.AsType[*needsMemoryError](err)
+		if !isShort {
+			return o, err
+		}
+		bytes = needs.bytes
 	}
-	defer u.m.writers.Put(w)
+}
+
+func (u *uploader) uploadSegmentWithin(ctx context.Context, from, bytes int64, fill func(*segmentWriter) error) (
+	*metadata.RemoteObject, error) {
+	release, err := u.m.uploading.acquire(ctx, bytes)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	idle := &u.m.smallWriters
+	if bytes >= maxObjectSize {
+		idle = &u.m.fullWriters
+	}
+	w := cmp.Or(idle.Get(), new(segmentWriter))
+	defer func() {
+		if cap(w.block) <= 2*blockSize { // else it has the buffers for a very large batch
+			idle.Put(w)
+		}
+	}()
 	o, err := u.upload(ctx, from, func(o *metadata.RemoteObject, f framer) ([]byte, error) {
 		w.begin(o, f)
-		w.slice = u.m.opts.Scheduler.Begin()
+		w.slice, w.reservedBytes = u.m.opts.Scheduler.Begin(), bytes
 		if u.compresses {
 			w.pieces = u.pieces
 		}
@@ -141,7 +167,7 @@ type logRange struct {
 //
 // It holds no lock of the log between its reads. If an election comes in between, the controller rejects the segment.
 func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*metadata.RemoteObject, error) {
-	return u.uploadSegment(ctx, r.from, func(w *segmentWriter) (err error) {
+	return u.uploadSegment(ctx, r.from, writerBytes(0, 0), func(w *segmentWriter) (err error) {
 		// This is read before the batches. If it covers the range, an empty read means that the log has no more batches
 		// there, and not that they have yet to become stable.
 		lastStable := l.LastStableOffset()
@@ -192,7 +218,12 @@ func (u *uploader) uploadAgain(ctx context.Context, l *log.Log, from, to int64, 
 // mergeInStore downloads remote segments that follow each other without a gap, and uploads them as one.
 // It checks each frame and each batch on the way, so a damaged part does not get a new, valid checksum.
 func (u *uploader) mergeInStore(ctx context.Context, parts []*metadata.RemoteObject) (*metadata.RemoteObject, error) {
-	return u.uploadSegment(ctx, parts[0].BaseOffset, func(w *segmentWriter) error {
+	// One part at a time is in memory, both as it is stored and decompressed.
+	var size, partBytes int64
+	for _, part := range parts {
+		size, partBytes = size+part.Size, max(partBytes, part.ObjectSize+part.Size)
+	}
+	return u.uploadSegment(ctx, parts[0].BaseOffset, writerBytes(size, 0)+partBytes, func(w *segmentWriter) error {
 		for _, part := range parts {
 			blocks, index, err := u.readSegment(ctx, part)
 			u.m.Fetches.count(part.ObjectSize, err)
@@ -275,6 +306,8 @@ type segmentWriter struct {
 	pieces     *compress.Pieces // nil if the segment is not compressed
 	compressor blockCompressor
 	slice      timeslice.Slice
+
+	reservedBytes int64 // the memory of the upload
 }
 
 func (w *segmentWriter) begin(o *metadata.RemoteObject, f framer) {
@@ -294,6 +327,10 @@ func (w *segmentWriter) read(l *log.Log, upTo log.UpTo) ([]byte, error) {
 		return nil, err
 	}
 	defer data.Region.Release()
+	size := data.Region.Size()
+	if bytes := writerBytes(w.segment.Size+size, size); bytes > w.reservedBytes {
+		return nil, &needsMemoryError{bytes: bytes}
+	}
 	w.scratch, err = data.Region.AppendStored(w.scratch[:0])
 	return w.scratch, err
 }
