@@ -28,7 +28,8 @@ func overlapsAny(o *metadata.RemoteObject, ranges []metadata.OffsetRange) bool {
 
 // eachBlock checks the frames that a remote log needs of a remote segment, and calls visit with the content of each block. It
 // makes one request if all blocks are needed. Otherwise it makes one for each, because some stores serve no range with damage.
-func (s partitionStore) eachBlock(ctx context.Context, remote *metadata.RemoteLog, o *metadata.RemoteObject,
+// A whole object is read into buf, if that has room.
+func (s partitionStore) eachBlock(ctx context.Context, remote *metadata.RemoteLog, o *metadata.RemoteObject, buf []byte,
 	visit func(b blockEntry, content []byte) error) (*segmentIndex, error) {
 	readFrame := func(pos, size int64) ([]byte, error) { return s.readFrame(ctx, o, pos, make([]byte, size)) }
 	if needsAll := !o.IsCut() && o.BaseOffset >= remote.StartOffset && !overlapsAny(o, remote.Accepted); needsAll {
@@ -36,7 +37,7 @@ func (s partitionStore) eachBlock(ctx context.Context, remote *metadata.RemoteLo
 		if err != nil {
 			return nil, err
 		}
-		body := make([]byte, o.ObjectSize)
+		body := slices.Grow(buf[:0], int(o.ObjectSize))[:o.ObjectSize]
 		if err := s.read(ctx, o, 0, body); err != nil {
 			return nil, err
 		}
@@ -71,7 +72,7 @@ func (s partitionStore) eachBlock(ctx context.Context, remote *metadata.RemoteLo
 // It checks each frame. The blocks have only the batches within the offsets of o, and the index is that of the whole
 // object.
 func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObject) (blocks [][]byte, index *segmentIndex, err error) {
-	index, err = s.eachBlock(ctx, new(metadata.RemoteLog), o, func(b blockEntry, content []byte) error {
+	index, err = s.eachBlock(ctx, new(metadata.RemoteLog), o, nil, func(b blockEntry, content []byte) error {
 		batches, err := s.batchesOf(b, content, nil)
 		if err == nil {
 			err = checkBlock(batches, o)
@@ -94,12 +95,23 @@ func (m *Manager) verifyObject(ctx context.Context, s partitionStore, remote *me
 	if o.IsManifest() {
 		return verifyLastFrame(ctx, s, remote, o)
 	}
-	release, err := m.verifying.acquire(ctx, o.ObjectSize)
+	// A backlog is verified one full object after the other. If each were garbage afterwards, the heap of a small broker would
+	// always be at its limit, and the next object could exceed that before the collector has run.
+	isFull, size := o.ObjectSize > maxObjectSize/2 && o.ObjectSize <= fullBufferSize, o.ObjectSize
+	if isFull {
+		size = maxObjectSize
+	}
+	release, err := m.verifying.acquire(ctx, size)
 	if err != nil {
 		return err
 	}
 	defer release()
-	_, err = s.eachBlock(ctx, remote, o, func(blockEntry, []byte) error { return nil })
+	var buf []byte
+	if isFull {
+		buf = slices.Grow(m.fullBuffers.Get(), fullBufferSize)
+		defer m.fullBuffers.Put(buf)
+	}
+	_, err = s.eachBlock(ctx, remote, o, buf, func(blockEntry, []byte) error { return nil })
 	return err
 }
 

@@ -97,6 +97,7 @@ type Manager struct {
 	uploading, verifying objectMemory
 	// The idle writers. A small upload must not take large buffers, because the next large upload would allocate further ones.
 	smallWriters, fullWriters freelist.List[*segmentWriter]
+	fullBuffers               freelist.List[[]byte] // empty ones, for verifyObject
 
 	// For reads. Indexes have a cache of their own, so that the much larger blocks do not evict them.
 	blocks, indexes *cache

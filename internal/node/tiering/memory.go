@@ -42,6 +42,9 @@ func (o objectMemory) acquire(ctx context.Context, bytes int64) (release func(),
 // little at a time. If each reserved the memory of a full object, a small broker would need many round trips for its partitions.
 const smallSegmentSize = blockSize / 2
 
+// fullBufferSize is enough for a full object with its frames and its index.
+const fullBufferSize = maxObjectSize + 64<<10
+
 // writerBytes returns the memory of a [segmentWriter] for batches of a size in all, of which the largest read has readSize. Beside
 // the object, the writer holds a read, a block, and that block compressed and restored.
 func writerBytes(size, readSize int64) int64 {
