@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
@@ -290,7 +292,7 @@ func TestInPlaceValidationAllocatesNothing(t *testing.T) {
 			b := bytes.Clone(original)
 			var v Validator
 			s := clientSettings()
-			s.TimestampType = typ
+			s.TimestampType, s.Codecs.Pool = typ, limit.NewWorkPool(mempool.Fixed(64<<20))
 			if n := testing.AllocsPerRun(50, func() {
 				copy(b, original)
 				r, err := v.validated(b, s)
@@ -311,7 +313,7 @@ func TestRewritingReusesItsMemory(t *testing.T) {
 	b := testBatch(t, CodecGzip, 100, 200)
 	var v Validator
 	s := clientSettings()
-	s.TargetCodec = CodecZstd
+	s.TargetCodec, s.Codecs.Pool = CodecZstd, limit.NewWorkPool(mempool.Fixed(64<<20))
 	if n := testing.AllocsPerRun(50, func() {
 		if r, err := v.validated(b, s); err != nil || !r.Rewritten {
 			t.Fatalf("%+v, %v", r, err)
