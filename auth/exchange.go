@@ -23,8 +23,8 @@ type Peer struct {
 	// Aside is a hook that runs slow or blocking work so that it does not delay other clients. It is needed because the
 	// caller may limit how many authentication steps run at a time. If it is nil, the work runs directly.
 	Aside func(work func())
-	// Gone reports whether the connection has been closed. It may be nil.
-	Gone func() bool
+	// Gone is closed when the connection is closed. It may be nil.
+	Gone <-chan struct{}
 	// Admit returns an error for a principal that must not log in here. The mechanism then fails as it does for an unknown
 	// user, so the client does not learn whether its credential was right. If Admit is nil, every principal may log in.
 	Admit func(Principal) error
@@ -36,6 +36,16 @@ func (p *Peer) CheckAdmission(who Principal) error {
 		return nil
 	}
 	return p.Admit(who)
+}
+
+// isGone reports whether the connection has been closed.
+func (p *Peer) isGone() bool {
+	select {
+	case <-p.Gone:
+		return true
+	default:
+		return false
+	}
 }
 
 // DoCostly runs slow or blocking work through p.Aside, unless that is nil.

@@ -127,13 +127,16 @@ func (u *PlainUsers) verifyHashed(peer *Peer, h *hashedPassword, got [sha256.Siz
 		return true, nil
 	}
 	peer.DoCostly(func() {
-		if !u.hashing.Acquire(limit.ByNetwork(peer.Listener, peer.Address)) {
+		if !u.hashing.AcquireUnless(limit.ByNetwork(peer.Listener, peer.Address), peer.Gone) {
 			err = errTooManyHashes
+			if peer.isGone() {
+				err = net.ErrClosed
+			}
 			return
 		}
 		defer u.hashing.Release()
 		switch {
-		case peer.Gone != nil && peer.Gone():
+		case peer.isGone():
 			err = net.ErrClosed
 		case h.matchesCachedDigest(&got): // while this login waited, another one verified the same password
 			fits = true

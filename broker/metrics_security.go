@@ -24,7 +24,7 @@ func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
 	w.Gauge("barnabas_broker_unauthenticated_connections", "Connections on TLS or SASL listeners that have not authenticated yet.",
 		int64(unauthenticated.Connections))
 	w.Gauge("barnabas_broker_unauthenticated_bytes", "Memory held for data received from unauthenticated connections.", unauthenticated.Bytes)
-	w.Counter("barnabas_broker_unauthenticated_refused_total", "New connections refused because their address has too many unauthenticated connections.",
+	w.Counter("barnabas_broker_unauthenticated_refused_total", "New connections refused because their address or listener has too many unfinished logins.",
 		unauthenticated.Refused)
 	w.Counter("barnabas_broker_unauthenticated_shed_total", "Unauthenticated connections closed to make room for others.", unauthenticated.Closed)
 	acls := 0

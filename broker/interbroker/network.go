@@ -180,16 +180,18 @@ func (n *Network) serve() {
 		if d := n.opts.Dialer; d != nil {
 			d.liveness.apply(conn)
 		}
-		if displaced := n.pending.add(conn, peerAddress(conn)); displaced != nil {
+		ctx, cancel := context.WithTimeout(n.ctx, authenticationLimit)
+		login := &cancelingConn{Conn: conn, cancel: cancel}
+		if displaced := n.pending.add(login, peerAddress(conn)); displaced != nil {
 			displaced.Close()
 		}
-		n.wg.Go(func() { n.authenticateIncoming(conn) })
+		n.wg.Go(func() { n.authenticateIncoming(ctx, login) })
 	}
 }
 
 // authenticateIncoming authenticates one connection, and hands it to Accept as a stream or serves it as a tool's.
-func (n *Network) authenticateIncoming(conn net.Conn) {
-	ctx, cancel := context.WithTimeout(n.ctx, authenticationLimit)
+func (n *Network) authenticateIncoming(ctx context.Context, login *cancelingConn) {
+	conn := login.Conn
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	s := &stream{expiringConn: expiringConn{Conn: conn}, raw: conn, network: n, principal: auth.Anonymous, address: peerAddress(conn)}
 	var accepted net.Conn // nil for a tool
@@ -204,8 +206,8 @@ func (n *Network) authenticateIncoming(conn net.Conn) {
 		}
 	}
 	inTime := stop()
-	cancel()
-	n.pending.remove(conn)
+	login.cancel()
+	n.pending.remove(login)
 	if err != nil || !inTime {
 		conn.Close()
 		if accepted != nil {

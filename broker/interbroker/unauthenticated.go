@@ -29,6 +29,19 @@ type pendingConn struct {
 	from netip.Addr // the peer's IP network; see limit.NetworkOf
 }
 
+// cancelingConn is a connection whose Close also ends the context of its login. A displaced connection would otherwise stay in the queue
+// for handshakes, and maxUnauthenticated would not bound that queue.
+type cancelingConn struct {
+	net.Conn
+	cancel context.CancelFunc
+}
+
+// Close implements net.Conn.
+func (c *cancelingConn) Close() error {
+	c.cancel()
+	return c.Conn.Close()
+}
+
 // add adds a connection. If there are too many now, it returns the one to close, else nil.
 func (u *pendingLogins) add(conn net.Conn, address netip.Addr) (displaced net.Conn) {
 	u.mu.Lock()
@@ -59,10 +72,9 @@ func (u *pendingLogins) remove(conn net.Conn) {
 // handshake performs the TLS handshake. A client can make this node compute a signature at no cost to itself. To bound that
 // CPU use, a handshake must hold one of the few slots of the semaphore n.computes while it computes.
 func (n *Network) handshake(ctx context.Context, conn net.Conn, config *tls.Config) (*tls.Conn, error) {
-	under := &handshakeConn{Conn: conn, turns: n.computes, from: limit.ByNetwork("", peerAddress(conn))}
+	under := &handshakeConn{Conn: conn, turns: n.computes, from: limit.ByNetwork("", peerAddress(conn)), done: ctx.Done()}
 	t := tls.Server(under, config)
-	under.turns.Acquire(under.from)
-	defer under.turns.Release()
+	defer under.releaseTurn()
 	err := t.HandshakeContext(ctx)
 	under.over = true
 	return t, err
@@ -74,7 +86,17 @@ type handshakeConn struct {
 	net.Conn
 	turns *limit.FairSemaphore
 	from  limit.Client
-	over  bool // the handshake has finished
+	done  <-chan struct{} // ends the wait for a slot
+
+	hasTurn bool
+	over    bool // the handshake has finished
+}
+
+func (h *handshakeConn) releaseTurn() {
+	if h.hasTurn {
+		h.hasTurn = false
+		h.turns.Release()
+	}
 }
 
 // Read implements net.Conn.
@@ -82,7 +104,14 @@ func (h *handshakeConn) Read(b []byte) (int, error) {
 	if h.over {
 		return h.Conn.Read(b)
 	}
-	h.turns.Release()
-	defer h.turns.Acquire(h.from)
-	return h.Conn.Read(b)
+	h.releaseTurn()
+	n, err := h.Conn.Read(b)
+	if n == 0 {
+		return 0, err
+	}
+	h.hasTurn = h.turns.AcquireUnless(h.from, h.done)
+	if !h.hasTurn {
+		return 0, net.ErrClosed
+	}
+	return n, err
 }

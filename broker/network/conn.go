@@ -79,6 +79,7 @@ type Conn struct {
 	tcp      *net.TCPConn
 	peer     netip.AddrPort
 	id       uint64
+	gone     chan struct{} // closed when the connection is closed; nil if its listener has no logins
 
 	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
 	represents netip.Addr
@@ -99,6 +100,12 @@ type Conn struct {
 	lingers         atomic.Bool            // the client gets time to read the last response, see lingeringClose
 	waiting         unauthenticatedEntry   // guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
+
+	loginClock    loginClock
+	authDeadline  time.Duration // when authTimer fires, on the loginClock; used by the reading goroutine alone
+	loginSteps    int           // how often the present login has asked for a CPU slot; used by the reading goroutine alone
+	hasLoginBegun atomic.Bool   // the broker has sent a TLS message, or handled a SASL frame
+	isReading     atomic.Bool   // the reading goroutine is in a read of the socket
 
 	credentials watchedCredentials
 
@@ -164,6 +171,9 @@ type Conn struct {
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	c := &Conn{server: s, listener: l, net: nc, id: id}
 	c.room.L = &c.mu
+	if l.authenticates {
+		c.gone = make(chan struct{})
+	}
 	if addr, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		c.peer = addr.AddrPort()
 		c.peer = netip.AddrPortFrom(c.peer.Addr().Unmap(), c.peer.Port())
@@ -217,6 +227,7 @@ func (c *Conn) logger() *slog.Logger {
 
 // serve reads and begins requests until the connection ends.
 func (c *Conn) serve() {
+	c.loginClock.start()
 	err := c.beginAuthentication()
 	if err == nil {
 		err = c.readLoop()
@@ -412,6 +423,9 @@ func (c *Conn) close() {
 		return
 	}
 	c.closed = true
+	if c.gone != nil {
+		close(c.gone)
+	}
 	var callbacks []func()
 	for r := c.head; r != nil; r = r.next {
 		if r.onClose != nil && !r.done {

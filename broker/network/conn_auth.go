@@ -1,11 +1,11 @@
 package network
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
@@ -21,6 +21,9 @@ var errNotAuthenticated = errors.New("the client has not authenticated")
 // errNothingSaid closes a connection whose client has closed it without sending a byte, as load balancers and monitoring
 // do to check that the port is open. As on Apache Kafka this does not count as a failed authentication.
 var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.EOF)
+
+// errLeftQueue ends a login whose connection was closed while it waited for a CPU slot. That is no failed authentication.
+var errLeftQueue = fmt.Errorf("the login has left the queue: %w", net.ErrClosed)
 
 // errTokenGone rejects a login by a delegation token that was removed during the login.
 var errTokenGone = errors.New("the delegation token has been removed")
@@ -39,7 +42,7 @@ func (c *Conn) beginAuthentication() error {
 	}
 	if overTLS {
 		state, err := c.handshake(tlsConfig)
-		if errors.Is(err, errNothingSaid) {
+		if errors.Is(err, errNothingSaid) || errors.Is(err, errLeftQueue) {
 			return err
 		}
 		if err != nil {
@@ -75,7 +78,7 @@ func (c *Conn) beginAuthentication() error {
 }
 
 func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
-	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.isClosed})
+	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.gone})
 }
 
 // tryCertificateBeforeSASL lets a client skip SASL if its certificate gives a principal. A certificate without a principal is no
@@ -112,17 +115,15 @@ func (c *Conn) beginsWithTLS() (bool, error) {
 // handshake does the TLS handshake, and replaces the connection's transport by TLS.
 func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) {
 	defer fault.Recover(&err)
-	under := &handshakeConn{Conn: c.net, conn: c}
+	under := &handshakeConn{Conn: c.net, conn: c, deadline: c.loginClock.elapsed() + time.Duration(c.server.authTimeout.Load())}
 	t := tls.Server(under, config)
 	c.mu.Lock()
 	c.net, c.raw = t, nil
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(c.server.ctx, time.Duration(c.server.authTimeout.Load()))
-	defer cancel()
-	c.acquireCPUSlot()
 	defer c.releaseCPUSlot()
-	err = tlsconf.ExplainHandshake(t.HandshakeContext(ctx))
-	under.over = true
+	err = tlsconf.ExplainHandshake(t.Handshake())
+	under.over.Store(true)
+	_ = under.SetDeadline(time.Time{})
 	if !under.heard && (errors.Is(err, io.EOF) || errors.Is(err, platform.ErrConnectionReset)) {
 		err = errNothingSaid
 	}
@@ -173,6 +174,8 @@ func (c *Conn) authenticateByCertificate(state tls.ConnectionState) error {
 
 func (c *Conn) certificateIdentity(state tls.ConnectionState) (who auth.Identity, err error) {
 	defer fault.Recover(&err)
+	c.pauseLoginClock() // the groups may come from a directory
+	defer c.resumeLoginClock()
 	who, err = c.listener.auth.CertificateIdentity(state, c.peer.Addr())
 	who.Mechanism = ByTLS
 	return who, err
@@ -188,6 +191,7 @@ func (c *Conn) setAuthenticated(who auth.Identity, previous *auth.Identity) erro
 func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authenticated bool) error {
 	c.watchCredential(&c.credentials.password, who.Validity)
 	c.server.unauthenticated.remove(c)
+	c.loginSteps = 0 // a later re-authentication is a login of its own
 	c.server.Metrics.Authentications.Add(1)
 	s := &Session{Principal: who.Principal, Host: c.peer.Addr(), Listener: c.listener, TokenID: who.TokenID, Authenticated: authenticated,
 		Certificate: c.session.Load().Certificate}
@@ -230,8 +234,14 @@ func (c *Conn) authenticationFailed(principal auth.Principal, r Rejection) {
 // startAuthTimer starts the timer that closes the connection if its client does not authenticate in time.
 func (c *Conn) startAuthTimer(timeout time.Duration) {
 	c.authPending.Store(true)
+	c.authDeadline = c.loginClock.elapsed() + timeout
+	c.armAuthTimer()
+}
+
+// armAuthTimer sets the timer to the moment at which the running loginClock reaches c.authDeadline.
+func (c *Conn) armAuthTimer() {
 	c.server.Timers.Stop(&c.authTimer)
-	c.server.Timers.Start(&c.authTimer, time.Now().Add(timeout), func() {
+	c.server.Timers.Start(&c.authTimer, time.Now().Add(c.authDeadline-c.loginClock.elapsed()), func() {
 		if c.authPending.Load() {
 			r := Rejection{Mechanism: BySASL, Reason: errors.New("authentication timed out")}
 			if id := c.loginID.Load(); id != nil {
@@ -268,6 +278,9 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	case auth.CloseDelayed:
 		return false, c.closeAfterFailedAuth(frame, &v)
 	}
+	if errors.Is(v.Err, errLeftQueue) {
+		return false, v.Err
+	}
 	if v.Expired {
 		c.server.Metrics.ExpiredSessions.Add(1)
 		c.logger().Info("closing a connection whose session has expired", "principal", c.session.Load().Principal.String())
@@ -288,9 +301,11 @@ func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	}()
 	defer fault.Recover(&err)
 	if !served {
-		c.acquireCPUSlot()
-		c.hasCPUSlot = true
-		defer func() { c.hasCPUSlot = false; c.releaseCPUSlot() }()
+		defer c.releaseCPUSlot()
+		if !c.acquireCPUSlot() {
+			return auth.Verdict{Do: auth.CloseNow, Err: errLeftQueue}
+		}
+		c.hasLoginBegun.Store(true)
 	}
 	return c.gate.HandleFrame(frame)
 }
@@ -300,8 +315,11 @@ func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 func (c *Conn) runSlowAuthWork(work func()) {
 	if c.hasCPUSlot {
 		c.releaseCPUSlot()
-		defer c.acquireCPUSlot()
+		defer c.acquireCPUSlot() // if the connection is closed, the short rest of the step runs without a slot
+	} else {
+		defer c.resumeLoginClock()
 	}
+	c.pauseLoginClock()
 	work()
 }
 

@@ -16,7 +16,10 @@ const maxPartial = 2 << 10
 func (c *Conn) readAvailable() error {
 	buffered := c.end - c.start
 	c.slice.Pause()
-	if err := c.readOnce(); err != nil {
+	c.isReading.Store(true)
+	err := c.readOnce()
+	c.isReading.Store(false)
+	if err != nil {
 		return err
 	}
 	c.slice.Resume(c.end - c.start - buffered)

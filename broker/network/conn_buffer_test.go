@@ -44,8 +44,8 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 	occupy := func() (release func()) {
 		shared := &incomingRequest{client: new(incomingShare)}
 		inSlot := &incomingRequest{client: new(incomingShare), fullBytes: pool.memory.Max()}
-		pool.grow(shared, pool.memory.Limit()-4<<20, 0)
-		pool.grow(inSlot, 1, 0)
+		pool.grow(shared, pool.memory.Limit()-4<<20)
+		pool.grow(inSlot, 1)
 		return func() {
 			pool.release(shared)
 			pool.release(inSlot)

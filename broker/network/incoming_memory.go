@@ -23,7 +23,7 @@ func (c *Conn) reserveIncomingMemory(key int16, size, bytes int) error {
 			r.fullBytes = int64(bufferCapacity(size))
 		}
 	}
-	waited := r.pool.grow(r, int64(bytes), c.server.coarseNow.Load())
+	waited := r.pool.grow(r, int64(bytes))
 	if c.gate != nil {
 		c.gate.AddDelay(waited)
 	}
@@ -50,14 +50,18 @@ func (c *Conn) releaseIncomingMemory() {
 }
 
 // closeStalledRequests makes stalled requests give way to those that wait for their memory. It runs every second.
-func (s *Server) closeStalledRequests(now int64) {
+func (s *Server) closeStalledRequests() {
 	for id := range s.incoming {
-		for _, c := range s.incoming[id].sweep(now) {
+		waitsForClient := map[*Conn]bool{}
+		for _, c := range s.incoming[id].connections() {
+			waitsForClient[c] = c.isWaitingForClient()
+		}
+		for _, c := range s.incoming[id].sweep(waitsForClient) {
 			if c.isClosed() {
 				continue // its handler has yet to return
 			}
 			s.Metrics.SlowRequests.Add(1)
-			c.logger().Info("closing a connection: its request is arriving slowly and holds memory that other requests need",
+			c.logger().Info("closing a connection: its client sends or reads slowly, and its request holds memory that other requests need",
 				"principal", c.session.Load().Principal.String())
 			c.close()
 		}

@@ -177,7 +177,7 @@ func TestRequestWaitsForMemoryOnlyOnce(t *testing.T) {
 		pool := &incomingPool{memory: mempool.Fixed(poolBytes)}
 		begin := func(fullBytes, bytes int64) *incomingRequest {
 			r := &incomingRequest{client: new(incomingShare), fullBytes: fullBytes}
-			go pool.grow(r, bytes, 0)
+			go pool.grow(r, bytes)
 			synctest.Wait()
 			return r
 		}
@@ -186,7 +186,7 @@ func TestRequestWaitsForMemoryOnlyOnce(t *testing.T) {
 		pool.release(filler)
 		begin(0, poolBytes-2*largeRequest) // takes the room again
 		time.AfterFunc(maxStall, func() { pool.release(inSlot) })
-		if waited := pool.grow(waiter, waiter.fullBytes, 0); waited > 0 {
+		if waited := pool.grow(waiter, waiter.fullBytes); waited > 0 {
 			t.Errorf("the request has waited again, for %v", waited)
 		}
 	})

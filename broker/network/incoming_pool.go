@@ -14,8 +14,8 @@ import (
 const (
 	// largeRequest is the size above which a request has a smaller share, so that it does not delay those of the usual size.
 	largeRequest = 1 << 20
-	// maxStall is how long a request may hold memory without progress while others wait for it. It is shorter than the 10 seconds
-	// or more after which a client gives up on a request that the broker is not reading, and retries.
+	// maxStall is how long a request may wait for its client without progress while others need its memory. It is shorter than the 10
+	// seconds or more after which a client gives up on a request that the broker is not reading, and retries.
 	maxStall = 5 * time.Second
 	// progressDivisor gives the part of a request whose arrival is progress. At that rate, the request takes a minute.
 	progressDivisor = 12
@@ -60,10 +60,11 @@ type incomingRequest struct {
 	arrived atomic.Int64 // rises by the bytes that are read
 
 	// Guarded by pool.mu.
-	place                     *list.Element
-	heldBytes, wantedBytes    int64
-	granted                   chan struct{} // nil unless the request waits
-	progressBytes, progressAt int64         // arrived and Server.coarseNow at its last progress
+	place                  *list.Element
+	heldBytes, wantedBytes int64
+	granted                chan struct{} // nil unless the request waits
+	progressBytes          int64         // arrived at its last progress
+	stalledFor             time.Duration // how long it has waited for its client since then
 }
 
 func (r *incomingRequest) slot() int {
@@ -74,10 +75,10 @@ func (r *incomingRequest) slot() int {
 }
 
 // grow waits until the request may hold bytes in all, and returns the time of that wait.
-func (p *incomingPool) grow(r *incomingRequest, bytes, now int64) time.Duration {
+func (p *incomingPool) grow(r *incomingRequest, bytes int64) time.Duration {
 	p.mu.Lock()
 	if r.place == nil {
-		r.place, r.progressBytes, r.progressAt = p.requests.PushBack(r), r.arrived.Load(), now
+		r.place, r.progressBytes, r.stalledFor = p.requests.PushBack(r), r.arrived.Load(), 0
 	}
 	r.wantedBytes = bytes
 	if bytes <= r.heldBytes || p.hasSlotLocked(r) || p.fitsLocked(r) {
@@ -194,17 +195,34 @@ func (p *incomingPool) nextForSlotsLocked() (next [2]*incomingRequest) {
 	return next
 }
 
-// sweep notes the progress of requests, and returns the connections whose stalled requests hold memory that is needed. A request that
-// waits for a stalled disk counts as stalled too. The oldest ones are spared, so that a few very slow clients always get through.
+// connections returns the connections that have a request in the pool.
+func (p *incomingPool) connections() (conns []*Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for r := range p.allLocked {
+		if r.conn != nil {
+			conns = append(conns, r.conn)
+		}
+	}
+	return conns
+}
+
+// sweep notes the progress of requests, and returns the connections whose stalled requests hold memory that is needed. The oldest ones
+// are spared, so that a few very slow clients always get through. It runs every second.
+//
+// That second counts only against the connections in waitsForClient. If a request waits for a slow handler or disk, a close would free
+// no memory. The request would still be appended, and its client would send it again.
 //
 // A client must not be able to displace others by using up its own share. So it displaces only clients that hold at least as much.
-func (p *incomingPool) sweep(now int64) (inTheWay []*Conn) {
+func (p *incomingPool) sweep(waitsForClient map[*Conn]bool) (inTheWay []*Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	leastOfWaiting := int64(math.MaxInt64)
 	for r := range p.allLocked {
 		if arrived := r.arrived.Load(); r.granted != nil || arrived-r.progressBytes >= r.size/progressDivisor {
-			r.progressBytes, r.progressAt = arrived, now
+			r.progressBytes, r.stalledFor = arrived, 0
+		} else if waitsForClient[r.conn] {
+			r.stalledFor += time.Second
 		}
 		if r.granted != nil {
 			leastOfWaiting = min(leastOfWaiting, r.client.sharedBytes)
@@ -219,7 +237,7 @@ func (p *incomingPool) sweep(now int64) (inTheWay []*Conn) {
 	spared, allSpared := map[*incomingShare]int64{}, int64(0)
 	for r := range p.allLocked {
 		switch {
-		case now-r.progressAt <= int64(maxStall/time.Second):
+		case r.stalledFor <= maxStall || !waitsForClient[r.conn]:
 		case p.hasSlotLocked(r):
 			if next[r.slot()] != nil {
 				inTheWay = append(inTheWay, r.conn)

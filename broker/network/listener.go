@@ -270,7 +270,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 			s.updateClock()
 		}
 		s.options.Memory.Tick()
-		s.closeStalledRequests(s.coarseNow.Load())
+		s.closeStalledRequests()
 		s.closeUnread(s.coarseNow.Load())
 		s.closeBlockingResponses(s.coarseNow.Load())
 		s.closeInvalid()

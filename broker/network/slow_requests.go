@@ -70,7 +70,7 @@ func (s *Server) sweepConnections(now int64) {
 	s.mu.Lock()
 	for c := range s.conns {
 		switch {
-		case c.slowRequest.tooSlow(now):
+		case c.slowRequest.tooSlow(now) && !c.isBehindClient():
 			slow = append(slow, c)
 		case c.stalledFor(now) > stall:
 			stalled = append(stalled, c)
@@ -93,6 +93,21 @@ func (s *Server) sweepConnections(now int64) {
 		c.logger().Info("closing a connection: the client has read no part of a response for 10 minutes")
 		c.close()
 	}
+}
+
+// isBehindClient reports whether the connection is in a read although bytes have arrived. On a broker that is short of CPU time, a
+// goroutine can wait for seconds until it runs. Only the kernel knows that the client is not the cause.
+func (c *Conn) isBehindClient() bool { return c.isReading.Load() && c.tcp != nil && isReadable(c.tcp) }
+
+// isWaitingForClient reports whether the broker waits at this moment for the client to send more bytes, or to read its responses.
+func (c *Conn) isWaitingForClient() bool {
+	if c.isReading.Load() && !c.isBehindClient() {
+		return true
+	}
+	c.mu.Lock()
+	isWriting := c.writing
+	c.mu.Unlock()
+	return isWriting && (c.tcp == nil || !isWritable(c.tcp))
 }
 
 // stalledFor returns for how many seconds the client has read nothing of what is being sent.

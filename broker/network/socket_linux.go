@@ -105,8 +105,17 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 }
 
 // isClosedByPeer reports whether the peer has closed or reset the connection, even if bytes before that are unread.
-func isClosedByPeer(tcp *net.TCPConn) bool {
-	polled := []unix.PollFd{{Events: unix.POLLRDHUP}}
+func isClosedByPeer(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLRDHUP) }
+
+// isReadable reports whether a read would return without waiting for the peer.
+func isReadable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLIN) }
+
+// isWritable reports whether a write would begin without waiting for the peer.
+func isWritable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLOUT) }
+
+// hasEvent reports whether the socket has the event of poll(2), has failed, or is closed. It does not wait.
+func hasEvent(tcp *net.TCPConn, event int16) bool {
+	polled := []unix.PollFd{{Events: event}}
 	err := rawSocket(tcp).Control(func(fd uintptr) {
 		polled[0].Fd = int32(fd)
 		_, _ = unix.Poll(polled, 0) // a failure sets no event

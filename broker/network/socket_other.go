@@ -76,3 +76,8 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 
 // isClosedByPeer returns false: Go's net package only notices a disconnect when it reads or writes.
 func isClosedByPeer(*net.TCPConn) bool { return false }
+
+// isReadable and isWritable return false: a connection that is in a read or a write counts as waiting for its client.
+
+func isReadable(*net.TCPConn) bool { return false }
+func isWritable(*net.TCPConn) bool { return false }

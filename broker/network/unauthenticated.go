@@ -4,7 +4,6 @@ import (
 	"container/list"
 	"context"
 	"math"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -13,26 +12,35 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// stalledAge is the time after which an unfinished authentication counts as stalled. A stalled client is closed to make
-// room for another. Honest clients that connect in a burst have finished by then.
-const stalledAge = time.Second
+const (
+	// stalledAge is how long the broker must have waited for a client, in all, before its unfinished login counts as stalled. A stalled
+	// client is closed to make room for another. Time in which the login waits for the broker does not count; see loginClock.
+	stalledAge = time.Second
+	// protectedDivisor gives the oldest part of the unfinished logins, which is never closed to make room. If all clients of a storm are
+	// far away or hash slowly, each counts as stalled before it has finished. Without this protection, none of them would get in.
+	protectedDivisor = 8
+	// admissionInterval is how often a full listener looks for a place.
+	admissionInterval = 10 * time.Millisecond
+)
 
 // unauthenticatedClients limits what clients may use before they have authenticated: connections, memory and processors.
 //
-// Lock order: mu is a leaf.
+// Lock order: mu, then loginClock.mu.
 type unauthenticatedClients struct {
 	limits unauthenticatedLimits
 	now    func() time.Time
 	// cpuSlots is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
 	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
 	cpuSlots *limit.FairSemaphore
+	// newLogins is the queue of the logins that have not begun. It lets only a few at a time wait for cpuSlots; see acquireCPUSlot.
+	newLogins *limit.FairSemaphore
 
 	shed    atomic.Int64 // connections closed to make room for others
 	refused atomic.Int64 // connections closed right after they were accepted
 
 	mu        sync.Mutex
-	listeners map[*Listener]*list.List    // the connections of each listener (*Conn), oldest first
-	addresses map[netip.Addr]*list.List   // the same connections by IP network (limit.NetworkOf)
+	listeners map[*Listener]*loginList    // the connections of each listener
+	addresses map[netip.Addr]*loginList   // the same connections by IP network (limit.NetworkOf)
 	memory    limit.FairShare[netip.Addr] // bytes of incomplete frames per IP network
 }
 
@@ -43,7 +51,8 @@ type unauthenticatedLimits struct {
 	bytes            int64
 }
 
-// authTimeout is how long a client has for the TLS handshake. It gets the same time again for its first SASL token.
+// authTimeout is how long a client has for the TLS handshake. It gets the same time again for its first SASL token. Like
+// proofTimeout, it is measured by the loginClock.
 const authTimeout = 10 * time.Second
 
 // proofTimeout is how long a client has for the rest of a SASL exchange. It hashes its password then, which can take a minute
@@ -52,8 +61,15 @@ const proofTimeout = 2 * time.Minute
 
 func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthenticatedClients {
 	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: memoryBytes},
-		now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt),
-		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
+		now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt), newLogins: limit.NewOverloadSemaphore(concurrency),
+		listeners: map[*Listener]*loginList{}, addresses: map[netip.Addr]*loginList{}}
+}
+
+// loginList has the unauthenticated connections of a listener or of an IP network.
+type loginList struct {
+	list.List               // of *Conn, oldest first
+	searchAt  time.Time     // findStalled does not search before this time
+	waited    time.Duration // for places of a listener, less what its arrivals have earned; see admit
 }
 
 // unauthenticatedEntry holds a connection's elements in the lists of unauthenticatedClients. It is zero if the connection
@@ -61,50 +77,128 @@ func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthentica
 type unauthenticatedEntry struct {
 	since             time.Time
 	listener, address *list.Element
+	network           *loginList // the list that address is in
 }
 
 // admit reports whether the listener may serve another connection from an address. Each limit is on connections that
 // have not authenticated.
 //
-// If the address is at its limit, its oldest connection is closed if that one is stalled; otherwise the new connection
-// is refused. If the listener is at its limit, admit waits until a connection has authenticated or closed, or until the
-// oldest one is stalled and can be closed.
+// If the address or the listener is at its limit, a stalled connection is closed to make room. Without one, an address is refused at once.
+// A listener first waits for a free place, so that a short burst fails no client.
+//
+// That wait also holds up all connections behind this one in the kernel's backlog. If the logins wait for the broker itself, none ever
+// stalls, and a flood of them could keep out every other client. So a listener waits at most stalledAge in all while it takes three
+// quarters of its limit from the backlog. After that, a network that has more places gives one up, or the new connection is refused.
 func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip netip.Addr) bool {
 	ip = limit.NetworkOf(ip)
+	u.addWait(l, -stalledAge*4/3/time.Duration(u.limits.connections)) // what one arrival earns
 	for ctx.Err() == nil {
-		u.mu.Lock()
-		if of := u.addresses[ip]; of != nil && of.Len() >= u.limits.connectionsPerIP {
-			oldest := of.Front().Value.(*Conn)
-			stalled := u.timeUntilStalledLocked(oldest)
-			u.mu.Unlock()
-			if stalled > 0 {
-				u.refused.Add(1)
-				return false
-			}
-			u.close(oldest)
-			continue
-		}
-		of := u.listeners[l]
-		if of == nil || of.Len() < u.limits.connections {
-			u.mu.Unlock()
+		switch step, other := u.nextAdmissionStep(l, ip); step {
+		case admitNow:
 			return true
+		case refuseNow:
+			u.refused.Add(1)
+			return false
+		case closeOther:
+			u.close(other)
+		case awaitPlace:
+			began := u.now()
+			time.Sleep(admissionInterval)
+			u.addWait(l, u.now().Sub(began))
 		}
-		oldest := of.Front().Value.(*Conn)
-		wait := u.timeUntilStalledLocked(oldest)
-		u.mu.Unlock()
-		if wait <= 0 {
-			u.close(oldest)
-			continue
-		}
-		time.Sleep(min(wait, 10*time.Millisecond))
 	}
 	return false
 }
 
-// timeUntilStalledLocked returns the time left until the connection counts as stalled. The result is 0 or less if it is already
-// stalled.
-func (u *unauthenticatedClients) timeUntilStalledLocked(c *Conn) time.Duration {
-	return stalledAge - u.now().Sub(c.waiting.since)
+// admissionStep is what admit does next.
+type admissionStep int
+
+const (
+	admitNow admissionStep = iota
+	refuseNow
+	closeOther
+	awaitPlace
+)
+
+func (u *unauthenticatedClients) nextAdmissionStep(l *Listener, ip netip.Addr) (_ admissionStep, other *Conn) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	now, own := u.now(), 0
+	if network := u.addresses[ip]; network != nil {
+		own = network.Len()
+	}
+	if own >= u.limits.connectionsPerIP {
+		if stalled := u.addresses[ip].findStalled(now); stalled != nil {
+			return closeOther, stalled
+		}
+		return refuseNow, nil
+	}
+	all := u.listeners[l]
+	if all == nil || all.Len() < u.limits.connections {
+		return admitNow, nil
+	}
+	if stalled := all.findStalled(now); stalled != nil {
+		return closeOther, stalled
+	}
+	if all.waited < stalledAge {
+		return awaitPlace, nil
+	}
+	if surplus := all.findOfLargerNetwork(own, now); surplus != nil {
+		return closeOther, surplus
+	}
+	return refuseNow, nil
+}
+
+func (u *unauthenticatedClients) addWait(l *Listener, d time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if all := u.listeners[l]; all != nil {
+		all.waited = max(0, all.waited+d)
+	}
+}
+
+// unprotected yields the connections that may be closed to make room, oldest first.
+func (ls *loginList) unprotected(yield func(*Conn) bool) {
+	at := ls.Front()
+	for range ls.Len() / protectedDivisor {
+		at = at.Next()
+	}
+	for at != nil && yield(at.Value.(*Conn)) {
+		at = at.Next()
+	}
+}
+
+// findStalled returns the oldest stalled connection that is not protected, or nil. After a search in vain it does not search for a
+// moment, because each connection of a storm would otherwise cost a walk through the whole list.
+func (ls *loginList) findStalled(now time.Time) *Conn {
+	if now.Before(ls.searchAt) {
+		return nil
+	}
+	for c := range ls.unprotected {
+		if c.loginClock.elapsed() >= stalledAge && !c.isBehindClient() {
+			return c
+		}
+	}
+	ls.searchAt = now.Add(admissionInterval)
+	return nil
+}
+
+// findOfLargerNetwork returns the connection that gives its place to a network that has own places, or nil. It belongs to the network
+// that has the most. There it is the oldest unprotected login that has not begun, if there is one, so that no handshake is wasted.
+//
+// If that network has only one place more, the two networks merely swap roles. That is still needed, or a flood from thousands of
+// networks would keep out all others. But the connection then first gets stalledAge, or the next arrival would displace it at once.
+func (ls *loginList) findOfLargerNetwork(own int, now time.Time) (found *Conn) {
+	most := own
+	for c := range ls.unprotected {
+		places := c.waiting.network.Len()
+		mayGive := places > own+1 || now.Sub(c.waiting.since) >= stalledAge
+		isCheaper := found != nil && places == most && found.hasLoginBegun.Load() && !c.hasLoginBegun.Load()
+		if mayGive && (places > most || isCheaper) {
+			found, most = c, places
+		}
+	}
+	return found
 }
 
 func (u *unauthenticatedClients) close(c *Conn) {
@@ -120,16 +214,16 @@ func (u *unauthenticatedClients) add(c *Conn) {
 	c.waiting.since = u.now()
 	of := u.listeners[c.listener]
 	if of == nil {
-		of = list.New()
+		of = new(loginList)
 		u.listeners[c.listener] = of
 	}
 	c.waiting.listener = of.PushBack(c)
 	ip := limit.NetworkOf(c.address())
 	if of = u.addresses[ip]; of == nil {
-		of = list.New()
+		of = new(loginList)
 		u.addresses[ip] = of
 	}
-	c.waiting.address = of.PushBack(c)
+	c.waiting.address, c.waiting.network = of.PushBack(c), of
 }
 
 // remove removes a connection that has authenticated or is closed. It does nothing if the connection is not there.
@@ -200,32 +294,4 @@ func (u *unauthenticatedClients) heldMemory() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return int64(u.memory.Len())
-}
-
-// acquireCPUSlot waits for one of the slots that limit CPU use by unauthenticated clients.
-func (c *Conn) acquireCPUSlot() {
-	c.server.unauthenticated.cpuSlots.Acquire(limit.ByNetwork(c.listener.name, c.address()))
-}
-
-func (c *Conn) releaseCPUSlot() { c.server.unauthenticated.cpuSlots.Release() }
-
-// handshakeConn is the socket underneath a TLS connection. During the handshake it releases the CPU slot while it
-// waits for bytes from the client.
-type handshakeConn struct {
-	net.Conn
-	conn  *Conn
-	over  bool // the handshake has ended; used by the reading goroutine alone
-	heard bool // the client has sent at least one byte; used by the reading goroutine alone
-}
-
-// Read implements net.Conn.
-func (h *handshakeConn) Read(b []byte) (int, error) {
-	if h.over {
-		return h.Conn.Read(b)
-	}
-	h.conn.releaseCPUSlot()
-	n, err := h.Conn.Read(b)
-	h.heard = h.heard || n > 0
-	h.conn.acquireCPUSlot()
-	return n, err
 }

@@ -20,6 +20,7 @@ func waiting(u *unauthenticatedClients, l *Listener, ip string) *Conn {
 	c.net, _ = net.Pipe()
 	c.room.L = &c.mu
 	u.add(c)
+	c.loginClock.start()
 	return c
 }
 

@@ -83,3 +83,39 @@ func TestAddressesOfOneNetworkAreOneOrigin(t *testing.T) {
 		t.Error("another network's caller waits for all of the first one")
 	}
 }
+
+func TestOverloadSemaphoreServesOldestAndNewestInTurn(t *testing.T) {
+	for _, clients := range []int{1, 3, 6} {
+		turns := NewOverloadSemaphore(1)
+		turns.Acquire(Client{})
+		var waiting []chan struct{}
+		for i := range 6 {
+			waiting = append(waiting, turns.enqueue(Client{Listener: string(rune('A' + i%clients))}))
+		}
+		for _, next := range []int{0, 5, 1, 4, 2, 3} {
+			turns.Release()
+			select {
+			case <-waiting[next]:
+			default:
+				t.Fatalf("%d clients: caller %d has missed its turn", clients, next)
+			}
+		}
+	}
+}
+
+func TestCallerThatGivesUpKeepsNoPlaceAndNoPermit(t *testing.T) {
+	turns := NewFairSemaphore(1, 1)
+	turns.Acquire(Client{})
+	done := make(chan struct{})
+	close(done)
+	if turns.AcquireUnless(Client{}, done) || turns.Waiting() != 0 || len(turns.order) != 0 {
+		t.Error("the caller is still in the queue")
+	}
+	tooLate := func(<-chan struct{}) bool {
+		turns.Release()
+		return false
+	}
+	if turns.AcquireBy(Client{}, tooLate) || turns.InUse() != 0 {
+		t.Error("a permit got lost")
+	}
+}

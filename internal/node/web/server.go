@@ -377,5 +377,5 @@ func Reject(w http.ResponseWriter, status int, message string) {
 }
 
 func peerOf(s *Server, c *connection, r *http.Request) auth.Peer {
-	return auth.Peer{Listener: s.Name(), Address: c.address, TLS: r.TLS != nil, Gone: func() bool { return r.Context().Err() != nil }}
+	return auth.Peer{Listener: s.Name(), Address: c.address, TLS: r.TLS != nil, Gone: r.Context().Done()}
 }
