@@ -146,6 +146,26 @@ func TestHandshakesTakeTurns(t *testing.T) {
 	}
 }
 
+func TestDisplacedConnectionLeavesTheQueueForHandshakes(t *testing.T) {
+	n, address := listen(t, NetworkOptions{Secret: testSecret(t, "a")})
+	for range max(1, runtime.GOMAXPROCS(0)/4) {
+		n.computes.Acquire(limit.Client{})
+		defer n.computes.Release()
+	}
+	for i := range 1 + maxUnauthenticated {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if i == 0 {
+			conn.Write([]byte{22})
+			testkit.Eventually(t, "the handshake to queue", func() bool { return n.computes.Waiting() == 1 })
+		}
+	}
+	testkit.Eventually(t, "the handshake to leave the queue", func() bool { return n.computes.Waiting() == 0 })
+}
+
 func TestBusiestNetworkLosesItsOldestConnection(t *testing.T) {
 	var u pendingLogins
 	address := map[net.Conn]string{}
