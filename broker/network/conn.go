@@ -141,6 +141,7 @@ type Conn struct {
 	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
+	receive      receiveBuffer
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
@@ -249,6 +250,7 @@ func (c *Conn) serve() {
 	}
 	c.handler.Close()
 	c.releaseBuffers()
+	c.releaseReceiveShare()
 	c.releaseIncomingMemory()
 	c.releaseMemoryAccount()
 }

@@ -22,6 +22,7 @@ func (c *Conn) readAvailable() error {
 	if err != nil {
 		return err
 	}
+	c.noteReceived(c.end - c.start - buffered)
 	c.slice.Resume(c.end - c.start - buffered)
 	return nil
 }
@@ -211,6 +212,9 @@ func (c *Conn) checkRequestSize(size int) error {
 func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return nil
+	}
+	if size > bufferSize {
+		c.markBulkSender()
 	}
 	have := c.end - c.start
 	if c.start > 0 && (have < keyEnd || have+min(size-have, bufferSize/2) <= len(c.buf)) {

@@ -29,7 +29,7 @@ type ListenerOptions struct {
 	// CertificateLogin lets a client with a verified certificate skip SASL.
 	CertificateLogin bool
 
-	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 uses the system's default
+	ReceiveBufferBytes int // socket.receive.buffer.bytes; 0 leaves the size to the kernel and to receiveBuffers
 	Backlog            int // socket.listen.backlog.size; 0 uses the system's maximum
 }
 
@@ -269,6 +269,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 		case <-time.After(pace.Coarse(time.Second)):
 			s.updateClock()
 		}
+		s.sweepReceiveBuffers()
 		s.options.Memory.Tick()
 		s.closeStalledRequests()
 		s.closeUnread(s.coarseNow.Load())

@@ -91,6 +91,7 @@ type Server struct {
 	connections     *connectionLimits
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
+	receive         receiveBuffers
 	incoming        [workPools]incomingPool
 	work            [workPools]*MemoryPool
 	clients         clientMemoryTable
@@ -172,6 +173,8 @@ func (s *Server) openPools() {
 	count := buffers.Max() / bufferSize
 	s.buffers.setLeft(count)
 	budget.OnTick(func() { buffers.Set((count - s.buffers.left()) * bufferSize) })
+
+	s.receive.limitBytes, s.receive.excess = budget.LimitBytes()/receiveBuffersDivisor, budget.OpenFixed(0)
 
 	s.maxBatchBytes = budget.MaxBatchBytes()
 	s.maxWorkBytes = max(s.Memory.memory.Max(), budget.MaxOf(mempool.Decoded))

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -121,4 +122,27 @@ func hasEvent(tcp *net.TCPConn, event int16) bool {
 		_, _ = unix.Poll(polled, 0) // a failure sets no event
 	})
 	return err != nil || polled[0].Revents != 0
+}
+
+// receiveBufferBytes returns how much memory the kernel allows for the socket's unread bytes now, or 0 if the socket is closed.
+func receiveBufferBytes(tcp *net.TCPConn) int64 {
+	var bytes int
+	_ = rawSocket(tcp).Control(func(fd uintptr) { bytes, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) })
+	return int64(bytes)
+}
+
+// unreadBytes returns how many bytes wait in the socket, or 0 if it is closed.
+func unreadBytes(tcp *net.TCPConn) int64 {
+	var bytes uint32
+	_ = rawSocket(tcp).Control(func(fd uintptr) { bytes, _ = unix.IoctlGetUint32(int(fd), unix.SIOCINQ) })
+	return int64(bytes)
+}
+
+// hasRoundTripBelow reports whether the kernel has measured a round trip to the peer that was shorter than most.
+func hasRoundTripBelow(tcp *net.TCPConn, most time.Duration) (isBelow bool) {
+	_ = rawSocket(tcp).Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		isBelow = err == nil && info.Min_rtt > 0 && time.Duration(info.Min_rtt)*time.Microsecond < most
+	})
+	return isBelow
 }

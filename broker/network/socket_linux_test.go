@@ -6,6 +6,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
@@ -43,4 +44,54 @@ func TestArrivedBytesDoNotCountAsAWaitForTheClient(t *testing.T) {
 	}
 	go server.Write(make([]byte, 32<<20))
 	testkit.Eventually(t, "the full socket to count as a wait", c.isWaitingForClient)
+}
+
+func TestReceiveBuffersOfNearProducersShareALimit(t *testing.T) {
+	const producers = 12
+	s, address := startServerWith(t, Options{Handler: correlations{}, Memory: mempool.New(smallLimit)})
+	var conns []net.Conn
+	for range producers {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conns = append(conns, conn)
+		for range 4 {
+			call(t, conn, 900_000)
+		}
+	}
+	s.sweepReceiveBuffers()
+	var allowed int64
+	s.mu.Lock()
+	for c := range s.conns {
+		allowed += receiveBufferBytes(c.tcp)
+	}
+	s.mu.Unlock()
+	if allowed > s.receive.limitBytes {
+		t.Errorf("the kernel allows %d bytes, want at most %d", allowed, s.receive.limitBytes)
+	}
+	for _, conn := range conns {
+		conn.Close()
+	}
+	testkit.Eventually(t, "the shares to be released", func() bool { return s.receive.bulk.Load() == 0 && s.receive.near.Load() == 0 })
+}
+
+func TestDistantProducerKeepsItsBufferAndThePoolsLeaveRoom(t *testing.T) {
+	const sent = 20_000
+	client, server := socketPair(t)
+	c := &Conn{tcp: server}
+	c.server = &Server{conns: map[*Conn]struct{}{c: {}}}
+	all := &c.server.receive
+	all.limitBytes, all.excess = sent/4, mempool.Fixed(0)
+	all.bulk.Add(1)
+	c.receive.isBulk.Store(true)
+	client.Write(make([]byte, sent))
+	testkit.Eventually(t, "the unread bytes to be counted", func() bool {
+		c.server.sweepReceiveBuffers()
+		return all.excess.Held() == sent-all.limitBytes
+	})
+	if c.receive.fixedBytes != 0 {
+		t.Errorf("the buffer is fixed at %d bytes", c.receive.fixedBytes)
+	}
 }
