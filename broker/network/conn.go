@@ -358,17 +358,18 @@ func (c *Conn) readAndMeasureRate() error {
 
 // readRestOfRequest reads more bytes of a request that has begun, and counts them as its progress.
 func (c *Conn) readRestOfRequest() error {
-	have := c.end - c.start
 	c.slowRequest.markWaiting(c.server.coarseNow.Load())
-	if err := c.readAvailable(); err != nil {
+	received, err := c.awaitBytes()
+	if err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
-	received := c.end - c.start - have
 	c.arrival.arrived.Add(int64(received))
 	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
+	// On a busy broker, other connections may now run for more than slowRequestWindow. That must not count against this client.
+	c.slice.Resume(received)
 	return nil
 }
 

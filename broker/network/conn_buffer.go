@@ -14,17 +14,26 @@ const maxPartial = 2 << 10
 // readAvailable reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
 // connection holds no buffer while it waits. If it has not had to wait for a whole time slice, other connections run first.
 func (c *Conn) readAvailable() error {
+	received, err := c.awaitBytes()
+	if err == nil {
+		c.slice.Resume(received)
+	}
+	return err
+}
+
+// awaitBytes is the part of readAvailable that waits for the client. The caller must resume the time slice.
+func (c *Conn) awaitBytes() (received int, _ error) {
 	buffered := c.end - c.start
 	c.slice.Pause()
 	c.isReading.Store(true)
 	err := c.readOnce()
 	c.isReading.Store(false)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	c.noteReceived(c.end - c.start - buffered)
-	c.slice.Resume(c.end - c.start - buffered)
-	return nil
+	received = c.end - c.start - buffered
+	c.noteReceived(received)
+	return received, nil
 }
 
 func (c *Conn) readOnce() error {

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,20 +13,22 @@ const (
 	receiveBuffersDivisor = 16
 	// minReceiveBuffer is the smallest share. It is a little more than each connection of Apache Kafka gets by default.
 	minReceiveBuffer = 256 << 10
-	// receiveBufferStep is how much the kernel can add to a buffer in one read. The sender fills that before the broker can react, so a
-	// smaller share is set in advance.
-	receiveBufferStep = 2 << 20
+	// maxFixedReceiveBuffer is the share from which a buffer is left to the kernel.
+	maxFixedReceiveBuffer = 2 << 20
 	// nearRoundTrip is the round-trip time below which minReceiveBuffer is enough for more than 100 MB per second.
 	nearRoundTrip = time.Millisecond
 )
 
 // receiveBuffers limits the kernel's memory for bytes that have arrived and have not been read. Control groups of version 2 count it.
 //
-// Linux lets the buffer of a fast sender grow to many megabytes. If the broker then falls behind, all these buffers fill up at once. So
-// the near bulk senders share limitBytes equally. While they are few, a buffer is left to the kernel until it exceeds its share.
+// Linux lets the buffer of a fast sender grow to many megabytes. If the broker then falls behind, all these buffers fill up at once. So a
+// near connection gets a fixed size when it begins to send in bulk, unless there are only a few such connections.
 //
-// A distant producer needs a large buffer. The kernel could not be made to grow it again after a cut, and a process can set only sizes
-// up to net.core.rmem_max. So such a buffer is never cut. Instead, the pools leave room for what all buffers hold beyond limitBytes.
+// A buffer is never made smaller. The kernel would drop bytes that the window has allowed already, and the sender would repeat them after
+// ever longer pauses, up to minutes.
+//
+// A distant producer needs a large buffer, and a process can set only sizes up to net.core.rmem_max. So that buffer is left to the kernel.
+// Instead, the pools leave room for what all buffers hold beyond limitBytes.
 type receiveBuffers struct {
 	limitBytes int64
 	excess     *mempool.Account
@@ -35,61 +36,53 @@ type receiveBuffers struct {
 	bulk, near atomic.Int64 // connections with receiveBuffer.isBulk, and with receiveBuffer.isNear
 }
 
-// receiveBuffer is what [receiveBuffers] knows of one connection.
-type receiveBuffer struct {
-	uncheckedBytes int         // read since the last check; used by the reading goroutine alone
-	isBulk         atomic.Bool // the client has begun a large request, or the buffer has exceeded minReceiveBuffer
-	isNear         bool        // constant once isBulk is set
+// share returns the size for the buffer of the nth near connection. Earlier connections keep their larger sizes, so it is only a quarter
+// of an equal part. The sizes then add up to about limitBytes by the time that they reach the minimum.
+func (all *receiveBuffers) share(n int64) int64 { return max(minReceiveBuffer, all.limitBytes/(4*n)) }
 
-	mu         sync.Mutex // a leaf
-	fixedBytes int64      // the size that the broker has set; 0 while the kernel chooses
+// receiveBuffer is what [receiveBuffers] knows of one connection. Only the reading goroutine changes it.
+type receiveBuffer struct {
+	uncheckedBytes int         // read since the last check
+	isBulk         atomic.Bool // the client has sent much at once
+	isNear         bool        // set only with isBulk
 }
 
-// noteReceived checks the receive buffer from time to time. The kernel grows it within milliseconds, so sweepReceiveBuffers alone would
-// come too late for producers that begin together.
+// noteReceived finds the bulk senders that send only small requests. With TLS no read is large, so it also looks at the buffer.
 func (c *Conn) noteReceived(bytes int) {
 	b := &c.receive
+	if c.tcp == nil || b.isBulk.Load() {
+		return
+	}
 	b.uncheckedBytes += bytes
-	if b.uncheckedBytes < minReceiveBuffer {
+	if b.uncheckedBytes < bufferSize {
 		return
 	}
 	b.uncheckedBytes = 0
-	if c.tcp != nil && !b.isBulk.Load() && receiveBufferBytes(c.tcp) > minReceiveBuffer { // by many small requests
+	if bytes >= bufferSize/2 || receiveBufferBytes(c.tcp) > minReceiveBuffer {
 		c.markBulkSender()
 	}
-	c.applyReceiveShare()
 }
 
-// markBulkSender gives the connection a share, unless socket.receive.buffer.bytes is set. Only the reading goroutine calls it.
+// markBulkSender counts the connection, and fixes the size of its buffer if it is near. It leaves socket.receive.buffer.bytes in force.
 func (c *Conn) markBulkSender() {
 	b, all := &c.receive, &c.server.receive
-	if b.isBulk.Load() || c.tcp == nil || c.listener.options.ReceiveBufferBytes > 0 {
+	if c.tcp == nil || b.isBulk.Load() {
 		return
 	}
-	b.isNear = hasRoundTripBelow(c.tcp, nearRoundTrip)
-	if b.isNear {
-		all.near.Add(1)
-	}
-	all.bulk.Add(1)
 	b.isBulk.Store(true)
-	c.applyReceiveShare()
-}
-
-// applyReceiveShare gives a near connection its present share.
-func (c *Conn) applyReceiveShare() {
-	b, all := &c.receive, &c.server.receive
-	if !b.isBulk.Load() || !b.isNear {
+	all.bulk.Add(1)
+	b.isNear = c.listener.options.ReceiveBufferBytes <= 0 && hasRoundTripBelow(c.tcp, nearRoundTrip)
+	if !b.isNear {
 		return
 	}
-	share := max(minReceiveBuffer, all.limitBytes/max(1, all.near.Load()))
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	isLeftToKernel := b.fixedBytes == 0 && share >= receiveBufferStep && receiveBufferBytes(c.tcp) <= share
-	if isLeftToKernel || share == b.fixedBytes {
-		return
+	place := all.near.Add(1)
+	switch share := all.share(place); {
+	case share >= maxFixedReceiveBuffer:
+	case receiveBufferBytes(c.tcp) > minReceiveBuffer: // setting the share could cut it, also through net.core.rmem_max
+		freezeReceiveBuffer(c.tcp)
+	default:
+		_ = c.tcp.SetReadBuffer(int(share / 2)) // Linux doubles the number; a closed socket needs no limit
 	}
-	b.fixedBytes = share
-	_ = c.tcp.SetReadBuffer(int(min(share/2, 1<<30))) // Linux doubles the number; a closed socket needs no limit
 }
 
 // releaseReceiveShare is called by the reading goroutine when it ends.
@@ -103,8 +96,7 @@ func (c *Conn) releaseReceiveShare() {
 	}
 }
 
-// sweepReceiveBuffers applies the shares also to connections that are not being read, and counts what the buffers hold. It runs every
-// second.
+// sweepReceiveBuffers counts what the buffers of bulk senders hold. It runs every second.
 func (s *Server) sweepReceiveBuffers() {
 	var bulk []*Conn
 	if s.receive.bulk.Load() > 0 {
@@ -118,7 +110,6 @@ func (s *Server) sweepReceiveBuffers() {
 	}
 	var held int64
 	for _, c := range bulk {
-		c.applyReceiveShare()
 		held += unreadBytes(c.tcp)
 	}
 	s.receive.excess.Set(max(0, held-s.receive.limitBytes))

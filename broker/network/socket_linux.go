@@ -146,3 +146,12 @@ func hasRoundTripBelow(tcp *net.TCPConn, most time.Duration) (isBelow bool) {
 	})
 	return isBelow
 }
+
+// freezeReceiveBuffer keeps the kernel from growing the socket's buffer. Before Linux 5.14 it has no effect.
+func freezeReceiveBuffer(tcp *net.TCPConn) {
+	_ = rawSocket(tcp).Control(func(fd uintptr) {
+		if locks, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK); err == nil {
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks|unix.SOCK_RCVBUF_LOCK)
+		}
+	})
+}

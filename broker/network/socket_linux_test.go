@@ -61,15 +61,14 @@ func TestReceiveBuffersOfNearProducersShareALimit(t *testing.T) {
 			call(t, conn, 900_000)
 		}
 	}
-	s.sweepReceiveBuffers()
 	var allowed int64
 	s.mu.Lock()
 	for c := range s.conns {
 		allowed += receiveBufferBytes(c.tcp)
 	}
 	s.mu.Unlock()
-	if allowed > s.receive.limitBytes {
-		t.Errorf("the kernel allows %d bytes, want at most %d", allowed, s.receive.limitBytes)
+	if most := 2 * s.receive.limitBytes; allowed > most {
+		t.Errorf("the kernel allows %d bytes, want at most %d", allowed, most)
 	}
 	for _, conn := range conns {
 		conn.Close()
@@ -77,7 +76,7 @@ func TestReceiveBuffersOfNearProducersShareALimit(t *testing.T) {
 	testkit.Eventually(t, "the shares to be released", func() bool { return s.receive.bulk.Load() == 0 && s.receive.near.Load() == 0 })
 }
 
-func TestDistantProducerKeepsItsBufferAndThePoolsLeaveRoom(t *testing.T) {
+func TestPoolsLeaveRoomForFullReceiveBuffers(t *testing.T) {
 	const sent = 20_000
 	client, server := socketPair(t)
 	c := &Conn{tcp: server}
@@ -91,7 +90,15 @@ func TestDistantProducerKeepsItsBufferAndThePoolsLeaveRoom(t *testing.T) {
 		c.server.sweepReceiveBuffers()
 		return all.excess.Held() == sent-all.limitBytes
 	})
-	if c.receive.fixedBytes != 0 {
-		t.Errorf("the buffer is fixed at %d bytes", c.receive.fixedBytes)
+}
+
+func TestReceiveBufferIsNeverCut(t *testing.T) {
+	_, server := socketPair(t)
+	server.SetReadBuffer(2 * minReceiveBuffer)
+	before := receiveBufferBytes(server)
+	c := &Conn{tcp: server, server: new(Server), listener: new(Listener)}
+	c.markBulkSender()
+	if after := receiveBufferBytes(server); after < before {
+		t.Errorf("the buffer has gone from %d to %d bytes", before, after)
 	}
 }

@@ -82,8 +82,9 @@ func isClosedByPeer(*net.TCPConn) bool { return false }
 func isReadable(*net.TCPConn) bool { return false }
 func isWritable(*net.TCPConn) bool { return false }
 
-// These functions report nothing, so receive buffers are left to the system.
+// These functions do nothing, so receive buffers are left to the system.
 
 func receiveBufferBytes(*net.TCPConn) int64              { return 0 }
 func unreadBytes(*net.TCPConn) int64                     { return 0 }
 func hasRoundTripBelow(*net.TCPConn, time.Duration) bool { return false }
+func freezeReceiveBuffer(*net.TCPConn)                   {}
