@@ -79,6 +79,7 @@ type Conn struct {
 	tcp      *net.TCPConn
 	peer     netip.AddrPort
 	id       uint64
+	gone     chan struct{} // closed when the connection is closed; nil if its listener has no logins
 
 	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
 	represents netip.Addr
@@ -99,6 +100,12 @@ type Conn struct {
 	lingers         atomic.Bool            // the client gets time to read the last response, see lingeringClose
 	waiting         unauthenticatedEntry   // guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
+
+	loginClock    loginClock
+	authDeadline  time.Duration // when authTimer fires, on the loginClock; used by the reading goroutine alone
+	loginSteps    int           // how often the present login has asked for a CPU slot; used by the reading goroutine alone
+	hasLoginBegun atomic.Bool   // the broker has sent a TLS message, or handled a SASL frame
+	isReading     atomic.Bool   // the reading goroutine is in a read of the socket
 
 	credentials watchedCredentials
 
@@ -134,6 +141,7 @@ type Conn struct {
 	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
+	receive      receiveBuffer
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
@@ -164,6 +172,9 @@ type Conn struct {
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	c := &Conn{server: s, listener: l, net: nc, id: id}
 	c.room.L = &c.mu
+	if l.authenticates {
+		c.gone = make(chan struct{})
+	}
 	if addr, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		c.peer = addr.AddrPort()
 		c.peer = netip.AddrPortFrom(c.peer.Addr().Unmap(), c.peer.Port())
@@ -217,6 +228,7 @@ func (c *Conn) logger() *slog.Logger {
 
 // serve reads and begins requests until the connection ends.
 func (c *Conn) serve() {
+	c.loginClock.start()
 	err := c.beginAuthentication()
 	if err == nil {
 		err = c.readLoop()
@@ -238,6 +250,7 @@ func (c *Conn) serve() {
 	}
 	c.handler.Close()
 	c.releaseBuffers()
+	c.releaseReceiveShare()
 	c.releaseIncomingMemory()
 	c.releaseMemoryAccount()
 }
@@ -345,17 +358,18 @@ func (c *Conn) readAndMeasureRate() error {
 
 // readRestOfRequest reads more bytes of a request that has begun, and counts them as its progress.
 func (c *Conn) readRestOfRequest() error {
-	have := c.end - c.start
 	c.slowRequest.markWaiting(c.server.coarseNow.Load())
-	if err := c.readAvailable(); err != nil {
+	received, err := c.awaitBytes()
+	if err != nil {
 		return err
 	}
 	enough := minRequestRate * int(slowRequestWindow/time.Second)
-	received := c.end - c.start - have
 	c.arrival.arrived.Add(int64(received))
 	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
+	// On a busy broker, other connections may now run for more than slowRequestWindow. That must not count against this client.
+	c.slice.Resume(received)
 	return nil
 }
 
@@ -412,6 +426,9 @@ func (c *Conn) close() {
 		return
 	}
 	c.closed = true
+	if c.gone != nil {
+		close(c.gone)
+	}
 	var callbacks []func()
 	for r := c.head; r != nil; r = r.next {
 		if r.onClose != nil && !r.done {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -105,11 +106,52 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 }
 
 // isClosedByPeer reports whether the peer has closed or reset the connection, even if bytes before that are unread.
-func isClosedByPeer(tcp *net.TCPConn) bool {
-	polled := []unix.PollFd{{Events: unix.POLLRDHUP}}
+func isClosedByPeer(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLRDHUP) }
+
+// isReadable reports whether a read would return without waiting for the peer.
+func isReadable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLIN) }
+
+// isWritable reports whether a write would begin without waiting for the peer.
+func isWritable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLOUT) }
+
+// hasEvent reports whether the socket has the event of poll(2), has failed, or is closed. It does not wait.
+func hasEvent(tcp *net.TCPConn, event int16) bool {
+	polled := []unix.PollFd{{Events: event}}
 	err := rawSocket(tcp).Control(func(fd uintptr) {
 		polled[0].Fd = int32(fd)
 		_, _ = unix.Poll(polled, 0) // a failure sets no event
 	})
 	return err != nil || polled[0].Revents != 0
+}
+
+// receiveBufferBytes returns how much memory the kernel allows for the socket's unread bytes now, or 0 if the socket is closed.
+func receiveBufferBytes(tcp *net.TCPConn) int64 {
+	var bytes int
+	_ = rawSocket(tcp).Control(func(fd uintptr) { bytes, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) })
+	return int64(bytes)
+}
+
+// unreadBytes returns how many bytes wait in the socket, or 0 if it is closed.
+func unreadBytes(tcp *net.TCPConn) int64 {
+	var bytes uint32
+	_ = rawSocket(tcp).Control(func(fd uintptr) { bytes, _ = unix.IoctlGetUint32(int(fd), unix.SIOCINQ) })
+	return int64(bytes)
+}
+
+// hasRoundTripBelow reports whether the kernel has measured a round trip to the peer that was shorter than most.
+func hasRoundTripBelow(tcp *net.TCPConn, most time.Duration) (isBelow bool) {
+	_ = rawSocket(tcp).Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		isBelow = err == nil && info.Min_rtt > 0 && time.Duration(info.Min_rtt)*time.Microsecond < most
+	})
+	return isBelow
+}
+
+// freezeReceiveBuffer keeps the kernel from growing the socket's buffer. Before Linux 5.14 it has no effect.
+func freezeReceiveBuffer(tcp *net.TCPConn) {
+	_ = rawSocket(tcp).Control(func(fd uintptr) {
+		if locks, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK); err == nil {
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks|unix.SOCK_RCVBUF_LOCK)
+		}
+	})
 }

@@ -76,3 +76,15 @@ func (c *Conn) discardArrived(most int) (left int, over bool) {
 
 // isClosedByPeer returns false: Go's net package only notices a disconnect when it reads or writes.
 func isClosedByPeer(*net.TCPConn) bool { return false }
+
+// isReadable and isWritable return false: a connection that is in a read or a write counts as waiting for its client.
+
+func isReadable(*net.TCPConn) bool { return false }
+func isWritable(*net.TCPConn) bool { return false }
+
+// These functions do nothing, so receive buffers are left to the system.
+
+func receiveBufferBytes(*net.TCPConn) int64              { return 0 }
+func unreadBytes(*net.TCPConn) int64                     { return 0 }
+func hasRoundTripBelow(*net.TCPConn, time.Duration) bool { return false }
+func freezeReceiveBuffer(*net.TCPConn)                   {}
