@@ -306,6 +306,9 @@ func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byt
 	}
 	l.voidAllVerificationsLocked()
 	err = l.commitProducerStateLocked(producers, set.lastOffset+1)
+	if cfg.Mirror || l.IsFuture() { // these logs copy only what another log has accepted before
+		l.noteCopiedLocked(set.lastOffset + 1)
+	}
 	return AppendInfo{
 		FirstOffset: set.firstOffset, LastOffset: set.lastOffset, LogAppendTime: -1, LogStartOffset: l.logStartOffset.Load(),
 		MaxTimestamp: set.maxTimestamp, Size: len(records), LeaderEpoch: set.lastEpoch, MustSync: l.mustSyncLocked(cfg),

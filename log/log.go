@@ -551,7 +551,7 @@ func (l *Log) reloadProducersLocked(p *producer.StateManager, end int64) error {
 // The state covers all batches in the segments, also those below the log start offset. If the checkpoint with that offset
 // is lost, these batches are served again, and their transactions must still be known.
 func (l *Log) reloadProducersBelowLocked(p *producer.StateManager, end, below, recall int64) error {
-	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.expiryMs()); err != nil {
+	if err := p.TruncateAndReload((*l.segments.Load())[0].baseOffset, end, below, l.manager.historyLimit()); err != nil {
 		return err
 	}
 	if err := p.CloseVanishedTxns(l.mayHaveBatchOf); err != nil {

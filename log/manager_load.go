@@ -70,6 +70,8 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	var loading errgroup.Group
 	loading.SetLimit(max(1, m.opts.RecoveryThreads))
 	const batchSize = 16
+	var history loadedHistory
+	m.producerLimit.logCount.Store(int64(len(jobs)))
 	for batch := range slices.Chunk(jobs, batchSize) {
 		if ctx.Err() != nil {
 			break
@@ -77,6 +79,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 		loading.Go(func() error {
 			for _, j := range batch {
 				j.load.loadOne(j.name)
+				history.dropExpired(m)
 			}
 			return nil
 		})

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -26,6 +27,10 @@ import (
 //
 // Producers that come from replication, a transaction or a load are in no share. So that they cannot lock out every principal, a
 // part of the limit is a reserve in which they do not count.
+//
+// The broker does not know when a producer of a log's history last wrote (see producer_history.go). If all of them counted as
+// active, a start or a new replica would make new producers wait for producer.RetryWindow. So in steps 1 and 2 the timestamps
+// decide for these producers, except for the latest of each log. A leader does that only in step 2.
 
 const (
 	// producerSize is the memory that one producer takes, including its map entry.
@@ -73,6 +78,7 @@ type producerLimit struct {
 	origin time.Time // lies before every census
 
 	lastCensus time.Duration // since origin; used by RunProducerLimit alone
+	logCount   atomic.Int64  // at the start, or at the last census
 
 	mu       sync.Mutex // a leaf lock
 	usage    ProducerUsage
@@ -158,15 +164,25 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	isShareUsedUp := p.reserved > 0
 	p.mu.Unlock()
 
-	c, most := takeProducerCensus(m.currentAndFutureLogs(), now), m.maxProducers()
+	at := m.producerTime()
+	at.Monotonic = now
+	c, most := takeProducerCensus(m.currentAndFutureLogs(), at), m.maxProducers()
+	c.isShareUsedUp = isShareUsedUp
+	p.logCount.Store(int64(len(c.logs)))
+	c.forget(producer.Expired, 0, m.maxExpiredProducers())
 	var forgotten, active int
 	if c.count > most*3/4 {
 		forgotten = c.forget(producer.Idle, most*11/16, 0)
 	}
+	if !isShareUsedUp && c.count > most*3/4 {
+		forgotten += c.forget(producer.LooksIdle, most*11/16, most/historyDivisor)
+	}
 	if isShareUsedUp && c.count > most*3/4 {
 		forgotten += c.forget(producer.BetweenTxns, most*11/16, 0)
+		forgotten += c.forgetOldHistory(most*11/16, most/crowdedHistoryDivisor)
 	} else if c.count > most {
 		forgotten += c.forget(producer.BetweenTxns, most*15/16, 0)
+		forgotten += c.forgetOldHistory(most*15/16, most/crowdedHistoryDivisor)
 	}
 	if c.count > most {
 		active = c.forget(producer.MayRetry, most*15/16, most/8) // followers keep their newest, even if leaders fill the limit
@@ -197,7 +213,9 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 
 // producerCensus is one count of the producers in all logs.
 type producerCensus struct {
-	now     time.Duration
+	isShareUsedUp bool // some principal has needed the reserve
+
+	now     producer.Time
 	logs    []*Log
 	byLog   []producer.Census
 	byOwner map[producer.Owner]int
@@ -205,7 +223,7 @@ type producerCensus struct {
 	largest protocol.TopicPartition
 }
 
-func takeProducerCensus(logs []*Log, now time.Duration) *producerCensus {
+func takeProducerCensus(logs []*Log, now producer.Time) *producerCensus {
 	c := &producerCensus{now: now, logs: logs, byLog: make([]producer.Census, len(logs)), byOwner: map[producer.Owner]int{}}
 	most := 0
 	for i, l := range logs {
@@ -228,22 +246,27 @@ func takeProducerCensus(logs []*Log, now time.Duration) *producerCensus {
 func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten int) {
 	counts, candidates := make([]int, len(c.logs)), 0
 	for i, l := range c.logs {
-		if l.mayForget(risk) {
+		if c.mayForget(l, risk) {
 			counts[i] = c.byLog[i][risk]
 			candidates += counts[i]
 		}
 	}
 	most := maxMinFairCap(counts, max(keep, candidates-(c.count-target)))
+	if risk == producer.Expired || risk == producer.LooksIdle {
+		most = max(most, minHistoryProducers)
+	}
 	for i, l := range c.logs {
 		if counts[i] <= most {
 			continue
 		}
 		l.mu.Lock()
-		if l.producers != nil && l.mayForget(risk) {
+		if l.producers != nil && c.mayForget(l, risk) {
 			n := l.producers.ForgetOldest(counts[i]-most, risk, c.now, c.byOwner)
 			forgotten += n
-			// A start after a kill loads them again. So a snapshot is due when they are an eighth of those that are left.
-			l.snapshotBytes += 8 * snapshotEvery * int64(n) / int64(1+l.producers.ProducerCount())
+			c.byLog[i][risk] -= n
+			if risk != producer.Expired { // a start drops these by itself
+				l.noteForgottenLocked(n)
+			}
 		}
 		l.mu.Unlock()
 	}
@@ -251,11 +274,23 @@ func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten
 	return forgotten
 }
 
+// forgetOldHistory is forget for the producers of the history that have old timestamps. It returns how many had not expired.
+func (c *producerCensus) forgetOldHistory(target, keep int) (forgotten int) {
+	c.forget(producer.Expired, target, keep)
+	return c.forget(producer.LooksIdle, target, keep)
+}
+
 // mayForget reports whether the log may forget producers with this risk. A log without a role may be about to lead, and a future
 // log may replace a leader's.
-func (l *Log) mayForget(risk producer.Risk) bool {
+func (c *producerCensus) mayForget(l *Log, risk producer.Risk) bool {
 	isFollower := !l.leading.Load() && l.LeaderEpoch() != noLeaderEpoch && !l.IsFuture()
-	return risk != producer.MayRetry || isFollower
+	switch risk {
+	case producer.LooksIdle:
+		return isFollower || c.isShareUsedUp
+	case producer.MayRetry:
+		return isFollower
+	}
+	return true
 }
 
 // maxMinFairCap returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at

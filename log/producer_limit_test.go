@@ -20,10 +20,11 @@ type limitedProducers struct {
 	t     *testing.T
 	logs  []*Log
 	clock clock.Clock
+	age   time.Duration // of the timestamps
 }
 
 func newLimitedProducers(t *testing.T, most int) *limitedProducers {
-	p := &limitedProducers{t: t}
+	p := &limitedProducers{t: t, age: time.Hour}
 	p.Manager, p.logs = openPartitions(t, newFaultyFS(), 2, func(o *ManagerOptions) {
 		o.NoBackground, o.MaxProducers, o.Now = true, most, p.clock.Now
 	})
@@ -35,7 +36,7 @@ func newLimitedProducers(t *testing.T, most int) *limitedProducers {
 func (p *limitedProducers) write(partition int, user string, id int64, sequence int32) (AppendInfo, error) {
 	batch, err := protocol.AppendBatch(nil,
 		protocol.BatchOptions{LeaderEpoch: -1, Producer: &protocol.Producer{ID: id, BaseSequence: sequence}, Transactional: strings.HasPrefix(user, "flink")},
-		protocol.Record{Timestamp: time.Now().Add(-time.Hour).UnixMilli(), Value: []byte("x")})
+		protocol.Record{Timestamp: time.Now().Add(-p.age).UnixMilli(), Value: []byte("x")})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -115,6 +116,7 @@ func TestNewProducersWaitUntilOthersAreIdle(t *testing.T) {
 
 func TestOnlyFollowersForgetActiveProducers(t *testing.T) {
 	p := newLimitedProducers(t, 320)
+	p.age = 0
 	p.add(0, "", 0, 200)
 	p.add(1, "", 0, 200)
 	p.logs[0].producers = nil // it is loaded again, as after a restart

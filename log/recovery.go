@@ -412,11 +412,12 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 }
 
 // replayProducers applies the batches between two offsets to the producers' state, as when they were appended. It also
-// adds the aborted transactions that the transaction indexes lack.
+// adds the aborted transactions that the transaction indexes lack, and drops the expired producers that exceed Manager.historyLimit.
 func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, from, end int64) error {
 	const largestControlBatch = 1 << 20 // a marker takes 78 bytes
 	var index missingTxnAppender
 	var buf []byte
+	limit := l.manager.historyLimit()
 	return l.scanRange(segments, from, end, func(s *segment, scan *batchScanner) (err error) {
 		if scan.header.magic < 2 || !scan.batch.HasProducerID() {
 			return nil
@@ -436,7 +437,9 @@ func (l *Log) replayProducers(p *producer.StateManager, segments segmentList, fr
 		if _, _, err := p.Prepare(OriginReplication, &scan.batch, control); err != nil {
 			return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: err}
 		}
-		return p.Commit(scan.header.lastOffset+1, &index)
+		err = p.Commit(scan.header.lastOffset+1, &index)
+		p.NoteHistory(p.EndOffset(), limit)
+		return err
 	})
 }
 

@@ -421,7 +421,7 @@ func (l *Log) StartWithProducers(offset int64, snapshot []byte, leaderEpoch int3
 		return err
 	}
 	l.producersSeen.Store(true)
-	if err := p.InstallSnapshot(offset, entries, l.manager.expiryMs()); err != nil {
+	if err := p.InstallSnapshot(offset, entries, l.manager.historyLimit()); err != nil {
 		return l.fail("write producer snapshot", err)
 	}
 	return nil

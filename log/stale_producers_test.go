@@ -59,6 +59,7 @@ func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
 	if _, err := l.AppendAsFollower(slices.Concat(transactionalBatch(t, 0, 1, 0), markerAt(1, 1, false)), noLeaderEpoch); err != nil {
 		t.Fatal(err)
 	}
+	m.RunProducerExpiration()
 	if err := m.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}

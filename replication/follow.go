@@ -42,6 +42,10 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 			return info, err
 		}
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
+		// The high watermark waits for every replica that is in sync. If it has passed these batches, this replica is catching up.
+		if info.Size > 0 && info.FirstOffset < leaderHighWatermark {
+			l.NoteCopied(leaderHighWatermark)
+		}
 	}
 	p.leaderHighWatermark.Store(leaderHighWatermark)
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()

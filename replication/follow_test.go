@@ -522,3 +522,23 @@ func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 	}
 	t.Error("the follower asks by its leader epoch again and again")
 }
+
+// Only the leader's high watermark distinguishes old history from a backfill that writes now.
+func TestOnlyAFollowerThatCatchesUpDropsExpiredProducers(t *testing.T) {
+	const count = 3000
+	var batches []byte
+	for i := range int64(count) {
+		batches, _ = protocol.AppendBatch(batches, protocol.BatchOptions{BaseOffset: i, Producer: &protocol.Producer{ID: i}}, protocol.Record{Timestamp: 1})
+	}
+	for _, leaderHighWatermark := range []int64{0, count} {
+		p := mustApply(t, testManager(t, 2), command(1, 2, 0, 0, 1))
+		if _, err := p.appendFromLeader(0, batches, leaderHighWatermark, 0); err != nil {
+			t.Fatal(err)
+		}
+		l, _ := p.Log()
+		known := l.ActiveProducers()
+		if isInSync := leaderHighWatermark == 0; (len(known) == count) != isInSync || known[len(known)-1].ProducerID != count-1 {
+			t.Errorf("with the leader's high watermark at %d, the follower knows %d producers", leaderHighWatermark, len(known))
+		}
+	}
+}

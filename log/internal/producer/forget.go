@@ -19,7 +19,9 @@ type Risk int
 // The risks, in ascending order.
 const (
 	Idle        Risk = iota // it has not written within RetryWindow
+	Expired                 // it is from the history, and has expired if its timestamp is true
 	BetweenTxns             // its transaction has ended, so it has no batch to retry
+	LooksIdle               // it is from the history, and is idle if its timestamp is true
 	MayRetry                // a retry would be stored twice
 	InTxn                   // its transaction would never end
 	riskCount
@@ -28,14 +30,25 @@ const (
 // Census is the number of producers with each risk.
 type Census [riskCount]int
 
-func (p *producer) risk(now time.Duration) Risk {
+// Time is the moment of a census.
+type Time struct {
+	Monotonic time.Duration // a positive reading of a monotonic clock, or 0 during a start
+	// A producer of the history is Expired or LooksIdle if its last timestamp is not later than these.
+	ExpiredMs, IdleMs int64
+}
+
+func (t *producerTable) risk(p *producer, now Time) Risk {
 	switch {
 	case p.txnFirstOffset >= 0:
 		return InTxn
-	case p.quietSince > 0 && now-p.quietSince >= RetryWindow:
+	case p.quietSince > 0 && now.Monotonic-p.quietSince >= RetryWindow:
 		return Idle
+	case t.isOldHistory(p, now.ExpiredMs):
+		return Expired
 	case p.coordinatorEpoch >= 0:
 		return BetweenTxns
+	case t.isOldHistory(p, now.IdleMs):
+		return LooksIdle
 	}
 	return MayRetry
 }
@@ -51,19 +64,19 @@ func (m *StateManager) SetOwner(producerID int64, owner Owner) {
 	m.pendingFor(producerID).next.owner = owner
 }
 
-// TakeCensus counts the producers by risk, and adds them to byOwner. now is a positive reading of a monotonic clock.
+// TakeCensus counts the producers by risk, and adds them to byOwner.
 //
 // A producer's age counts from the first census after its last write or after its load. So the age is never too high, an append
-// reads no clock, and the timestamps of records, which clients choose, do not matter.
-func (m *StateManager) TakeCensus(now time.Duration, byOwner map[Owner]int) (census Census) {
+// reads no clock, and the timestamps of records, which clients choose, never make a producer Idle.
+func (m *StateManager) TakeCensus(now Time, byOwner map[Owner]int) (census Census) {
 	if m.table == nil {
 		return census
 	}
 	for _, p := range m.table.producers {
 		if p.quietSince == 0 {
-			p.quietSince = now
+			p.quietSince = now.Monotonic
 		}
-		census[p.risk(now)]++
+		census[m.table.risk(p, now)]++
 		byOwner[p.owner]++
 	}
 	return census
@@ -71,25 +84,38 @@ func (m *StateManager) TakeCensus(now time.Duration, byOwner map[Owner]int) (cen
 
 // ForgetOldest forgets up to count producers that have this risk, those with the lowest offsets first. It subtracts them from
 // byOwner, and returns their number.
-func (m *StateManager) ForgetOldest(count int, risk Risk, now time.Duration, byOwner map[Owner]int) (forgotten int) {
-	if m.table == nil {
+func (m *StateManager) ForgetOldest(count int, risk Risk, now Time, byOwner map[Owner]int) (forgotten int) {
+	t := m.table
+	if t == nil || count <= 0 {
 		return 0
 	}
-	var offsets []int64
-	for _, p := range m.table.producers {
-		if p.risk(now) == risk {
+	hasRisk := func(p *producer) bool { return t.risk(p, now) == risk }
+	offsets := t.sortedOffsets(hasRisk)
+	return m.forgetUpTo(offsets[:min(count, len(offsets))], hasRisk, byOwner)
+}
+
+// sortedOffsets returns the last offsets of the producers that match, in ascending order.
+func (t *producerTable) sortedOffsets(matches func(*producer) bool) (offsets []int64) {
+	for _, p := range t.producers {
+		if matches(p) {
 			offsets = append(offsets, p.lastDataOffset())
 		}
 	}
-	count = min(count, len(offsets))
-	if count <= 0 {
+	slices.Sort(offsets)
+	return offsets
+}
+
+// forgetUpTo forgets the producers of a prefix of the result of sortedOffsets. byOwner may be nil.
+func (m *StateManager) forgetUpTo(offsets []int64, matches func(*producer) bool, byOwner map[Owner]int) (forgotten int) {
+	if len(offsets) == 0 {
 		return 0
 	}
-	slices.Sort(offsets)
 	for id, p := range m.table.producers {
-		if forgotten < count && p.risk(now) == risk && p.lastDataOffset() <= offsets[count-1] {
+		if forgotten < len(offsets) && matches(p) && p.lastDataOffset() <= offsets[len(offsets)-1] {
 			delete(m.table.producers, id)
-			byOwner[p.owner]--
+			if byOwner != nil {
+				byOwner[p.owner]--
+			}
 			forgotten++
 		}
 	}
@@ -101,6 +127,7 @@ func (m *StateManager) ForgetOldest(count int, risk Risk, now time.Duration, byO
 func (m *StateManager) shrink(removed int) {
 	t := m.table
 	t.removed += removed
+	t.countAfterDrop = min(t.countAfterDrop, len(t.producers))
 	if t.removed > len(t.producers)/2 {
 		small := make(map[int64]*producer, len(t.producers))
 		maps.Copy(small, t.producers)

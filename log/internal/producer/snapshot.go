@@ -164,8 +164,8 @@ func (m *StateManager) SnapshotBelow(offset int64) []byte {
 
 // InstallSnapshot loads the producers of another replica into an empty state that ends at offset. It writes them to a
 // snapshot file, atomically and durably.
-func (m *StateManager) InstallSnapshot(offset int64, entries []SnapshotEntry, nowMs int64) error {
-	m.load(entries, nowMs)
+func (m *StateManager) InstallSnapshot(offset int64, entries []SnapshotEntry, limit HistoryLimit) error {
+	m.load(offset, entries, limit)
 	m.AddSnapshot(offset)
 	if err := vfs.ReplaceFile(m.fs, m.snapshotPath(offset), AppendSnapshot(nil, entries)); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (m *StateManager) LatestSnapshot() (int64, bool) {
 // offset is less than below. The caller must replay the log from EndOffset.
 //
 // Unlike Apache Kafka, it keeps a snapshot at logStartOffset. No other file may know the producers of deleted segments.
-func (m *StateManager) TruncateAndReload(logStartOffset, logEndOffset, below, nowMs int64) error {
+func (m *StateManager) TruncateAndReload(logStartOffset, logEndOffset, below int64, limit HistoryLimit) error {
 	err := m.RemoveSnapshots(func(offset int64) bool { return offset > logEndOffset || offset < logStartOffset })
 	if err != nil {
 		return err
@@ -259,14 +259,14 @@ func (m *StateManager) TruncateAndReload(logStartOffset, logEndOffset, below, no
 		return nil
 	}
 	m.table = nil
-	err = m.loadNewestSnapshot(logStartOffset, below, nowMs)
+	err = m.loadNewestSnapshot(logStartOffset, below, limit)
 	if newest, ok := m.LatestSnapshot(); ok {
 		m.lastSnapshotOffset = newest
 	}
 	return err
 }
 
-func (m *StateManager) loadNewestSnapshot(logStartOffset, below, nowMs int64) error {
+func (m *StateManager) loadNewestSnapshot(logStartOffset, below int64, limit HistoryLimit) error {
 	for {
 		i, _ := slices.BinarySearch(m.snapshots, below)
 		if i == 0 {
@@ -276,7 +276,7 @@ func (m *StateManager) loadNewestSnapshot(logStartOffset, below, nowMs int64) er
 		offset := m.snapshots[i-1]
 		entries, err := readProducerSnapshot(m.fs, m.snapshotPath(offset))
 		if err == nil {
-			m.load(entries, nowMs)
+			m.load(offset, entries, limit)
 			m.lastSnapshotOffset, m.endOffset = offset, offset
 			return nil
 		}
@@ -302,28 +302,30 @@ func readProducerSnapshot(fsys vfs.FS, path string) ([]SnapshotEntry, error) {
 	return entries, nil
 }
 
-func (m *StateManager) load(entries []SnapshotEntry, nowMs int64) {
+// load adds the producers of the snapshot at offset, which are history.
+func (m *StateManager) load(offset int64, entries []SnapshotEntry, limit HistoryLimit) {
 	for i := range entries {
 		e := &entries[i]
+		if m.HasProducer(e.ProducerID) {
+			continue // a second entry could let a producer be dropped whose first entry has an open transaction
+		}
 		p := newProducer()
 		p.epoch, p.coordinatorEpoch, p.lastTimestamp = e.ProducerEpoch, e.CoordinatorEpoch, e.Timestamp
 		if e.TxnFirstOffset >= 0 {
 			p.txnFirstOffset = e.TxnFirstOffset
 		}
-		if m.isExpired(nowMs, p.lastTimestamp, p.txnFirstOffset) {
-			continue
-		}
 		if e.LastOffset >= 0 {
 			p.addBatch(batchMetadata{lastOffset: e.LastOffset, timestamp: e.Timestamp, lastSequence: e.LastSequence, offsetDelta: e.OffsetDelta})
 		}
 		if m.table == nil {
-			m.table = &producerTable{producers: make(map[int64]*producer, len(entries)-i)}
+			m.table = &producerTable{producers: make(map[int64]*producer, len(entries))}
 		}
 		m.table.producers[e.ProducerID] = &p
 		m.config.added.Add(1)
 		if p.txnFirstOffset >= 0 {
 			m.table.ongoing = append(m.table.ongoing, openTxn{producerID: e.ProducerID, firstOffset: p.txnFirstOffset, lastOffset: -1})
 		}
+		m.NoteHistory(offset, limit)
 	}
 	if m.table != nil {
 		slices.SortFunc(m.table.ongoing, func(a, b openTxn) int { return cmp.Compare(a.firstOffset, b.firstOffset) })

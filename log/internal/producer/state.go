@@ -100,6 +100,9 @@ type producerTable struct {
 	producers map[int64]*producer
 	removed   int // from that map, since it was made
 
+	historyEnd     int64 // the batches below it are history; see history.go
+	countAfterDrop int   // the lowest number of producers since NoteHistory has last searched them
+
 	// Both lists are sorted by first offset.
 	ongoing      []openTxn
 	unreplicated []openTxn // transactions whose marker is not yet below the high watermark
@@ -573,6 +576,10 @@ func (m *StateManager) OnHighWatermark(highWatermark int64) {
 		return
 	}
 	m.table.unreplicated = slices.DeleteFunc(m.table.unreplicated, func(txn openTxn) bool { return txn.lastOffset < highWatermark })
+	// A replay lists every transaction since the last snapshot. Without a copy, the log would keep that memory.
+	if left := m.table.unreplicated; cap(left) > 64 && len(left) < cap(left)/4 {
+		m.table.unreplicated = append([]openTxn(nil), left...)
+	}
 }
 
 // OnLogStart is called when the log start offset has risen to logStartOffset. Producers whose records are gone stay
@@ -592,17 +599,13 @@ func (m *StateManager) RemoveExpired(nowMs int64) int {
 	}
 	before := len(m.table.producers)
 	for id, p := range m.table.producers {
-		if m.isExpired(nowMs, p.lastTimestamp, p.txnFirstOffset) {
+		if p.txnFirstOffset < 0 && nowMs-p.lastTimestamp >= m.config.ExpirationMs.Load() {
 			delete(m.table.producers, id)
 		}
 	}
 	removed := before - len(m.table.producers)
 	m.shrink(removed)
 	return removed
-}
-
-func (m *StateManager) isExpired(nowMs, lastTimestamp, txnFirstOffset int64) bool {
-	return txnFirstOffset < 0 && nowMs-lastTimestamp >= m.config.ExpirationMs.Load()
 }
 
 // ActiveProducers lists the producers remembered, by ascending id.

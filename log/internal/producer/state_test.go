@@ -126,7 +126,7 @@ func (r *producerReplay) reload(t *testing.T) {
 	if err := m.ListSnapshots(); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.TruncateAndReload(0, r.end, math.MaxInt64, 0); err != nil {
+	if err := m.TruncateAndReload(0, r.end, math.MaxInt64, HistoryLimit{Keep: 1000}); err != nil {
 		t.Fatal(err)
 	}
 	if m.EndOffset() != r.end || !slices.Equal(m.ActiveProducers(), old.ActiveProducers()) {
@@ -230,7 +230,7 @@ func TestUnreadableSnapshotsGiveWayToOlderOnes(t *testing.T) {
 	if err := m.ListSnapshots(); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.TruncateAndReload(5, 40, math.MaxInt64, 1); err != nil {
+	if err := m.TruncateAndReload(5, 40, math.MaxInt64, HistoryLimit{Keep: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if m.EndOffset() != 10 || m.ProducerCount() != 1 {
@@ -258,7 +258,7 @@ func FuzzProducerSnapshot(f *testing.F) {
 		config := &Config{}
 		config.ExpirationMs.Store(math.MaxInt64)
 		m := NewStateManager(protocol.TopicPartition{}, "", vfs.OS{}, config, slog.New(slog.DiscardHandler))
-		m.load(entries, 0)
+		m.load(100, entries, HistoryLimit{Keep: 1})
 		for _, e := range entries {
 			for _, origin := range []Origin{OriginClient, OriginReplication} {
 				m.Prepare(origin, dataBatch(100, e.ProducerID, e.ProducerEpoch, 0, 3, true, 0), nil)
@@ -289,4 +289,16 @@ func FuzzEndTxnMarker(f *testing.F) {
 			t.Fatal("changed its mind")
 		}
 	})
+}
+
+func TestReplayedTransactionsFreeTheirMemory(t *testing.T) {
+	r := newProducerReplay(t)
+	for i := range int32(200) {
+		r.append(OriginReplication, dataBatch(int64(2*i), 1, 0, i, 1, true, 1000).AppendHeader(nil))
+		r.append(OriginReplication, logtest.MarkerBatch(int64(2*i+1), 1, 0, 0, true, 1000))
+	}
+	r.manager.OnHighWatermark(398)
+	if first, _ := r.manager.FirstUnstableOffset(); first != 398 || cap(r.manager.table.unreplicated) > 4 {
+		t.Errorf("the first unstable offset is %d, and %d transactions have room", first, cap(r.manager.table.unreplicated))
+	}
 }
