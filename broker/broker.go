@@ -248,6 +248,7 @@ func (b *Broker) noteDeletedTopics(d *metadata.Delta) {
 // topicCoordinator is a coordinator that keeps its state in an internal topic. The leader of a partition of that topic
 // coordinates the groups or transactions whose state is stored in the partition.
 type topicCoordinator interface {
+	SetTakenOver(partition int32, isTakenOver bool)
 	BecomeLeader(partition, leaderEpoch int32)
 	Resign(partition, leaderEpoch int32)
 	WaitLoaded(context.Context) error
@@ -308,6 +309,11 @@ func (b *Broker) applyDeletions(d *metadata.Delta) {
 // applyToCoordinators reports to the coordinators which partitions of their topics this broker leads now.
 func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 	b.applyDeletions(d)
+	for _, p := range d.Partitions {
+		if c := b.coordinatorOf(p.Topic.Name); c != nil && len(p.After.Replicas) > 0 {
+			c.SetTakenOver(p.Partition, p.After.Replicas[0] != b.NodeID)
+		}
+	}
 	if b.node.IsDirected() || b.mustReconcile.Load() {
 		return // with ZooKeeper, applyControllerCommands has already notified the coordinators
 	}

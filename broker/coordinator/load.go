@@ -56,9 +56,12 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 			account.Close()
 		}
 	}()
+	r.mu.RLock() // a call of SetTakenOver comes before this block, or finds the new account
+	account.SetTakenOver(r.takenOver[p.id])
 	p.mu.Lock()
 	p.account = account
 	p.mu.Unlock()
+	r.mu.RUnlock()
 	m, epoch := r.opts.New(p), p.LeaderEpoch()
 	r.readers <- struct{}{}
 	err = r.opts.Storage.Load(p.ctx, p.id, m.Load)

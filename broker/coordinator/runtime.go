@@ -41,10 +41,11 @@ type Runtime[M Machine[W], W Write] struct {
 
 	mu         sync.RWMutex
 	partitions map[int32]*Partition[M, W]
-	closed     bool          // Invariant: once it is set, no goroutine is added to the wait group above
-	loading    int           // number of load attempts that are running or about to start
-	loaded     chan struct{} // closed whenever the counter above is 0
-	news       loadSummary   // what was loaded since the count of attempts was last 0
+	takenOver  map[int32]bool // see SetTakenOver; it also has partitions that this broker does not lead
+	closed     bool           // Invariant: once it is set, no goroutine is added to the wait group above
+	loading    int            // number of load attempts that are running or about to start
+	loaded     chan struct{}  // closed whenever the counter above is 0
+	news       loadSummary    // what was loaded since the count of attempts was last 0
 }
 
 // Stats holds counters since the runtime was created, and the current numbers of partitions.
@@ -67,6 +68,7 @@ const maxReaders = 4
 // New returns a runtime without partitions.
 func New[M Machine[W], W Write](opts Options[M, W]) *Runtime[M, W] {
 	r := &Runtime[M, W]{opts: opts, readers: make(chan struct{}, maxReaders), partitions: map[int32]*Partition[M, W]{}, loaded: make(chan struct{})}
+	r.takenOver = map[int32]bool{}
 	close(r.loaded)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
@@ -147,6 +149,20 @@ func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 	r.partitions[partition] = p
 	r.beginLoadLocked()
 	r.running.Go(p.load)
+}
+
+// SetTakenOver says whether another broker is the preferred leader of a partition. While this broker leads such a partition, its
+// stored state counts against the memory that is kept for a takeover.
+func (r *Runtime[M, W]) SetTakenOver(partition int32, isTakenOver bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.takenOver[partition] == isTakenOver {
+		return
+	}
+	r.takenOver[partition] = isTakenOver
+	if p := r.partitions[partition]; p != nil {
+		p.Account().SetTakenOver(isTakenOver)
+	}
 }
 
 // Resign drops a partition and responds to its waiting requests with NOT_COORDINATOR. The call is ignored if leaderEpoch is

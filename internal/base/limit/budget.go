@@ -3,6 +3,7 @@ package limit
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -51,6 +52,10 @@ func (fixedMemory) SetWithRoom(_, _ int64) {}
 // New things are rejected first, and then the growth of existing ones. An owner without room can still resume what it has, from a
 // reserve that all owners share.
 //
+// In a cluster, a third of the pool is kept for the state that this broker takes over from another. That state counts against the
+// third, and not against the share of its owner. Otherwise an owner would lose its room whenever a broker stops. What exceeds the
+// third, and what grows after the load, counts like all other state.
+//
 // If an owner holds more than 3/11 of the budget, another can take so much of the rest that the first cannot create new
 // state.
 type Budget struct {
@@ -69,7 +74,11 @@ type Budget struct {
 	// transactions is the part of held that is transactional ids.
 	transactions map[string]int64
 
-	// excessBytes is what loads have brought beyond the share of one owner, as when a broker takes over the state of another.
+	// takenOver is the part of held that was taken over from other brokers. Owners with nothing are removed.
+	takenOver      map[string]int64
+	takenOverBytes int64 // Invariant: the sum of takenOver
+
+	// excessBytes is what loads have brought beyond the share of one owner, as when a broker starts with less memory.
 	// Invariant: it is at most aboveShareLocked.
 	excessBytes int64
 }
@@ -82,7 +91,7 @@ func NewBudget(limitBytes int64) *Budget {
 // NewBudgetIn returns a budget whose size follows a pool. isInCluster reports whether there are other brokers, and must take no lock.
 func NewBudgetIn(memory Memory, isInCluster func() bool) *Budget {
 	return &Budget{memory: memory, isInCluster: isInCluster, held: map[string]int64{}, rejected: map[string]time.Time{},
-		drawn: map[string]int64{}, transactions: map[string]int64{}}
+		drawn: map[string]int64{}, transactions: map[string]int64{}, takenOver: map[string]int64{}}
 }
 
 // limitBytes returns the present size. In a cluster a third of the pool stays free, so that two brokers can take over from a third.
@@ -93,11 +102,36 @@ func (b *Budget) limitBytes() int64 {
 	return b.memory.Limit()
 }
 
+// exemptTotalLocked returns how much of the state counts against the third that is kept for a takeover.
+func (b *Budget) exemptTotalLocked() int64 {
+	if b.takenOverBytes == 0 || !b.isInCluster() {
+		return 0
+	}
+	return min(b.takenOverBytes, b.memory.Limit()/3)
+}
+
+// exemptLocked returns the owner's part of exemptTotalLocked. If the third is too small, all owners lose the same fraction.
+func (b *Budget) exemptLocked(owner string) int64 {
+	bytes := b.takenOver[owner]
+	if bytes == 0 {
+		return 0
+	}
+	return int64(float64(bytes) * (float64(b.exemptTotalLocked()) / float64(b.takenOverBytes)))
+}
+
+// countedLocked returns what counts against the owner's share.
+func (b *Budget) countedLocked(owner string) int64 { return b.held[owner] - b.exemptLocked(owner) }
+
+// countedTotalLocked returns what counts against the shares of all owners.
+func (b *Budget) countedTotalLocked() int64 { return b.totalBytes - b.exemptTotalLocked() }
+
 // publishLocked counts the state in the pool, with the room for further owners and for a takeover.
 func (b *Budget) publishLocked() {
-	room := b.totalBytes / int64(Established)
+	counted := b.countedTotalLocked()
+	room := counted / int64(Established)
 	if b.isInCluster() {
-		room += (b.totalBytes + room) / 2
+		// A takeover uses the room that was kept for it. To keep that room again would take it from the other pools.
+		room += max(0, (counted+room)/2-(b.totalBytes-counted))
 	}
 	b.memory.SetWithRoom(b.totalBytes, room)
 }
@@ -114,6 +148,7 @@ type Holding struct {
 	Owner            string
 	Bytes            int64
 	TransactionBytes int64 // the part of Bytes that is transactional ids
+	TakenOverBytes   int64 // the part of Bytes and of ShareBytes that counts against the third for a takeover
 	ShareBytes       int64 // the value of Bytes from which new things are rejected
 	IsRejected       bool  // a claim of the owner was rejected in the last minute
 }
@@ -122,7 +157,7 @@ type Holding struct {
 func (b *Budget) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	u := Usage{LimitBytes: b.limitBytes(), HeldBytes: b.totalBytes, Rejections: b.rejections}
+	u := Usage{LimitBytes: b.limitBytes() + b.exemptTotalLocked(), HeldBytes: b.totalBytes, Rejections: b.rejections}
 	for owner, at := range b.rejected {
 		if time.Since(at) > rejectionMemory {
 			delete(b.rejected, owner)
@@ -133,8 +168,10 @@ func (b *Budget) Usage() Usage {
 	largest := b.largestLocked()
 	for owner, bytes := range b.held {
 		_, isRejected := b.rejected[owner]
+		exempt := b.exemptLocked(owner)
+		share := b.shareLocked(owner, b.countedTotalLocked()-(bytes-exempt), largest, CannotWait)
 		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, TransactionBytes: b.transactions[owner],
-			ShareBytes: max(0, b.shareLocked(owner, b.totalBytes-bytes, largest, CannotWait)), IsRejected: isRejected})
+			TakenOverBytes: exempt, ShareBytes: max(0, share) + exempt, IsRejected: isRejected})
 	}
 	slices.SortFunc(u.Owners, func(x, y Holding) int {
 		return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Owner, y.Owner))
@@ -157,8 +194,8 @@ func (b *Budget) Open() *Account {
 // largestLocked returns what the largest owner holds if there is an excess, and else 0.
 func (b *Budget) largestLocked() (bytes int64) {
 	if b.excessBytes > 0 {
-		for _, held := range b.held {
-			bytes = max(bytes, held)
+		for owner := range b.held {
+			bytes = max(bytes, b.countedLocked(owner))
 		}
 	}
 	return bytes
@@ -168,7 +205,7 @@ func (b *Budget) largestLocked() (bytes int64) {
 func (b *Budget) shareLocked(owner string, othersBytes, largestBytes int64, priority Priority) int64 {
 	limit, others := b.limitBytes(), max(0, othersBytes-b.drawnByOthersLocked(owner))
 	share := Share(limit, others, priority)
-	if b.held[owner] >= largestBytes {
+	if b.countedLocked(owner) >= largestBytes {
 		return share
 	}
 	// The excess must not lock the smaller owners out, so it does not count against them. It is taken from the largest
@@ -194,7 +231,7 @@ func (b *Budget) mayDrawLocked(owner string, bytes int64) bool {
 // repayLocked frees the reserve of the owners that needed it only while their share was unknown.
 func (b *Budget) repayLocked() {
 	for owner := range b.drawn {
-		if held := b.held[owner]; b.loading == 0 && held <= Share(b.limitBytes(), b.totalBytes-held, Established) {
+		if held := b.countedLocked(owner); b.loading == 0 && held <= Share(b.limitBytes(), b.countedTotalLocked()-held, Established) {
 			delete(b.drawn, owner)
 		}
 	}
@@ -202,7 +239,7 @@ func (b *Budget) repayLocked() {
 
 // aboveShareLocked returns by how much all owners together hold more than one owner can take.
 func (b *Budget) aboveShareLocked() int64 {
-	return max(0, b.totalBytes-Share(b.limitBytes(), 0, Established))
+	return max(0, b.countedTotalLocked()-Share(b.limitBytes(), 0, Established))
 }
 
 // Account is the part of a [Budget] that one body of state holds, by owner.
@@ -211,8 +248,48 @@ type Account struct {
 
 	// Guarded by budget.mu.
 	held             map[string]int64 // nil once the account is closed
+	loaded           map[string]int64 // a copy of held at the end of the load
 	isLoading        bool
 	isOfTransactions bool
+	isTakenOver      bool
+}
+
+// SetTakenOver says whether the state of the account belongs on another broker.
+func (a *Account) SetTakenOver(isTakenOver bool) {
+	if a == nil {
+		return
+	}
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if a.isTakenOver == isTakenOver {
+		return
+	}
+	for owner := range a.held {
+		a.countTakenOverLocked(owner, -1)
+	}
+	a.isTakenOver = isTakenOver
+	for owner := range a.held {
+		a.countTakenOverLocked(owner, 1)
+	}
+	if len(a.held) > 0 {
+		b.excessBytes = b.aboveShareLocked()
+		b.publishLocked()
+	}
+}
+
+// countTakenOverLocked adds the owner's part of the account to Budget.takenOver if sign is 1, and removes it if sign is -1.
+func (a *Account) countTakenOverLocked(owner string, sign int64) {
+	if !a.isTakenOver {
+		return
+	}
+	bytes := a.held[owner]
+	if !a.isLoading {
+		// If growth counted too, an owner could fill the third beyond its share, and the other broker would get it all back.
+		bytes = min(bytes, a.loaded[owner])
+	}
+	a.budget.takenOverBytes += sign * bytes
+	addOrDelete(a.budget.takenOver, owner, sign*bytes)
 }
 
 // MarkAsTransactions says that the account counts transactional ids. It must be called while the account is empty.
@@ -250,14 +327,14 @@ func (a *Account) Take(c Claim) error {
 	b := a.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	held, priority := b.held[c.Owner]+c.Bytes, Established
+	held, priority := b.countedLocked(c.Owner)+c.Bytes, Established
 	if c.FormerOwner != c.Owner {
 		held += c.FormerBytes
 	}
 	if c.IsNew {
 		priority = CannotWait
 	}
-	hasRoom := held <= b.shareLocked(c.Owner, b.totalBytes+c.Bytes-held, b.largestLocked(), priority)
+	hasRoom := held <= b.shareLocked(c.Owner, b.countedTotalLocked()+c.Bytes-held, b.largestLocked(), priority)
 	isUncounted := b.loading > 0 && held > b.limitBytes()/uncountedDivisor
 	var drawn int64
 	switch {
@@ -327,7 +404,9 @@ func (a *Account) addLocked(owner string, bytes int64) {
 		return
 	}
 	a.budget.totalBytes += bytes
+	a.countTakenOverLocked(owner, -1)
 	addOrDelete(a.held, owner, bytes)
+	a.countTakenOverLocked(owner, 1)
 	addOrDelete(a.budget.held, owner, bytes)
 	if a.isOfTransactions {
 		addOrDelete(a.budget.transactions, owner, bytes)
@@ -349,7 +428,7 @@ func (a *Account) Loaded() {
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	if a.isLoading {
-		a.isLoading = false
+		a.isLoading, a.loaded = false, maps.Clone(a.held)
 		a.budget.loading--
 		a.budget.excessBytes = a.budget.aboveShareLocked()
 		a.budget.repayLocked()

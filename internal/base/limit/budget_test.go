@@ -126,3 +126,56 @@ func TestOtherPoolsLeaveTheRoomOfABudget(t *testing.T) {
 		}
 	}
 }
+
+func TestTakenOverStateCountsAgainstItsThird(t *testing.T) {
+	// The shares are parts of 8000 bytes, and 4000 are kept for a takeover. The owner has room for 100 bytes before it.
+	for takenOver, want := range map[int64]int64{0: 100, 2950: 100, 4000: 100, 4060: 40, 5900: 0} {
+		b := NewBudgetIn(fixedMemory(12_000), func() bool { return true })
+		own, other := loadedAccount(b), b.Open()
+		own.Add("owner", 5900)
+		other.SetTakenOver(true)
+		other.Add("owner", takenOver)
+		if err := own.Take(Claim{Owner: "owner", Bytes: 1, IsNew: true}); want > 0 && !errors.Is(err, ErrUncounted) {
+			t.Errorf("while %d bytes are loaded, the owner gets %v, and must not give up", takenOver, err)
+		}
+		other.Loaded()
+		// New state counts against the share, also in the account that was taken over.
+		if got := takeAll(other, "owner", true); got != want {
+			t.Errorf("after a takeover of %d bytes, the owner gets %d, want %d", takenOver, got, want)
+		}
+		if takeAll(own, "small", true) == 0 {
+			t.Errorf("after a takeover of %d bytes, another owner gets nothing", takenOver)
+		}
+		other.Close()
+		if u := b.Usage(); u.LimitBytes != 8000 || len(b.takenOver) != 0 {
+			t.Errorf("after the return of %d bytes: %+v, %v", takenOver, u, b.takenOver)
+		}
+	}
+}
+
+// A reassignment can make this broker the preferred leader of what it has taken over.
+func TestTakenOverStateCanBecomeOwnState(t *testing.T) {
+	b := NewBudgetIn(fixedMemory(12_000), func() bool { return true })
+	a := b.Open()
+	a.Add("owner", 3000)
+	a.Loaded()
+	for _, isTakenOver := range []bool{true, false} {
+		a.SetTakenOver(isTakenOver)
+		if o := b.Usage().Owners[0]; (o.TakenOverBytes == 3000) != isTakenOver || o.ShareBytes != 6000+o.TakenOverBytes {
+			t.Errorf("taken over: %t; %+v", isTakenOver, o)
+		}
+	}
+}
+
+func TestTakeoverTakesNothingFromOtherPools(t *testing.T) {
+	groups := mempool.New(64 << 20).Account(mempool.Groups)
+	b := NewBudgetIn(groups, func() bool { return true })
+	loadedAccount(b).Add("owner", 4<<20)
+	before, other := groups.Held(), b.Open()
+	other.SetTakenOver(true)
+	other.Add("owner", 2<<20)
+	other.Loaded()
+	if groups.Held() != before {
+		t.Errorf("the pool held %d bytes, and holds %d after the takeover", before, groups.Held())
+	}
+}

@@ -101,7 +101,9 @@ func (w *Watch) checkBudget() []incident.Incident {
 	effect := incident.Count(len(affected), "principal is", "principals are") + " rejected"
 	if len(affected) == 0 {
 		headline = "A principal has nearly used up its share of the memory for groups and transactions"
-		affected = slices.DeleteFunc(slices.Clone(usage.Owners), func(o limit.Holding) bool { return !isNearlyFull(o.Bytes, o.ShareBytes) })
+		affected = slices.DeleteFunc(slices.Clone(usage.Owners), func(o limit.Holding) bool {
+			return !isNearlyFull(o.Bytes-o.TakenOverBytes, o.ShareBytes-o.TakenOverBytes)
+		})
 		effect = "New ones are rejected above that"
 	}
 	if len(affected) == 0 {
