@@ -193,21 +193,28 @@ func (c *core) noteWrite(w *write) *charge {
 	if len(w.records) == 0 {
 		return nil
 	}
-	// Every key begins with its version and the id of its group. The records of a write belong to one group.
-	key := protocol.NewReader(w.records[0].key)
-	version := key.Int16()
-	id := key.String(false)
+	id, isOfOffsets := w.subject()
 	ch := c.charges[string(id)]
 	if ch == nil {
 		ch = c.chargeOf(string(id))
 	}
-	switch version {
-	case keyOffsetCommit, keyZooKeeperOffset, keyKeptOffset, keyKeptZooKeeperOffset:
+	if isOfOffsets {
 		c.noteOffsets(ch.groupID, len(w.records))
-	default:
+	} else {
 		c.noteMembers(ch.groupID)
 	}
 	return ch
+}
+
+// subject returns the group of a write that has records, and whether they are offsets.
+func (w *write) subject() (groupID []byte, isOfOffsets bool) {
+	// Every key begins with its version and the id of its group. The records of a write belong to one group.
+	key := protocol.NewReader(w.records[0].key)
+	switch key.Int16() {
+	case keyOffsetCommit, keyZooKeeperOffset, keyKeptOffset, keyKeptZooKeeperOffset:
+		isOfOffsets = true
+	}
+	return key.String(false), isOfOffsets
 }
 
 // noteWritten is called before the outcome of a write is applied.

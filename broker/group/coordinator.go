@@ -55,10 +55,11 @@ type Coordinator struct {
 	*ledPartitions
 
 	// Constant after New.
-	cfg    Config
-	shares ShareStates
-	clock  *clock.Clock
-	start  time.Time // the zero point of the monotonic clock
+	cfg     Config
+	storage coordinator.Storage
+	shares  ShareStates
+	clock   *clock.Clock
+	start   time.Time // the zero point of the monotonic clock
 
 	deleted  deletedTopics
 	patterns patternMatchCache // matches the patterns in consumers' subscriptions against topic names
@@ -80,7 +81,7 @@ func New(opts Options) *Coordinator {
 	if opts.Shares == nil {
 		opts.Shares = noShareStates{}
 	}
-	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
+	c := &Coordinator{cfg: opts.Config.withDefaults(), storage: opts.Storage, shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
 	c.history, c.logger = newHistory(), opts.Logger
 	c.logLimiter.Every, c.logLimiter.Most = 10*time.Second, 64
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic,

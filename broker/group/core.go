@@ -45,6 +45,8 @@ type core struct {
 	// removed.
 	deletedShares []deletedShareGroup
 
+	oversized []OversizedGroup // oldest first; see oversized.go
+
 	// What the groups count in the broker's budget; see budget.go.
 	account     *limit.Account // may be nil
 	charges     map[string]*charge
@@ -201,6 +203,7 @@ func (c *core) step(now eventTime, event any) actions {
 			c.beforeLate = nil
 		}
 		c.noteWritten(e.write)
+		c.noteIfOversized(e.write, e.code)
 		e.write.finish(c, e.code)
 	case expireOffsetsEvent:
 		c.expireOffsets()

@@ -45,6 +45,7 @@ func (n *Node) newWatch() *health.Watch {
 		Certificates:     n.ownCertificates,
 		Positions:        n.groupPositions,
 		GivenUp:          parts.Shares.RecentlyGivenUp,
+		OversizedGroups:  parts.Groups.OversizedGroups,
 		DeadLetters:      parts.Shares.StalledDeadLetters,
 		UnstableMembers:  parts.Groups.UnstableMembers,
 		UnassignedTopics: n.unassignedTopics,

@@ -70,6 +70,7 @@ const (
 // The kinds of incidents of groups and transactions.
 const (
 	KindHanging     Kind = "hanging"
+	KindOversized   Kind = "oversized"
 	KindRebalances  Kind = "rebalances"
 	KindStuck       Kind = "stuck"
 	KindEmpty       Kind = "empty"
@@ -273,6 +274,9 @@ var table = []Row{
 	{Kind: KindHanging, Severity: Notice, IsOfApplication: true,
 		Meaning: "A transaction stays open, because its producer or its coordinator does not end it. Readers of committed records wait.",
 		Guide:   "guides/troubleshooting.md#a-transaction-hangs"},
+	{Kind: KindOversized, Severity: Notice, IsOfApplication: true,
+		Meaning: "In the last five minutes, the assignment of a group could not be stored, because it exceeds `message.max.bytes`.",
+		Guide:   "guides/troubleshooting.md#a-consumer-group-keeps-rebalancing"},
 	{Kind: KindRebalances, Severity: Notice, IsOfApplication: true,
 		Meaning: "A member keeps its group rebalancing.",
 		Guide:   "guides/troubleshooting.md#a-consumer-group-keeps-rebalancing"},

@@ -69,6 +69,8 @@ type Sources struct {
 	UnstableMembers func() []group.UnstableMember
 	// UnassignedTopics returns the topics that members of a group want, and do not get. It may be nil.
 	UnassignedTopics func() []group.UnassignedTopic
+	// OversizedGroups returns the groups whose assignment is too large for the log. It may be nil.
+	OversizedGroups func() []group.OversizedGroup
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
 	Services func() []incident.Incident
 	// Producers returns the use of the memory for producers. It may be nil, and any goroutine may call it.
@@ -194,6 +196,7 @@ func (w *Watch) Check(now func() time.Time) {
 		observed = slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadResponses()),
 			w.checkStalledGroups(now()), w.checkRebalances(), w.checkTransactions(now()))
 	}
+	observed = append(observed, w.checkOversizedGroups()...)
 	local := w.checkLocalState(now())
 	observed = append(observed, w.checkClients(now(), slices.Concat(local, observed))...)
 	checked := w.journal.update(now(), local, observed)
