@@ -106,6 +106,7 @@ type Conn struct {
 	loginSteps    int           // how often the present login has asked for a CPU slot; used by the reading goroutine alone
 	hasLoginBegun atomic.Bool   // the broker has sent a TLS message, or handled a SASL frame
 	isReading     atomic.Bool   // the reading goroutine is in a read of the socket
+	awaitsProof   atomic.Bool   // the reading goroutine waits for a proof that this broker still leads
 
 	credentials watchedCredentials
 

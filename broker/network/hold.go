@@ -15,6 +15,8 @@ func (r *Request) Hold(wait func(mayGoOn func() bool)) {
 	c.mu.Lock()
 	c.startWriterLocked()
 	c.mu.Unlock()
+	c.awaitsProof.Store(true)
+	defer c.awaitsProof.Store(false)
 	r.Await(func() {
 		if c.lastHold >= longHold {
 			c.readAhead()

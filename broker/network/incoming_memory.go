@@ -54,14 +54,16 @@ func (s *Server) closeStalledRequests() {
 	for id := range s.incoming {
 		waitsForClient := map[*Conn]bool{}
 		for _, c := range s.incoming[id].connections() {
-			waitsForClient[c] = c.isWaitingForClient()
+			// A wait for a proof counts too. It can last 25 s, in which requests for healthy partitions would get no memory. The close ends
+			// that wait before anything is appended, so the client's retry is no duplicate.
+			waitsForClient[c] = c.isWaitingForClient() || c.awaitsProof.Load()
 		}
 		for _, c := range s.incoming[id].sweep(waitsForClient) {
 			if c.isClosed() {
 				continue // its handler has yet to return
 			}
 			s.Metrics.SlowRequests.Add(1)
-			c.logger().Info("closing a connection: its client sends or reads slowly, and its request holds memory that other requests need",
+			c.logger().Info("closing a connection: its request holds memory that other requests need, and waits for its client or for a proof of leadership",
 				"principal", c.session.Load().Principal.String())
 			c.close()
 		}

@@ -75,3 +75,32 @@ func TestClientThatReadsNoResponsesLosesTheMemoryOfItsRequest(t *testing.T) {
 		}
 	})
 }
+
+// unprovenHandler is a Handler whose requests with the correlation id 1 wait for a proof that never comes.
+type unprovenHandler struct{ correlations }
+
+func (h unprovenHandler) Connect(*Conn) ConnHandler { return h }
+
+func (h unprovenHandler) Handle(r *Request) {
+	if r.CorrelationID == 1 {
+		r.Hold(func(mayGoOn func() bool) {
+			for end := time.Now().Add(5 * maxStall); mayGoOn() && time.Now().Before(end); {
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
+	h.correlations.Handle(r)
+}
+
+func TestRequestThatWaitsForAProofGivesUpItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSmallServer(t)
+		s.handler = unprovenHandler{}
+		attach(t, s, "unproven").Write(largeFrame(1, largestBytes-100))
+		other, began := attach(t, s, "other"), time.Now()
+		other.Write(largeFrame(2, largestBytes-100))
+		if _, err := io.ReadFull(other, make([]byte, 8)); err != nil || time.Since(began) > maxStall+2*time.Second {
+			t.Errorf("the other request has waited for %v: %v", time.Since(began), err)
+		}
+	})
+}
