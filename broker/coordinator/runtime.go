@@ -195,7 +195,10 @@ func (r *Runtime[M, W]) PartitionFor(key string) (partition int32, ok bool) {
 func (r *Runtime[M, W]) Partition(key string) (*Partition[M, W], protocol.ErrorCode) {
 	n, ok := r.PartitionFor(key)
 	if !ok {
-		return nil, protocol.ErrCoordinatorNotAvailable
+		// Another broker may have just created the topic, and named this broker as the coordinator before our metadata has the
+		// topic. Apache Kafka returns NOT_COORDINATOR then, and the client looks for the coordinator again. After
+		// COORDINATOR_NOT_AVAILABLE, sarama would give up its JoinGroup request.
+		return nil, protocol.ErrNotCoordinator
 	}
 	if p := r.ledPartition(n); p != nil {
 		return p, protocol.None

@@ -21,7 +21,7 @@ func TestWhileLoadingAndWithoutTopic(t *testing.T) {
 		storage := newMemoryStorage(0)
 		c := New(Options{Storage: storage})
 		defer c.Close()
-		wantCode(t, "no topic", commitCode(t, commit(t, c, 5, "g", "", -1, "orders", 1)), protocol.ErrCoordinatorNotAvailable)
+		wantCode(t, "no topic", commitCode(t, commit(t, c, 5, "g", "", -1, "orders", 1)), protocol.ErrNotCoordinator)
 		storage.count, storage.loadGate = 1, make(chan struct{})
 		wantCode(t, "not ours", commitCode(t, commit(t, c, 5, "g", "", -1, "orders", 1)), protocol.ErrNotCoordinator)
 		c.BecomeLeader(0, 3)

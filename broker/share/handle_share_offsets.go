@@ -37,7 +37,7 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 				continue
 			}
 			shared, _, code := h.groups.SharedPartitions(g.GroupID)
-			if code != protocol.None && code != protocol.ErrCoordinatorNotAvailable {
+			if code != protocol.None {
 				out.ErrorCode = int16(code)
 				continue
 			}
