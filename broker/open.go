@@ -345,9 +345,6 @@ func (b *Broker) replicationOptions() replication.Options {
 		ReadLeaderEpochs: func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error) {
 			return metadata.ReadLeaderEpochs(ctx, b.Metadata, partitions)
 		},
-		AllowsUncleanElection: func(topic string) bool {
-			return b.Config().TopicAllowsUncleanElection(b.Image().Config(metadata.TopicResource, topic))
-		},
 		// Apache Kafka's controllers respond for some seconds after they have lost their quorum.
 		IsStoreExact:        func() bool { return b.node.IsDirected() || b.Metadata.Supports(metadata.Demotions) == nil },
 		IsFenced:            b.node.IsFenced,

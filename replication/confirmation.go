@@ -69,13 +69,16 @@ type roundTrip struct {
 	length time.Duration
 }
 
-// witnesses returns the other replicas that the controller could elect by itself. Only a leader adds replicas to the ISR. But one that
-// has left an ISR below the minimum may be eligible (KIP-966), and the leader does not learn which are.
-func (l *leader) witnesses(hasEligibleReplicas, allowsUnclean bool) (brokers []int32) {
+// witnesses returns the other replicas that the controller could choose in a clean election. Only a leader adds replicas to the ISR. But
+// one that has left an ISR below the minimum may be eligible (KIP-966), and the leader does not learn which are.
+//
+// If the topic allows unclean elections, the controller can choose any replica. The others are still no witnesses, because the operator
+// has put availability first. Otherwise a broker that is down together with the controller would stop the last in-sync replica.
+func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
 	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
 	for i := range l.followers {
 		id := l.followers[i].broker
-		if allowsUnclean || mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {
+		if mayAllBeEligible || slices.Contains(l.isr, id) || slices.Contains(l.proposed, id) {
 			brokers = append(brokers, id)
 		}
 	}
@@ -88,13 +91,12 @@ func (p *Partition) witnesses() (brokers []int32, leaderEpoch int32, leads bool)
 		return nil, role.LeaderEpoch, role.Leader == p.brokerID
 	}
 	hasEligibleReplicas := p.manager.opts.HasEligibleReplicas()
-	allowsUnclean := p.manager.opts.AllowsUncleanElection(p.Topic)
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	if p.leader == nil {
 		return nil, 0, false
 	}
-	return p.leader.witnesses(hasEligibleReplicas, allowsUnclean), p.Role().LeaderEpoch, true
+	return p.leader.witnesses(hasEligibleReplicas), p.Role().LeaderEpoch, true
 }
 
 // BeginConfirmation begins to confirm those of the partitions that this broker leads. Entries may be nil, or repeated.

@@ -179,19 +179,18 @@ func TestStoreIsAskedAtOnceWhileAWitnessIsSilent(t *testing.T) {
 
 func TestWitnessesAreTheReplicasThatCouldBeElected(t *testing.T) {
 	for _, tt := range []struct {
-		isr, proposed              []int32
-		hasEligible, allowsUnclean bool
-		want                       []int32
+		isr, proposed []int32
+		hasEligible   bool
+		want          []int32
 	}{
 		{isr: []int32{1, 2}, hasEligible: true, want: []int32{2}},
 		{isr: []int32{1, 2}, proposed: []int32{1, 2, 3}, want: []int32{2, 3}},
 		{isr: []int32{1, 2, 3}, proposed: []int32{1, 2}, want: []int32{2, 3}},
 		{isr: []int32{1}, hasEligible: true, want: []int32{2, 3}},
 		{isr: []int32{1}},
-		{isr: []int32{1, 2}, allowsUnclean: true, want: []int32{2, 3}},
 	} {
 		l := leader{self: 1, isr: tt.isr, proposed: tt.proposed, minInSync: 2, followers: []follower{{broker: 2}, {broker: 3}}}
-		if got := l.witnesses(tt.hasEligible, tt.allowsUnclean); !slices.Equal(got, tt.want) {
+		if got := l.witnesses(tt.hasEligible); !slices.Equal(got, tt.want) {
 			t.Errorf("%+v: %v", tt, got)
 		}
 	}

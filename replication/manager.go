@@ -60,8 +60,6 @@ type Options struct {
 	ReadLeaderEpochs func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error)
 	// HasEligibleReplicas reports whether the controller elects eligible leader replicas (KIP-966). By default it does.
 	HasEligibleReplicas func() bool
-	// AllowsUncleanElection is unclean.leader.election.enable of a topic. By default it is off.
-	AllowsUncleanElection func(topic string) bool
 	// IsStoreExact reports whether ReadLeaderEpochs is as good a proof as all witnesses. By default it is not.
 	IsStoreExact func() bool
 	// IsFenced reports whether the cluster is known to go on without this broker. By default it does not.
@@ -131,9 +129,6 @@ func (o *Options) setDefaults() {
 	}
 	if o.HasEligibleReplicas == nil {
 		o.HasEligibleReplicas = func() bool { return true }
-	}
-	if o.AllowsUncleanElection == nil {
-		o.AllowsUncleanElection = func(string) bool { return false }
 	}
 	if o.IsStoreExact == nil {
 		o.IsStoreExact = func() bool { return false }

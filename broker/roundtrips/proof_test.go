@@ -131,6 +131,29 @@ func TestLastNodeWaitsAndKeepsItsRoles(t *testing.T) {
 	}
 }
 
+// The operator has chosen availability, so the leader must not wait for a replica that only an unclean election could choose.
+func TestLastInSyncReplicaServesATopicThatAllowsUncleanElections(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		creation := creationOf("orders", [][]int32{{1, 2}})
+		creation.Topics[0].Configs = []kmsg.CreateTopicsRequestTopicConfig{
+			{Name: "unclean.leader.election.enable", Value: new("true")}, {Name: "min.insync.replicas", Value: new("1")}}
+		c.dial(1).call(creation)
+		topic := func() *metadata.Topic { return c.nodes[1].Store().Image().Topic("orders") }
+		defer c.silence(2)()
+		for len(topic().Partitions[0].ISR) > 1 {
+			time.Sleep(time.Second)
+		}
+		time.Sleep(time.Second)
+		defer c.silence(3)()
+		time.Sleep(8 * time.Second) // the lease ends
+		for _, req := range []kmsg.Request{endOffsetsRequest(topic(), 1), fixture.ProduceOf("orders", 1, fixture.RecordsOf(t, 1))} {
+			if _, code, took := c.dial(1).try(req); code != protocol.None || took > time.Second {
+				t.Errorf("%s gets %v after %v", kmsg.NameForKey(req.Key()), code, took)
+			}
+		}
+	})
+}
+
 // The successor cannot learn whether the last record was committed, because it is below min.insync.replicas.
 func TestNewLeaderWithholdsAnUnknownEnd(t *testing.T) {
 	inCluster(t, func(c *cluster) {

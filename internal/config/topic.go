@@ -112,11 +112,6 @@ func (c *Config) TopicDurability(overrides map[string]string) log.Durability {
 	return durabilities[topicView{c, overrides}.text("barnabas.durable")]
 }
 
-// TopicAllowsUncleanElection is unclean.leader.election.enable of a topic.
-func (c *Config) TopicAllowsUncleanElection(overrides map[string]string) bool {
-	return topicView{c, overrides}.boolValue("unclean.leader.election.enable")
-}
-
 // TopicDownConversion is message.downconversion.enable of a topic.
 func (c *Config) TopicDownConversion(overrides map[string]string) bool {
 	return topicView{c, overrides}.boolValue("message.downconversion.enable")
