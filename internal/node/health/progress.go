@@ -48,12 +48,14 @@ func (w *Watch) checkSoleCopies() []incident.Incident {
 	if len(names) == 0 {
 		return nil
 	}
+	// The writes with acks=1 are why the partition stays, but they are not all that a forced move loses. Once the ISR has shrunk to
+	// this broker, it acknowledges acks=all alone too. Without that warning, an operator would give up records that count as safe.
 	return []incident.Incident{{Kind: incident.KindSoleCopy,
 		Headline: fmt.Sprintf("Broker %d is demoted, but keeps %s, because no follower has all records that it has acknowledged with acks=1",
 			w.NodeID, incident.Count(len(names), "partition", "partitions")),
 		Detail: "the first is " + slices.Min(names),
-		Advice: "repair the broker's fault, and nothing is lost. To force the move and give up those records, stop this broker, " +
-			"and follow the advice for partitions that then have no leader"}}
+		Advice: "repair the broker's fault, and nothing is lost. A forced move can lose all that was written to these partitions since " +
+			"the fault began, also with acks=all. To force it, stop this broker, and follow the advice for partitions that then have no leader"}}
 }
 
 // faultFinding describes the fault of a node. role is "Broker" or "Controller", and effect is empty or begins with a full stop.
