@@ -185,9 +185,11 @@ func (p *Partition) Replica(currentLeaderEpoch int32) (*log.Log, *Role, error) {
 }
 
 // isOutdated reports whether the role or the settings may be out of date; see Options.IsOutdated.
-func (p *Partition) isOutdated() bool {
-	isOutdated := p.manager.opts.IsOutdated
-	return isOutdated != nil && isOutdated(p.Topic)
+func (p *Partition) isOutdated() bool { return p.manager.IsOutdated(p.Topic) }
+
+// IsOutdated reports whether the roles or the settings of a topic's replicas may be out of date; see Options.IsOutdated.
+func (m *Manager) IsOutdated(topic string) bool {
+	return m.opts.IsOutdated != nil && m.opts.IsOutdated(topic)
 }
 
 func (r *Role) checkEpoch(currentLeaderEpoch int32) error {

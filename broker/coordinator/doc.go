@@ -14,7 +14,8 @@
 //  4. The machine is notified of the outcome of each write when the batch is replicated, or has failed, and only then it returns
 //     the responses that depend on the write.
 //  5. When another broker becomes the leader, all unfinished writes fail and all requests fail with
-//     NOT_COORDINATOR, so that clients look for the new coordinator.
+//     NOT_COORDINATOR, so that clients look for the new coordinator. New requests fail also while a hanging disk delays
+//     that change; see [Storage.HasMoved].
 //
 // Invariant: no request is served from loaded state until all of that state is replicated, and a machine is notified that a
 // write succeeded only after the write is replicated. The next coordinator may lack an unreplicated record and could then

@@ -79,6 +79,10 @@ type Storage interface {
 	// PartitionCount returns the number of partitions of the topic, 0 while it does not exist.
 	PartitionCount() int32
 
+	// HasMoved reports whether this broker has lost the leadership of a partition, although [Runtime.Resign] may not have been
+	// called. It is called for each request, and must not block.
+	HasMoved(partition int32) bool
+
 	// MaxBatchBytes returns the size of the largest batch that the partition currently accepts.
 	MaxBatchBytes(partition int32) int
 

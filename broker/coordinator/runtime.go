@@ -200,7 +200,9 @@ func (r *Runtime[M, W]) Partition(key string) (*Partition[M, W], protocol.ErrorC
 		// COORDINATOR_NOT_AVAILABLE, sarama would give up its JoinGroup request.
 		return nil, protocol.ErrNotCoordinator
 	}
-	if p := r.ledPartition(n); p != nil {
+	// While a disk hangs, the call of Resign waits behind it, so the storage is asked too. Otherwise the former coordinator
+	// would accept heartbeats and leave joins without a response, and its members would not look for the successor.
+	if p := r.ledPartition(n); p != nil && !r.opts.Storage.HasMoved(n) {
 		return p, protocol.None
 	}
 	return nil, protocol.ErrNotCoordinator

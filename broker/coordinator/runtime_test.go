@@ -33,6 +33,7 @@ type pendingAppend struct {
 	done    func(int64, error)
 }
 
+func (s *topic) HasMoved(int32) bool     { return false }
 func (s *topic) PartitionCount() int32   { return 1 }
 func (s *topic) MaxBatchBytes(int32) int { return 300 }
 

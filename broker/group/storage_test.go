@@ -26,6 +26,7 @@ func newMemoryStorage(count int32) *memoryStorage {
 	return &memoryStorage{count: count, partitions: make(map[int32][][]byte)}
 }
 
+func (m *memoryStorage) HasMoved(int32) bool   { return false }
 func (m *memoryStorage) PartitionCount() int32 { return m.count }
 
 func (m *memoryStorage) MaxBatchBytes(int32) int {

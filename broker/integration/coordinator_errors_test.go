@@ -1,12 +1,17 @@
 package integration
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -35,6 +40,26 @@ func coordinatorCodes(w *fixture.Wire, topicID [16]byte) map[string]protocol.Err
 func TestBrokerWithoutInternalTopicsIsNotCoordinator(t *testing.T) {
 	b := brokertest.Start(t)
 	for api, code := range coordinatorCodes(fixture.Dial(t, b), fixture.NewTopic(t, b, "orders")) {
+		if code != protocol.ErrNotCoordinator {
+			t.Errorf("%s: %v", api, code)
+		}
+	}
+}
+
+// A broker that has withdrawn, or that is fenced for its old metadata, does not get the change that makes its coordinators resign.
+func TestWithdrawnBrokerIsNotCoordinator(t *testing.T) {
+	b := brokertest.Start(t)
+	w, topicID := fixture.Dial(t, b), fixture.NewTopic(t, b, "orders")
+	shareKey := sharestate.Key{Group: "s", Topic: topicID}.String()
+	testkit.Eventually(t, "three coordinators", func() bool {
+		for kind, key := range []string{"g", "x", shareKey} {
+			w.Call(&kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: int8(kind), CoordinatorKeys: []string{key}})
+		}
+		codes := slices.Collect(maps.Values(coordinatorCodes(w, topicID)))
+		return !slices.Contains(codes, protocol.ErrNotCoordinator) && !slices.Contains(codes, protocol.ErrCoordinatorLoadInProgress)
+	})
+	inspect.Broker(b).IsWithdrawn.Store(true)
+	for api, code := range coordinatorCodes(w, topicID) {
 		if code != protocol.ErrNotCoordinator {
 			t.Errorf("%s: %v", api, code)
 		}

@@ -30,6 +30,7 @@ type memoryStorage struct {
 	appends int
 }
 
+func (s *memoryStorage) HasMoved(int32) bool     { return false }
 func (s *memoryStorage) PartitionCount() int32   { return 3 }
 func (s *memoryStorage) MaxBatchBytes(int32) int { return 1 << 20 }
 

@@ -34,6 +34,19 @@ func (s Storage) PartitionCount() int32 {
 	return int32(len(t.Partitions))
 }
 
+// HasMoved implements [coordinator.Storage].
+//
+// A change that a hanging disk holds up makes the whole topic outdated, but it may leave this partition here, for example
+// because no other replica is in sync. The coordinator then goes on. If it rejected heartbeats, FindCoordinator would send
+// the members back to it, and their sessions would end.
+func (s Storage) HasMoved(partition int32) bool {
+	if !s.Replicas.IsOutdated(s.Topic) {
+		return false
+	}
+	state := s.Image().Partition(protocol.TopicPartition{Topic: s.Topic, Partition: partition})
+	return s.IsStale() || state == nil || state.Leader != s.NodeID
+}
+
 // MaxBatchBytes returns the size of the largest batch that a partition currently accepts: the smaller of max.message.bytes
 // and segment.bytes. It returns 0 if Append would fail.
 func (s Storage) MaxBatchBytes(partition int32) int {

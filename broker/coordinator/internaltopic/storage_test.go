@@ -1,6 +1,7 @@
 package internaltopic
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 
@@ -48,6 +49,43 @@ func TestAppendGoesOnInTheNextLeaderEpoch(t *testing.T) {
 		isOutdated.Store(false)
 		if err := <-outcome; (err == nil) != (next == first+1) {
 			t.Errorf("the leader epoch has become %d after %d: %v", next, first, err)
+		}
+	}
+}
+
+// storeWithImage is a store that has only an image.
+type storeWithImage struct {
+	metadata.Store
+	image *metadata.Image
+}
+
+func (s storeWithImage) Image() *metadata.Image { return s.image }
+
+// A hanging disk holds up a change that leaves partition 0 here, moves partition 1, and leaves partition 2 without a leader.
+func TestHeldUpChangeMovesOnlyPartitionsWithAnotherLeader(t *testing.T) {
+	draft, id := metadata.NewDraft(metadata.EmptyImage()), protocol.UUID{1}
+	var partitions []*metadata.Partition
+	for _, leader := range []int32{1, 2, metadata.NoLeader} {
+		partitions = append(partitions, &metadata.Partition{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: leader})
+	}
+	if err := errors.Join(draft.Apply(&metadata.TopicRecord{Name: "state", ID: id}),
+		draft.Apply(&metadata.PartitionsRecord{TopicID: id, Partitions: partitions})); err != nil {
+		t.Fatal(err)
+	}
+	image, _ := draft.Finish(1)
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close(t.Context())
+	for _, isOutdated := range []bool{false, true} { // without such a change, the coordinator learns of its role before the image has it
+		replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, IsOutdated: func(string) bool { return isOutdated }})
+		defer replicas.Close()
+		s := Storage{Context: &request.Context{NodeID: 1, Replicas: replicas, Metadata: storeWithImage{image: image}}, Topic: "state"}
+		for partition, want := range []bool{false, isOutdated, isOutdated} {
+			if got := s.HasMoved(int32(partition)); got != want {
+				t.Errorf("outdated %v: partition %d has moved: %v", isOutdated, partition, got)
+			}
 		}
 	}
 }

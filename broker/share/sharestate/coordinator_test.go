@@ -28,6 +28,7 @@ type memory struct {
 	hold    chan error // if set, the outcome of each append comes from there
 }
 
+func (m *memory) HasMoved(int32) bool     { return false }
 func (m *memory) PartitionCount() int32   { return 1 }
 func (m *memory) MaxBatchBytes(int32) int { return 1 << 20 }
 
