@@ -21,12 +21,12 @@ import (
 
 // A leader redirects a consumer to the follower in its rack (KIP-392), and a follower that cannot serve it redirects it to the leader.
 //
-// Invariant: a connection is never redirected twice in a row for a partition, unless the second time is to a process that has registered
-// later. A client that comes back ignores redirections, cannot reach the other broker, or has been sent back. So the leader serves it,
-// and a follower returns an error.
+// Invariant: a connection is never redirected twice in a row for a partition, unless its offset has grown in between, or the second
+// time is to a process that has registered later. Any other client that comes back ignores redirections, cannot reach the other broker,
+// or has been sent back. So the leader serves it, and a follower returns an error.
 
 const (
-	// redirectPause is the least time between two redirections of a connection to the follower of a partition.
+	// redirectPause is the least time between two redirections to the follower of a partition, if the client has not read there.
 	redirectPause = 10 * time.Second
 	// If a client has waited for a follower in vain, the pause grows by a multiple of that wait, up to a limit.
 	vainWaitFactor = 10
@@ -34,7 +34,7 @@ const (
 	// redirectSlots bounds the memory of a connection. A partition that shares its slot may be redirected one pause later.
 	redirectSlots = 2048
 	// redirectionBytes is the memory of one slot that is in use.
-	redirectionBytes = 96
+	redirectionBytes = 112
 )
 
 var (
@@ -56,11 +56,18 @@ type redirection struct {
 	offset    int64 // at which the client was sent away; -1 once the pause has been extended
 	// brokerEpoch is that of the follower. It never falls, so partitions that share a slot cannot allow each other's redirections forever.
 	brokerEpoch int64
+	key         redirectKey // of the partition, which may share its slot with others
+	isServed    bool        // this broker has served that partition since
 }
 
-func (p *fetchPartition) redirectSlot() uint16 {
-	return uint16((maphash.String(redirectSeed, p.name) + uint64(p.key.partition)) % redirectSlots)
+// redirectKey is a hash of a partition.
+type redirectKey uint32
+
+func (p *fetchPartition) redirectKey() redirectKey {
+	return redirectKey(maphash.String(redirectSeed, p.name)) + redirectKey(p.key.partition)
 }
+
+func (k redirectKey) slot() uint16 { return uint16(k % redirectSlots) }
 
 // isPending reports whether the client has been redirected to the process with brokerEpoch, or to a later one.
 func (r *redirections) isPending(slot uint16, brokerEpoch int64) bool {
@@ -70,10 +77,20 @@ func (r *redirections) isPending(slot uint16, brokerEpoch int64) bool {
 	return ok && last.brokerEpoch >= brokerEpoch
 }
 
-func (r *redirections) noteSent(slot uint16, offset, brokerEpoch int64, now time.Time) {
+// hasReadElsewhere reports whether a client that fetches at offset has got records from another broker since its last redirection.
+// The key has to match, because the offset of another partition in the same slot says nothing about this one.
+func (r *redirections) hasReadElsewhere(key redirectKey, offset int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pending[slot] = redirection{pauseFrom: now, offset: offset, brokerEpoch: max(brokerEpoch, r.pending[slot].brokerEpoch)}
+	last, ok := r.pending[key.slot()]
+	return ok && last.key == key && !last.isServed && offset > last.offset
+}
+
+func (r *redirections) noteSent(key redirectKey, offset, brokerEpoch int64, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	slot := key.slot()
+	r.pending[slot] = redirection{pauseFrom: now, offset: offset, brokerEpoch: max(brokerEpoch, r.pending[slot].brokerEpoch), key: key}
 }
 
 // noteUnread extends the pause if the client has read nothing since its redirection, although there are records at its offset.
@@ -82,7 +99,7 @@ func (r *redirections) noteUnread(slot uint16, offset int64, now time.Time) {
 	defer r.mu.Unlock()
 	if last, ok := r.pending[slot]; ok && last.offset == offset {
 		extra := min(vainWaitFactor*now.Sub(last.pauseFrom), maxExtraPause)
-		r.pending[slot] = redirection{pauseFrom: now.Add(extra), offset: -1, brokerEpoch: last.brokerEpoch}
+		r.pending[slot] = redirection{pauseFrom: now.Add(extra), offset: -1, brokerEpoch: last.brokerEpoch, isServed: true}
 	}
 }
 
@@ -92,12 +109,18 @@ func (r *redirections) forget(slot uint16) {
 	delete(r.pending, slot)
 }
 
-// noteServed allows the next redirection, if the pause has ended.
-func (r *redirections) noteServed(slot uint16, now time.Time) {
+// noteServed records that this broker has served a partition itself. It allows the next redirection, if the pause has ended.
+func (r *redirections) noteServed(key redirectKey, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.pending[slot].pauseFrom) >= redirectPause {
-		delete(r.pending, slot)
+	last, ok := r.pending[key.slot()]
+	switch {
+	case !ok:
+	case now.Sub(last.pauseFrom) >= redirectPause:
+		delete(r.pending, key.slot())
+	case last.key == key:
+		last.isServed = true
+		r.pending[key.slot()] = last
 	}
 }
 
@@ -174,7 +197,11 @@ func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication
 		return false
 	}
 	res.followerEpoch = image.Broker(nearest).Epoch
-	res.hasComeBack = f.redirections().isPending(p.redirectSlot(), res.followerEpoch)
+	// Some clients follow a redirection, but soon ask the leader again: kafka-python does so after each response of its follower.
+	// Such a client is redirected again at once. If the leader served it for the rest of the pause, most of its records would
+	// cross zones.
+	key := p.redirectKey()
+	res.hasComeBack = f.redirections().isPending(key.slot(), res.followerEpoch) && !f.redirections().hasReadElsewhere(key, p.fetchOffset)
 	if res.hasComeBack || f.redirections().lacksMemory.Load() {
 		return false
 	}
@@ -205,7 +232,7 @@ func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *
 	if f.rack == "" { // the client may never have been redirected, and just have old metadata
 		return state.Leader, err
 	}
-	res.hasComeBack = f.redirections().isPending(p.redirectSlot(), metadata.UnknownEpoch)
+	res.hasComeBack = f.redirections().isPending(p.redirectKey().slot(), metadata.UnknownEpoch)
 	if res.hasComeBack {
 		return state.Leader, err
 	}
@@ -230,18 +257,20 @@ func (f *fetch) noteRedirections() {
 	for i := range f.results { // first, because another partition of the same slot would end the pause
 		res, p := &f.results[i], &f.partitions[i]
 		if res.hasComeBack && !res.isAtEnd {
-			f.redirections().noteUnread(p.redirectSlot(), p.fetchOffset, now)
+			f.redirections().noteUnread(p.redirectKey().slot(), p.fetchOffset, now)
 		}
 	}
 	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		switch {
 		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // a follower has no reason to pause
-			f.redirections().forget(p.redirectSlot())
-		case res.hasComeBack:
-			f.redirections().noteServed(p.redirectSlot(), now)
+			f.redirections().forget(p.redirectKey().slot())
 		case res.out.PreferredReadReplica >= 0:
-			f.redirections().noteSent(p.redirectSlot(), p.fetchOffset, res.followerEpoch, now)
+			f.redirections().noteSent(p.redirectKey(), p.fetchOffset, res.followerEpoch, now)
+		case res.hasComeBack, res.out.RecordsSize > 0 && f.c.Redirections.Load() != nil:
+			// The leader also serves a client while the follower lacks its offset. Those records raise the offset too, and must
+			// not look like a read from the follower.
+			f.redirections().noteServed(p.redirectKey(), now)
 		}
 	}
 }

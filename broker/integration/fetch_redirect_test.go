@@ -198,11 +198,31 @@ func TestLeaderKeepsAConsumerThatHasWaitedForTheFollowerInVain(t *testing.T) {
 		want   int32
 	}{
 		{0, 0, 2}, {30 * time.Second, 0, -1}, {0, 0, -1}, {4 * time.Minute, 0, -1}, {0, 1, -1}, {2 * time.Minute, 1, -1},
-		{0, 1, 2}, {30 * time.Second, 2, -1}, {0, 2, 2}, // the follower has served it
+		{0, 1, 2}, {30 * time.Second, 2, 2}, // the follower has served it
 	} {
 		b.Advance(step.after)
 		if got := firstPartition(w, consumerFetch(12, step.offset)); got.PreferredReadReplica != step.want || got.ErrorCode != 0 {
 			t.Fatalf("fetch %d is redirected to %d, want %d; error %d", i, got.PreferredReadReplica, step.want, got.ErrorCode)
+		}
+	}
+}
+
+// kafka-python 3 asks the leader again after each response of its follower, and @platformatic/kafka does so every five seconds.
+func TestLeaderRedirectsAConsumerThatHasReadFromItsFollower(t *testing.T) {
+	b, _ := startWithUnreachableFollower(t)
+	for name, steps := range map[string][]struct {
+		offset int64
+		want   int32
+	}{
+		"it has read from the follower": {{0, 2}, {1, 2}, {2, 2}, {3, 2}, {3, -1}},
+		"the leader has served it":      {{0, 2}, {0, -1}, {1, -1}, {2, -1}},
+		"it has gone back":              {{2, 2}, {1, -1}, {3, -1}},
+	} {
+		w := fixture.Dial(t, b)
+		for i, step := range steps {
+			if got := firstPartition(w, consumerFetch(12, step.offset)); got.PreferredReadReplica != step.want || got.ErrorCode != 0 {
+				t.Errorf("%s: fetch %d is redirected to %d, want %d; error %d", name, i, got.PreferredReadReplica, step.want, got.ErrorCode)
+			}
 		}
 	}
 }

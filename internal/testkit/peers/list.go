@@ -90,7 +90,7 @@ func All() []*Peer {
 	}
 }
 
-// LeaderReaders lists clients that ignore a redirection to a follower. Their adapters only consume.
+// LeaderReaders lists clients that ignore a redirection to a follower, at least without a rack of their own. Their adapters only consume.
 func LeaderReaders() []*Peer {
 	return []*Peer{
 		{Name: "aiokafka", open: python("aio_kafka.py", func(c *Cache) (string, error) {
