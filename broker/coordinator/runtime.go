@@ -211,9 +211,14 @@ func (r *Runtime[M, W]) PartitionFor(key string) (partition int32, ok bool) {
 func (r *Runtime[M, W]) Partition(key string) (*Partition[M, W], protocol.ErrorCode) {
 	n, ok := r.PartitionFor(key)
 	if !ok {
-		return nil, protocol.ErrCoordinatorNotAvailable
+		// Another broker may have just created the topic, and named this broker as the coordinator before our metadata has the
+		// topic. Apache Kafka returns NOT_COORDINATOR then, and the client looks for the coordinator again. After
+		// COORDINATOR_NOT_AVAILABLE, sarama would give up its JoinGroup request.
+		return nil, protocol.ErrNotCoordinator
 	}
-	if p := r.ledPartition(n); p != nil {
+	// While a disk hangs, the call of Resign waits behind it, so the storage is asked too. Otherwise the former coordinator
+	// would accept heartbeats and leave joins without a response, and its members would not look for the successor.
+	if p := r.ledPartition(n); p != nil && !r.opts.Storage.HasMoved(n) {
 		return p, protocol.None
 	}
 	return nil, protocol.ErrNotCoordinator
