@@ -92,7 +92,7 @@ func (c *client) Finished(r *network.Request, now time.Time) {
 // Close implements [network.ConnHandler].
 func (c *client) Close() {
 	c.produces.AwaitAppends()
-	c.Activity.Close()
+	c.Activity.Close(c.conn.IsClosedByClient())
 	c.h.telemetry.Forget(c.conn.ID())
 	c.Reading.Close()
 	c.h.shares.CloseConnection(c.conn.ID())

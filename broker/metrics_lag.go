@@ -52,6 +52,14 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 		}
 		write(&o, o.Offset)
 	}
+	w.Gauge("kafka_consumergroup_members", "Members of a group that has committed offsets, on the broker that coordinates the group.")
+	for g := range b.groups.MemberCounts() {
+		if w.Err() != nil {
+			return
+		}
+		labels = append(labels[:0], "consumergroup", g.Group)
+		w.Int(int64(g.Members), labels...)
+	}
 	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, "+
 		"or records that a share group has not finished, on the broker that coordinates the group. "+
 		"Missing while the leader or the share coordinator does not respond.")
@@ -68,7 +76,7 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	}
 	writeKnown(walk.inBatches(walk.positions, walk.readEnds, walk.addRecords), func(l *Lag) int64 { return l.Records })
 	w.Gauge("barnabas_consumergroup_lag_seconds", "Age of the first record that a group of any kind has not processed, on the broker that "+
-		"coordinates the group. 0 if no record is left. Missing if the age is not known.")
+		"coordinates the group. It is at most the time since the record arrived, if the leader knows that. 0 if no record is left. Missing if the age is not known.")
 	writeKnown(walk.inBatches(walk.positions, walk.addRecords, walk.addBacklogs), func(l *Lag) int64 { return l.Backlog.Seconds() })
 }
 

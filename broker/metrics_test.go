@@ -88,6 +88,7 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 		`barnabas_group_changes_total{consumergroup="watchers",reason="joined"} 1` + "\n",
 		`kafka_server_raftmetrics_current_state{current_state="leader"} 1` + "\n",
 		"kafka_server_raftmetrics_current_vote 1\n",
+		`kafka_consumergroup_members{consumergroup="watchers"} 1` + "\n",
 		`kafka_consumergroup_current_offset{consumergroup="watchers",partition="0",topic="seen"} 3` + "\n",
 		`kafka_consumergroup_lag{consumergroup="watchers",partition="0",topic="seen"} 0` + "\n",
 		`kafka_log_log_logendoffset{partition="0",topic="seen"} 3` + "\n",

@@ -204,6 +204,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if r.Header.HasProducerID() && !l.producersSeen.Load() {
 		l.producersSeen.Store(true)
 	}
+	l.noteArrivalLocked(r, w.cfg, w.nowMs)
 	if w.mustWriteAlone(r) || (w.gathered == 0 && w.at == w.count-1) {
 		if err := l.writeLocked(w.segment, w.cfg, r.Batches, r.LastOffset); err != nil {
 			producers.Discard()

@@ -119,6 +119,7 @@ type Log struct {
 	config   atomic.Pointer[Config]
 	segments atomic.Pointer[segmentList]
 	epochs   atomic.Pointer[LeaderEpochCache] // nil until needed
+	arrivals atomic.Pointer[arrivals]         // nil until needed
 
 	// endVersion is a sequence lock. It is odd while the log end offset and the active segment's size are being changed, so
 	// that readers can retry until they get a matching pair, see [Log.segmentsAndEnd].

@@ -164,7 +164,7 @@ func (f *flow) isConnected() bool {
 }
 
 // Close notes the end of the connection.
-func (c *Conn) Close() {
+func (c *Conn) Close(isByClient bool) {
 	c.isClosed.Store(true)
 	t, r := c.table, c.row.Load()
 	if r == nil {
@@ -173,7 +173,9 @@ func (c *Conn) Close() {
 	t.mu.Lock()
 	r.open--
 	t.mu.Unlock()
-	wasForOneRecord := c.produces >= 1 && c.produces <= 2 && t.interval.Load()-c.opened <= 1
+	// With acks=0, the broker closes the connection at each record that it rejects. Such a client connects again and again although
+	// it keeps one producer, so only its own closes count.
+	wasForOneRecord := isByClient && c.produces >= 1 && c.produces <= 2 && t.interval.Load()-c.opened <= 1
 	if wasForOneRecord && !c.identity.IsNode && !c.identity.IsRepresented {
 		t.noteShortConnection(c.identity.Name)
 	}

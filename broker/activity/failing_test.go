@@ -15,7 +15,7 @@ import (
 func (t *timedTable) fail(id string, code protocol.ErrorCode, name string) {
 	c := t.connect(id)
 	c.NoteFailure(Failure{API: "Produce", Code: code, Class: RowOf(code).Class, Resource: acl.Topic(name)}, t.now)
-	c.Close()
+	c.Close(true)
 }
 
 func TestErrorsThatPersistAreOneNotice(t *testing.T) {
@@ -99,7 +99,7 @@ func TestClientThatFallsSilentAfterAFatalErrorIsNamed(t *testing.T) {
 		conns[id] = table.connect(id)
 		conns[id].NoteFailure(Failure{API: api, Class: Occasional, Resource: acl.Group(id)}, table.now)
 	}
-	conns["gone"].Close()
+	conns["gone"].Close(true)
 	for range 6 {
 		write(conns["recovered"], 1)
 		table.pass(1)

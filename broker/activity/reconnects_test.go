@@ -16,17 +16,18 @@ func TestReconnectors(t *testing.T) {
 		hasManyIDs    bool
 		step          step
 	}{
-		{"a connection for each record, three brokers", 3, 75, false, func(t *timedTable, _ int) { write(t.connect("app"), 1).Close() }},
-		{"a producer for each record", 1, 75, true, func(t *timedTable, n int) { write(t.connect(fmt.Sprint("producer-", n)), 1).Close() }},
-		{"a frequent job", 5, never, false, func(t *timedTable, _ int) { write(t.connect("job"), 1).Close() }},
-		{"a tool that polls", 1, never, false, func(t *timedTable, _ int) { t.connect("barnabas").Close() }},
+		{"a connection for each record, three brokers", 3, 75, false, func(t *timedTable, _ int) { write(t.connect("app"), 1).Close(true) }},
+		{"a producer for each record", 1, 75, true, func(t *timedTable, n int) { write(t.connect(fmt.Sprint("producer-", n)), 1).Close(true) }},
+		{"the broker closes", 1, never, false, func(t *timedTable, _ int) { write(t.connect("app"), 1).Close(false) }},
+		{"a frequent job", 5, never, false, func(t *timedTable, _ int) { write(t.connect("job"), 1).Close(true) }},
+		{"a tool that polls", 1, never, false, func(t *timedTable, _ int) { t.connect("barnabas").Close(true) }},
 		{"200 jobs at once", 60, never, false, func(t *timedTable, _ int) {
 			for i := range 200 {
-				write(t.connect(fmt.Sprint("job-", i)), 1).Close()
-				write(t.connect("rdkafka"), 1).Close()
+				write(t.connect(fmt.Sprint("job-", i)), 1).Close(true)
+				write(t.connect("rdkafka"), 1).Close(true)
 			}
 		}},
-		{"30 jobs, each once a minute", 2, never, false, func(t *timedTable, n int) { write(t.connect(fmt.Sprint("job-", n%30)), 1).Close() }},
+		{"30 jobs, each once a minute", 2, never, false, func(t *timedTable, n int) { write(t.connect(fmt.Sprint("job-", n%30)), 1).Close(true) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			table := newTimedTable()

@@ -65,7 +65,7 @@ func TestRatesFollowTheTrafficAndRowsExpire(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { write(c, 1) }); n != 0 || table.flows.Load() != 1 {
 		t.Errorf("%v allocations for a request, and %d flows", n, table.flows.Load())
 	}
-	c.Close()
+	c.Close(true)
 	table.pass(keptIntervals + 1)
 	if left := len(table.rows) + len(table.origins) + len(table.principals) + int(table.flows.Load()); left != 0 {
 		t.Errorf("%d entries are left", left)
@@ -81,7 +81,7 @@ func TestChangingIDsNeitherEvictNorHide(t *testing.T) {
 			for round := range 3 {
 				for i := range ids {
 					if reconnects {
-						changing.Close()
+						changing.Close(true)
 						changing = table.Connect()
 					}
 					changing.Identify(named(fmt.Sprint("job-", round, "-", i)))
@@ -132,7 +132,7 @@ func TestMemoryIsBoundedWith100000ClientIDs(t *testing.T) {
 				}
 				table.NoteFailure(Failure{Client: c.identity.Name, Class: Mistake, Listener: "SSL", Reason: id + id}, host)
 			}
-			write(c, 1).Close()
+			write(c, 1).Close(true)
 		}
 		used := heap() - before
 		t.Logf("%d principals: %d rows, %d flows, %d bytes", principals, len(table.rows), table.flows.Load(), used)

@@ -56,6 +56,7 @@ func (f *Finder) findLocal(ctx context.Context, o adminapi.LogOffset) adminapi.B
 	b := f.search(ctx, plog, role.LeaderEpoch, o)
 	b.Fetches, b.Jobs, b.RenewedMs = seen.Fetches, seen.Jobs, seen.RenewedMs
 	b.LogStart, b.LogEnd, b.LeaderEpoch = start, plog.LastStableOffset(), role.LeaderEpoch
+	b.Expired = adminapi.Expired(plog.LastExpiredRun())
 	if time.Now().UnixMilli()-seen.Skip.AtMs < keepSkipMs {
 		b.Skip = seen.Skip
 	}
@@ -81,7 +82,9 @@ func (f *Finder) search(ctx context.Context, plog *log.Log, leaderEpoch int32, o
 	default:
 		return adminapi.Backlog{}
 	}
-	b := adminapi.Backlog{State: adminapi.BacklogReadable, Offset: next.Offset, AgeSeconds: ageSeconds(next.TimestampMs, now)}
+	arrivalMs := plog.ArrivalMs(next.Offset)
+	b := adminapi.Backlog{State: adminapi.BacklogReadable, Offset: next.Offset, AgeSeconds: ageSeconds(max(next.TimestampMs, arrivalMs), now),
+		IsLate: arrivalMs > next.TimestampMs}
 	if next.Offset >= stable {
 		b.State = adminapi.BacklogUnstable
 	}

@@ -74,6 +74,22 @@ func (c *Coordinator) ReadOffsets() iter.Seq[ReadOffset] {
 	})
 }
 
+// MemberCount is the number of members of a group.
+type MemberCount struct {
+	Group   string
+	Members int
+}
+
+// MemberCounts yields each group of this broker that has committed offsets.
+func (c *Coordinator) MemberCounts() iter.Seq[MemberCount] {
+	return walkGroups(c, func(all []MemberCount, g *group) []MemberCount {
+		if len(g.offsets) == 0 {
+			return all
+		}
+		return append(all, MemberCount{g.id, len(g.participants())})
+	})
+}
+
 // WithoutOffset returns the partition of the group with the offset -1.
 func (k ReaderKey) WithoutOffset() CommittedOffset {
 	return CommittedOffset{Group: k.Group, Topic: k.Topic, Partition: k.Partition, Offset: -1}

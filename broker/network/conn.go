@@ -133,6 +133,8 @@ type Conn struct {
 	frames       FrameHandler    // nil until Upgrade
 	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
 
+	isClosedByClient bool // set by the reading goroutine at its end
+
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
@@ -201,6 +203,10 @@ func (c *Conn) Session() *Session { return c.session.Load() }
 // goroutine.
 func (c *Conn) ClientID() string { return c.clientID }
 
+// IsClosedByClient reports whether the client has ended the connection before the broker decided to. Only [ConnHandler.Close] may
+// call it.
+func (c *Conn) IsClosedByClient() bool { return c.isClosedByClient }
+
 // Handler returns what [Handler.Connect] has returned for the connection.
 func (c *Conn) Handler() ConnHandler { return c.handler }
 
@@ -221,7 +227,9 @@ func (c *Conn) serve() {
 	if err == nil {
 		err = c.readLoop()
 	}
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, platform.ErrConnectionReset) {
+	hasClientGone := errors.Is(err, io.EOF) || errors.Is(err, platform.ErrConnectionReset)
+	c.isClosedByClient = hasClientGone && !c.ending.Load()
+	if !hasClientGone && !errors.Is(err, net.ErrClosed) {
 		var bad *badFrameError
 		if errors.As(err, &bad) {
 			c.reportBadFrame(bad)

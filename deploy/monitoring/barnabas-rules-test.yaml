@@ -129,6 +129,14 @@ tests:
       - {series: 'kafka_consumergroup_lag{job="barnabas",instance="a",consumergroup="billing",topic="orders"}', values: '0+1000x60'}
       - {series: 'kafka_consumergroup_lag{job="barnabas",instance="b",consumergroup="billing",topic="orders"}', values: '20000x60'}
       - {series: 'kafka_consumergroup_lag{job="kafka",instance="k",consumergroup="billing",topic="orders"}', values: '0+1000x60'}
+      - {series: 'kafka_consumergroup_current_offset{job="barnabas",instance="a",consumergroup="billing",topic="orders"}', values: '0+1x60'}
+      - {series: 'kafka_consumergroup_members{job="barnabas",instance="a",consumergroup="billing"}', values: '2x60'}
+      - {series: 'kafka_consumergroup_lag{job="barnabas",instance="a",consumergroup="database",topic="orders"}', values: '0+1000x60'}
+      - {series: 'kafka_consumergroup_current_offset{job="barnabas",instance="a",consumergroup="database",topic="orders"}', values: '7x60'}
+      - {series: 'kafka_consumergroup_members{job="barnabas",instance="a",consumergroup="database"}', values: '2x60'}
+      - {series: 'kafka_consumergroup_lag{job="barnabas",instance="a",consumergroup="dead",topic="orders"}', values: '0+1000x60'}
+      - {series: 'kafka_consumergroup_current_offset{job="barnabas",instance="a",consumergroup="dead",topic="orders"}', values: '7x60'}
+      - {series: 'kafka_consumergroup_members{job="barnabas",instance="a",consumergroup="dead"}', values: '0x60'}
     alert_rule_test:
       - {alertname: BarnabasConsumerLagGrows, eval_time: 4m}
       - alertname: BarnabasConsumerLagGrows
@@ -136,6 +144,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: barnabas, cluster_id: west, consumergroup: billing, topic: orders}
             exp_annotations: {summary: "Group billing is 50000 records behind on orders, and falls further behind."}
+          - exp_labels: {severity: warning, job: barnabas, cluster_id: west, consumergroup: dead, topic: orders}
+            exp_annotations: {summary: "Group dead is 50000 records behind on orders, and falls further behind."}
   - interval: 1m
     input_series:
       - *west

@@ -79,6 +79,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day."
+      # Members that commit nothing may keep their offsets elsewhere, so their lag says nothing. The broker reports those that are stuck.
       - alert: BarnabasConsumerLagGrows
         expr: |-
           sum by (job, cluster_id, consumergroup, topic) (
@@ -87,6 +88,13 @@ groups:
           and sum by (job, cluster_id, consumergroup, topic) (
             delta(kafka_consumergroup_lag[15m])
             * on (job, instance) group_left (cluster_id) barnabas_cluster_info) > 0
+          unless (
+            max by (job, cluster_id, consumergroup, topic) (
+              changes(kafka_consumergroup_current_offset[15m])
+              * on (job, instance) group_left (cluster_id) barnabas_cluster_info) == 0
+            and on (job, cluster_id, consumergroup) (
+              kafka_consumergroup_members
+              * on (job, instance) group_left (cluster_id) barnabas_cluster_info) > 0)
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -78,15 +78,18 @@ const (
 type Backlog struct {
 	State  BacklogState `json:"state"`
 	Offset int64        `json:"offset,omitempty"`
-	// AgeSeconds is at least 1, or 0 if the record's timestamp is missing or lies in the future.
+	// AgeSeconds is at least 1, or 0 if the record's timestamp is missing or lies in the future. If IsLate is set, the record has
+	// arrived later than its timestamp says, and the age counts from its arrival.
 	AgeSeconds int64 `json:"ageSeconds,omitempty"`
+	IsLate     bool  `json:"late,omitempty"`
 	// Retention deletes the record when one of these reaches 100: the used parts of retention.ms and retention.bytes.
 	TimePercent int8 `json:"timePercent,omitempty"`
 	SizePercent int8 `json:"sizePercent,omitempty"`
 	// These describe the partition: its log start offset, its last stable offset, and the epoch of the leader that reports them.
-	LogStart    int64 `json:"logStart,omitempty"`
-	LogEnd      int64 `json:"logEnd,omitempty"`
-	LeaderEpoch int32 `json:"leaderEpoch,omitempty"`
+	LogStart    int64   `json:"logStart,omitempty"`
+	LogEnd      int64   `json:"logEnd,omitempty"`
+	LeaderEpoch int32   `json:"leaderEpoch,omitempty"`
+	Expired     Expired `json:"expired,omitzero"`
 
 	// What the leader has seen of LogOffset.Reader or LogOffset.ShareGroup.
 	Fetches   Fetches `json:"fetches,omitzero"`
@@ -119,6 +122,13 @@ type Skip struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
 	AtMs int64 `json:"atMs"`
+}
+
+// Expired is the last range of offsets whose records were older than retention.ms when the leader appended them.
+type Expired struct {
+	From        int64 `json:"from"`
+	To          int64 `json:"to"`          // not included
+	TimestampMs int64 `json:"timestampMs"` // of one of the last records
 }
 
 // Jobs counts the records of a partition that a share group has in flight.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -78,17 +77,14 @@ func describeApplication(a incident.Application, now time.Time, columns int) str
 	return subject + fitInto(room-widthOf(subject), summary) + times
 }
 
-// describeStep returns the second line. A step with a command is never truncated: a part of a command would do something else, and
-// the words beside it say how far it reaches.
-func describeStep(i incident.Incident, columns int) string {
+// describeStep returns the second line. It is never truncated: the remedy may be at its end, and a part of a command would do
+// something else.
+func describeStep(i incident.Incident) string {
 	step, isCommand := i.NextStep()
-	switch {
-	case isCommand:
-		return "run: " + session.EscapeControls(step)
-	case slices.ContainsFunc(incident.SplitAtCode(step), func(part incident.TextPart) bool { return part.IsCode }):
-		return session.EscapeControls(step)
+	if isCommand {
+		step = "run: " + step
 	}
-	return fitInto(columns, session.EscapeControls(step))
+	return session.EscapeControls(step)
 }
 
 // writeApplications writes two lines for each application in trouble. The second has the next step.
@@ -101,6 +97,6 @@ func writeApplications(w io.Writer, applications []incident.Application, now tim
 		case 0:
 			fmt.Fprintf(w, "\n%s in trouble; -o json has the clients and all advice\n", incident.Count(inTrouble, "application is", "applications are"))
 		}
-		fmt.Fprintf(w, "  %s\n    %s\n", describeApplication(a, now, columns-2), describeStep(a.Notices[0], columns-4))
+		fmt.Fprintf(w, "  %s\n    %s\n", describeApplication(a, now, columns-2), describeStep(a.Notices[0]))
 	}
 }

@@ -67,6 +67,9 @@ func TestLagInSecondsComesFromEachLeader(t *testing.T) {
 	o.run(0, "group", "reset-offsets", "behind", "-t", "t", "--to-earliest", "--execute")
 	o.run(0, "group", "reset-offsets", "done", "-t", "t", "--to-offset", "1", "--execute")
 	o.run(0, "group", "reset-offsets", "queue", "--share", "-t", "t", "--to-earliest", "--execute")
+	// The records are old, but have only just arrived.
+	awaitLagText(t, lagMetrics(brokers...), `(barnabas_consumergroup_lag_seconds.consumergroup="behind".* \d{1,3}\n){3}`)
+	brokers[0].Advance(50 * time.Hour)
 	for group, seconds := range map[string]string{"behind": `180\d\d\d`, "queue": `180\d\d\d`, "done": "0"} {
 		awaitLagText(t, lagMetrics(brokers...), fmt.Sprintf(`(barnabas_consumergroup_lag_seconds.consumergroup="%s".* %s\n){3}`, group, seconds))
 	}
@@ -93,6 +96,7 @@ func TestLagInSecondsReadsNoObjectStore(t *testing.T) {
 	testkit.Eventually(t, "the deletion of the local records", func() bool {
 		return inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "tiered"}).LocalStartOffset() == 49
 	})
+	b.Restart() // it forgets when the records have arrived, so that their timestamps count
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "group", "reset-offsets", "g", "-t", "tiered", "-t", "sealed", "--to-offset", "1", "--execute")
 	awaitLagText(t, lagMetrics(b), `lag_seconds.*"tiered". 180\d\d\d$`, `lag_seconds.*"sealed". 180\d\d\d$`)
@@ -110,6 +114,7 @@ func TestLagInSecondsOfAShareGroupSkipsFinishedRecords(t *testing.T) {
 		records = append(records, brokertest.Record{Timestamp: time.Now().Add((hours - 51) * time.Hour)})
 	}
 	b.CreateTopics(brokertest.Topic{Name: "t", Partitions: 1, Records: records})
+	b.Restart() // it forgets when the records have arrived, so that their timestamps count
 	o := newOperator(t, []*brokertest.Broker{b})
 	o.run(0, "group", "reset-offsets", "queue", "--share", "-t", "t", "--to-earliest", "--execute")
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.ShareGroup("queue"), kgo.ConsumeTopics("t"))

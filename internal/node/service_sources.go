@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -47,7 +48,8 @@ func (n *Node) newWatch() *health.Watch {
 		GivenUp:          parts.Shares.RecentlyGivenUp,
 		DeadLetters:      parts.Shares.StalledDeadLetters,
 		UnstableMembers:  parts.Groups.UnstableMembers,
-		UnassignedTopics: n.unassignedTopics,
+		TopicSettings:    n.topicSettings,
+		ShareBackoff:     func(groupID string) time.Duration { return n.broker.GroupSettings(groupID).ShareRetryBackoff },
 		Services:         n.serviceIncidents,
 		FailingLogins:    n.failingLogins,
 		ZooKeeper:        n.zooKeeperHealth,
@@ -71,6 +73,10 @@ func (n *Node) issuerOutages() map[string]error {
 
 func (n *Node) minISR(topic string) int {
 	return n.broker.Config().TopicMinInsyncReplicas(n.store.Image().Config(metadata.TopicResource, topic))
+}
+
+func (n *Node) topicSettings(topic string) *log.Config {
+	return n.broker.Config().Topic(n.store.Image().Config(metadata.TopicResource, topic))
 }
 
 func (n *Node) internalFactors() map[string]int16 {
@@ -135,12 +141,6 @@ func (n *Node) groupPositions(yield func(health.Position) bool) {
 			return
 		}
 	}
-}
-
-// unassignedTopics implements [health.Sources].UnassignedTopics.
-func (n *Node) unassignedTopics() []group.UnassignedTopic {
-	image := n.broker.Image()
-	return n.broker.Parts().Groups.UnassignedTopics(func(topic string) bool { return image.Topic(topic) != nil })
 }
 
 // readersOf implements [stats.Options].Readers.

@@ -120,11 +120,12 @@ func (i Incident) Cause() (cause string, clients []string) {
 	return i.Detail, nil
 }
 
-// NextStep returns Step or its default. If that is only a command, it has no backticks, and isCommand is true.
+// NextStep returns Step, or else Advice. If that is only a command, it has no backticks, and isCommand is true. A command is never
+// taken out of a sentence, because most only show details, and the remedy is in the words around them.
 func (i Incident) NextStep() (step string, isCommand bool) {
 	step = cmp.Or(i.Step, i.Advice)
 	for _, part := range SplitAtCode(step) {
-		if part.IsCode && (i.Step == "" || i.Step == "`"+part.Text+"`") {
+		if part.IsCode && step == "`"+part.Text+"`" {
 			return part.Text, true
 		}
 	}

@@ -69,7 +69,8 @@ func TestNoticesOfAnApplicationAreOneRow(t *testing.T) {
 
 func TestNextStepTakesNoCommandFromAName(t *testing.T) {
 	for _, c := range []struct{ advice, step, want string }{
-		{"`a` shows it; `b` too", "", "a true"},
+		{"`a` shows it; `b` too", "", "`a` shows it; `b` too false"},
+		{"`a`", "", "a true"},
 		{"`a` shows it; `b` too", "`b`", "b true"},
 		{"stop client \"`rm x`\"", "", "stop client \"`rm x`\" false"},
 		{"`a`", "correct the client: \"`rm x`\"", "correct the client: \"`rm x`\" false"},

@@ -56,8 +56,8 @@ type Incident struct {
 	// in one line, so it begins with a verb, has about 50 characters, and has no error code or address:
 	// "is stuck in orders-0", "may not write to topic orders".
 	Summary string `json:"summary,omitempty"`
-	// Step is the next step in one line of about 100 characters, if possible a command in backticks. The code that finds an
-	// incident sets it only if the default is wrong: the first command of Advice, or else all of Advice.
+	// Step is the remedy in one line of about 100 characters: a sentence, or a command in backticks if that alone is the remedy.
+	// The code that finds an incident leaves it empty if Advice is short enough.
 	Step string `json:"step,omitempty"`
 	// Since is when the trouble began. The code that finds an incident sets it if it knows an earlier time than the present.
 	Since time.Time `json:"since,omitzero"`

@@ -69,21 +69,16 @@ const (
 
 // The kinds of incidents of groups and transactions.
 const (
-	KindHanging     Kind = "hanging"
-	KindRebalances  Kind = "rebalances"
-	KindStuck       Kind = "stuck"
-	KindEmpty       Kind = "empty"
-	KindLeft        Kind = "left"
-	KindUnassigned  Kind = "unassigned"
-	KindLatest      Kind = "latest"
-	KindPaused      Kind = "paused"
-	KindRereads     Kind = "rereads"
-	KindUncommitted Kind = "uncommitted"
-	KindSkipped     Kind = "skipped"
-	KindWindow      Kind = "window"
-	KindRetention   Kind = "retention"
-	KindGivenUp     Kind = "given-up"
-	KindDeadLetter  Kind = "letters"
+	KindHanging    Kind = "hanging"
+	KindRebalances Kind = "rebalances"
+	KindStuck      Kind = "stuck"
+	KindEmpty      Kind = "empty"
+	KindLag        Kind = "lag"
+	KindSkipped    Kind = "skipped"
+	KindWindow     Kind = "window"
+	KindRetention  Kind = "retention"
+	KindGivenUp    Kind = "given-up"
+	KindDeadLetter Kind = "letters"
 )
 
 // Severity says how urgent an incident is.
@@ -282,13 +277,11 @@ var table = []Row{
 	{Kind: KindEmpty, Severity: Notice, IsOfApplication: true,
 		Meaning: "A group read steadily, and has had no member for five minutes while records arrive. It does not look like a job.",
 		Guide:   "guides/troubleshooting.md#a-group-has-lost-its-consumers"},
-	{Kind: KindUnassigned, Severity: Notice, IsOfApplication: true,
-		Meaning: "Only some members of a group subscribe to a topic, and none has been assigned a partition of it for five minutes.",
-		Guide:   "guides/troubleshooting.md#a-consumer-gets-no-records"},
 	{Kind: KindWindow, Severity: Notice, IsOfApplication: true,
 		Meaning: "A partition delivers no new jobs to a share group, because too many wait for their backoff."},
 	{Kind: KindSkipped, Severity: Notice, IsOfApplication: true,
-		Meaning: "In the last hour, a group has committed beyond records that were deleted before it read them."},
+		Meaning: "In the last hour, a group has committed beyond records that were deleted before it read them.",
+		Guide:   "guides/troubleshooting.md#a-group-has-skipped-records"},
 	{Kind: KindRetention, Severity: Notice, IsOfApplication: true,
 		Meaning: "Retention will soon delete records that a group has not read.",
 		Guide:   "guides/troubleshooting.md#retention-will-soon-delete-unread-records"},
@@ -302,21 +295,9 @@ var table = []Row{
 	{Kind: KindLookups, Severity: Info, IsOfApplication: true,
 		Meaning: "A client keeps asking for the leaders of a topic, and sends nothing else. It is idle, or cannot reach an advertised address.",
 		Guide:   "reference/clients.md#a-client-that-does-not-arrive"},
-	{Kind: KindLeft, Severity: Info, IsOfApplication: true,
-		Meaning: "A group read steadily for less than a day, and its members have left in good order. A scheduled job does that on purpose.",
-		Guide:   "guides/troubleshooting.md#a-group-has-lost-its-consumers"},
-	{Kind: KindLatest, Severity: Info, IsOfApplication: true,
-		Meaning: "A group without a committed offset has started at the end of a partition three times, and has got no record.",
-		Guide:   "guides/troubleshooting.md#a-consumer-gets-no-records"},
-	{Kind: KindPaused, Severity: Info, IsOfApplication: true,
-		Meaning: "A consumer of a retry topic has not read on for five minutes although records are left. It may wait for its backoff.",
-		Guide:   "guides/troubleshooting.md#a-pause-that-may-be-intended"},
-	{Kind: KindRereads, Severity: Info, IsOfApplication: true,
-		Meaning: "A consumer reads a whole partition, or committed records, again and again. A job that reloads a table does that on purpose.",
-		Guide:   "guides/troubleshooting.md#a-pause-that-may-be-intended"},
-	{Kind: KindUncommitted, Severity: Info, IsOfApplication: true,
-		Meaning: "A consumer fetches records, but has committed nothing for 20 minutes. A cache does that on purpose.",
-		Guide:   "guides/troubleshooting.md#a-pause-that-may-be-intended"},
+	{Kind: KindLag, Severity: Info, IsOfApplication: true,
+		Meaning: "The lag of a group with members has grown at each commit for ten minutes, to more than five minutes of its work.",
+		Guide:   "guides/troubleshooting.md#consumer-lag-grows"},
 }
 
 // Table returns one row for each kind, in the order of display.

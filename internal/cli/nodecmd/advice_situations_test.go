@@ -266,7 +266,7 @@ func TestAdviceForUnknownSettings(t *testing.T) {
 	n.await("the end of broker 2", func() bool { return !n.server.Store().Image().IsAlive(2) })
 	n.stop()
 	startWatched(t, n)
-	uncompared := n.advice(incident.KindUncompared, n.passMinute).with("BROKER", "2")
+	uncompared := n.advice(incident.KindUncompared, n.passMinute)
 	uncompared.run("cluster remove", 0, "--execute")
 	uncompared.confirm("cluster remove")
 	uncompared.awaitEnd()

@@ -42,7 +42,7 @@ func TestEachApplicationHasItsOwnSeriesAndRow(t *testing.T) {
 	if got := n.noticeSeries(); got != "stuck group:crasher, stuck group:reloader" {
 		t.Errorf("the series are %s", got)
 	}
-	expectMatch(t, `2 applications are in trouble.*\n  group crasher .*\(since .*UTC, last seen now\)\n    run: barnabas .*\n  group reloader .*\n    run: .*\n\n`,
+	expectMatch(t, `2 applications are in trouble.*\n  group crasher .*\(since .*UTC, last seen now\)\n    repair .*\n  group reloader .*\n    repair .*\n\n`,
 		n.command(0, "cluster status"))
 	for path, want := range map[string]string{"/": "crasher reloader", "/topics/orders": "crasher reloader", "/group?id=crasher": "crasher", "/topics/jobs": ""} {
 		var rows []string

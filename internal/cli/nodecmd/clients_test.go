@@ -3,6 +3,8 @@ package nodecmd
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 func (n *watched) passInterval() { n.server.Broker().Clients.Advance(time.Now()) }
@@ -166,6 +169,39 @@ func TestClientThatReconnectsForEachRecordIsNamed(t *testing.T) {
 	})
 	expectMatch(t, `client "webhook" of "User:ANONYMOUS" at 127.0.0.1`, a.Text())
 	a.run("client list", 0, "webhook", "kgo")
+}
+
+// With acks=0, the broker closes the connection at each record that it rejects.
+func TestClientIsNotBlamedForConnectionsThatTheBrokerCloses(t *testing.T) {
+	t.Parallel()
+	n := newWatched(t)
+	startWatched(t, n)
+	n.command(0, "topic create jobs --config cleanup.policy=compact")
+	batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{}, protocol.Record{Value: []byte("no key")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("profiles")).AppendRequest(nil, &kmsg.ProduceRequest{Version: 7,
+		Topics: []kmsg.ProduceRequestTopic{{Topic: "jobs", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}}, 1)
+	for range 8 {
+		for range 5 {
+			conn, err := net.Dial("tcp", n.address())
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.Write(frame)
+			io.Copy(io.Discard, conn)
+			conn.Close()
+		}
+		n.passInterval()
+		n.check()
+	}
+	n.advice(incident.KindFailing)
+	for _, i := range n.watch.Open() {
+		if i.Kind == incident.KindReconnects {
+			t.Error(i.Text())
+		}
+	}
 }
 
 func TestProducersThatFenceEachOtherAreNamed(t *testing.T) {

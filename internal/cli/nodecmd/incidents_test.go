@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -45,6 +46,7 @@ type watched struct {
 	server  *node.Node
 	watch   *health.Watch
 	ahead   time.Duration // of the clock that the watch reads
+	clock   *clock.Clock  // of records and sessions; nil for the system's
 	disk    fillableDisk
 	memory  int64 // the limit in bytes; 0 for that of the process
 
@@ -106,7 +108,7 @@ func (n *watched) open(ctx context.Context) error {
 	}
 	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx,
-		node.Options{Config: c, Extensions: extensions.All{}, Loggers: registry,
+		node.Options{Config: c, Extensions: extensions.All{}, Loggers: registry, Clock: n.clock,
 			Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), Env: env.Env{FS: &n.disk}, MemoryBytes: n.memory, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Watch()

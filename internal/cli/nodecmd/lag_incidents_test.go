@@ -3,8 +3,10 @@ package nodecmd
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
@@ -30,6 +33,7 @@ func (n *watched) pass(d time.Duration) {
 // startWithOrders starts a node whose topic "orders" has two records of an age.
 func startWithOrders(t *testing.T, age time.Duration, options ...string) *watched {
 	n := newWatched(t, append(options, "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")...)
+	n.clock = new(clock.Clock)
 	startWatched(t, n)
 	producer := n.client(kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond))
 	for range 2 {
@@ -81,15 +85,119 @@ func TestShareGroupCanBeStuck(t *testing.T) {
 	n.says(`stuck: group "workers" stays at offset 0 of orders-0, with 2 records left. Client "worker-1"`, func() { n.pass(6 * time.Minute) })
 }
 
+// live is like pass, but the records grow older too. The members need longSession.
+func (n *watched) live(d time.Duration) {
+	for range d / (10 * time.Second) {
+		n.clock.Advance(10*time.Second, func() {})
+		n.pass(10 * time.Second)
+	}
+}
+
+var longSession = kgo.SessionTimeout(30 * time.Minute)
+
+func (n *watched) writeOrders(producer *kgo.Client, count int, timestamp time.Time) {
+	n.t.Helper()
+	var records []*kgo.Record
+	for range count {
+		records = append(records, &kgo.Record{Topic: "orders", Timestamp: timestamp})
+	}
+	if err := producer.ProduceSync(n.t.Context(), records...).FirstErr(); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// commitNext reads and commits so many records.
+func (n *watched) commitNext(c *kgo.Client, count int) {
+	n.t.Helper()
+	for count > 0 {
+		records := c.PollRecords(n.t.Context(), count).Records()
+		if err := c.CommitRecords(n.t.Context(), records...); err != nil {
+			n.t.Fatal(err)
+		}
+		count -= len(records)
+	}
+}
+
+// A backfill writes records that are six days old. One group is a record behind, one keeps its offsets elsewhere, and one is too slow.
 func TestAdviceForUnreadRecordsNearRetention(t *testing.T) {
 	t.Parallel()
-	n := startWithOrders(t, 6*24*time.Hour)
-	n.readOneOrder("billing")
-	n.pass(80 * time.Second)
-	n.says(`WARN Retention will soon delete unread records: group "billing" has not read offset 1 of orders-0, which has reached 85% of retention.ms`)
+	const age = 6 * 24 * time.Hour
+	n := startWithOrders(t, age)
+	producer := n.client()
+	follower, database, slow := n.readOneOrder("indexer", longSession), n.readOneOrder("database", longSession), n.readOneOrder("billing", longSession)
+	for range 12 {
+		n.writeOrders(producer, 4, time.Now().Add(-age))
+		n.commitNext(follower, 4)
+		n.commitNext(slow, 1)
+		database.PollFetches(t.Context())
+		n.live(20 * time.Second)
+	}
+	n.wantGroupNotices("billing retention")
+	expectMatch(t, `lag time [2-5]\ds `, n.command(0, "group describe indexer"))
+	expectMatch(t, `lag time [34]m`, n.command(0, "group describe billing"))
+	n.says(`WARN Retention will soon delete unread records: group "billing" has not committed offset \d+ of orders-0, which has reached 85% of retention.ms`)
+	n.command(0, "cluster status", "config set topic orders retention.ms=1209600000`; then repair or add consumers")
 	a := n.advice(incident.KindRetention, func() { n.ahead += 10 * time.Second })
-	a.with("=N", "=14d").run("config set topic", 0)
+	a.run("config set topic", 0)
 	a.awaitEnd()
+}
+
+// A restart stands for a move of both the coordinator and the leader. No broker then knows when the records have arrived.
+func TestGroupThatIsBehindIsStillAtRiskAfterARestart(t *testing.T) {
+	t.Parallel()
+	n := startWithOrders(t, 6*24*time.Hour)
+	n.writeOrders(n.client(), 10, time.Now().Add(-6*24*time.Hour))
+	n.stop()
+	startWatched(t, n)
+	slow := n.readOneOrder("billing")
+	for range 4 {
+		n.commitNext(slow, 1)
+		n.pass(20 * time.Second)
+	}
+	n.wantGroupNotices("billing retention")
+	n.command(0, "group describe billing", "lag time 6d")
+}
+
+func TestGroupThatFallsBehindIsNamed(t *testing.T) {
+	t.Parallel()
+	n := startWithOrders(t, 0)
+	producer := n.client()
+	slow, quick := n.readOneOrder("billing", longSession), n.readOneOrder("shipping", longSession)
+	for range 13 {
+		n.writeOrders(producer, 5, n.clock.Now())
+		n.commitNext(slow, 1)
+		n.commitNext(quick, 5)
+		n.live(time.Minute)
+	}
+	n.wantGroupNotices("billing lag")
+	n.command(0, "cluster status", "group billing falls ever further behind, most in orders-0", "add consumers")
+	a := n.advice(incident.KindLag)
+	a.run("group describe", 0, "orders")
+	n.commitNext(slow, 10)
+	n.live(time.Minute)
+	a.awaitEnd()
+}
+
+// The producer sends its timestamps in seconds, so retention deletes its records at once.
+func TestLossByWrongTimestampsIsSummedAndExplained(t *testing.T) {
+	t.Parallel()
+	n := startWithOrders(t, 0)
+	producer, inSeconds := n.client(), time.UnixMilli(time.Now().Unix())
+	n.readOneOrder("report").Close()
+	for run := range int64(2) {
+		n.writeOrders(producer, 101, inSeconds)
+		n.deleteOrdersBefore(102 + 101*run)
+		n.pass(10 * time.Second)
+		n.readOneOrder("report").Close()
+		n.pass(10 * time.Second)
+	}
+	a := n.advice(incident.KindSkipped)
+	expectMatch(t, `has not read 201 records of orders\..* older than retention.ms when they were written: .* 1970-01-`, a.Text())
+	n.command(0, "cluster status", "has skipped 201 records", "correct the producer's timestamps")
+	n.writeOrders(producer, 1, time.Now()) // retention would delete the rest while the advice runs
+	a.run("config set topic", 0)
+	n.writeOrders(producer, 1, inSeconds)
+	n.command(0, "consume orders --offset 205 --max 1 -o json", `"timestampType":"LogAppendTime"`)
 }
 
 func (n *watched) wantNoGroupNotice() {
@@ -160,7 +268,7 @@ func TestSinkIsNotStuck(t *testing.T) {
 		sink.PollFetches(t.Context())
 		n.pass(250 * time.Second)
 	}
-	n.says(`A consumer commits nothing: group "archiver" has not committed offset 1 of orders-0 for 20 minutes.* fetched up to offset 7`)
+	n.wantNoGroupNotice()
 	n.command(0, "group describe archiver", "fetched up to 7")
 	n.command(0, "group describe archiver", "User:ANONYMOUS  orders")
 }
@@ -190,10 +298,10 @@ func TestSkippedRecordsAreReported(t *testing.T) {
 	n.command(0, "produce orders a b c d")
 	n.deleteOrdersBefore(4)
 	n.command(0, "group describe weekly", "3 records deleted unread")
-	n.readOneOrder("weekly")
+	n.readOneOrder("weekly", kgo.ConsumeResetOffset(kgo.NewOffset().At(5)))
 	later := func() { n.ahead += 10 * time.Second }
 	n.advice(incident.KindSkipped, later).run("topic offsets", 0, "orders")
-	n.says(`group "weekly" has not read 3 records of orders-0. Its offset 1 was deleted, and it went on at offset 4`)
+	n.says(`group "weekly" has not read 4 records of orders. At its last skip in orders-0, its offset 1 was deleted, and it went on at offset 5`)
 	n.client(kgo.ShareGroup("queue"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond)).PollFetches(t.Context())
 	n.says(`group "queue" has not read 4 records`, later)
 }
@@ -230,6 +338,19 @@ func TestSkipIsNamedForAnyClientAndForItsGroupOnly(t *testing.T) {
 	n.wantGroupNotices("checks skipped", "late skipped")
 }
 
+// cuttableConn sends nothing more once it is cut off, like a process that was killed.
+type cuttableConn struct {
+	net.Conn
+	isCutOff *atomic.Bool
+}
+
+func (c cuttableConn) Write(b []byte) (int, error) {
+	if c.isCutOff.Load() {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(b)
+}
+
 func TestGroupThatLosesItsConsumersIsNamed(t *testing.T) {
 	t.Parallel()
 	n := startWithOrders(t, 0)
@@ -248,42 +369,28 @@ func TestGroupThatLosesItsConsumersIsNamed(t *testing.T) {
 			n.pass(20 * time.Second)
 		}
 	}
-	service, job := n.readOneOrder("billing"), n.readOneOrder("report")
-	pass(2*time.Minute, service, job)
+	var isCutOff atomic.Bool
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return cuttableConn{conn, &isCutOff}, err
+	}
+	service, job := n.readOneOrder("billing", kgo.Dialer(dial)), n.readOneOrder("report")
+	pass(11*time.Minute, service, job)
 	job.Close()
-	pass(9*time.Minute, service)
-	service.Close()
+	isCutOff.Store(true)
+	testkit.Eventually(t, "the end of the session", func() bool {
+		n.clock.Advance(time.Minute, func() {})
+		return strings.Contains(n.command(0, "group describe billing"), "0 members")
+	})
 	pass(4 * time.Minute)
 	n.wantNoGroupNotice()
 	pass(2 * time.Minute)
-	n.wantGroupNotices("billing left")
-	n.says(`INFO The consumers of a group have left: group "billing" read steadily, .* orders-0 has \d+ records left. Client "billing-1"`)
-	a := n.advice(incident.KindLeft, func() { n.ahead += 10 * time.Second })
+	n.wantGroupNotices("billing empty")
+	n.says(`WARN A group has lost its consumers: group "billing" read steadily, .* orders-0 has \d+ records left. Client "billing-1"`)
+	a := n.advice(incident.KindEmpty, func() { n.ahead += 10 * time.Second })
 	a.run("group describe", 0, "orders")
 	a.run("group delete", 0)
 	a.awaitEnd()
-}
-
-func TestJobThatAlwaysStartsAtTheEndIsNamed(t *testing.T) {
-	t.Parallel()
-	n := startWithOrders(t, 0)
-	producer := n.client(kgo.DefaultProduceTopic("orders"))
-	for run := range 3 {
-		n.wantNoGroupNotice()
-		if err := producer.ProduceSync(t.Context(), kgo.StringRecord("order")).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		job := n.client(kgo.ConsumerGroup("report"), kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
-			kgo.DisableAutoCommit(), kgo.FetchMaxWait(10*time.Millisecond))
-		testkit.Eventually(t, "a fetch at the end", func() bool {
-			isKnown := strings.Contains(n.command(0, "group list"), "report")
-			return isKnown && strings.Contains(n.command(0, "group describe report"), fmt.Sprint("fetched up to ", 3+run))
-		})
-		job.Close()
-		n.pass(time.Minute)
-	}
-	n.wantGroupNotices("report latest")
-	n.says(`INFO A consumer always starts at the end: group "report" .* 3 times, and has not read the 2 records in between`)
 }
 
 func TestOffsetBeyondTheEndIsShown(t *testing.T) {
@@ -319,7 +426,7 @@ func TestFullWindowIsReported(t *testing.T) {
 	n.command(0, "produce orders good")
 	n.pass(time.Minute)
 	n.command(0, "group describe jobs", "0 acquired, 2000 delayed; share.partition.max.record.locks is reached")
-	n.advice(incident.KindWindow).with("=N", "=1000").run("config set group", 0)
+	n.advice(incident.KindWindow).run("config set group", 0)
 }
 
 func TestActivityOfAGroupNeedsPermissions(t *testing.T) {

@@ -59,6 +59,7 @@ func TestMemberThatKeepsDroppingOutIsNamed(t *testing.T) {
 		n.says(`WARN A group keeps rebalancing: in group "` + protocol + `", client "slow" at 127.0.0.1 has dropped out and joined again 3 times`)
 		n.advice(incident.KindRebalances).run("group describe", 0, "slow", "joined again without a restart")
 		n.command(0, "group describe -o json "+protocol, `"reason": "returned"`)
+		n.command(0, "cluster status", "max.poll.interval.ms", "process fewer records at a time\n")
 		n.command(0, "cluster status --wait 1m -o json", "max.poll.interval.ms", `"healthy": true`)
 		if out := n.command(0, "group describe "+protocol); protocol == "classic" && !strings.Contains(out, `left: "no poll\n"`) {
 			t.Errorf("the client's reason is missing:\n%s", out)

@@ -68,9 +68,8 @@ func describeFailing(f activity.Failing, others []incident.Incident) incident.In
 	if f.Reason != "" && f.Advice == "" && (f.Listener != "" || strings.Contains(row.Advice, "as the reason says")) {
 		i.Step = fmt.Sprintf("correct the client: %q", f.Reason)
 	}
-	// What follows a command says how far it reaches, as for a prefix. No tool may show that command without it.
-	if len(f.Grants) > 0 && !strings.HasSuffix(f.Grants[0], "`") {
-		i.Step = f.Grants[0]
+	if len(f.Grants) > 0 {
+		i.Step = stepOfGrant(f.Grants[0])
 	}
 	i.Detail += " for"
 	for _, c := range f.Clients {
@@ -81,6 +80,16 @@ func describeFailing(f activity.Failing, others []incident.Incident) incident.In
 		i.Step = ""
 	}
 	return i
+}
+
+// stepOfGrant returns the first command of a suggested grant, which is the remedy. But words that follow a command say how far it
+// reaches, as for a prefix. No tool may show that command without them, so such a grant stays whole.
+func stepOfGrant(grant string) string {
+	parts := incident.SplitAtCode(grant)
+	if len(parts) > 1 && parts[len(parts)-1].Text == "" {
+		return "`" + parts[1].Text + "`"
+	}
+	return grant
 }
 
 // failsRequests reports whether an incident of the cluster can make the requests of correct clients fail.

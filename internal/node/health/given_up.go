@@ -50,7 +50,7 @@ func (w *Watch) checkDeadLetters() (found []incident.Incident) {
 			Headline: "Records of a share group wait for their dead letters",
 			Detail: fmt.Sprintf("group %.200q cannot write those of %s-%d to %.249q (%v). "+
 				"The partition's deliveries stop when share.partition.max.record.locks records wait", s.Group, s.Source.Topic, s.Source.Partition, s.Queue, s.Err),
-			Advice: "`barnabas topic describe " + nameInCommand(s.Queue, "TOPIC") + "` shows the leaders and in-sync replicas of the dead letter topic. " +
+			Advice: "make the dead letter topic writable; `barnabas topic describe " + nameInCommand(s.Queue, "TOPIC") + "` shows its replicas. " +
 				"To give the records up without dead letters, run `barnabas config delete group " + nameInCommand(s.Group, "GROUP") +
 				" errors.deadletterqueue.topic.name`"})
 	}

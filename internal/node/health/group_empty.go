@@ -15,13 +15,11 @@ import (
 const (
 	// A group follows its topics while it has members, and no record has waited for longer than followAge.
 	followAge = time.Minute
-	// It has read steadily if it has committed in steadyCommits samples, and has followed for steadyAfter. If its member has left
-	// in good order, as a job does, it must have followed for steadyAfterIfLeft.
-	steadyCommits     = 3
-	steadyAfter       = 3 * time.Minute
-	steadyAfterIfLeft = 10 * time.Minute
-	// longestJob is how long a scheduled job may follow its topics. A shorter run that ends in good order fires no alert.
-	longestJob = 24 * time.Hour
+	// It has read steadily if it has committed in steadyCommits samples, and has followed for steadyAfter. A scheduled job leaves
+	// its group in good order, and may follow its topics for hours. So after such an end, it must have followed for longestJob.
+	steadyCommits = 3
+	steadyAfter   = 3 * time.Minute
+	longestJob    = 24 * time.Hour
 	// emptyAfter is how long such a group may have no member while records arrive. A deployment takes less.
 	emptyAfter = 5 * time.Minute
 	// An absence ends a run, unless the group had followed for at least runRatio times as long.
@@ -35,7 +33,12 @@ type tally struct {
 	isSampled    bool
 	isIncomplete bool // a lag is not known
 	hasMembers   bool
-	isBehind     bool // in a topic that the members read
+
+	// These cover only the topics that the members read.
+	isBehind     bool
+	lagOfMembers int64
+	work         int64         // by how much the offsets have advanced since the last sample
+	ageAtCommit  time.Duration // like age, for the partitions in which they have
 }
 
 // presence follows the runs of a group, to tell a service that has died from a scheduled job. A service follows its topics for
@@ -44,6 +47,7 @@ type presence struct {
 	tally         // of the sample that is being taken
 	lastOffsets   int64
 	hasHadMembers bool // at the last sample
+	trend         trend
 
 	// These describe the current run, or else the last one.
 	away      time.Duration // before it
@@ -58,7 +62,7 @@ type presence struct {
 	hasArrived bool          // the lag has grown
 }
 
-func (p *presence) add(at *Position) {
+func (p *presence) add(at *Position, lastOffset int64) {
 	p.isSampled = true
 	p.offsets += max(0, at.Offset)
 	p.lag += max(0, at.Lag)
@@ -70,6 +74,11 @@ func (p *presence) add(at *Position) {
 	p.age = max(p.age, age)
 	if at.IsSubscribed {
 		p.hasMembers, p.isBehind = true, p.isBehind || age > followAge
+		p.lagOfMembers += max(0, at.Lag)
+	}
+	if at.IsSubscribed && lastOffset >= 0 && at.Offset > lastOffset {
+		p.work += at.Offset - lastOffset
+		p.ageAtCommit = max(p.ageAtCommit, time.Duration(at.Backlog.AgeSeconds)*time.Second)
 	}
 	if at.Reader.Members > 0 {
 		p.conn = at.Reader.Conn
@@ -91,6 +100,12 @@ func (p *presence) finish(step time.Duration) {
 			p.following = 0
 		}
 		p.advanceAbsence(step)
+	}
+	switch {
+	case p.hasMembers && !p.isIncomplete:
+		p.trend.advance(&p.tally, step)
+	case p.empty > trendStep: // a restart takes less
+		p.trend = trend{}
 	}
 	if p.hasMembers || !p.isIncomplete {
 		p.lastOffsets = p.offsets
@@ -125,16 +140,13 @@ func (p *presence) advanceAbsence(step time.Duration) {
 
 // isDeserted reports whether the group has read steadily, and now stays empty while records arrive.
 func (p *presence) isDeserted() bool {
-	needed := steadyAfterIfLeft
+	needed := longestJob
 	if p.conn.HasExpired() {
 		needed = steadyAfter
 	}
 	wasSteady := p.commits >= steadyCommits && p.following >= max(needed, p.away)
 	return wasSteady && p.hasArrived && p.empty >= emptyAfter && p.empty < forgetAfter
 }
-
-// mayBeJob reports whether the last run looks like that of a job. A service that closes its consumer after an error looks the same.
-func (p *presence) mayBeJob() bool { return !p.conn.HasExpired() && p.following < longestJob }
 
 // isThrowaway reports whether a group's id looks generated, such as console-consumer-4711, or one with a UUID or a pod's name. Each
 // instance of such an application takes a new group, and the old one stays empty on purpose.
@@ -147,10 +159,6 @@ func isThrowaway(groupID string) bool {
 
 func (g *groupProgress) describeEmpty(p *progress) incident.Incident {
 	group, name := g.groups[p.Group], nameInCommand(p.Group, "GROUP")
-	headline, advice := "A group has lost its consumers", "read"
-	if group.mayBeJob() {
-		headline, advice = "The consumers of a group have left", "nothing, if it is a job. Otherwise, read"
-	}
 	how := "left"
 	if group.conn.HasExpired() {
 		how = "stopped responding"
@@ -160,11 +168,12 @@ func (g *groupProgress) describeEmpty(p *progress) incident.Incident {
 		last = describeConsumer(group.conn.Client) + " was among its last members, and " + how
 	}
 	return incident.Incident{
-		Headline: headline,
+		Headline: "A group has lost its consumers",
 		Summary:  fmt.Sprintf("has no consumer, and records arrive in %s", p.Topic),
 		Detail: fmt.Sprintf("group %.200q read steadily, and has had no member for %s. %s-%d has %s left. %s",
 			p.Group, countMinutes(group.empty), p.Topic, p.Partition, incident.Count(int(p.Lag), "record", "records"), last),
 		Since: g.sampled.Add(-group.empty),
-		Advice: advice + fmt.Sprintf(" the application's log, and start it again; `barnabas group describe %s` shows the lag. "+
+		Step:  "read the application's log, and start it again",
+		Advice: fmt.Sprintf("read the application's log, and start it again; `barnabas group describe %s` shows the lag. "+
 			"If it has ended for good, `barnabas group delete %[1]s` ends this notice", name)}
 }

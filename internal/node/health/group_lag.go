@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/reading"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
@@ -56,35 +57,15 @@ func (w *Watch) sampleGroups(now time.Time) {
 	g := &w.readers.progress
 	g.observe(now, w.Positions)
 	waited, lag := func(p *progress) int64 { return int64(p.waited + p.absent + p.loop.span) }, func(p *progress) int64 { return p.Lag }
-	stuck := report(g.positions, incident.KindStuck, g.isStuck, waited, g.withWait(describeStuck))
+	stuck := report(g.positions, incident.KindStuck, g.isStuck, waited, g.describeStuck)
 	isNotStuck := func(p *progress) bool { return !incident.Contains(stuck, incident.KindStuck, hashKey(p.Group)) } // that says more
-	hasDied := func(p *progress) bool { return isNotStuck(p) && !g.groups[p.Group].mayBeJob() }
-	hasLeft := func(p *progress) bool { return isNotStuck(p) && g.groups[p.Group].mayBeJob() }
 	found := slices.Concat(stuck,
-		report(g.deserted, incident.KindEmpty, hasDied, lag, g.describeEmpty),
-		report(g.deserted, incident.KindLeft, hasLeft, lag, g.describeEmpty),
-		report(w.unassignedTopics(), incident.KindUnassigned, isNotStuck, waited, g.withWait(describeUnassigned)),
-		report(g.jumpers.repeating(now), incident.KindLatest, isNotStuck, lag, g.jumpers.describe),
-		report(g.positions, incident.KindPaused, g.isPaused, waited, g.withWait(describePause)),
-		report(g.positions, incident.KindRereads, (*progress).rereads, waited, g.withWait(describeRereading)),
-		report(g.positions, incident.KindUncommitted, g.commitsNothing, waited, g.withWait(describeUncommitted)),
-		report(g.positions, incident.KindWindow, func(p *progress) bool { return p.full >= fullAfter }, lag, describeFullWindow),
+		report(g.deserted, incident.KindEmpty, isNotStuck, lag, g.describeEmpty),
+		report(g.behind, incident.KindLag, isNotStuck, lag, g.describeLag),
+		report(g.positions, incident.KindWindow, func(p *progress) bool { return p.full >= fullAfter }, lag, w.describeFullWindow),
 		report(g.positions, incident.KindSkipped, func(p *progress) bool { return p.skipFor > 0 }, (*progress).skipped, g.describeSkip),
-		report(g.positions, incident.KindRetention, g.isAtRisk, func(p *progress) int64 { return int64(p.percent()) }, describeRisk))
+		report(g.positions, incident.KindRetention, g.isAtRisk, func(p *progress) int64 { return int64(p.risk()) }, w.describeRisk))
 	w.readers.found.Store(&found)
-}
-
-// withWait makes a notice begin when its group began to wait, and not minutes later when the rule applied.
-func (g *groupProgress) withWait(describe func(*progress) incident.Incident) func(*progress) incident.Incident {
-	return func(p *progress) incident.Incident {
-		i := describe(p)
-		i.Since = g.sampled.Add(-p.waited - p.absent)
-		if p.loop.isFailing() {
-			i.LastSeen = g.sampled.Add(-p.loop.since)
-			i.Since = i.LastSeen.Add(-p.loop.span)
-		}
-		return i
-	}
 }
 
 // compareAges puts the position first whose record has waited longer.
@@ -164,91 +145,103 @@ func (p *progress) observation() string {
 	return who + " has the partition and has neither committed nor fetched further for " + countMinutes(p.still)
 }
 
-func describeStuck(p *progress) incident.Incident {
-	left, suspect := "before its first commit", p.Backlog.Offset
+func (g *groupProgress) describeStuck(p *progress) incident.Incident {
+	// The notice begins when its group began to wait, and not minutes later when the rule applied.
+	i := incident.Incident{Headline: "A consumer is stuck", Summary: fmt.Sprintf("is stuck in %s-%d", p.Topic, p.Partition),
+		Since: g.sampled.Add(-p.waited - p.absent)}
+	left, suspect, remedy := "before its first commit", p.Backlog.Offset, "repair the consumer, or skip the record"
 	if p.Offset >= 0 {
 		left = "with " + incident.Count(int(max(1, p.Lag)), "record", "records") + " left"
 	}
-	if p.loop.isFailing() {
+	switch {
+	case p.loop.isFailing():
 		suspect = p.loop.offset
+		i.LastSeen = g.sampled.Add(-p.loop.since)
+		i.Since = i.LastSeen.Add(-p.loop.span)
+	case p.lingered > 0:
+		remedy = "repair the consumer, or raise max.poll.interval.ms if it is only slow"
+	case p.holder.Members == 0 && p.IsSubscribed:
+		remedy = "check the subscriptions and the assignor of the members"
 	}
-	return incident.Incident{
-		Headline: "A consumer is stuck",
-		Summary:  fmt.Sprintf("is stuck in %s-%d", p.Topic, p.Partition),
-		Detail:   fmt.Sprintf("group %.200q stays at offset %d of %s-%d, %s. %s", p.Group, p.Backlog.Offset, p.Topic, p.Partition, left, p.observation()),
-		Advice:   inspectAdvice(p, suspect)}
+	i.Detail = fmt.Sprintf("group %.200q stays at offset %d of %s-%d, %s. %s", p.Group, p.Backlog.Offset, p.Topic, p.Partition, left, p.observation())
+	i.Step = fmt.Sprintf("%s; `%s` shows the record", remedy,
+		commandLineForTopic("consume", p.Topic, fmt.Sprintf("-p %d --offset %d --max 1", p.Partition, suspect)))
+	i.Advice = i.Step + fmt.Sprintf(", and `barnabas group describe %s` the members", nameInCommand(p.Group, "GROUP"))
+	return i
 }
 
-// inspectAdvice returns the commands that show the members of a group, and the record at which it stays.
-func inspectAdvice(p *progress, offset int64) string {
-	return fmt.Sprintf("`barnabas group describe %s` shows the members; `%s` shows the first record that it may fail or block on",
-		nameInCommand(p.Group, "GROUP"), commandLineForTopic("consume", p.Topic, fmt.Sprintf("-p %d --offset %d --max 1", p.Partition, offset)))
-}
-
-func describePause(p *progress) incident.Incident {
-	return incident.Incident{
-		Headline: "A consumer pauses",
-		Summary:  fmt.Sprintf("does not read on in %s-%d", p.Topic, p.Partition),
-		Detail: fmt.Sprintf("group %.200q stays at offset %d of %s-%d. %s has the partition and has neither committed nor fetched further for %s",
-			p.Group, p.Backlog.Offset, p.Topic, p.Partition, describeConsumer(p.holder.Client), countMinutes(p.still)),
-		Advice: "nothing, if it waits on purpose, as for the backoff of a retry topic. Otherwise, " + inspectAdvice(p, p.Backlog.Offset)}
-}
-
-func describeRereading(p *progress) incident.Incident {
-	return incident.Incident{
-		Headline: "A consumer reads the same records again",
-		Summary:  fmt.Sprintf("reads %s-%d again and again", p.Topic, p.Partition),
-		Detail:   fmt.Sprintf("group %.200q reads %s-%d without a new commit. %s", p.Group, p.Topic, p.Partition, p.observation()),
-		Advice:   "nothing, if it reloads a table. Otherwise, " + inspectAdvice(p, p.loop.offset)}
-}
-
-func describeUncommitted(p *progress) incident.Incident {
-	fetches := fmt.Sprintf("has fetched up to offset %d", p.Backlog.Fetches.Next)
-	if p.Backlog.Fetches.IsHidden || !p.Backlog.Fetches.IsSeen {
-		fetches = "has the partition, and the leader does not see its fetches"
-	}
-	return incident.Incident{
-		Headline: "A consumer commits nothing",
-		Summary:  fmt.Sprintf("reads %s-%d without commits", p.Topic, p.Partition),
-		Detail: fmt.Sprintf("group %.200q has not committed offset %d of %s-%d for %s. %s %s",
-			p.Group, p.Backlog.Offset, p.Topic, p.Partition, countMinutes(p.waited), describeConsumer(p.holder.Client), fetches),
-		Advice: "nothing, if it needs no offsets, as a cache does. Otherwise, check that it processes and commits its records"}
-}
-
-func describeFullWindow(p *progress) incident.Incident {
+func (w *Watch) describeFullWindow(p *progress) incident.Incident {
 	jobs := p.Backlog.Jobs
 	return incident.Incident{
 		Headline: "A queue delivers no new jobs",
 		Summary:  fmt.Sprintf("gets no new jobs from %s-%d", p.Topic, p.Partition),
 		Detail: fmt.Sprintf("group %.200q has reached share.partition.max.record.locks in %s-%d, with %d jobs delayed by their backoff and %d acquired",
 			p.Group, p.Topic, p.Partition, jobs.Delayed, jobs.Acquired),
-		Advice: fmt.Sprintf("repair what makes the jobs fail; `barnabas config set group %s barnabas.share.retry.backoff.ms=N` "+
-			"with a lower value then retries them sooner", nameInCommand(p.Group, "GROUP"))}
+		Advice: fmt.Sprintf("repair what makes the jobs fail; `barnabas config set group %s barnabas.share.retry.backoff.ms=%d` "+
+			"then retries them sooner", nameInCommand(p.Group, "GROUP"), w.ShareBackoff(p.Group).Milliseconds()/2)}
 }
 
-func (p *progress) skipped() int64 { return p.skip.To - p.skip.From }
+func (p *progress) skipped() int64 { return p.lost.count }
 
+// describeSkip sums the skips of all partitions of the topic. p has the largest loss.
 func (g *groupProgress) describeSkip(p *progress) incident.Incident {
-	return incident.Incident{
+	var count int64
+	var left time.Duration
+	for key, other := range g.positions {
+		if key.Group == p.Group && key.Topic == p.Topic {
+			count += other.lost.count
+			left = max(left, other.skipFor)
+		}
+	}
+	last := p.lost.last
+	i := incident.Incident{
 		Headline: "A group has skipped records",
-		Summary:  fmt.Sprintf("has skipped %d records of %s-%d", p.skipped(), p.Topic, p.Partition),
-		LastSeen: g.sampled.Add(p.skipFor - keepSkip),
-		Detail: fmt.Sprintf("group %.200q has not read %d records of %s-%d. Its offset %d was deleted, and it went on at offset %d",
-			p.Group, p.skipped(), p.Topic, p.Partition, p.skip.From, p.skip.To),
-		Advice: fmt.Sprintf("`%s` shows which of them still exist; reset the group's offsets to read those. "+
-			"A longer retention and auto.offset.reset=earliest prevent this", commandLineForTopic("topic offsets", p.Topic))}
+		Summary:  fmt.Sprintf("has skipped %d records of %s", count, p.Topic),
+		LastSeen: g.sampled.Add(left - keepSkip),
+		Detail: fmt.Sprintf("group %.200q has not read %d records of %s. At its last skip in %[3]s-%d, its offset %d was deleted, and it went on at offset %d",
+			p.Group, count, p.Topic, p.Partition, last.From, last.To),
+		Advice: "raise the topic's retention.ms or retention.bytes, or let the group read sooner and faster"}
+	switch {
+	case p.lost.expired.To > 0:
+		blameTimestamps(&i, p.Topic, p.lost.expired)
+	case p.lost.isBeyondStart:
+		i.Advice = fmt.Sprintf("set auto.offset.reset=earliest, and reset the group's offsets to read the records that still exist; `%s` shows them",
+			commandLineForTopic("topic offsets", p.Topic))
+	}
+	return i
 }
 
-func describeRisk(p *progress) incident.Incident {
-	setting := "retention.ms"
-	if p.Backlog.SizePercent > p.Backlog.TimePercent {
-		setting = "retention.bytes"
+// blameTimestamps names records that were too old when they were written as the cause of a notice. No consumer is fast enough for
+// those, and if their timestamps are in seconds, no retention is long enough.
+func blameTimestamps(i *incident.Incident, topic string, e adminapi.Expired) {
+	i.Detail += fmt.Sprintf(". The records were older than retention.ms when they were written: one has the timestamp %d, which is %s",
+		e.TimestampMs, time.UnixMilli(e.TimestampMs).UTC().Format(time.RFC3339))
+	i.Advice = fmt.Sprintf("the records arrive older than retention.ms, so correct the producer's timestamps (in milliseconds), "+
+		"or replace them with `barnabas config set topic %s message.timestamp.type=LogAppendTime`. If they are right, raise retention.ms",
+		nameInCommand(topic, "TOPIC"))
+}
+
+func (w *Watch) describeRisk(p *progress) incident.Incident {
+	settings := w.TopicSettings(p.Topic)
+	setting, value := "retention.ms", settings.RetentionAge.Milliseconds()
+	isBySize := p.risk() == p.Backlog.SizePercent && p.risk() != p.Backlog.TimePercent
+	if isBySize {
+		setting, value = "retention.bytes", settings.RetentionSize
 	}
-	return incident.Incident{
+	// The limit may have been removed since the leader has responded. We must not suggest a low one then.
+	doubled := 2 * value
+	if value <= 0 {
+		doubled = -1
+	}
+	i := incident.Incident{
 		Headline: "Retention will soon delete unread records",
 		Summary:  fmt.Sprintf("will soon lose unread records of %s-%d", p.Topic, p.Partition),
-		Detail: fmt.Sprintf("group %.200q has not read offset %d of %s-%d, which has reached %d%% of %s",
-			p.Group, p.Backlog.Offset, p.Topic, p.Partition, p.percent(), setting),
-		Advice: fmt.Sprintf("`barnabas config set topic %s %s=N` with a higher value keeps the records; then repair or add consumers",
-			nameInCommand(p.Topic, "TOPIC"), setting)}
+		Detail: fmt.Sprintf("group %.200q has not committed offset %d of %s-%d, which has reached %d%% of %s",
+			p.Group, p.Backlog.Offset, p.Topic, p.Partition, p.risk(), setting),
+		Advice: fmt.Sprintf("keep the records longer with `barnabas config set topic %s %s=%d`; then repair or add consumers",
+			nameInCommand(p.Topic, "TOPIC"), setting, doubled)}
+	if e := p.Backlog.Expired; !isBySize && e.From <= p.Backlog.Offset && p.Backlog.Offset < e.To {
+		blameTimestamps(&i, p.Topic, e)
+	}
+	return i
 }

@@ -19,8 +19,6 @@ const (
 	minBlocked = 15 * time.Second
 	// forgetAfter is how long a group stays stuck after its blocked member has left.
 	forgetAfter = 24 * time.Hour
-	// uncommittedAfter is how long a consumer may fetch without a commit. Sinks commonly commit every 10 or 15 minutes.
-	uncommittedAfter = 20 * time.Minute
 	// fullAfter is how long delayed jobs may keep a queue from delivering others.
 	fullAfter = 30 * time.Second
 	// keepSkip is how long skipped records are reported.
@@ -77,14 +75,15 @@ type progress struct {
 	full time.Duration // how long delayed jobs have filled the window
 
 	skips   skipWatch
-	passed  adminapi.Skip // becomes the skip at the group's next commit; an application that keeps its offsets elsewhere sends none
-	skip    adminapi.Skip
-	skipFor time.Duration // how much longer it is reported
+	passed  loss // joins lost at the group's next commit; an application that keeps its offsets elsewhere sends none
+	lost    loss
+	skipFor time.Duration // how much longer lost is reported; each skip renews it
 
 	// These start anew when the risk ends.
 	lowestPercent int8
 	risky         time.Duration // the time since lowestPercent was reached
 	activeFor     time.Duration // how much longer a commit makes a group without members count as active
+	isAdvancing   bool          // the group has committed in the time of risky
 }
 
 // groupProgress judges groups by samples of their positions. It reads no clock. The zero value has seen nothing.
@@ -100,7 +99,7 @@ type groupProgress struct {
 
 	groups   map[string]*presence          // by id
 	deserted map[group.ReaderKey]*progress // for each group that isDeserted, the position whose record has waited longest
-	jumpers  jumpers
+	behind   map[group.ReaderKey]*progress // for each group that falls behind, the position with the largest lag
 }
 
 func (g *groupProgress) isDue(now time.Time) bool { return now.Sub(g.sampled) >= g.interval }
@@ -109,15 +108,12 @@ func (g *groupProgress) isDue(now time.Time) bool { return now.Sub(g.sampled) >=
 // read or commit then.
 func (g *groupProgress) observe(now time.Time, positions iter.Seq[Position]) {
 	s := sampling{groupProgress: g, step: min(now.Sub(g.sampled), 2*g.interval), before: g.positions,
-		renews: map[string]bool{}, readers: map[group.Reader]*group.Reader{}, oldest: map[string]*progress{}}
+		renews: map[string]bool{}, readers: map[group.Reader]*group.Reader{}, oldest: map[string]*progress{}, largest: map[string]*progress{}}
 	g.sampled, g.positions = now, map[group.ReaderKey]*progress{}
 	g.sample++
-	g.deserted = map[group.ReaderKey]*progress{}
+	g.deserted, g.behind = map[group.ReaderKey]*progress{}, map[group.ReaderKey]*progress{}
 	if len(g.groups) == 0 {
 		g.groups = map[string]*presence{}
-	}
-	if len(g.jumpers.byKey) == 0 {
-		g.jumpers = newJumpers()
 	}
 	if len(g.quiet) == 0 {
 		g.quiet, g.seed = map[uint64]quietProgress{}, maphash.MakeSeed()
@@ -139,7 +135,6 @@ func (g *groupProgress) observe(now time.Time, positions iter.Seq[Position]) {
 	s.addShareGroup(shared)
 	maps.DeleteFunc(g.quiet, func(_ uint64, q quietProgress) bool { return q.sample != g.sample })
 	s.finishGroups()
-	g.jumpers.expire(now)
 	g.interval = min(max(time.Duration(count)*time.Millisecond, minSampleInterval), maxSampleInterval)
 }
 
@@ -151,6 +146,7 @@ type sampling struct {
 	renews  map[string]bool                // the groups that have renewed a lock
 	readers map[group.Reader]*group.Reader // one copy of each
 	oldest  map[string]*progress           // of the groups that were deserted at the last sample
+	largest map[string]*progress           // of the groups that were falling behind at the last sample
 }
 
 // addShareGroup counts a renewal for the whole group, because a worker with a long job takes none from its other partitions.
@@ -165,14 +161,17 @@ func (s *sampling) addShareGroup(positions []Position) {
 	}
 }
 
-// addToGroup adds a position to the tally of its group.
-func (s *sampling) addToGroup(at *Position) {
+// addToGroup adds a position to the tally of its group. lastOffset is its offset at the last sample, or negative.
+func (s *sampling) addToGroup(at *Position, lastOffset int64) {
 	p := s.groups[at.Group]
 	if p == nil {
 		p = &presence{leastLag: -1}
 		s.groups[at.Group] = p
 	}
-	p.add(at)
+	p.add(at, lastOffset)
+	if other := s.largest[at.Group]; p.trend.isFallingBehind && at.IsSubscribed && (other == nil || at.Lag > other.Lag) {
+		s.largest[at.Group] = &progress{Position: *at}
+	}
 	mayHaveRecord := at.Lag > 0 && at.Backlog.State != adminapi.BacklogEmpty
 	if !mayHaveRecord || !p.isDeserted() {
 		return
@@ -189,6 +188,9 @@ func (s *sampling) finishGroups() {
 			continue
 		}
 		p.finish(s.step)
+		if largest := s.largest[id]; largest != nil && largest.Lag > 0 && p.trend.isFallingBehind {
+			s.behind[largest.ReaderKey] = largest
+		}
 		if oldest := s.oldest[id]; oldest != nil && p.isDeserted() && !isThrowaway(id) {
 			if p.conn != nil {
 				oldest.holder.Client = p.conn.Client
@@ -199,24 +201,24 @@ func (s *sampling) finishGroups() {
 }
 
 func (s *sampling) add(at *Position) {
-	s.addToGroup(at)
-	s.jumpers.observe(at, s.sampled)
 	hash := maphash.Comparable(s.seed, at.ReaderKey)
 	short, wasQuiet := s.quiet[hash]
 	isNearDeletion := at.percent() >= riskPercent || (at.Offset >= 0 && at.Offset < at.Backlog.LogStart)
 	stored, isOfInterest := s.before[at.ReaderKey], at.IsSubscribed || at.Reader.Key != 0 || isNearDeletion
 	var p progress
+	lastOffset := int64(-1)
 	switch {
 	case stored != nil:
-		p = *stored
+		p, lastOffset = *stored, stored.Offset
 		p.advance(at, s.step, s.renews[at.Group])
 	case wasQuiet:
-		p = short.expand(at.ReaderKey)
+		p, lastOffset = short.expand(at.ReaderKey), short.offset
 		p.advance(at, s.step, s.renews[at.Group])
 	case isOfInterest:
-		p = progress{Position: *at, wait: wait{holder: at.Reader}, lowestPercent: at.percent(), skips: newSkipWatch(at)}
+		p = progress{Position: *at, wait: wait{holder: at.Reader}, lowestPercent: at.risk(), skips: newSkipWatch(at)}
 		p.advanceSkip(at, 0)
 	}
+	s.addToGroup(at, lastOffset)
 	switch {
 	case !isOfInterest && p.waited+p.risky+p.skipFor <= 0:
 	case p.isQuiet():
@@ -238,6 +240,16 @@ func (p *Position) percent() int8 {
 		return 0
 	}
 	return max(p.Backlog.TimePercent, p.Backlog.SizePercent)
+}
+
+// risk is like percent, but ignores the timestamp of a record that has just arrived. A backfill writes records that have used most of
+// retention.ms already. Its consumer would otherwise be at risk all the time, even if it is only seconds behind.
+func (p *Position) risk() int8 {
+	hasJustArrived := p.Backlog.IsLate && p.Backlog.AgeSeconds < int64(followAge.Seconds())
+	if hasJustArrived && p.Offset >= 0 {
+		return p.Backlog.SizePercent
+	}
+	return p.percent()
 }
 
 func (p *progress) advance(at *Position, step time.Duration, renews bool) {
@@ -271,26 +283,6 @@ func (p *Position) isFullOfDelays() bool {
 	return jobs.IsFull && jobs.Delayed > jobs.Acquired && p.Lag > jobs.Delayed+jobs.Acquired
 }
 
-func (p *progress) advanceSkip(at *Position, step time.Duration) {
-	p.skipFor = max(0, p.skipFor-step)
-	if at.IsShared { // the leader has the group's state, and finds the skip itself
-		if skip := at.Backlog.Skip; skip.To-skip.From > 1 && skip != p.skip {
-			p.skip, p.skipFor = skip, keepSkip
-		}
-		return
-	}
-	if passed := p.skips.observe(at, p.Offset); passed.To > 0 {
-		p.passed = passed
-	}
-	if p.passed.To > 0 && at.Offset > p.passed.From {
-		p.passed.To = min(p.passed.To, at.Offset)
-		if p.passed.To-p.passed.From > 1 {
-			p.skip, p.skipFor = p.passed, keepSkip
-		}
-		p.passed = adminapi.Skip{}
-	}
-}
-
 func (p *progress) advanceWait(at *Position, step time.Duration, renews bool) {
 	fetches, jobs := at.Backlog.Fetches, at.Backlog.Jobs
 	isFetching := fetches.IsWaiting || (fetches.AdvancedMs != 0 && fetches.AdvancedMs != p.Backlog.Fetches.AdvancedMs)
@@ -316,9 +308,9 @@ func (p *progress) advanceWait(at *Position, step time.Duration, renews bool) {
 }
 
 func (p *progress) advanceRisk(at *Position, step time.Duration) {
-	isGaining := at.percent() < p.lowestPercent && p.risky < riskAfter // a warning stays until the risk is over
-	if min(at.percent(), p.percent()) < riskPercent || isGaining {
-		p.lowestPercent, p.risky, p.activeFor = at.percent(), 0, 0
+	isGaining := at.risk() < p.lowestPercent && p.risky < riskAfter // a warning stays until the risk is over
+	if min(at.risk(), p.risk()) < riskPercent || isGaining {
+		p.lowestPercent, p.risky, p.activeFor, p.isAdvancing = at.risk(), 0, 0, false
 		return
 	}
 	p.activeFor = max(0, p.activeFor-step)
@@ -327,8 +319,9 @@ func (p *progress) advanceRisk(at *Position, step time.Duration) {
 	}
 	if at.IsSubscribed || p.activeFor > 0 || p.waited >= minBlocked || p.loop.isFailing() {
 		p.risky += step
+		p.isAdvancing = p.isAdvancing || at.Offset > p.Offset
 	} else {
-		p.lowestPercent, p.risky = at.percent(), 0
+		p.lowestPercent, p.risky, p.isAdvancing = at.risk(), 0, false
 	}
 }
 
@@ -343,16 +336,16 @@ func (g *groupProgress) standsStill(p *progress) bool {
 
 // isStuck reports whether a consumer stands still in a way that no application intends.
 func (g *groupProgress) isStuck(p *progress) bool {
-	return g.standsStill(p) && !p.rereads() && !g.isPaused(p)
+	return g.standsStill(p) && !p.rereads() && !p.isPaused()
 }
 
-// isPaused reports whether a consumer keeps a partition of a retry topic without reading on, as it does during a backoff. A
-// consumer that blocks and stays in its group looks the same, so only the topic's name and the time tell them apart.
-func (g *groupProgress) isPaused(p *progress) bool {
+// isPaused reports whether a consumer that stands still may be waiting for the backoff of a retry topic. A consumer that blocks and
+// stays in its group looks the same, so only the topic's name and the time tell them apart.
+func (p *progress) isPaused() bool {
 	isUnassigned := p.IsSubscribed && p.holder.Members == 0
 	hasSignOfFailure := p.loop.isFailing() || p.lingered > 0 || isUnassigned
 	canPause := !p.IsShared // the locks of a share group expire
-	return g.standsStill(p) && !hasSignOfFailure && canPause && p.still < longestPause(p.Topic)
+	return !hasSignOfFailure && canPause && p.still < longestPause(p.Topic)
 }
 
 // rereads reports whether a consumer keeps reading a whole partition, or records that it has committed, as a job that reloads a
@@ -371,14 +364,12 @@ func (g *groupProgress) hasBlockedAndLeft(p *progress) bool {
 	return hasMissedPoll && p.lingered >= 2*g.interval && p.held+p.absent >= p.patience()
 }
 
-// commitsNothing reports whether a consumer works, but has not committed for a long time. Some applications commit their last
-// offset instead of the next one, so a single record does not count.
-func (g *groupProgress) commitsNothing(p *progress) bool {
-	isOverdue := !p.IsShared && p.waited >= max(uncommittedAfter, p.patience())
-	return isOverdue && p.hasConsumer() && p.Lag != 1 && !g.standsStill(p)
-}
-
-// isAtRisk reports whether retention will soon delete a record that an active group has not read.
+// isAtRisk reports whether retention will soon delete a record that an active group still needs.
 func (g *groupProgress) isAtRisk(p *progress) bool {
-	return p.risky >= riskAfter && (p.IsSubscribed || p.activeFor > 0 || g.standsStill(p))
+	// An application that keeps its offsets in a database may have committed once, long ago. It has fetched the record at that
+	// offset, and needs it no more. A fetch alone does not show that, because a library fetches far ahead of a slow application.
+	// But the commits of such an application advance.
+	hasFetched := p.Backlog.Fetches.Next > p.Backlog.Offset || p.Backlog.Fetches.IsHidden
+	needsRecord := (p.IsSubscribed || p.activeFor > 0) && (p.isAdvancing || !hasFetched)
+	return p.risky >= riskAfter && (needsRecord || g.standsStill(p))
 }

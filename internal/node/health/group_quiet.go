@@ -22,12 +22,12 @@ func (p *progress) isQuiet() bool {
 	if p.holder == (group.Reader{}) {
 		idle.absent = p.absent // it matters only after a consumer has left
 	}
-	hasSkip := p.skipFor > 0 || p.passed.To > 0
+	hasSkip := p.skipFor > 0 || p.passed.count > 0
 	return !p.IsShared && p.wait == idle && !hasSkip && p.full+p.risky+p.activeFor == 0
 }
 
 func (p *progress) shorten(reader *group.Reader, sample uint8) quietProgress {
-	return quietProgress{offset: p.Offset, advancedMs: p.Backlog.Fetches.AdvancedMs, reader: reader, percent: p.percent(), skips: p.skips,
+	return quietProgress{offset: p.Offset, advancedMs: p.Backlog.Fetches.AdvancedMs, reader: reader, percent: p.risk(), skips: p.skips,
 		lowestPercent: p.lowestPercent, isSubscribed: p.IsSubscribed, hasFetchedMore: p.Backlog.Fetches.Next > p.Offset, sample: sample}
 }
 

@@ -1,6 +1,78 @@
 package health
 
-import "github.com/barnabas-broker/barnabas/internal/adminapi"
+import (
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+)
+
+// loss sums up skips in one partition.
+type loss struct {
+	count int64         // of their records
+	first int64         // the offset at which the first skip begins
+	last  adminapi.Skip // the last skip
+	// isBeyondStart is true if the last skip has also passed over records that were not deleted.
+	isBeyondStart bool
+	// expired is zero unless most records of a skip were too old for retention.ms when they were written.
+	expired adminapi.Expired
+}
+
+// newLoss returns the loss by a skip that a sample has found.
+func newLoss(skip adminapi.Skip, b *adminapi.Backlog) loss {
+	l := loss{count: skip.To - skip.From, first: skip.From, last: skip, isBeyondStart: skip.To > b.LogStart}
+	// Retention deletes whole segments by their newest record, so a few old records among others cause no loss.
+	if overlap := min(skip.To, b.Expired.To) - max(skip.From, b.Expired.From); 2*overlap >= l.count {
+		l.expired = b.Expired
+	}
+	return l
+}
+
+func (l *loss) add(later loss) {
+	if l.count == 0 {
+		l.first = later.first
+	}
+	l.count += later.count
+	l.last, l.isBeyondStart = later.last, later.isBeyondStart
+	if later.expired.To > 0 {
+		l.expired = later.expired
+	}
+}
+
+func (p *progress) advanceSkip(at *Position, step time.Duration) {
+	p.skipFor = max(0, p.skipFor-step)
+	if p.skipFor == 0 {
+		p.lost = loss{}
+	}
+	if at.IsShared { // the leader has the group's state, and finds the skip itself
+		if skip := at.Backlog.Skip; skip != p.lost.last {
+			p.noteLoss(newLoss(skip, &at.Backlog))
+		}
+		return
+	}
+	if skip := p.skips.observe(at, p.Offset); skip.To > 0 {
+		// A slow consumer can be overtaken several times before it commits beyond the first gap. But one that restarts without
+		// a commit passes the same offsets again, and they must count once.
+		if skip.From < p.passed.last.To {
+			p.passed = loss{}
+		}
+		p.passed.add(newLoss(skip, &at.Backlog))
+	}
+	if p.passed.count > 0 && at.Offset > p.passed.first {
+		if last := &p.passed.last; last.From < at.Offset && at.Offset < last.To { // the group has been reset into the gap
+			p.passed.count -= last.To - at.Offset
+			last.To = at.Offset
+		}
+		p.noteLoss(p.passed)
+		p.passed = loss{}
+	}
+}
+
+func (p *progress) noteLoss(l loss) {
+	if l.count > 1 { // a single offset is often a marker
+		p.lost.add(l)
+		p.skipFor = keepSkip
+	}
+}
 
 // skipWatch finds records that were deleted before a group had read them. A skip is a fact about the group's offsets: its offset
 // was below the log start offset, and it has then committed a later one.

@@ -13,7 +13,7 @@ import (
 func stuckAt(groupID, topic string) incident.Incident {
 	var p progress
 	p.Group, p.Topic = groupID, topic
-	return describeStuck(&p)
+	return new(groupProgress).describeStuck(&p)
 }
 
 func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {

@@ -32,7 +32,8 @@ func (w *Watch) checkRebalances() (found []incident.Incident) {
 			Headline: "A group keeps rebalancing",
 			Detail: fmt.Sprintf("in group %.200q, client %q at %s has %s %d times since %s, last as member %q (%s)",
 				m.Group, m.Last.ClientID, strings.TrimPrefix(m.Last.Host, "/"), what, m.Count, m.Since.UTC().Format(time.RFC3339), m.Last.MemberID, last),
-			Advice:  "`barnabas group describe " + nameInCommand(m.Group, "GROUP") + "` lists the changes; " + remedy,
+			Advice:  remedy + "; `barnabas group describe " + nameInCommand(m.Group, "GROUP") + "` lists the changes",
+			Step:    remedy,
 			Summary: "keeps rebalancing because of client " + incident.QuoteUnlessPlain(m.Last.ClientID), Since: m.Since, LastSeen: m.Last.Time})
 	}
 	return found
@@ -53,5 +54,5 @@ func explainInstability(m group.UnstableMember) (what, remedy string) {
 	if m.RebalanceTimeout > 0 {
 		setting += fmt.Sprintf(" (%d)", m.RebalanceTimeout.Milliseconds())
 	}
-	return dropsOut, "the member probably needs more than " + setting + " between two polls: raise that, or process fewer records at a time"
+	return dropsOut, "the member probably exceeds " + setting + ": raise that, or process fewer records at a time"
 }

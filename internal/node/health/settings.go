@@ -35,8 +35,8 @@ func (w *Watch) checkSettingsDrift() (found []incident.Incident) {
 		Headline: "Settings cannot be compared",
 		Detail: fmt.Sprintf("broker %d does not know those of brokers %v (broker %d: %s)",
 			w.NodeID, ids, ids[0], incident.Reason(r.Unheard[ids[0]])),
-		Advice: "start these brokers, or remove one that is lost for good with `barnabas cluster remove BROKER`; " +
-			"with ACLs, the brokers' user needs DescribeConfigs on the cluster"}
+		Advice: fmt.Sprintf("start these brokers; with ACLs, the brokers' user needs DescribeConfigs on the cluster. "+
+			"Only if broker %d is lost for good: `barnabas cluster remove %[1]d`", ids[0])}
 	if r.Waiting {
 		f.Detail += ". Until it does, it deletes nothing by the retention in its own file, and its disks can fill"
 	}

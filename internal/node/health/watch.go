@@ -67,8 +67,10 @@ type Sources struct {
 	DeadLetters func() []share.StalledDeadLetters
 	// UnstableMembers returns the members that keep their groups rebalancing. It may be nil.
 	UnstableMembers func() []group.UnstableMember
-	// UnassignedTopics returns the topics that members of a group want, and do not get. It may be nil.
-	UnassignedTopics func() []group.UnassignedTopic
+	// TopicSettings and ShareBackoff return the present values, from which a notice about a position derives those that it
+	// suggests. Any goroutine may call them.
+	TopicSettings func(topic string) *log.Config
+	ShareBackoff  func(groupID string) time.Duration
 	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
 	Services func() []incident.Incident
 	// Producers returns the use of the memory for producers. It may be nil, and any goroutine may call it.

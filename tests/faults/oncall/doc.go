@@ -7,5 +7,7 @@
 //	ROLE CLIENT-ID TOPIC GROUP PROTOCOL   starts a client on a thread of its own; GROUP is also its transactional id
 //	stop CLIENT-ID                        closes a client in good order
 //
+// For librdkafka, settings of the form KEY=VALUE may follow the protocol.
+//
 // The process exits if a client gets an error that its role does not expect. The brokers' timeouts and thresholds are the defaults.
 package oncall

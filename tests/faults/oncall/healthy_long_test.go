@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +23,7 @@ import (
 var (
 	duration = flag.Duration("d", time.Hour, "how long TestHealthyLoadRaisesNoIncident runs")
 	services = flag.Int("services", 10, "how many services with ten clients each library has in that test; at least 3")
+	unusual  = flag.Duration("unusual", 0, "how long TestUnusualApplicationsGetNoRow runs")
 )
 
 // In each round of five minutes, groups restart their members one after the other. A member comes back with the same client id.
@@ -33,6 +33,7 @@ func TestHealthyLoadRaisesNoIncident(t *testing.T) {
 	w := &observer{scene: s, reported: map[string]bool{}}
 	pipelines := s.startPipelines()
 	s.startIrregularReaders()
+	s.startUnusualApplications()
 	connect := s.startConnect()
 	groups, committed := []string{connect, s.startSpring()}, map[string]int64{}
 	for _, v := range pipelines {
@@ -91,6 +92,49 @@ func (s *scene) startIrregularReaders() {
 	}
 	for _, role := range []string{"delay", "job"} {
 		python.send("export", healthy+"exporter-"+role, topic, healthy+role, "-")
+	}
+}
+
+// TestUnusualApplicationsGetNoRow runs these applications of the hour alone, which needs no Java.
+func TestUnusualApplicationsGetNoRow(t *testing.T) {
+	if *unusual == 0 {
+		t.Skip("TestHealthyLoadRaisesNoIncident has them too; -unusual runs them alone")
+	}
+	s := startBrokers(t, configure)
+	s.startPython()
+	s.startUnusualApplications()
+	w := &observer{scene: s, reported: map[string]bool{}}
+	w.watch(*unusual)
+	t.Log(s.run("group list"))
+}
+
+// startUnusualApplications starts healthy applications that a rule could take for broken ones. testdata/applications.py describes
+// their roles.
+func (s *scene) startUnusualApplications() {
+	python := s.libraries[len(s.libraries)-1]
+	shortRetention := map[string]string{"retention.ms": "300000", "segment.ms": "60000"}
+	for _, a := range []struct {
+		name, writer string
+		readers      []string
+		config       map[string]string
+	}{
+		{"history", "backfill", []string{"consume"}, nil},
+		{"ledger", "produce", []string{"database"}, shortRetention},
+		{"scaled", "produce", []string{"scaled"}, nil},
+		{"ticker", "produce", []string{"hosts"}, nil},
+		{"standby", "produce", []string{"consume", "consume", "consume"}, nil},
+		{"quarterly", "backfill", []string{"quarterly"}, nil},
+		{"calls", "call", []string{"probe"}, nil},
+		{"aborted", "abort", []string{"consume"}, nil},
+		{"renders", "rare", []string{"long"}, nil},
+		{"purged", "produce", []string{"purge"}, nil},
+	} {
+		topic := healthy + a.name
+		s.must(s.CreateTopic(topic, 1, a.config))
+		python.send(a.writer, topic+"-writer", topic, topic, "-")
+		for i, role := range a.readers {
+			python.send(role, fmt.Sprint(topic, "-reader-", i), topic, topic, "classic")
+		}
 	}
 }
 
@@ -182,18 +226,14 @@ func (w *observer) watch(d time.Duration) {
 		}
 		for _, line := range w.loggedIncidents() {
 			w.judge(line, slices.ContainsFunc(incident.Table(), func(r incident.Row) bool {
-				return r.Severity == incident.Notice && strings.Contains(line, " kind="+string(r.Kind)+" ")
+				return incident.Incident{Kind: r.Kind}.IsNotice() && strings.Contains(line, " kind="+string(r.Kind)+" ")
 			}))
 		}
 	}
 }
 
-// intends matches a line about one of the applications that pause or do not commit on purpose.
-var intends = regexp.MustCompile(`group "` + healthy + `(delay|cache|reload|payments-retry)"`)
-
 func (w *observer) judge(line string, isNotice bool) {
 	isExpected := (w.isRestarting && !isNotice) || strings.Contains(line, "% full") // the disk of this machine
-	isExpected = isExpected || (mayBeIntended.MatchString(line) && intends.MatchString(line))
 	if !isExpected && !w.reported[line] {
 		w.t.Errorf("a false alarm at %s: %s", time.Now().Format(time.TimeOnly), line)
 	}

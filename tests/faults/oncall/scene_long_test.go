@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -50,21 +49,30 @@ type service struct {
 
 const membersOfService = 4
 
-// startScene starts so many services for each library.
-func startScene(t *testing.T, services int) *scene {
+// startBrokers starts a scene without clients.
+func startBrokers(t *testing.T, configure func(*cluster.Node, *peers.BrokerOptions) error) *scene {
 	t.Setenv("STATE_DIR", t.TempDir())
 	t.Setenv("PASSWORD", password)
 	s := &scene{t: t, Cluster: cluster.Start(t, cluster.Options{Brokers: 3, SparePorts: 2, Configure: configure})}
 	s.run("user create apps --mechanism SCRAM-SHA-256 --iterations 4096 --password-env PASSWORD")
-	cache := peers.CacheFor(t)
-	classPath, err := cache.JavaStreams("4.4.0", "tests/faults/oncall/testdata/Applications.java")
+	return s
+}
+
+func (s *scene) startPython() {
+	pythonPath, err := peers.CacheFor(s.t).Librdkafka()
 	s.must(err)
-	pythonPath, err := cache.Librdkafka()
+	s.t.Setenv("PYTHONPATH", pythonPath)
+	s.startLibrary("python", "python3", "testdata/applications.py")
+}
+
+// startScene starts so many services for each library.
+func startScene(t *testing.T, services int) *scene {
+	s := startBrokers(t, configure)
+	classPath, err := peers.CacheFor(t).JavaStreams("4.4.0", "tests/faults/oncall/testdata/Applications.java")
 	s.must(err)
-	t.Setenv("PYTHONPATH", pythonPath)
 	s.startLibrary("java", "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
 		"-cp", classPath, "Applications")
-	s.startLibrary("python", "python3", "testdata/applications.py")
+	s.startPython()
 	for _, l := range s.libraries {
 		for i := range services {
 			v := service{library: l, topic: fmt.Sprint(healthy, l.name, "-", i), role: "consume", protocol: []string{"classic", "consumer"}[i%2]}
@@ -156,9 +164,6 @@ func (s *scene) run(line string) string {
 	}
 	return string(out)
 }
-
-// mayBeIntended matches the headlines of the severity info, which fires no alert.
-var mayBeIntended = regexp.MustCompile(`A consumer (pauses|reads the same records again|commits nothing): `)
 
 type status struct {
 	Healthy           bool

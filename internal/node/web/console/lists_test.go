@@ -52,6 +52,7 @@ func TestListsAreSortedOverAllPages(t *testing.T) {
 	behind(t, c, "treasurers", "treasury", 40)
 	behind(t, c, "shippers", "orders", 3)
 	produce(t, c, &kgo.Record{Topic: "few-099", Timestamp: time.Now().Add(-9 * time.Minute)})
+	b.Restart() // it forgets when that record has arrived, so that its timestamp counts
 	behind(t, c, "weekly", "few-099", 0)
 	behind(t, c, "treasurers", "orders", 0)
 	run(t, b, "barnabas acl create --allow-principal User:bob --operation Describe --topic orders --topic wide --group shippers")
