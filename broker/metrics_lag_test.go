@@ -100,7 +100,7 @@ func TestObserversHoldNeitherAllOffsetsNorALock(t *testing.T) {
 			t.Errorf("%s gets %d figures, want %d", name, count, want)
 		}
 	}
-	check("a scrape", 3*offsets, func(got func()) {
+	check("a scrape", 3*offsets+groups, func(got func()) {
 		h := prom.NewHandler(func(w *exposition.Writer, _ *http.Request) { b.WriteMetrics(w, true) })
 		h.ServeHTTP(scraper{httptest.NewRecorder(), func(text []byte) {
 			for range bytes.Count(text, []byte(`{consumergroup="billing-`)) {

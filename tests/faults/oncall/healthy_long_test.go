@@ -112,11 +112,11 @@ func TestUnusualApplicationsGetNoRow(t *testing.T) {
 // their roles.
 func (s *scene) startUnusualApplications() {
 	python := s.libraries[len(s.libraries)-1]
-	shortRetention := map[string]string{"retention.ms": "300000", "segment.ms": "60000"}
+	shortRetention := map[string]*string{"retention.ms": new("300000"), "segment.ms": new("60000")}
 	for _, a := range []struct {
 		name, writer string
 		readers      []string
-		config       map[string]string
+		config       map[string]*string
 	}{
 		{"history", "backfill", []string{"consume"}, nil},
 		{"ledger", "produce", []string{"database"}, shortRetention},
