@@ -78,6 +78,6 @@ func mergeFetches(a, b adminapi.Fetches, offset int64) adminapi.Fetches {
 	return adminapi.Fetches{
 		IsSeen: a.IsSeen || b.IsSeen, IsHidden: (a.IsHidden || b.IsHidden) && !isObserved, IsWaiting: a.IsWaiting || b.IsWaiting,
 		Next: max(a.Next, b.Next), AdvancedMs: max(a.AdvancedMs, b.AdvancedMs), From: from, Start: a.Start, StartedMs: a.StartedMs,
-		IsOpen: a.IsOpen || b.IsOpen, OpenNext: max(a.OpenNext, b.OpenNext), RanMs: a.RanMs,
+		IsOpen: a.IsOpen || b.IsOpen, OpenNext: max(a.OpenNext, b.OpenNext), RanMs: a.RanMs, Passed: a.Passed + b.Passed,
 	}
 }

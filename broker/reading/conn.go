@@ -125,12 +125,17 @@ type cursor struct {
 	next       int64 // the offset of the next fetch, if the consumer goes on
 	from       int64 // the connection has fetched all records from this offset to next
 	advancedMs int64 // when next last grew
+	passed     int64 // the offsets that its fetches have left out
 
 	startedMs     int64 // when the run began; 0 before the first
 	start, served int64 // the offsets of its first and last fetch
 }
 
 func (c *cursor) note(result Result, offset, next, nowMs int64) {
+	// The first fetch may begin anywhere, and a consumer that returns from a follower has read on there.
+	if offset > c.next && c.next > 0 && c.last != Redirected {
+		c.passed += offset - c.next
+	}
 	if offset > c.next || offset < c.from {
 		c.from = offset
 	}

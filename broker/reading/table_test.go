@@ -49,6 +49,17 @@ func TestRunLastsFromItsStartToTheLastFetch(t *testing.T) {
 	}
 }
 
+func TestOffsetsBetweenTwoFetchesAreCounted(t *testing.T) {
+	var table Table
+	c := connect("a")
+	for _, offset := range []int64{100, 101, 112, 50, 56} {
+		fetch(&table, c, 0, offset, 1)
+	}
+	if got := table.Find(adminapi.LogOffset{Reader: c.Key}, 0, 200, time.Now()); got.Passed != 15 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestFromIsWhereTheUnbrokenFetchesBegin(t *testing.T) {
 	var table Table
 	ended, c := connect("a"), connect("a")

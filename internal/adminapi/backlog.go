@@ -110,6 +110,8 @@ type Fetches struct {
 	IsOpen   bool  `json:"open,omitempty"`
 	// From is the offset from which it has fetched without a gap. It is 0 if these fetches have not reached the log start offset.
 	From int64 `json:"from,omitempty"`
+	// Passed counts the offsets that its connections have left out between two fetches.
+	Passed int64 `json:"passed,omitempty"`
 	// Start is the offset at which it has begun to get records, or to which it has last returned. StartedMs is 0 if there is none.
 	Start     int64 `json:"start,omitempty"`
 	StartedMs int64 `json:"startedMs,omitempty"`

@@ -80,8 +80,11 @@ func TestIncidentsOfLaggingGroups(t *testing.T) { //nolint:funlen // A table of 
 		"again": func(p *Position) {
 			p.Backlog.LogStart, p.Backlog.Fetches = 200, adminapi.Fetches{IsSeen: true, From: 200, Next: 210}
 		},
-		"at210": func(p *Position) { p.Offset = 210 },
-		"gains": func(p *Position) { p.Backlog.TimePercent = int8(100 - offset/4) },
+		"gap20":   func(p *Position) { p.Backlog.Fetches.Passed = 20 },
+		"at30":    func(p *Position) { p.Offset = 30 },
+		"further": func(p *Position) { p.Backlog.LogStart = 70 },
+		"at210":   func(p *Position) { p.Offset = 210 },
+		"gains":   func(p *Position) { p.Backlog.TimePercent = int8(100 - offset/4) },
 	}
 	// A phase is a duration and its changes. With a want of "never", no sample may have an incident; with "over", the last one.
 	for _, tt := range []struct{ name, phases, want string }{
@@ -141,6 +144,9 @@ func TestIncidentsOfLaggingGroups(t *testing.T) { //nolint:funlen // A table of 
 		{"skips beside a twin", "1m gone deleted unbroken, 10s deleted begins unbroken at90", "has not read 50 records"},
 		{"skips and commits later", "1m gone deleted, 10s deleted begins resumes, 2m deleted resumes, 10s deleted at90", "has not read 60"},
 		{"is overtaken", "30s old, 10s deleted resumes at90", "has not read 60 records"},
+		{"reads on until it is overtaken", "30s old, 10s earliest resumes gap20 at30, 10s earliest resumes gap20 at90", "has not read 20 records"},
+		{"is overtaken, and retention goes on", "30s old, 10s further resumes gap20 at90", "has not read 20 records"},
+		{"is reset into its gap", "30s old, 10s deleted resumes, 10s deleted at50", "has not read 50 records"},
 		{"is overtaken twice", "30s old, 10s deleted resumes at90, 1m old at90, 10s again at210", "has not read 170 records"},
 		{"is overtaken twice before a commit", "30s old, 10s old deleted resumes, 10s again, 10s again at210", "has not read 170 records"},
 		{"skips twice at the same offset", "1m gone deleted, 10s deleted begins resumes, 10s again begins, 10s again at210", "has not read 200 records"},

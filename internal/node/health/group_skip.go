@@ -58,7 +58,8 @@ func (p *progress) advanceSkip(at *Position, step time.Duration) {
 		p.passed.add(newLoss(skip, &at.Backlog))
 	}
 	if p.passed.count > 0 && at.Offset > p.passed.first {
-		if last := &p.passed.last; last.From < at.Offset && at.Offset < last.To { // the group has been reset into the gap
+		// An operator may have reset the group to those records of the gap that still exist.
+		if last := &p.passed.last; max(last.From, at.Backlog.LogStart) <= at.Offset && at.Offset < last.To {
 			p.passed.count -= last.To - at.Offset
 			last.To = at.Offset
 		}
@@ -82,6 +83,7 @@ func (p *progress) noteLoss(l loss) {
 // group, and therefore never show a skip by themselves.
 type skipWatch struct {
 	unread int64 // the first offset that the group has neither committed nor fetched; negative if it has no offset
+	passed int64 // Fetches.Passed at the last sample
 	// isOffsetDeleted is true if the last sample has found the committed offset below the log start offset.
 	isOffsetDeleted bool
 	// isCertain is true if a consumer has begun at unread after a sample had found that offset deleted.
@@ -94,7 +96,7 @@ type skipWatch struct {
 
 // newSkipWatch returns the state before the first sample of a position.
 func newSkipWatch(at *Position) skipWatch {
-	return skipWatch{unread: at.Offset, leaderEpoch: at.Backlog.LeaderEpoch}
+	return skipWatch{unread: at.Offset, passed: at.Backlog.Fetches.Passed, leaderEpoch: at.Backlog.LeaderEpoch}
 }
 
 // observe takes a sample, and returns the offsets that the consumer has passed over, if any. committed is the offset of the
@@ -113,11 +115,17 @@ func (s *skipWatch) observe(at *Position, committed int64) (passed adminapi.Skip
 	}
 	isObserved := b.Fetches.IsSeen && !b.Fetches.IsHidden
 	isDeleted := func(offset int64) bool { return offset >= 0 && offset+1 < b.LogStart } // a single offset is often a marker
-	hasResumedLater := isObserved && b.Fetches.From >= b.LogStart
+	leftOut := b.Fetches.Passed - s.passed
+	hasJumped := leftOut > 0 && b.Fetches.From > s.unread // retention may have deleted more since
+	hasResumedLater := isObserved && (b.Fetches.From >= b.LogStart || hasJumped)
 	switch {
 	case !isDeleted(s.unread):
 	case hasResumedLater && (s.isCertain || (s.isExposed && s.leaderEpoch == b.LeaderEpoch)):
 		passed = adminapi.Skip{From: s.unread, To: b.Fetches.From}
+		// A running consumer has gone on reading between the last sample and its jump. Those records are not lost.
+		if hasJumped && !s.isCertain {
+			passed.From = max(passed.From, passed.To-leftOut)
+		}
 	case s.isCertain && at.Offset > s.unread:
 		passed = adminapi.Skip{From: s.unread, To: b.LogStart}
 	case s.isCertain:
@@ -128,6 +136,6 @@ func (s *skipWatch) observe(at *Position, committed int64) (passed adminapi.Skip
 		unread = max(unread, b.Fetches.Next)
 	}
 	*s = skipWatch{unread: unread, isOffsetDeleted: isDeleted(at.Offset), isExposed: isDeleted(unread) || at.percent() >= riskPercent,
-		leaderEpoch: b.LeaderEpoch}
+		passed: b.Fetches.Passed, leaderEpoch: b.LeaderEpoch}
 	return passed
 }
