@@ -148,6 +148,9 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 			from = at.from
 		}
 	}
+	if from < 0 && len(open) == 1 { // retention has overtaken the consumer again since its last jump
+		from = open[0].from
+	}
 	run := atOffset
 	switch {
 	case atOffset.startedMs != 0:

@@ -58,6 +58,9 @@ func TestOffsetsBetweenTwoFetchesAreCounted(t *testing.T) {
 	if got := table.Find(adminapi.LogOffset{Reader: c.Key}, 0, 200, time.Now()); got.Passed != 15 {
 		t.Errorf("%+v", got)
 	}
+	if got := table.Find(adminapi.LogOffset{Reader: c.Key}, 150, 200, time.Now()); got.From != 56 {
+		t.Errorf("after retention has overtaken the consumer: %+v", got)
+	}
 }
 
 func TestFromIsWhereTheUnbrokenFetchesBegin(t *testing.T) {

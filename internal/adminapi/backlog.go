@@ -108,7 +108,8 @@ type Fetches struct {
 	// OpenNext is like Next, but counts only open connections. IsOpen is false if there is none.
 	OpenNext int64 `json:"openNext,omitempty"`
 	IsOpen   bool  `json:"open,omitempty"`
-	// From is the offset from which it has fetched without a gap. It is 0 if these fetches have not reached the log start offset.
+	// From is the offset from which it has fetched without a gap. If its fetches have not reached the log start offset,
+	// it is 0 unless the client has exactly one open connection.
 	From int64 `json:"from,omitempty"`
 	// Passed counts the offsets that its connections have left out between two fetches.
 	Passed int64 `json:"passed,omitempty"`
