@@ -107,7 +107,7 @@ var Codes = []CodeRow{
 	{Class: Occasional, Codes: codes{protocol.None},
 		Advice: "correct the client as the reason says, or stop it"},
 	{Class: Occasional, Codes: codes{protocol.ErrOffsetOutOfRange},
-		Advice: "the offset was deleted, or is beyond the end; reset the consumer's offsets, or set auto.offset.reset"},
+		Advice: "the offset was deleted, or is beyond the end; set auto.offset.reset or reset the offsets; for a slow consumer, raise the retention"},
 	{Class: Occasional, About: acl.GroupResource, NormalIn: []string{"Heartbeat", "JoinGroup", "SyncGroup", "LeaveGroup"},
 		Codes:  codes{protocol.ErrUnknownMemberID},
 		Advice: "the client commits but is no member; poll within max.poll.interval.ms, and give a consumer that uses assign() its own group.id"},
