@@ -129,6 +129,7 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 			continue
 		}
 		found.IsSeen = true
+		found.Passed += at.passed
 		found.Next, found.AdvancedMs = max(found.Next, at.next), max(found.AdvancedMs, at.advancedMs)
 		found.IsHidden = found.IsHidden || at.last == Redirected
 		if c.IsOpen() {
@@ -146,6 +147,9 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 		if at.next >= start && (from < 0 || at.from < from) {
 			from = at.from
 		}
+	}
+	if from < 0 && len(open) == 1 { // retention has overtaken the consumer again since its last jump
+		from = open[0].from
 	}
 	run := atOffset
 	switch {

@@ -78,15 +78,18 @@ const (
 type Backlog struct {
 	State  BacklogState `json:"state"`
 	Offset int64        `json:"offset,omitempty"`
-	// AgeSeconds is at least 1, or 0 if the record's timestamp is missing or lies in the future.
+	// AgeSeconds is at least 1, or 0 if the record's timestamp is missing or lies in the future. If IsLate is set, the record has
+	// arrived later than its timestamp says, and the age counts from its arrival.
 	AgeSeconds int64 `json:"ageSeconds,omitempty"`
+	IsLate     bool  `json:"late,omitempty"`
 	// Retention deletes the record when one of these reaches 100: the used parts of retention.ms and retention.bytes.
 	TimePercent int8 `json:"timePercent,omitempty"`
 	SizePercent int8 `json:"sizePercent,omitempty"`
 	// These describe the partition: its log start offset, its last stable offset, and the epoch of the leader that reports them.
-	LogStart    int64 `json:"logStart,omitempty"`
-	LogEnd      int64 `json:"logEnd,omitempty"`
-	LeaderEpoch int32 `json:"leaderEpoch,omitempty"`
+	LogStart    int64   `json:"logStart,omitempty"`
+	LogEnd      int64   `json:"logEnd,omitempty"`
+	LeaderEpoch int32   `json:"leaderEpoch,omitempty"`
+	Expired     Expired `json:"expired,omitzero"`
 
 	// What the leader has seen of LogOffset.Reader or LogOffset.ShareGroup.
 	Fetches   Fetches `json:"fetches,omitzero"`
@@ -105,8 +108,11 @@ type Fetches struct {
 	// OpenNext is like Next, but counts only open connections. IsOpen is false if there is none.
 	OpenNext int64 `json:"openNext,omitempty"`
 	IsOpen   bool  `json:"open,omitempty"`
-	// From is the offset from which it has fetched without a gap. It is 0 if these fetches have not reached the log start offset.
+	// From is the offset from which it has fetched without a gap. If its fetches have not reached the log start offset,
+	// it is 0 unless the client has exactly one open connection.
 	From int64 `json:"from,omitempty"`
+	// Passed counts the offsets that its connections have left out between two fetches.
+	Passed int64 `json:"passed,omitempty"`
 	// Start is the offset at which it has begun to get records, or to which it has last returned. StartedMs is 0 if there is none.
 	Start     int64 `json:"start,omitempty"`
 	StartedMs int64 `json:"startedMs,omitempty"`
@@ -119,6 +125,13 @@ type Skip struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
 	AtMs int64 `json:"atMs"`
+}
+
+// Expired is the last range of offsets whose records were older than retention.ms when the leader appended them.
+type Expired struct {
+	From        int64 `json:"from"`
+	To          int64 `json:"to"`          // not included
+	TimestampMs int64 `json:"timestampMs"` // of one of the last records
 }
 
 // Jobs counts the records of a partition that a share group has in flight.
