@@ -180,16 +180,12 @@ func TestRecordsWithGUIDsAreCheckedShownAndTransferred(t *testing.T) {
 	from.expect(payment, from.values("payments"))
 	from.expect(`"valueSchemaGuid":"`, from.run(0, "consume", "payments", "--from-beginning", "--exit", "-o", "json"))
 
-	restored, copied, masked := withRegistry(t), withRegistry(t), withRegistry(t)
+	restored, copied := withRegistry(t), withRegistry(t)
 	restored.run(0, "restore", from.backup("payments", "logins"), "--execute")
 	from.run(0, "copy", "payments", "logins", "--to", copied.bootstrap)
 	for _, to := range []*operator{restored, copied} {
 		to.expect(payment, to.values("payments"))
 		to.expect(`{"user":7,"attempts":1999}`, to.values("logins"))
-	}
-	from.run(0, "copy", "payments", "--to", masked.bootstrap, "--keep", "value.order")
-	if got := masked.values("payments"); !strings.Contains(got, `{"order":7,"cents":`) || strings.Contains(got, "1999") {
-		t.Errorf("the masked record is %s", got)
 	}
 }
 

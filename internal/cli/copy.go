@@ -22,7 +22,6 @@ type copyFlags struct {
 	fromConfig, toConfig     string
 	fromRegistry, toRegistry string
 	since                    string
-	mask, keep               []string
 	replicas                 int32
 	dryRun                   bool
 }
@@ -30,17 +29,14 @@ type copyFlags struct {
 func copyCommand() *command {
 	c := copyFlags{options: backup.CopyOptions{Max: -1}, replicas: -1}
 	return &command{
-		name: "copy", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "copy topics to another cluster for testing, optionally with fields masked",
+		name: "copy", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "copy topics to another cluster for testing",
 		detail: `
 Each TOPIC is a name or a pattern such as 'orders*'. Topics are created with the same partitions and settings, each
 record keeps its partition, key, headers and timestamp, and schemas keep their ids. Only committed records are copied.
 All of them are read and checked before the first is written. Offsets start at 0 in the copy; with --groups, consumer
 groups resume there at the same records. A target topic that already has records is rejected, unless --append is given.
 A program that stores offsets itself, such as Flink, Spark or Iceberg's sink, can skip records in the copy.
-A PART is value, key, value.FIELD.FIELD, key.FIELD or header.NAME; fields require JSON or a schema. TOPIC:PART is for
-some topics only. --mask replaces a part with meaningless data, and --keep replaces all but the named parts.
-Within one run, equal values get equal replacements, so related records stay related.
-  barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000 --mask value.email`,
+  barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000`,
 		complete: []string{"topic"},
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&c.from, "from", 0, "PROFILE|HOST:PORT,...", "source cluster (default: --bootstrap-server)")
@@ -54,8 +50,6 @@ Within one run, equal values get equal replacements, so related records stay rel
 			f.String(&c.since, "since", 0, "TIME", "only records at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
 			f.NotEmpty()
 			f.Int64(&c.options.Max, "max", 'n', "N", "only the newest N records of each partition, at most")
-			f.Strings(&c.mask, "mask", 0, "PART", "part of each record to mask, such as value.email; may be repeated")
-			f.Strings(&c.keep, "keep", 0, "PART", "part of each record to keep, while all others are masked; may be repeated")
 			f.Bool(&c.options.Groups, "groups", 0, "copy the committed offsets of consumer groups too")
 			f.Bool(&c.options.Append, "append", 0, "write to topics that have records already")
 			f.Bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
@@ -82,9 +76,6 @@ func (c *copyFlags) parse(topics []string) (err error) {
 	}
 	if c.replicas < -1 || c.replicas != int32(o.Replicas) {
 		return cmdline.Usagef("a topic cannot have %d replicas", c.replicas)
-	}
-	if o.Masks, err = backup.ParseMasks(c.mask, c.keep); err != nil {
-		return cmdline.Usagef("%v", err)
 	}
 	if c.since != "" {
 		if o.Since, err = ops.ParseMoment(c.since, time.Now()); err != nil {
@@ -155,15 +146,6 @@ func writeCopyReport(w io.Writer, r *backup.Report) error {
 		t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
 	}
 	_ = t.writeTo(&b) // writes to memory
-	for _, topic := range r.Topics {
-		for _, m := range topic.Masks {
-			verb := "masked"
-			if m.Kept {
-				verb = "kept"
-			}
-			fmt.Fprintf(&b, "%s: %s %s in %d of %s\n", topic.Topic, m.Part, verb, m.Records, ops.FormatCount(int(m.Of), "record"))
-		}
-	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 )
 
-func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
+func TestCopyKeepsSettingsAndGroups(t *testing.T) {
 	prod, test := brokertest.Start(t), brokertest.Start(t)
 	run := func(code int, text string, args ...string) string {
 		t.Helper()
@@ -53,29 +53,15 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 	run(2, "--to is required", "copy", "orders*", from)
 	run(1, "no topic bills", "copy", "bills", from, to)
 	run(1, "the same cluster", "copy", "orders-eu", from, "--to="+prod.Address())
-	copied := run(0, "orders-eu", "copy", "orders*", from, to,
-		"--groups", "--max", "5", "--since", "-1d", "--mask", "value.email", "--mask", "value.items.name", "--mask", "header.user")
-	for _, want := range []string{"orders-eu           2       10       1",
-		"orders-us           1        0       0", "orders-eu: value.email masked in 9 of 10 records"} {
+	copied := run(0, "orders-eu", "copy", "orders*", from, to, "--groups", "--max", "5", "--since", "-1d")
+	for _, want := range []string{"orders-eu           2       10       1", "orders-us           1        0       0"} {
 		if !strings.Contains(copied, want) {
 			t.Errorf("the result lacks %q:\n%s", want, copied)
 		}
 	}
 	records := run(0, "", "consume", "orders-eu", "--from-beginning", "-e", "-o", "json", "--bootstrap-server="+test.Address())
-	if n := strings.Count(records, "\n"); n != 10 || strings.Contains(records, "example.com") ||
-		strings.Contains(records, `\"ann`) || !strings.Contains(records, `\"price\":12`) {
-		t.Errorf("%d records, and these have what was masked, or lack what was not:\n%s", n, records)
-	}
-	// The emails of equal records are equal in the copy.
-	emails := map[string]int{}
-	for line := range strings.Lines(records) {
-		if _, rest, ok := strings.Cut(line, `\"email\":\"`); ok {
-			email, _, _ := strings.Cut(rest, `\"`)
-			emails[email]++
-		}
-	}
-	if len(emails) != 4 {
-		t.Errorf("there were 4 emails, and %d are in the copy: %v", len(emails), emails)
+	if n := strings.Count(records, "\n"); n != 10 || strings.Count(records, "ann@example.com") != 10 || strings.Count(records, `\"price\":12`) != 9 {
+		t.Errorf("the copy has %d records:\n%s", n, records)
 	}
 	run(0, "retention.ms=", "topic", "describe", "orders-eu", "--bootstrap-server="+test.Address())
 	// Of partition 0 the copy has the offsets 5 to 9, so 7 is 2 there; partition 1 was read to its end.
@@ -86,10 +72,6 @@ func TestCopyMasksRecordsAndKeepsGroups(t *testing.T) {
 		}
 	}
 	run(1, "records have been written to it", "copy", "orders-eu", from, to)
-	run(1, "no record of orders-eu has value.emial", "copy", "orders-eu", from, to, "--append", "--mask", "value.emial")
-	run(0, "", "produce", "orders-us", "no JSON", from)
-	run(1, "cannot be masked in it", "copy", "orders-us", from, to, "--mask", "value.email")
-	run(0, "orders-us", "copy", "orders-us", from, to, "--mask", "value")
 }
 
 func TestCopyTakesProfiles(t *testing.T) {

@@ -2,7 +2,6 @@ package cli_test
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -85,42 +84,6 @@ func TestCopyEndsAtAbortedRecords(t *testing.T) {
 	code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", brokertest.Start(t).Address(), "-o", "json")
 	if code != 0 || !strings.Contains(output, `"records": 1`) {
 		t.Errorf("exit code %d: %s", code, output)
-	}
-}
-
-// In a compacted topic only one record stays of those with the same key.
-func TestMaskedNumbersStayDifferent(t *testing.T) {
-	var keys []string
-	for i := range int64(4000) {
-		keys = append(keys, fmt.Sprintf(`{"id":%d}`, i), fmt.Sprintf(`{"id":%d}`, -1-i), fmt.Sprintf(`{"id":%d}`, 1<<40+i))
-	}
-	prod, _ := withRecords(t, keys...)
-	test := brokertest.Start(t)
-	if code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", test.Address(), "--mask", "key.id"); code != 0 {
-		t.Fatal(output)
-	}
-	_, output := copyRun("consume", "orders", "--from-beginning", "-e", "-f", `%k\n`, "-b", test.Address())
-	different, unchanged := map[string]bool{}, 0
-	for i, key := range strings.Fields(output) {
-		different[key] = true
-		if key == keys[i] {
-			unchanged++
-		}
-	}
-	if len(different) != len(keys) || unchanged > 2 {
-		t.Errorf("%d keys have become %d, and %d are unchanged", len(keys), len(different), unchanged)
-	}
-}
-
-func TestFieldInsideOfAStringIsNotCopied(t *testing.T) {
-	prod, _ := withRecords(t, `{"user":{"email":"ann@example.com"}}`, `{"user":"unknown"}`, `{"user":"{\"email\":\"bob@example.com\"}"}`)
-	test := brokertest.Start(t)
-	code, output := copyRun("copy", "orders", "--from", prod.Address(), "--to", test.Address(), "--mask", "value.user.email")
-	if code != 1 || !strings.Contains(output, "offset 2") {
-		t.Errorf("exit code %d: %s", code, output)
-	}
-	if _, values := copyRun("consume", "orders", "--from-beginning", "-e", "-b", test.Address()); strings.Contains(values, "example.com") {
-		t.Errorf("the copy has:\n%s", values)
 	}
 }
 

@@ -16,7 +16,6 @@ type CopyOptions struct {
 	Topics    []string  // names or patterns
 	Since     time.Time // copy from the first record at or after this time; zero for all
 	Max       int64     // copy at most this many of the newest records of each partition; negative for all
-	Masks     *Masks    // nil for none
 	Groups    bool      // copy the offsets of groups too
 	Append    bool      // write to topics that have records
 	Replicas  int16     // the replication factor of new topics; -1 for the target's default
@@ -24,10 +23,10 @@ type CopyOptions struct {
 	InClear   bool      // write the records of encrypted topics also to topics that are not encrypted
 }
 
-// PlanCopy reads and masks all records that are to be copied, and asks the target whether it would take them. The plan reads
+// PlanCopy reads all records that are to be copied, and asks the target whether it would take them. The plan reads
 // them once more, so that they are never on a disk in between.
 //
-// The registry's own topic is copied whole and unmasked, because a part of it would give ids to other schemas.
+// The registry's own topic is copied whole, because a part of it would give ids to other schemas.
 func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions) (*Plan, error) {
 	here, err := source.metadata(ctx)
 	if err != nil {
@@ -42,13 +41,6 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	}
 	names, err := chooseTopics(nonInternalTopics(here.Topics), options.Topics)
 	if err != nil {
-		return nil, err
-	}
-	if options.Masks != nil && !slices.Contains(options.Topics, metadata.SchemasTopic) {
-		// A pattern must not add a topic that is not masked. The other topics bring their own schemas.
-		names = slices.DeleteFunc(names, func(name string) bool { return name == metadata.SchemasTopic })
-	}
-	if err := options.Masks.checkTopics(names); err != nil {
 		return nil, err
 	}
 	p := &Plan{target: target}
@@ -85,7 +77,6 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 	}
 	t = &transfer{Topic: topic, advice: "Delete it there, or add to it with --append."}
 	t.Replicas = options.Replicas
-	t.masker = options.Masks.forTopic(topic.Name, source)
 	if options.Append {
 		t.onExisting = appendToExisting
 		t.advice = "Delete it there."
@@ -104,22 +95,19 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 		return nil, err
 	}
 	t.Partitions = int32(len(ranges))
-	t.source = maskedRecordSource(source, ranges, options.Max, t.masker)
+	t.source = topicRecordSource(source, ranges, options.Max)
 	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
-	if err := t.masker.checkAllRulesMatched(); err != nil {
-		return nil, err
-	}
-	p.Warnings = slices.Concat(p.Warnings, warnings, t.masker.warnings())
+	p.Warnings = append(p.Warnings, warnings...)
 	if !options.NoSchemas {
 		t.Schemas, err = source.exportSchemas(ctx, t.Name, t.summary.ids.sorted())
 	}
 	return t, err
 }
 
-// maskedRecordSource returns the masked records in the ranges of one topic: the newest ones of each, if newest is not negative.
-func maskedRecordSource(source *Cluster, ranges []records.Range, newest int64, m *masker) recordSource {
+// topicRecordSource returns the records in the ranges of one topic: the newest ones of each, if newest is not negative.
+func topicRecordSource(source *Cluster, ranges []records.Range, newest int64) recordSource {
 	options := records.ReadOptions{Committed: true, FixedEnd: newest >= 0}
 	return func(ctx context.Context, each func(*kgo.Record) error) error {
 		// Retention may have deleted the first records since the ranges were listed.
@@ -134,12 +122,6 @@ func maskedRecordSource(source *Cluster, ranges []records.Range, newest int64, m
 				r.Start = max(r.Start, r.End-newest)
 			}
 		}
-		m.resetCounts()
-		return source.readRecords(ctx, ranges, options, func(r *kgo.Record) error {
-			if err := m.apply(ctx, r); err != nil {
-				return err
-			}
-			return each(r)
-		})
+		return source.readRecords(ctx, ranges, options, each)
 	}
 }

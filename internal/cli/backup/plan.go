@@ -27,14 +27,13 @@ type Report struct {
 
 // TopicReport is the part of a [Report] about one topic, by its name in the target.
 type TopicReport struct {
-	Topic       string      `json:"topic"`
-	Partitions  int32       `json:"partitions"`
-	Created     bool        `json:"created"`
-	WithRecords bool        `json:"withRecords"`       // false if the backup has only the topic's settings
-	Records     int64       `json:"records"`           // after Execute, only those that the target has acknowledged
-	Present     int64       `json:"present,omitempty"` // records that an earlier restore has written; not in Records
-	Groups      int         `json:"groups"`            // groups whose offsets are set
-	Masks       []MaskCount `json:"masks,omitempty"`
+	Topic       string `json:"topic"`
+	Partitions  int32  `json:"partitions"`
+	Created     bool   `json:"created"`
+	WithRecords bool   `json:"withRecords"`       // false if the backup has only the topic's settings
+	Records     int64  `json:"records"`           // after Execute, only those that the target has acknowledged
+	Present     int64  `json:"present,omitempty"` // records that an earlier restore has written; not in Records
+	Groups      int    `json:"groups"`            // groups whose offsets are set
 
 	heldGroups            []string // see holdAtUnreadRecords
 	groupsWithoutMetadata []string // see mayNameOffsets

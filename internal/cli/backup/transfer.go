@@ -29,8 +29,7 @@ type transfer struct {
 	Topic                   // with its name and replicas in the target
 	source     recordSource // nil if only the topic is created
 	onExisting existingRecordsPolicy
-	advice     string  // what to do about an existing topic that cannot be used
-	masker     *masker // counts what the source masks; nil without masks
+	advice     string // what to do about an existing topic that cannot be used
 
 	summary sourceSummary // set by scanSource
 
@@ -136,7 +135,7 @@ func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) er
 
 // initialReport returns the report of a transfer that has done nothing yet.
 func (t *transfer) initialReport() TopicReport {
-	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil, Masks: t.masker.counts()}
+	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil}
 	for _, n := range t.present {
 		report.Present += n
 	}
@@ -146,7 +145,6 @@ func (t *transfer) initialReport() TopicReport {
 // execute creates the topic and writes its records and offsets. It reports whether other producers wrote between the records.
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
 	report = t.initialReport()
-	report.Masks = nil
 	if !t.exists {
 		if _, err := target.createTopic(ctx, &t.Topic, t.raised, false); err != nil {
 			return report, false, err
@@ -171,7 +169,6 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	err = t.write(ctx, w, offsets)
 	w.close()
 	report.Records = w.acknowledged
-	report.Masks = t.masker.counts()
 	if err == nil && w.isInterleaved && t.Name == metadata.SchemasTopic {
 		err = &Error{What: "schemas were registered while " + t.Name + " was written, so an id may have two schemas",
 			Advice: "Begin again with an empty registry and no producers."}
