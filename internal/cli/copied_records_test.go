@@ -128,7 +128,7 @@ func TestReplayDropsAttemptsAndNamesTheLossOfEncryption(t *testing.T) {
 	o.run(0, "topic", "create", "orders", "-p", "1")
 	o.run(0, "produce", "dlq", "-H", "retry_topic-attempts=3", "-H", "kafka_original-topic=orders", "a")
 	line := o.lines("dlq")
-	o.run(0, "produce", "archive", "--json", line)
+	o.run(0, "produce", "archive", "--json", "--origin", "orders", line)
 	o.expect("retry_topic-attempts", o.lines("archive"))
 	o.expect("add --in-clear", o.run(1, "produce", "orders", "--json", line))
 	o.expect("retry_topic-attempts", o.run(0, "produce", "orders", "--json", "--in-clear", line))

@@ -32,8 +32,8 @@ func produceCommand() *command {
 {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1767225600000}
 A record keeps its bytes and its partition. An edited keyJson or valueJson is encoded with the record's schema.
 A line whose bytes do not match their checksum is rejected. A line that you write yourself needs no checksums.
-A dead letter goes to the partition that its headers name, or else by its key. A topic with another number of
-partitions needs --partitioner or --partition.
+A dead letter goes to the partition that its headers name. If they name another topic, it needs --origin.
+A changed key, or a topic with another number of partitions, needs --partitioner or --partition.
 
 The partitioners are librdkafka's. murmur2_random is the default here and in Java, consistent_random in librdkafka,
 and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a compacted topic:
@@ -53,6 +53,8 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 			f.String(&o.Acks, "acks", 0, "all|1|0", "acknowledgements to wait for (default: all)")
 			f.SetCompletion("all|1|0")
 			f.Bool(&o.JSON, "json", 'j', "parse each line as a JSON object")
+			f.Strings(&o.Origins, "origin", 0, "TOPIC", "also write the JSON lines that are dead letters of this other topic; may be repeated")
+			f.SetCompletion("topic")
 			f.Bool(&o.Uncommitted, "uncommitted", 0, "also write the JSON lines of aborted and open transactions, as committed records")
 			f.Bool(&o.InClear, "in-clear", 0, "write the JSON lines of an encrypted topic also to one that is not encrypted")
 			f.String(&o.Null, "null", 0, "TEXT", "text that stands for a null key or value; in a compacted topic a null value deletes its key")
@@ -83,6 +85,9 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 			}
 			if o.JSON && (o.KeySeparator != "" || o.EmptyIsNull) {
 				return cmdline.Usagef("--json cannot be combined with --key-separator or --tombstone")
+			}
+			if !o.JSON && len(o.Origins) > 0 {
+				return cmdline.Usagef("--origin needs --json")
 			}
 			o.KeySeparator = cmdline.Unescape(o.KeySeparator)
 			if err := e.choosePartitioner(&o, partitioner); err != nil {

@@ -102,6 +102,8 @@ type linePart struct {
 	name, header string
 	text         []byte // keyJson or valueJson; nil if the line has none
 	checksum     string
+	isBase64     bool
+	isConsumed   bool       // the line has an offset, so a person has not written it from scratch
 	named        serde.Name // the schema that the fields of the line name
 
 	// These come from the flags.
@@ -110,13 +112,26 @@ type linePart struct {
 	message string
 }
 
+// isTextAdded reports whether the JSON stands beside data that consume has not decoded. consume writes decoded data in base64,
+// with a checksum of two parts, and with the id of its schema unless that is in a file.
+func (p *linePart) isTextAdded() bool {
+	switch {
+	case p.checksum != "":
+		return !strings.Contains(p.checksum, "-")
+	case !p.isConsumed:
+		return p.Data != nil && !p.isBase64
+	}
+	return !p.isBase64 || (p.named == serde.Name{} && p.file == nil)
+}
+
 // Encode implements [recordio.Encoder].
 func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err error) {
 	if j.Offset != nil && !isUnambiguous(j, line) {
 		return errors.New("the consumed record has a field twice, or a text that is not UTF-8")
 	}
 	r.Key, err = w.encodePart(r, line, linePart{Part: serde.KeyOf(r), name: "key", header: serde.KeyHeader, text: j.KeyJSON,
-		checksum: j.KeyChecksum, named: serde.Name{ID: j.KeySchema, GUID: j.KeySchemaGUID}, codec: w.keys})
+		checksum: j.KeyChecksum, isBase64: j.KeyEncoding != "", isConsumed: j.Offset != nil,
+		named: serde.Name{ID: j.KeySchema, GUID: j.KeySchemaGUID}, codec: w.keys})
 	if err != nil {
 		return err
 	}
@@ -128,7 +143,8 @@ func (w *schemaEncoder) Encode(r *kgo.Record, j *records.JSON, line []byte) (err
 		return nil // consume has not decoded it, so --proto-file does not apply
 	}
 	r.Value, err = w.encodePart(r, line, linePart{Part: serde.ValueOf(r), name: "value", header: serde.ValueHeader, text: j.ValueJSON,
-		checksum: j.ValueChecksum, named: serde.Name{ID: j.ValueSchema, GUID: j.ValueSchemaGUID}, codec: w.values, file: w.file, message: w.proto.message})
+		checksum: j.ValueChecksum, isBase64: j.ValueEncoding != "", isConsumed: j.Offset != nil,
+		named: serde.Name{ID: j.ValueSchema, GUID: j.ValueSchemaGUID}, codec: w.values, file: w.file, message: w.proto.message})
 	return err
 }
 
@@ -140,7 +156,14 @@ func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]by
 		return p.Data, nil
 	case p.text == nil:
 		return w.encodeNew(r, p, p.Data)
-	case p.Data == nil && (p.checksum == "" || !hasField(line, p.name)):
+	case p.Data == nil && !hasField(line, p.name):
+		return w.encodeNew(r, p, p.text)
+	case p.isTextAdded():
+		// jq creates the field that it assigns to. Such JSON has only the edited field, so a schema would give all other fields
+		// their defaults.
+		return nil, fmt.Errorf("%sJson has been added to a %[1]s that was not decoded: edit the field %[1]s, "+
+			"or remove that field if %[1]sJson is to replace all of it", p.name)
+	case p.Data == nil && p.checksum == "":
 		return w.encodeNew(r, p, p.text)
 	}
 	isTextEdited := records.IsEdited(p.checksum, p.text)
@@ -150,8 +173,6 @@ func (w *schemaEncoder) encodePart(r *kgo.Record, line []byte, p linePart) ([]by
 		return nil, fmt.Errorf("%s has been edited, and %[1]sJson says something else: remove one of them", p.name)
 	case p.Data == nil:
 		return nil, nil
-	case p.checksum != "" && !strings.Contains(p.checksum, "-"): // jq creates the fields that it assigns to
-		return nil, fmt.Errorf("%sJson has been added to data that was not decoded: remove %[1]sChecksum if it is to replace all of it", p.name)
 	case hasOtherSchema && p.codec == nil && p.checksum != "":
 		return nil, fmt.Errorf("the line names the schema %s, but its %s does not: use --%[2]s-schema if that is intended", p.named, p.name)
 	case isTextEdited:

@@ -42,6 +42,8 @@ type JSON struct {
 	ValueChecksum string `json:"valueChecksum,omitempty"`
 
 	PartitionCount int32 `json:"partitionCount,omitempty"` // of Topic
+	// OriginalKeyChecksum is that of the key for which Partition was chosen. A line need not have it.
+	OriginalKeyChecksum string `json:"originalKeyChecksum,omitempty"`
 
 	Transaction Outcome `json:"transaction,omitempty"`
 }
@@ -134,6 +136,19 @@ func (j *JSON) Record() (*kgo.Record, error) {
 
 func appendChecksum(b, data []byte) []byte {
 	return hex.AppendEncode(b, binary.BigEndian.AppendUint32(make([]byte, 0, 4), crc32.ChecksumIEEE(data)))
+}
+
+// appendKeyChecksum tells a null key from an empty one, because partitioners do so too.
+func appendKeyChecksum(b, key []byte) []byte {
+	if key == nil {
+		return append(b, "none"...)
+	}
+	return appendChecksum(b, key)
+}
+
+// IsNewKey reports whether key differs from the key that the record had when it was consumed. Without a checksum it does not.
+func (j *JSON) IsNewKey(key []byte) bool {
+	return j.OriginalKeyChecksum != "" && j.OriginalKeyChecksum != string(appendKeyChecksum(nil, key))
 }
 
 // IsEdited reports whether keyJson or valueJson differs from what its checksum was made of. Without one, it counts as edited.

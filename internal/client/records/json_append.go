@@ -22,7 +22,7 @@ type Decoded struct {
 }
 
 // AppendJSON appends a consumed record as one line in the form of [JSON]. It is several times as fast as package json.
-// partitionCount is that of the record's topic, or 0.
+// partitionCount is that of the record's topic, or 0 to leave out the fields by which produce checks the partition.
 func AppendJSON(b []byte, r *kgo.Record, partitionCount int32, key, value Decoded) []byte {
 	b = appendString(append(b, `{"topic":`...), []byte(r.Topic))
 	b = strconv.AppendInt(append(b, `,"partition":`...), int64(r.Partition), 10)
@@ -52,6 +52,9 @@ func AppendJSON(b []byte, r *kgo.Record, partitionCount int32, key, value Decode
 	b = value.appendFields(b, "value")
 	if partitionCount > r.Partition {
 		b = strconv.AppendInt(append(b, `,"partitionCount":`...), int64(partitionCount), 10)
+	}
+	if partitionCount > 0 {
+		b = append(appendKeyChecksum(append(b, `,"originalKeyChecksum":"`...), r.Key), '"')
 	}
 	return append(b, "}\n"...)
 }

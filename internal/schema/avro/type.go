@@ -27,6 +27,8 @@ func (n *node) Meaning() document.Meaning {
 	switch {
 	case n.kind == kindUnion:
 		return document.Union
+	case n.kind == kindEnum:
+		return document.Enum
 	case n.size == 12 && slices.ContainsFunc(n.props, func(p property) bool { return p.key == "logicalType" && p.v.Text == "duration" }):
 		return document.AvroDuration
 	}

@@ -8,6 +8,12 @@ type Type interface {
 	Member(name string) (_ Type, jsonName string)
 }
 
+// Numbered is the [Type] of an enum whose symbols have numbers.
+type Numbered interface {
+	// Number returns the number of a symbol, or false if the enum lacks the symbol.
+	Number(symbol string) (int64, bool)
+}
+
 // Meaning says what the JSON of a value stands for. It is also the Type of a value without members.
 type Meaning uint8
 
@@ -18,6 +24,7 @@ const (
 	Any            // an object whose field @type names the member that is its type
 	Base64         // bytes
 	UUID
+	Enum // the name of a symbol; see [Numbered]
 	Timestamp
 	Milliseconds   // a timestamp as a number
 	LocalTimestamp // a date, with or without a time, in no zone

@@ -71,6 +71,8 @@ func (t messageType) typeOfField(fd protoreflect.FieldDescriptor) document.Type 
 		single = t.typeOfField(fd.MapValue())
 	case fd.Message() != nil:
 		single = messageType{fd.Message(), t.types}
+	case fd.Enum() != nil:
+		single = enumType{fd.Enum()}
 	case fd.Kind() == protoreflect.BytesKind:
 		single = document.Base64
 	}
@@ -78,6 +80,23 @@ func (t messageType) typeOfField(fd protoreflect.FieldDescriptor) document.Type 
 		return collectionType{single}
 	}
 	return single
+}
+
+type enumType struct{ enum protoreflect.EnumDescriptor }
+
+// Meaning implements [document.Type].
+func (enumType) Meaning() document.Meaning { return document.Enum }
+
+// Member implements [document.Type].
+func (enumType) Member(name string) (document.Type, string) { return nil, name }
+
+// Number implements [document.Numbered].
+func (t enumType) Number(symbol string) (int64, bool) {
+	v := t.enum.Values().ByName(protoreflect.Name(symbol))
+	if v == nil {
+		return 0, false
+	}
+	return int64(v.Number()), true
 }
 
 // collectionType is a list or a map.

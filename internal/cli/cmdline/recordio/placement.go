@@ -36,13 +36,18 @@ type placer struct {
 
 func newPlacer(e *session.Env, o *ProduceOptions, client *kgo.Client) *placer {
 	p := &placer{e: e, o: o, client: client, counts: map[string]int32{}, settings: map[string]map[string]string{}}
-	p.target = replay.Target{Topic: o.Topic, Choice: o.Choice, CountOf: p.countOf}
+	p.target = replay.Target{Topic: o.Topic, Choice: o.Choice, Default: o.Partitioner, Origins: o.Origins, CountOf: p.countOf}
 	p.retention = sync.OnceValue(p.readRetention)
 	return p
 }
 
 // place sets the partition of a record. It leaves replay.AnyPartition for [partitioner] to resolve.
 func (p *placer) place(r *kgo.Record, from replay.Source) (err error) {
+	if p.o.JSON {
+		if err := p.target.CheckOrigin(r, from.Topic); err != nil {
+			return err
+		}
+	}
 	r.Partition = p.o.Partition
 	mayMissKey := r.Key != nil && r.Value == nil && p.o.Partitioner == ""
 	if p.target.PartitionCount == 0 && (p.o.JSON || mayMissKey) {

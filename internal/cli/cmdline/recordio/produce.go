@@ -45,6 +45,7 @@ type ProduceOptions struct {
 
 	Partitioner replay.Partitioner // for records that name no partition
 	Choice      replay.Partitioner // the partitioner, if the command line names it: it then overrides the partitions of JSON lines
+	Origins     []string           // other topics whose dead letters may be written to Topic
 
 	Uncommitted bool // also write the JSON lines whose transactions are not known to be committed
 	InClear     bool // also write the JSON lines of an encrypted topic to one that is not
@@ -141,6 +142,7 @@ func (o *ProduceOptions) lineToRecord(line []byte, p *placer) (*kgo.Record, erro
 	if err := o.Schemas.Encode(r, &j, line); err != nil {
 		return nil, err
 	}
+	from.HasNewKey = j.IsNewKey(r.Key)
 	return r, p.place(r, from)
 }
 
@@ -273,6 +275,9 @@ func lineFailure(line int, err error) error {
 	f := &session.Failure{What: fmt.Sprintf("cannot use line %d", line), Cause: err}
 	if errors.Is(err, replay.ErrNeedsChoice) {
 		f.Advice = "--partitioner murmur2_random goes by the key as Java's client does, consistent_random as librdkafka does, and keep keeps the numbers."
+	}
+	if errors.Is(err, replay.ErrForeignLetter) {
+		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."
 	}
 	return f
 }

@@ -122,11 +122,16 @@ func (v value) isBinary() bool { return v.whole != nil && v.schema == nil && !re
 
 // mayHideNumber reports whether v may stand for a number in an unknown encoding or unit.
 func (v value) mayHideNumber() bool {
-	return v.isBinary() || v.meaning == document.Base64 || beginsWithDate(v.text)
+	return v.isBinary() || v.meaning == document.Base64 || (v.meaning == document.Enum && v.kind == kindText) || beginsWithDate(v.text)
 }
 
 // digits returns the text of a value that is used as a number.
 func (v value) digits() []byte {
+	if enum, isNumbered := v.schema.(document.Numbered); isNumbered {
+		if n, ok := enum.Number(string(v.text)); ok {
+			return strconv.AppendInt(nil, n, 10)
+		}
+	}
 	if v.whole != nil {
 		if n, ok := records.Integer(v.text); ok && v.isBinary() {
 			return strconv.AppendInt(nil, n, 10)

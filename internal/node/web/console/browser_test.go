@@ -53,7 +53,8 @@ func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.wants("returns", "retention.ms", "86400000 (1d)")
 
 	alice.visit("/topics/returns/write")
-	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop"})
+	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop",
+		"partitioner": "murmur2_random"})
 	alice.send("/topics/returns/write")
 	alice.wants("Written: partition")
 	alice.visit("/topics/returns/records?find=small")

@@ -186,7 +186,7 @@ func TestTopicsAndRecordsAreMadeAndFound(t *testing.T) {
 	p.wants("the topics", 200, `<a href="/topics/orders">orders</a>`)
 
 	p.get("/topics/orders/write")
-	p.post("/topics/orders/write", "key", "k1", "value", `{"id": 7,`+"\r\n"+`"item": "tea"}`, "headers", "trace=abc")
+	p.post("/topics/orders/write", "key", "k1", "value", `{"id": 7,`+"\r\n"+`"item": "tea"}`, "headers", "trace=abc", "partitioner", "murmur2_random")
 	p.wants("a record", 200, "Written:")
 	p.post("/topics/orders/write", "value", "two\r\nlines", "partition", "1")
 	p.post("/topics/orders/write", "key", "k1", "delete", "yes", "partition", "9")

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/client/replay"
 )
 
 func TestContentIsShownAsWhatItIs(t *testing.T) {
@@ -53,7 +55,7 @@ func TestPartitionIsThatOfOtherClients(t *testing.T) {
 		if n == 0 {
 			key = "k"
 		}
-		if got, want := partitionForKey([]byte(key), 7), topic.Partition(&kgo.Record{Key: []byte(key)}, 7); int(got) != want {
+		if got, want := replay.Partitioner("murmur2_random").Partition([]byte(key), 7), topic.Partition(&kgo.Record{Key: []byte(key)}, 7); int(got) != want {
 			t.Errorf("%q: partition %d, want %d", key, got, want)
 		}
 	}

@@ -100,7 +100,7 @@ func TestRecordIsWrittenWithItsSchemas(t *testing.T) {
 	register(t, b, "payments-value", paymentSchema)
 	alice := logIn(t, b, "alice", "secret")
 	write := func(value string) {
-		alice.post("/topics/payments/write", "key", "27", "key-schema", "latest", "value", value, "value-schema", "latest")
+		alice.post("/topics/payments/write", "key", "27", "key-schema", "latest", "value", value, "value-schema", "latest", "partitioner", "murmur2_random")
 	}
 	write(`{"cents":"many"}`)
 	alice.wants("a value of another shape", 200, "does not fit version 1 of payments-value")

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/barnabas-broker/barnabas/internal/client/replay"
 	"github.com/barnabas-broker/barnabas/internal/client/search"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -28,6 +29,8 @@ const replayBatchBytes = 16 << 10
 type replayPage struct {
 	Topic, Target string
 	Partitioner   string
+	Origins       string // other topics whose dead letters may go to Target, separated by commas
+	AsksOrigin    bool   // a selected record is a dead letter of another topic than Target
 	KeepsTime     bool
 	Edit          *editForm // only for a single record
 	Rows          []*replayRow
@@ -57,7 +60,8 @@ type replayRow struct {
 	IsWritten bool
 	IsLeftOut bool // for the outcome of its transaction
 
-	record kgo.Record
+	record    kgo.Record
+	hasNewKey bool
 }
 
 // serveReplay writes records only if they are exactly those of the preview that the person has seen, and only once.
@@ -78,7 +82,7 @@ func (v *pageRequest) serveReplay() error {
 	}
 	defer end()
 	p := &replayPage{Topic: s.topic.name, Target: v.trimmedFormValue("target"), Partitioner: v.trimmedFormValue("partitioner"),
-		KeepsTime: v.trimmedFormValue("keep-time") != "", TakesUncommitted: v.trimmedFormValue("uncommitted") != ""}
+		KeepsTime: v.trimmedFormValue("keep-time") != "", TakesUncommitted: v.trimmedFormValue("uncommitted") != "", Origins: v.trimmedFormValue("origin")}
 	from := v.newReader(s.topic, search.Query{})
 	if err := p.readRows(s, from); err != nil {
 		return err
@@ -145,7 +149,7 @@ func (p *replayPage) readRows(s selection, from *reader) error {
 // commonOrigin returns the topic that all records belong to, or "". For a dead letter, that is the one in which it has failed.
 func (p *replayPage) commonOrigin() (topic string) {
 	for i, row := range p.Rows {
-		origin, isDeadLetter := replay.Origin(&row.record, p.Topic, "")
+		origin, isDeadLetter := replay.Origin(&row.record, p.Topic)
 		if !isDeadLetter {
 			origin.Topic = p.Topic
 		}
@@ -166,9 +170,10 @@ func (p *replayPage) edit(d *decoder, submitted url.Values) error {
 	if !submitted.Has("value") {
 		return nil
 	}
-	before := row.line()
+	before, key := row.line(), row.record.Key
 	err := p.Edit.apply(submitted, &row.record)
 	p.isEdited = row.line() != before
+	row.hasNewKey = !bytes.Equal(key, row.record.Key)
 	row.recordRow = d.rowOf(&search.Record{Record: row.record})
 	p.Edit.Result = d.decodeForDisplay(serde.ValueOf(&row.record), shownOfValue, true).Text
 	return err
@@ -201,12 +206,18 @@ func (v *pageRequest) planReplay(p *replayPage, s selection) (*topicMetadata, er
 		}
 		return 0
 	}}
+	target.Origins = config.SplitCSV(p.Origins)
 	v.noteEncryption(p)
 	isSameInCommand := p.applyHeaders(&target)
 	digest := sha256.New()
 	fmt.Fprintln(digest, p.Notes)
 	for _, row := range p.Replayed() {
-		row.To, err = target.Place(&row.record, replay.Source{Topic: p.Topic, Partition: row.Partition, PartitionCount: int32(len(s.topic.partitions))})
+		if err := target.CheckOrigin(&row.record, p.Topic); err != nil {
+			p.AsksOrigin = true
+			return nil, inputError(fmt.Sprintf("offset %d of partition %d: %v; if it belongs there, enter its topic as Origin", row.Offset, row.Partition, err))
+		}
+		from := replay.Source{Topic: p.Topic, Partition: row.Partition, PartitionCount: int32(len(s.topic.partitions)), HasNewKey: row.hasNewKey}
+		row.To, err = target.Place(&row.record, from)
 		if err != nil {
 			return nil, inputError(fmt.Sprintf("offset %d of partition %d: %v", row.Offset, row.Partition, err))
 		}
@@ -268,6 +279,9 @@ func (p *replayPage) commandLine(s selection) string {
 	}
 	if p.TakesUncommitted {
 		words = append(words, "--uncommitted")
+	}
+	for _, origin := range config.SplitCSV(p.Origins) {
+		words = append(words, "--origin", origin)
 	}
 	if p.losesEncryption {
 		words = append(words, "--in-clear")

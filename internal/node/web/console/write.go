@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,7 +22,8 @@ import (
 type producePage struct {
 	Topic                  string
 	Partitions             int
-	Partition              string // if empty, chosen by the key's hash, or at random if there is no key
+	Partition              string // if empty, chosen by Partitioner, or at random if there is no key
+	Partitioner            string
 	Key                    string
 	Value                  string
 	Headers                string // name=value, one a line
@@ -88,6 +90,14 @@ func (v *pageRequest) encode(c schemaChoice, what, text, message string) ([]byte
 	return data, nil
 }
 
+// partitionerChoice is a partitioner, with the clients that use it by default.
+type partitionerChoice struct{ Name, Clients string }
+
+// Partitioners returns the choices of the form.
+func (p *producePage) Partitioners() []partitionerChoice {
+	return []partitionerChoice{{"murmur2_random", "Java, franz-go"}, {"consistent_random", "librdkafka"}, {"fnv1a_random", "Sarama"}}
+}
+
 // LastPartition returns the number of the topic's last partition.
 func (p *producePage) LastPartition() int { return p.Partitions - 1 }
 
@@ -98,6 +108,7 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	}
 	p := &producePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.trimmedFormValue("partition"), Key: v.r.FormValue("key"),
 		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.trimmedFormValue("delete") != ""}
+	p.Partitioner = v.trimmedFormValue("partitioner")
 	arguments := []string{t.name, p.Value}
 	var words []string
 	if p.Delete {
@@ -113,6 +124,9 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	}
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
+	}
+	if p.Partitioner != "" {
+		words = append(words, "--partitioner", p.Partitioner)
 	}
 	v.readSchemaChoices(p)
 	if p.KeySchema.Use && p.Key != "" {
@@ -208,8 +222,11 @@ func (v *pageRequest) appendRecords(t *topicMetadata, partition int32, all ...pr
 }
 
 // choosePartition returns the partition for a new record. It uses the partition given in the form, or else the one that
-// Kafka's clients choose for the encoded key, or else any partition that has a leader.
+// the chosen partitioner gives the encoded key, or else any partition that has a leader.
 func choosePartition(p *producePage, t *topicMetadata, key []byte) (int32, error) {
+	if p.Partition != "" && p.Partitioner != "" {
+		return 0, inputError("choose a partitioner or enter a partition, but not both")
+	}
 	if p.Partition != "" {
 		n, err := strconv.ParseInt(p.Partition, 10, 32)
 		if err != nil || n < 0 || n >= int64(len(t.partitions)) {
@@ -217,8 +234,13 @@ func choosePartition(p *producePage, t *topicMetadata, key []byte) (int32, error
 		}
 		return int32(n), nil
 	}
-	if key != nil {
-		return partitionForKey(key, len(t.partitions)), nil
+	if key != nil && len(t.partitions) > 1 {
+		// Clients hash keys in different ways. With a wrong guess, the record would not be in the partition that has the key's
+		// other records, and a tombstone would delete nothing.
+		if !slices.ContainsFunc(p.Partitioners(), func(c partitionerChoice) bool { return c.Name == p.Partitioner }) {
+			return 0, inputError("choose a partitioner for the key, or enter a partition")
+		}
+		return replay.Partitioner(p.Partitioner).Partition(key, int32(len(t.partitions))), nil
 	}
 	var led []int32
 	for _, part := range t.partitions {
@@ -230,9 +252,4 @@ func choosePartition(p *producePage, t *topicMetadata, key []byte) (int32, error
 		return 0, inputError("no partition of the topic has a leader")
 	}
 	return led[rand.IntN(len(led))], nil
-}
-
-// partitionForKey returns the partition that Kafka's Java client chooses for a key.
-func partitionForKey(key []byte, partitions int) int32 {
-	return replay.Partitioner("murmur2").Partition(key, int32(partitions))
 }
