@@ -48,3 +48,15 @@ func (r *Runtime[M, W]) DoAll(ctx context.Context, newEvent func(done func(error
 	}
 	return covered, nil
 }
+
+// ActivePartitions returns the partitions that [Runtime.DoAll] would cover now.
+func (r *Runtime[M, W]) ActivePartitions() (ids []int32) {
+	for _, p := range r.Partitions() {
+		p.mu.Lock()
+		if p.errorCodeLocked() == protocol.None {
+			ids = append(ids, p.id)
+		}
+		p.mu.Unlock()
+	}
+	return ids
+}

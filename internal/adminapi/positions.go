@@ -1,5 +1,7 @@
 package adminapi
 
+import "math"
+
 // maxLogEndsBytes bounds a request with [LogEnds]. That is about 200,000 partitions.
 const maxLogEndsBytes = 4 << 20
 
@@ -19,6 +21,14 @@ type GroupsQuestion struct {
 	Ends LogEnds `json:"ends"`
 	// WereServed says that this cluster has served records beyond the ends. A member may then be beyond them although its commit is not.
 	WereServed bool `json:"wereServed,omitempty"`
+	// Dropped has the ids of the topics in Ends that the step deletes in order to copy them anew. All their groups lose their offsets.
+	Dropped []string `json:"dropped,omitempty"`
+}
+
+// Drop adds a topic that the step deletes.
+func (q *GroupsQuestion) Drop(topicID string) {
+	q.Ends.Set(topicID, 0, math.MaxInt64) // a broker that does not know Dropped still names the running members
+	q.Dropped = append(q.Dropped, topicID)
 }
 
 // GroupNote is a line of a plan: a group is lowered, or its members must stop. Clients choose parts of the text.

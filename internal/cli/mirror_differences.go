@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
@@ -67,17 +66,19 @@ func (l logFacts) describe(topic string, p mirrorapi.Partition, given mirrorapi.
 	return ops.DroppedRange(topic, p.Partition, given.OffsetRange)
 }
 
-// describeGroupsBeyond returns the notes of a plan on the groups that a switch or a failback lowers.
+// describeGroupsBeyond returns the notes of a plan on the groups that a switch or a failback lowers, or that lose their offsets.
 func (e *env) describeGroupsBeyond(c *mirrorctl.Client, r mirrorapi.Report, isFailback bool) []string {
 	question := adminapi.GroupsQuestion{Ends: adminapi.LogEnds{}, WereServed: isFailback}
 	for _, t := range r.TopicStates {
+		if isFailback && t.Anew {
+			question.Drop(t.ID)
+			continue
+		}
 		for _, p := range t.Led {
 			switch {
 			case p.Problem != "":
 			case !isFailback:
 				question.Ends.Set(t.ID, p.Partition, p.End)
-			case p.Truncation.Anew: // its offsets are deleted, so only the members count
-				question.Ends.Set(t.ID, p.Partition, math.MaxInt64)
 			case p.Truncation.Offset < p.End:
 				question.Ends.Set(t.ID, p.Partition, p.Truncation.Offset)
 			}

@@ -31,7 +31,7 @@ type Report struct {
 	// covered.
 	Coordinators int     `json:"coordinators,omitempty"`
 	Coordinated  []int32 `json:"coordinated,omitempty"`
-	// These two say the same of __share_group_state, for a step that lowers groups.
+	// These two say the same of __share_group_state, for a step that lowers groups or plans truncations.
 	ShareCoordinators int     `json:"shareCoordinators,omitempty"`
 	ShareCoordinated  []int32 `json:"shareCoordinated,omitempty"`
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -451,6 +452,7 @@ func (w *failback) truncateOrDelete(ctx context.Context, topics []mirrorapi.Topi
 	if err != nil {
 		return err
 	}
+	w.noteLostOffsets(ctx, dropped)
 	for _, command := range []Command{commandFor(metadata.RestartTopics, ready, nil), commandFor(metadata.DropTopics, dropped, nil)} {
 		if err := w.change(ctx, command); err != nil {
 			return err
@@ -460,4 +462,21 @@ func (w *failback) truncateOrDelete(ctx context.Context, topics []mirrorapi.Topi
 		}
 	}
 	return uncut
+}
+
+// noteLostOffsets names the groups of topics that are about to be deleted. An operator may execute the command without having
+// read its plan, and after the deletion no broker knows these groups.
+func (w *failback) noteLostOffsets(ctx context.Context, dropped []mirrorapi.Topic) {
+	question := adminapi.GroupsQuestion{Ends: adminapi.LogEnds{}}
+	for _, t := range dropped {
+		question.Drop(t.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+	defer cancel()
+	earlier := slices.Sorted(slices.Values(w.notes)) // a try that has failed may have named the same groups
+	for _, note := range ops.DescribeGroupsBeyond(ctx, ops.NewClient(w.Kafka), question) {
+		if _, isKnown := slices.BinarySearch(earlier, note); !isKnown {
+			w.notes = append(w.notes, note)
+		}
+	}
 }

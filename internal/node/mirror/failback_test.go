@@ -362,3 +362,53 @@ func TestTransientSourceErrorDoesNotPreventAnUndo(t *testing.T) {
 	source.AddRule(brokertest.Rule{API: "OffsetForLeaderEpoch", Error: "FENCED_LEADER_EPOCH", Count: 1})
 	target.run("mirror undo m -x")
 }
+
+// The topic is deleted in order to be copied anew. Its offsets go with it, and the source has none for these groups.
+func TestFailbackNamesTheGroupsThatLoseTheirOffsets(t *testing.T) {
+	for _, isUndo := range []bool{false, true} {
+		t.Run(fmt.Sprint("undo=", isUndo), func(t *testing.T) {
+			here, source := startPair(t)
+			here.set("cleanup.policy", "compact")
+			here.write("a", "b")
+			source.run(createLine(here, "orders"))
+			source.awaitEqual(here)
+			source.run("mirror failover m -x")
+			line := "mirror create m orders --reverse --from " + source.Bootstrap()
+			if isUndo {
+				here, line = source, "mirror undo m"
+			}
+			here.write("a")
+			here.commit("own", 1)
+			here.commit("unread", 0)
+			here.run("group reset-offsets workers --share -t orders --to-offset 1 -x")
+			for _, execute := range []string{"", " -x"} {
+				out := here.run(line + " --save-to " + t.TempDir() + execute)
+				contains(t, out, "group own loses its offset in orders-0")
+				contains(t, out, "group unread loses its offset in orders-0")
+				contains(t, out, "share group workers loses its offset in orders-0")
+			}
+		})
+	}
+}
+
+// A share group cannot be lowered without its coordinator. If the log were truncated first, the undo could not be given up.
+func TestUndoChangesNothingWithoutAShareCoordinator(t *testing.T) {
+	source, target := startPair(t, "brokers=3", "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
+		"share.coordinator.state.topic.num.partitions=3")
+	source.write("a")
+	target.run(createLine(source, "orders --group !* --replication-factor 3"))
+	target.awaitEqual(source)
+	target.run("mirror failover m -x")
+	target.write("rehearsed")
+	target.run("group reset-offsets workers --share -t orders --to-latest -x")
+	down := target.topic("orders").Partitions[0].Leader%3 + 1
+	target.Cause(brokertest.Event{Kind: brokertest.BrokerDown, Broker: down})
+	undo := "mirror undo m -x --save-to " + t.TempDir()
+	target.awaitPrinted(undo+" --wait 100ms", "__share_group_state has no active coordinator")
+	equal(t, "the end", target.endOf("orders"), 2)
+	equal(t, "the state", target.topic("orders").Mirror.State, metadata.MirrorWritable)
+
+	target.Cause(brokertest.Event{Kind: brokertest.BrokerUp, Broker: down})
+	target.run(undo)
+	equal(t, "the end", target.endOf("orders"), 1)
+}

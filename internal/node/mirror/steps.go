@@ -96,7 +96,10 @@ func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorap
 	case mirrorctl.LowerOffsets:
 		err = st.forGroups(func() error { return st.lower(ctx) })
 	case mirrorctl.PlanTruncations:
-		err = st.planTruncations(ctx)
+		// The groups are lowered after the truncation, which needs all their coordinators. So the plan reports these too, and
+		// the command goes on only if none is missing. Otherwise it would remove the records, and then be unable to finish.
+		err = st.forGroups(func() error { return st.planTruncations(ctx) })
+		st.reportShares(s.Positions.Shares.ActivePartitions())
 	case mirrorctl.ApplyTruncations:
 		err = st.truncate(ctx, in.Truncations)
 	}
@@ -406,10 +409,15 @@ func (s *step) lower(ctx context.Context) error {
 	if more := len(notes) - maxLoweredNotes; more > 0 {
 		s.report.Notes = append(s.report.Notes, fmt.Sprintf("the log of broker %d has %d more lines on lowered groups", s.NodeID, more))
 	}
-	if t := s.image.Topic(metadata.ShareStateTopic); t != nil {
-		s.report.ShareCoordinators, s.report.ShareCoordinated = len(t.Partitions), covered.ShareStates
-	}
+	s.reportShares(covered.ShareStates)
 	return nil
+}
+
+// reportShares reports the partitions of __share_group_state that this broker covers.
+func (s *step) reportShares(covered []int32) {
+	if t := s.image.Topic(metadata.ShareStateTopic); t != nil {
+		s.report.ShareCoordinators, s.report.ShareCoordinated = len(t.Partitions), covered
+	}
 }
 
 // planTruncations says for each partition what it must give up to follow the source again. The topics may be in any state.

@@ -37,6 +37,7 @@ type shortened struct {
 	*metadata.Topic
 	ends      map[int32]int64
 	isDeleted bool
+	isDropped bool // the step deletes it with its offsets; only in a plan
 }
 
 // step has the topics of an operator's step.
@@ -51,9 +52,9 @@ func newStep(image *metadata.Image, ends adminapi.LogEnds) step {
 	for text, partitions := range ends {
 		id, _ := protocol.ParseUUID(text)
 		if d := image.DeletedTopic(id); d != nil {
-			s.topics[id] = shortened{d.Topic, partitions, true}
+			s.topics[id] = shortened{Topic: d.Topic, ends: partitions, isDeleted: true}
 		} else if t := image.TopicByID(id); t != nil {
-			s.topics[id] = shortened{t, partitions, false}
+			s.topics[id] = shortened{Topic: t, ends: partitions}
 		}
 	}
 	return s
@@ -62,6 +63,9 @@ func newStep(image *metadata.Image, ends adminapi.LogEnds) step {
 // endOf is a [coordinator.LogEnds].
 func (s step) endOf(name string, id protocol.UUID, partition int32) (coordinator.LogEnd, bool) {
 	t := s.topics[idOf(s.image, name, id)]
+	if t.isDropped {
+		return coordinator.LogEnd{Offset: -1}, true // each offset is beyond this end, also 0
+	}
 	offset, ok := t.ends[partition]
 	p := t.Partition(partition)
 	if !ok || offset < 0 || p == nil {
@@ -80,7 +84,15 @@ func idOf(image *metadata.Image, name string, id protocol.UUID) protocol.UUID {
 
 // Plan is the handler of [adminapi.GroupsBeyondEnds].
 func (c Coordinators) Plan(_ context.Context, may adminapi.Filter, in adminapi.GroupsQuestion) ([]adminapi.GroupNote, error) {
-	notes, err := c.describe(newStep(c.Image(), in.Ends), "is", in.WereServed)
+	s := newStep(c.Image(), in.Ends)
+	for _, text := range in.Dropped {
+		id, _ := protocol.ParseUUID(text)
+		if t, ok := s.topics[id]; ok {
+			t.isDropped = true
+			s.topics[id] = t
+		}
+	}
+	notes, err := c.describe(s, "is", in.WereServed)
 	return slices.DeleteFunc(notes, func(n adminapi.GroupNote) bool {
 		return !may(acl.Describe, acl.Group(n.Group)) || !may(acl.Describe, acl.Topic(n.Topic))
 	}), err
@@ -161,11 +173,18 @@ func (s step) summarize(all []coordinator.Beyond, kind, tense string) (notes []a
 			count++
 		}
 		all = all[count:]
-		if t, ok := s.topics[first.TopicID]; ok {
-			text := fmt.Sprintf("the offset of %s %.250s in %s-%d %s lowered from %d to %d%s",
-				kind, first.Group, t.Name, first.Partition, tense, first.Offset, first.End, formatMore(", and likewise in %d more of its partitions", count-1))
-			notes = append(notes, adminapi.GroupNote{Group: first.Group, Topic: t.Name, Text: text})
+		t, ok := s.topics[first.TopicID]
+		if !ok {
+			continue
 		}
+		more := formatMore(", and likewise in %d more of its partitions", count-1)
+		text := fmt.Sprintf("the offset of %s %.250s in %s-%d %s lowered from %d to %d%s",
+			kind, first.Group, t.Name, first.Partition, tense, first.Offset, first.End, more)
+		if t.isDropped {
+			text = fmt.Sprintf("%s %.250s loses its offset in %s-%d%s, because the topic is copied anew; "+
+				"it gets another one only if the mirror copies one from the source", kind, first.Group, t.Name, first.Partition, more)
+		}
+		notes = append(notes, adminapi.GroupNote{Group: first.Group, Topic: t.Name, Text: text})
 	}
 	return notes
 }
