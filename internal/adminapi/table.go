@@ -52,7 +52,7 @@ var (
 	}, nil, func(i incident.Incident) string { return i.Key })
 
 	Notices = newPaged[incident.Subject](Info{
-		Name: "incidents.notices", Doc: "the notices of applications that concern one group or topic",
+		Name: "incidents.notices", Doc: "the notices of applications that concern one group or topic, or all groups",
 		OnCluster: all(acl.DescribeConfigs), Filters: Incidents.Info().Filters,
 	}, nil, func(i incident.Incident) string { return string(i.Kind) + " " + i.Key })
 

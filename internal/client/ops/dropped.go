@@ -214,7 +214,7 @@ func formatAge(timestampMs int64, now time.Time) string {
 	age := max(0, now.Sub(time.UnixMilli(timestampMs)))
 	for _, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute} {
 		if age >= unit {
-			return shortDuration(age.Truncate(unit))
+			return FormatDuration(age.Truncate(unit))
 		}
 	}
 	return age.Truncate(time.Second).String()

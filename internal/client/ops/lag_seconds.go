@@ -74,5 +74,5 @@ func FormatLagSeconds(seconds int64) string {
 	case d >= time.Hour:
 		d = d.Truncate(time.Minute)
 	}
-	return shortDuration(d)
+	return FormatDuration(d)
 }

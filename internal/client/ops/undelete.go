@@ -139,7 +139,7 @@ func (u TopicUsers) Prospect() string {
 	case u.LacksRoom:
 		return "may lose its files at once, because a disk is nearly full"
 	}
-	return "can be undeleted for " + (time.Duration(u.KeptMs) * time.Millisecond).String() + ", unless a disk runs short"
+	return "can be undeleted for " + FormatDuration(time.Duration(u.KeptMs)*time.Millisecond) + ", unless a disk runs short"
 }
 
 // FormatClient returns the id, the principal and the host of a client.

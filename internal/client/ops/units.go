@@ -145,14 +145,14 @@ func WithReadableUnit(key, value string) string {
 		case u.unit == 0 && n >= 1024:
 			return value + " (" + FormatSize(n) + ")"
 		case u.unit == time.Millisecond && n >= 1000 && n < math.MaxInt64/int64(time.Millisecond):
-			return value + " (" + shortDuration(time.Duration(n)*time.Millisecond) + ")"
+			return value + " (" + FormatDuration(time.Duration(n)*time.Millisecond) + ")"
 		}
 	}
 	return value
 }
 
-// shortDuration writes a duration without the parts that are zero: 7d, 1h30m.
-func shortDuration(d time.Duration) string {
+// FormatDuration writes a duration without the parts that are zero: 7d, 1h30m.
+func FormatDuration(d time.Duration) string {
 	days := d / (24 * time.Hour)
 	d %= 24 * time.Hour
 	s := ""

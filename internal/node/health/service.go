@@ -32,9 +32,11 @@ func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) 
 }
 
 // listNotices is list for the page of a group or a topic. It starts no check, so a page can call it every few seconds.
+// Without a subject it returns the notices of all groups.
 func (w *Watch) listNotices(_ context.Context, may adminapi.Filter, about incident.Subject) ([]incident.Incident, error) {
 	return slices.DeleteFunc(w.Open(), func(i incident.Incident) bool {
 		concerns := (about.Group != "" && i.Subject.Group == about.Group) || (about.Topic != "" && i.Subject.Topic == about.Topic)
+		concerns = concerns || (about == incident.Subject{} && i.Subject.Group != "")
 		return !concerns || !i.Row().IsOfApplication || isHidden(i, may)
 	}), nil
 }

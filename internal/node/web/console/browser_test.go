@@ -200,6 +200,11 @@ func browseAndResetOffsets(t *testing.T, alice *tab) {
 	alice.run("document.querySelectorAll('.opens')[2].click()")
 	alice.waitFor("document.querySelector('.opened pre')")
 	alice.picture("records")
+	alice.size(1920, 720, false)
+	if wide := alice.run("document.querySelector('td.value').offsetWidth > 1100"); wide != "true" {
+		t.Error("the values do not use the width of the window")
+	}
+	alice.size(1180, 720, false)
 	const background = "getComputedStyle(document.body).backgroundColor"
 	alice.dark(true)
 	dark := alice.run(background)

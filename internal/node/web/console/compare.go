@@ -15,6 +15,8 @@ const (
 	// maxComparedPairs limits the time and the memory of a comparison: the product of the numbers of lines that lie between the
 	// common beginning and the common end.
 	maxComparedPairs = 1 << 20
+	// contextLines is the number of unchanged lines that stay visible above the first change.
+	contextLines = 8
 )
 
 // comparePage shows how two versions of a subject differ.
@@ -22,6 +24,7 @@ type comparePage struct {
 	Subject  string
 	From, To int
 	Versions []int
+	Folded   []string // the first lines of both versions, which are hidden so that the page opens at the first change
 	Lines    []comparedLine
 	IsEqual  bool
 	IsCut    bool // only the beginning of a version is compared
@@ -59,6 +62,10 @@ func (v *pageRequest) comparePage() error {
 	}
 	p.Versions = insertOnce(insertOnce(all[max(0, len(all)-versionsOnPage):], p.From), p.To)
 	p.Lines, p.IsEqual = compareLines(texts[0], texts[1]), slices.Equal(texts[0], texts[1])
+	first := slices.IndexFunc(p.Lines, func(l comparedLine) bool { return l.IsRemoved || l.IsAdded })
+	if folded := first - contextLines; folded > contextLines { // a few lines are not worth a click
+		p.Folded, p.Lines = texts[0][:folded], p.Lines[folded:]
+	}
 	return v.showPage("compare", "Schema "+escapeUnprintable(p.Subject), "schemas", p)
 }
 

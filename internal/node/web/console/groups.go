@@ -30,6 +30,7 @@ type groupRow struct {
 	Members    int      // -1: not known
 	Topics     []string // the first topicsOfGroup topics in which it has committed offsets
 	MoreTopics int
+	Notice     *incident.Application // nil if the group has none, or the person may not see it
 }
 
 // topicsOfGroup is the number of topics that the list names for a group.
@@ -100,6 +101,7 @@ func (v *pageRequest) groupsPage() error {
 	p.Rows, p.Next = pageOf(all, p.Skip, groupsOnPage)
 	v.fillLags(p.Rows, "")
 	v.fillMembers(p.Rows)
+	v.fillNotices(info, p.Rows)
 	sortRows(p.Order, p.Rows, compare)
 	return v.showPage("groups", "Groups", "groups", p)
 }
@@ -152,6 +154,15 @@ func (v *pageRequest) fillMembers(rows []groupRow) {
 			rows[i].Members = 0
 		} else if g, err := ops.DescribeGroup(v.cluster.ctx, client, rows[i].ID); err == nil {
 			rows[i].Members = len(g.Members)
+		}
+	}
+}
+
+// fillNotices marks the groups that have a notice. Their state does not show that: most of them are Stable.
+func (v *pageRequest) fillNotices(info *clusterInfo, rows []groupRow) {
+	for _, a := range v.askNotices(incident.Subject{}, v.queryStats(info, statsapi.Question{})) {
+		if i := slices.IndexFunc(rows, func(g groupRow) bool { return g.ID == a.Subject.Group }); i >= 0 {
+			rows[i].Notice = &a
 		}
 	}
 }

@@ -160,11 +160,16 @@ func (v *pageRequest) listApplications(applications []incident.Application, page
 	return list
 }
 
-// noticesAbout returns the applications whose notices concern a group or a topic. It asks only the brokers that have just responded.
-// The overview reports what is missing, and why.
+// noticesAbout returns the rows for the page of a group or a topic.
 func (v *pageRequest) noticesAbout(subject incident.Subject, responses brokerStats) applicationList {
+	return v.listApplications(v.askNotices(subject, responses), subject)
+}
+
+// askNotices returns the applications whose notices concern a group or a topic, or without a subject any group. It asks only the
+// brokers that have just responded. The overview reports what is missing, and why.
+func (v *pageRequest) askNotices(subject incident.Subject, responses brokerStats) []incident.Application {
 	if v.checkQuietly(acl.DescribeConfigs, acl.Cluster()) != nil {
-		return applicationList{}
+		return nil
 	}
 	brokers := slices.Collect(maps.Keys(responses))
 	lists := make([][]incident.Incident, len(brokers))
@@ -182,5 +187,5 @@ func (v *pageRequest) noticesAbout(subject incident.Subject, responses brokerSta
 		byBroker[id] = lists[i]
 	}
 	applications, _ := incident.ByApplication(incident.Merge(byBroker))
-	return v.listApplications(applications, subject)
+	return applications
 }

@@ -28,5 +28,5 @@ func (v *pageRequest) keysPage() error {
 	if err != nil {
 		return err
 	}
-	return v.showPage("keys", "Keys", "keys", keysPage{status})
+	return v.showPage("keys", "Encryption", "keys", keysPage{status})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -247,6 +249,8 @@ type topicPage struct {
 	topicLinks
 	Clients *trafficapi.TopicClients // nil if not known
 
+	Retention, CleanupPolicy string // empty if the person may not read the settings
+
 	RemoteBytes   int64
 	CheckpointAge string // empty unless the topic is tiered
 }
@@ -325,10 +329,47 @@ func (v *pageRequest) addTopicOverview(p *topicPage, t *topicMetadata) error {
 	p.Notices = v.noticesAbout(incident.Subject{Topic: p.Name}, responses)
 	v.addReaders(info, p, responses)
 	v.addTopicSchemas(p)
+	v.addRetention(p)
 	if err := v.addRemoteSummary(p); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	return nil
+}
+
+// addRetention adds the settings that say how long the topic keeps its records, also if they are defaults. The tab of the
+// settings explains why they cannot be read.
+func (v *pageRequest) addRetention(p *topicPage) {
+	if v.checkQuietly(acl.DescribeConfigs, acl.Topic(p.Name)) != nil {
+		return
+	}
+	rows, err := v.settings(topicConfigResource(p.Name), true)
+	if err != nil {
+		return
+	}
+	values := map[string]string{}
+	for _, row := range rows {
+		values[row.Name] = row.Value
+	}
+	policy := config.SplitCSV(values["cleanup.policy"])
+	p.CleanupPolicy = cmp.Or(strings.Join(policy, ", "), "none")
+	var limits []string
+	if slices.Contains(policy, "delete") {
+		// A time beyond the range of a Duration, which is 292 years, is a usual way to say "forever".
+		if d, err := time.ParseDuration(values["retention.ms"] + "ms"); err == nil && d >= 0 {
+			limits = append(limits, ops.FormatDuration(d))
+		}
+		if n, err := strconv.ParseInt(values["retention.bytes"], 10, 64); err == nil && n >= 0 {
+			limits = append(limits, sizeText(n)+" per partition")
+		}
+	}
+	switch {
+	case len(limits) > 0:
+		p.Retention = strings.Join(limits, " or ")
+	case slices.Contains(policy, "compact"):
+		p.Retention = "last value of each key"
+	default:
+		p.Retention = "unlimited"
+	}
 }
 
 // addPartitionRows adds one page of partitions, with their sums and their traffic. It returns the brokers and their statistics.
