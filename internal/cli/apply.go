@@ -32,7 +32,7 @@ func endsInStar(prefix string) bool { return strings.HasSuffix(prefix, "*") }
 func applyCommand() *command {
 	var o applyFlags
 	return &command{
-		name: "apply", args: "[FILE]...", maxArgs: -1, summary: "make topics, users, ACLs, quotas, schemas and settings agree with YAML files",
+		name: "apply", args: "[FILE]...", maxArgs: -1, summary: "create and update topics, users, ACLs, quotas, schemas and settings from YAML files",
 		detail: `
 Prints a plan, and changes nothing without --execute. It also reads Strimzi's KafkaTopic and KafkaUser, and works with
 any Kafka cluster. docs/guides/apply.md describes the files.
@@ -208,7 +208,7 @@ func exportCommand() *command {
 	var registry string
 	var noSchemas bool
 	return &command{
-		name: "export", args: "[DIR]", maxArgs: 1, summary: "write the files for apply that describe a running cluster",
+		name: "export", args: "[DIR]", maxArgs: 1, summary: "export a running cluster as YAML files for apply",
 		detail: `
 Writes one file for each kind of entry to DIR, which must be new or empty, or else all of them to standard output.
 Brokers do not show passwords, so each user refers to a variable.`,

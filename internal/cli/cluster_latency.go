@@ -20,7 +20,7 @@ type latencyRow struct {
 func clusterLatencyCommand() *command {
 	var allAPIs bool
 	return &command{
-		name: "latency", summary: "Show where the time of requests goes, their errors, and the delays of followers and disks",
+		name: "latency", summary: "Show the latency and errors of requests, and the delays of followers and disks",
 		detail: `
 The times are means of the last 30 to 60 seconds. QUEUE is the wait for memory, LOCAL the broker's own work, REMOTE the
 wait for followers, a sync or new records, and SEND the wait for earlier responses and for the socket. A slow follower

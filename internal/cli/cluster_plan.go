@@ -53,6 +53,8 @@ asks for a login only with --secure.
 Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
 administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
 ones unchanged. To correct a plan, delete its directory first.
+Several hosts with loopback addresses, such as 127.0.0.1,127.0.0.2, run on this machine for a trial. They keep their data in
+the output directory, and have the schema registry at PORT+3.
 With --zookeeper, an existing ensemble keeps the metadata. With --secure too, the brokers connect to it by TLS with their
 certificates, so it must trust certs/ca.pem of the output directory.`,
 		flags: func(f *cmdline.FlagSet) {
@@ -124,6 +126,9 @@ const noAutoCreation = "auto.create.topics.enable=false"
 // planNewCluster writes the plan of a new cluster. The directory is created atomically, by renaming a temporary one.
 func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	w.size = len(nodes)
+	if w.runsInPlace(nodes) {
+		w.localDir = w.dir
+	}
 	for i := range nodes {
 		w.assignNodeID(&nodes[i], int32(i+1))
 	}
@@ -256,6 +261,9 @@ func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	}
 	w.nodes = append(before, w.added...)
 	w.size = len(w.nodes)
+	if w.runsInPlace(w.nodes) {
+		w.localDir = w.dir
+	}
 	if err := w.checkNoCorrection(nodes, before, givenLogDirs); err != nil || len(w.added) == 0 {
 		return err
 	}
@@ -395,12 +403,8 @@ func shellQuote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-func (w *planWriter) nextSteps() planSteps {
-	nodes := w.added
-	if len(nodes) == 0 { // no new files: show the commands for the existing ones again
-		nodes = w.kept
-	}
-	var s planSteps
+// installSteps returns the commands that install and start nodes on their machines.
+func (w *planWriter) installSteps(nodes []plannedNode) (s planSteps) {
 	asBroker := "sudo -u barnabas "
 	if w.ensemble.has(zooKeeperLoginFile) {
 		asBroker += "env " + zooKeeperLoginVariable + " "
@@ -423,6 +427,22 @@ func (w *planWriter) nextSteps() planSteps {
 		}
 		s.Copy = append(s.Copy, "scp -r "+shellQuote(filepath.Join(w.shown, n.Host))+" "+shellQuote(host+":barnabas-files"))
 	}
+	return s
+}
+
+func (w *planWriter) nextSteps() (s planSteps) {
+	nodes := w.added
+	if len(nodes) == 0 { // no new files: show the commands for the existing ones again
+		nodes = w.kept
+	}
+	if w.localDir == "" {
+		s = w.installSteps(nodes)
+	} else {
+		for _, n := range nodes {
+			dir := filepath.Join(w.shown, n.Host)
+			s.Use = append(s.Use, "barnabas start "+shellQuote(filepath.Join(dir, nodeFile))+" >> "+shellQuote(dir+".log")+" 2>&1 &")
+		}
+	}
 	s.Use = append(s.Use, "export BARNABAS_BOOTSTRAP="+shellQuote(addressesOf(w.nodes)))
 	if w.secure {
 		s.Use = append(s.Use, "export BARNABAS_COMMAND_CONFIG="+shellQuote(filepath.Join(w.shown, adminFile)))
@@ -431,7 +451,7 @@ func (w *planWriter) nextSteps() planSteps {
 	switch {
 	case w.grown && len(w.added) > 0:
 		s.Use = append(s.Use, "barnabas cluster balance --execute --wait 1h")
-	case len(nodes) == w.size:
+	case len(nodes) == w.size && w.localDir == "":
 		s.Use = append(s.Use, "barnabas topic create greetings", "echo hello | barnabas produce greetings", "barnabas consume greetings --from-beginning --exit")
 	}
 	return s
@@ -471,15 +491,21 @@ func (w *planWriter) printSummary(e *env) error {
 		for _, n := range w.added {
 			fmt.Fprintf(&b, "wrote %s\n", filepath.Join(w.shown, n.Host, nodeFile))
 		}
+		lastTitle := "Here again:"
+		if w.localDir != "" {
+			lastTitle = "Start the brokers on this machine:"
+		}
 		for _, part := range []struct {
 			title    string
 			commands []string
 		}{
 			{"Here: copy its files to each machine. They hold secrets.", steps.Copy},
 			{"On each machine, where the package is installed:", steps.Machine},
-			{"Here again:", steps.Use},
+			{lastTitle, steps.Use},
 		} {
-			fmt.Fprintf(&b, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
+			if len(part.commands) > 0 {
+				fmt.Fprintf(&b, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
+			}
 		}
 		if strings.Contains(w.common, noAutoCreation) {
 			b.WriteString("\n# The files have " + noAutoCreation + ": create each topic before clients use it.\n")

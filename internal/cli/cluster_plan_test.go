@@ -277,3 +277,22 @@ func TestPlanRejectsACorrection(t *testing.T) {
 		t.Error("a rejected command has changed files")
 	}
 }
+
+// Nodes with loopback addresses share one machine, so they cannot use the paths and the service of the package.
+func TestPlanForLoopbackAddressesRunsInItsDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	for _, hosts := range []string{"127.0.0.1,127.0.0.2,127.0.0.3", "127.0.0.4"} {
+		out := plan(t, 0, "--secure", "--hosts", hosts, "--out", dir)
+		node := filepath.Join(dir, hosts[strings.LastIndex(hosts, ",")+1:])
+		if strings.Contains(out, "sudo") || !strings.Contains(out, "barnabas start "+node+"/server.properties") {
+			t.Errorf("the steps for %s are\n%s", hosts, out)
+		}
+		file := contents(t, dir)[filepath.Join(node, "server.properties")]
+		if !strings.Contains(file, "log.dirs="+node+"/data\n") || strings.Contains(file, "/etc/") {
+			t.Errorf("the file of %s is\n%s", hosts, file)
+		}
+	}
+	if out := plan(t, 0, "--hosts", "127.0.0.1", "--out", dir+"-alone"); !strings.Contains(out, "systemctl") {
+		t.Errorf("a single node is not planned as a service:\n%s", out)
+	}
+}

@@ -20,7 +20,7 @@ func clusterReassignCommand() *command {
 	var m reassigner
 	var o reassignOptions
 	return &command{
-		name: "reassign", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Give partitions more, fewer or other replicas",
+		name: "reassign", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Change the replicas or the replication factor of partitions",
 		detail: `
 Without --execute it only shows what it would do. -o json prints a plan for --from-file and for
 kafka-reassign-partitions.sh. New replicas go to the brokers that have the fewest, in different racks if possible.

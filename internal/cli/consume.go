@@ -90,7 +90,7 @@ func (c *consumeFlags) addFlags(f *cmdline.FlagSet) {
 	f.Bool(&c.raw, "raw", 0, "do not decode keys and values with their schemas")
 	c.proto.addFlags(f)
 	addRegistryFlag(f, &c.registry)
-	f.Bool(&o.Quiet, "quiet", 'q', "do not print the progress of a search, or why --exit has found no records")
+	f.Bool(&o.Quiet, "quiet", 'q', "do not print the progress of a search, or hints on why there are no records")
 }
 
 func (c *consumeFlags) addSearchFlags(f *cmdline.FlagSet) {

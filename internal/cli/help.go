@@ -146,6 +146,9 @@ func flagError(cmd *cobra.Command, err error) error {
 // unknownCommand returns the usage error for name, which is no subcommand of parent.
 func unknownCommand(parent *cobra.Command, name string) error {
 	names := subcommandNames(parent)
+	if name == "status" && !parent.HasParent() { // the most similar name is start, which would start a broker
+		return cmdline.Usagef("there is no command %q; did you mean cluster status?", name)
+	}
 	if similar := cmdline.MostSimilar(name, names); similar != "" {
 		return cmdline.Usagef("there is no command %q; did you mean %s?", name, similar)
 	}

@@ -26,7 +26,7 @@ func MigrateCommands(s Streams, supported []metadata.FeatureRange) (plan, check 
 
 func migratePlanCommand(supported []metadata.FeatureRange) *command {
 	return &command{
-		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "say what a move of a running cluster to Barnabas does, and what will not work",
+		name: "plan", args: "[server.properties...]", maxArgs: -1, summary: "show the steps of a migration to Barnabas, and what will not work",
 		detail: `
 The command changes nothing. Brokers report their settings, but controllers do not: name the controllers' files to
 have them checked too. The exit code is 0 if there is no obstacle and the next step can be taken now, and 4 if not.

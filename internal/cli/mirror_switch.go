@@ -52,7 +52,7 @@ func mirrorFailoverCommand() *command {
 	var o mirrorctl.SwitchOptions
 	return &command{
 		name: "failover", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1,
-		summary: "make topics writable as they are, because the source is gone",
+		summary: "make topics writable without waiting for the source, after it has failed",
 		detail: `
 The command aborts open transactions, lowers committed offsets to what this cluster has, and prints what may be missing.
 It needs nothing from the source. Each topic becomes writable as soon as it can. After an interruption, run the command

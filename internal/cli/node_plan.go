@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,6 +36,8 @@ type nodePlan struct {
 	secure  bool
 	common  string // the secret properties that all nodes share
 	logDirs string
+	// localDir is the absolute path of the plan if its nodes run there, and otherwise empty; see runsInPlace.
+	localDir string
 
 	ensemble plannedEnsemble
 }
@@ -102,6 +106,18 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 
 func (n *plannedNode) addressAt(port int) string { return net.JoinHostPort(n.Host, strconv.Itoa(port)) }
 
+func (n *plannedNode) isLoopback() bool {
+	a, err := netip.ParseAddr(n.Host)
+	return err == nil && a.IsLoopback()
+}
+
+// runsInPlace reports whether the nodes are to run in the directory of the plan, as in the tutorial. Several nodes with loopback
+// addresses share one machine. They cannot all use the files, the data directory and the service of the package.
+func (p *nodePlan) runsInPlace(nodes []plannedNode) bool {
+	hasOtherMachine := slices.ContainsFunc(nodes, func(n plannedNode) bool { return !n.isLoopback() })
+	return len(nodes) > 1 && !hasOtherMachine && p.logDirs == defaultLogDirs && p.ensemble.connect == ""
+}
+
 // address is where clients connect.
 func (n *plannedNode) address() string { return n.addressAt(n.Port) }
 
@@ -123,7 +139,7 @@ func (p *nodePlan) properties(n *plannedNode) string {
 	// A node listens on all interfaces, because its own host name often resolves to a loopback address on the machine
 	// itself. The exception is a host that is given as a loopback address: that node binds only this address.
 	bind := ""
-	if a, err := netip.ParseAddr(n.Host); err == nil && a.IsLoopback() {
+	if n.isLoopback() {
 		bind = n.Host
 	}
 	listener := func(name, host string, port int) string {
@@ -160,7 +176,14 @@ func (p *nodePlan) properties(n *plannedNode) string {
 		line("controller.listener.names=CONTROLLER")
 		line("controller.quorum.voters=%s", strings.Join(p.voters, ","))
 	}
-	line("log.dirs=%s", p.logDirs)
+	filesDir, logDirs := configDir, p.logDirs
+	if p.localDir != "" {
+		filesDir = filepath.ToSlash(filepath.Join(p.localDir, n.Host))
+		logDirs = filesDir + "/data"
+		line("barnabas.admin.listener=") // all nodes would use the same address
+		line("barnabas.http.listeners=%s", listener(p.consoleScheme(), bind, n.Port+3))
+	}
+	line("log.dirs=%s", logDirs)
 	if n.Rack != "" {
 		line("broker.rack=%s", n.Rack)
 		line("replica.selector.class=%s", config.RackAwareSelector)
@@ -193,9 +216,9 @@ listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.se
 listener.name.brokers.ssl.client.auth=required
 ssl.principal.mapping.rules=RULE:^CN=([^,]*).*$/$1/
 ssl.keystore.type=PEM
-ssl.keystore.location=` + configDir + `/broker.pem
+ssl.keystore.location=` + filesDir + `/broker.pem
 ssl.truststore.type=PEM
-ssl.truststore.location=` + configDir + `/ca.pem
+ssl.truststore.location=` + filesDir + `/ca.pem
 `)
 	}
 	b.WriteString("\n# The same on all nodes.\n" + p.common)

@@ -68,7 +68,7 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 			})
 			f.Bool(&o.Repeatable, "no-idempotence", 0, "disable the idempotent producer; a retry may then write a record twice")
 			schemas.addFlags(f)
-			f.Bool(&quiet, "quiet", 'q', "do not print the number of records")
+			f.Bool(&quiet, "quiet", 'q', "do not print the number of records, or that the topic was created")
 		},
 		run: func(e *env, args []string) error {
 			switch {
@@ -111,6 +111,7 @@ and fnv1a_random in Sarama. This deletes a key that librdkafka has written to a 
 				defer file.Close() //nolint:errcheck // read only
 				in = file
 			}
+			o.ReportsCreation = !quiet
 			printErr := make(chan error, 1)
 			n, err := recordio.Produce(e.Env, in, o, e.produceCallback(printErr))
 			if err == nil && len(printErr) > 0 {

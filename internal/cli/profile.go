@@ -16,7 +16,7 @@ import (
 )
 
 func profileCommand() *command {
-	return &command{name: "profile", summary: "keep the addresses and logins of clusters under names", sub: []*command{
+	return &command{name: "profile", summary: "save the address and login of each cluster as a named profile", sub: []*command{
 		profileCreateCommand(), profileListCommand(), profileShowCommand(), profileCurrentCommand(),
 		profileUseCommand(), profileClearCommand(), profileDeleteCommand(),
 	}}
@@ -194,7 +194,7 @@ func profileUseCommand() *command {
 
 func profileClearCommand() *command {
 	return &command{
-		name: "clear", summary: "Make no profile the current one, so that each command has to name its cluster",
+		name: "clear", summary: "Unset the current profile, so that each command has to name its cluster",
 		run: func(e *env, _ []string) error { return e.setCurrentProfile("", "no profile is current") },
 	}
 }

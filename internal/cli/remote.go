@@ -18,7 +18,7 @@ import (
 const executeUsage = "make the change; without it the command only shows what it would do"
 
 func remoteCommand() *command {
-	return &command{name: "remote", summary: "look after the object store of tiered storage", sub: []*command{
+	return &command{name: "remote", summary: "manage the object store of tiered storage", sub: []*command{
 		remoteStatusCommand(), remoteTakeOverCommand(), remoteLeaveCommand(), remoteAcceptLossCommand(),
 	}}
 }
@@ -230,7 +230,7 @@ type acceptedLosses struct {
 func remoteAcceptLossCommand() *command {
 	var r acceptedLosses
 	return &command{
-		name: "accept-loss", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "let consumers pass over records that the object store has lost",
+		name: "accept-loss", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "let consumers skip records that the object store has lost",
 		detail: `
 This cannot be undone: objects that come back later are deleted. It needs Alter and DescribeConfigs on the cluster, and
 Delete and DescribeConfigs on the topics.`,

@@ -12,7 +12,7 @@ import (
 )
 
 func securityCommand() *command {
-	return &command{name: "security", summary: "Report on the security of a cluster", sub: []*command{securityReportCommand()}}
+	return &command{name: "security", summary: "report on the security of a cluster", sub: []*command{securityReportCommand()}}
 }
 
 func securityReportCommand() *command {

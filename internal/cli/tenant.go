@@ -15,14 +15,14 @@ import (
 )
 
 func tenantCommand() *command {
-	return &command{name: "tenant", summary: "show what prefixes of names use of their limits, and add rules", sub: []*command{
+	return &command{name: "tenant", summary: "show each tenant's usage and limits, and set limits", sub: []*command{
 		tenantListCommand(), tenantAddCommand(),
 	}}
 }
 
 func tenantListCommand() *command {
 	return &command{
-		name: "list", summary: "List the prefixes that have rules, with what they use of their limits",
+		name: "list", summary: "List each tenant's prefix, usage and limits",
 		detail: "It needs DescribeConfigs on the cluster, and counts the topics that you may describe.",
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {

@@ -59,7 +59,7 @@ func (u *topicUndeletion) mayReplaceTaken() bool {
 	return !u.Taken.IsUndeleted || (u.merge.HasBegun() && u.merge.TakenID == u.Taken.ID)
 }
 
-const partitionerAdvice = "--partitioner and that of the producers: murmur2_random for Java, consistent_random for librdkafka, fnv1a_random for Sarama"
+const partitionerAdvice = "your producers' partitioner as --partitioner: murmur2_random for Java, consistent_random for librdkafka, fnv1a_random for Sarama"
 
 func (u *topicUndeletion) writeMergePlan(w io.Writer) {
 	fmt.Fprintln(w, "--merge saves its committed records and deletes it. Of its settings, only encryption and other protections carry over.")
@@ -68,7 +68,8 @@ func (u *topicUndeletion) writeMergePlan(w io.Writer) {
 	case rule.IsCompacted:
 		fmt.Fprintln(w, "No record is appended, because the deleted topic is compacted: they would replace its values.")
 	case rule.NeedsPartitioner():
-		printLine(w, "Only records without a key are appended, because the numbers of partitions differ. To append all, add %s.", partitionerAdvice)
+		printLine(w, "Only records without a key are appended, because the numbers of partitions differ. "+
+			"To append records with keys too, pass %s.", partitionerAdvice)
 	default:
 		fmt.Fprintln(w, "The records are appended. Groups that have read them get them again.")
 	}
@@ -81,7 +82,7 @@ func writeMergeResult(w io.Writer, r *backup.MergeResult) {
 	}
 	printLine(w, "only saved %s, in the backup %s", ops.FormatCount(int(r.OnlySaved), "record"), r.Backup)
 	if r.NeedsPartitioner {
-		printLine(w, "To append them, run the command again before the clients start, with %s.", partitionerAdvice)
+		printLine(w, "To append them, run the command again before the clients start, and pass %s.", partitionerAdvice)
 	} else {
 		fmt.Fprintln(w, "docs/guides/undelete.md says how to write them back, and when not to.")
 	}

@@ -101,8 +101,8 @@ func Tree(args []string, s Streams, added ...*cobra.Command) *cobra.Command {
 	tree := &cobra.Command{
 		Use: "barnabas",
 		Long: `
-A Kafka-compatible broker, and the tool to administer any Kafka cluster. Called as kafka-topics.sh or another of
-Kafka's commands, through a link or as the first argument, the program is that command.`,
+A Kafka-compatible broker, and the tool to administer any Kafka cluster. It also replaces Kafka's scripts:
+run 'barnabas kafka-topics.sh ...', or symlink the program under that name.`,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},

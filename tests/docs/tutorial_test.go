@@ -17,7 +17,7 @@ func TestTutorialRunsAsWritten(t *testing.T) {
 	}
 	w := walk.Parse(document, "")
 	first := holdAdjacentPorts(t, 4) // a plan uses three ports in a row; the last is the registry's
-	ports := strings.NewReplacer(":9192", ":"+strconv.Itoa(first), ":8181", ":"+strconv.Itoa(first+3))
+	ports := strings.NewReplacer(":9192", ":"+strconv.Itoa(first), ":9195", ":"+strconv.Itoa(first+3))
 	w.Script = ports.Replace(w.Script)
 	for i := range w.Want {
 		w.Want[i] = ports.Replace(w.Want[i])

@@ -57,7 +57,8 @@ var knownKeys = []string{"bootstrap.servers", "client.id", "partitioner", "reque
 	"sasl.login.refresh.window.factor", "sasl.login.refresh.window.jitter", "sasl.login.refresh.min.period.seconds", "sasl.login.refresh.buffer.seconds",
 	"ssl.truststore.type", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates",
 	"ssl.keystore.type", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.key", "ssl.keystore.certificate.chain",
-	"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites"}
+	"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites",
+	"sasl.username", "sasl.password", "ssl.ca.location"} // librdkafka's, which `user create` prints
 
 // assertionKeys lists the further properties, which begin with [bearer.AssertionPrefix].
 var assertionKeys = []string{"file", "private.key.file", "private.key.passphrase", "algorithm", "template.file",
@@ -75,6 +76,8 @@ type reader struct {
 	getenv        func(string) string
 	noTicketCache bool
 	hostRule      tlsconf.HostRule
+
+	hasUsedPasswordKeys bool // the login is that of sasl.username and sasl.password
 }
 
 // Load builds a Client from the properties file at path, if any, and the properties in more, which take precedence.
@@ -127,6 +130,10 @@ func Parse(props []config.Property, o Options) (*Client, error) {
 		}
 		c.Mechanism = m
 	}
+	if r.hasPasswordKeys() && !r.hasUsedPasswordKeys {
+		c.Warnings = append(c.Warnings, "sasl.username and sasl.password have no effect: they need a security.protocol with SASL, "+
+			"a sasl.mechanism of PLAIN or SCRAM, and no sasl.jaas.config")
+	}
 	return c, nil
 }
 
@@ -162,12 +169,27 @@ func (r *reader) tlsConfig(c *Client) (err error) {
 			return fmt.Errorf("ssl.endpoint.identification.algorithm=%s is neither https nor empty", v)
 		}
 	}
+	r.takeCALocation()
 	options := tlsconf.ReadOptions(func(key string) (string, bool) {
 		value, ok := r.values[key]
 		return value, ok
 	})
 	c.TLS, c.Warnings, err = tlsconf.ClientConfig(options, verify)
 	return err
+}
+
+// takeCALocation makes the file of librdkafka's ssl.ca.location the trust store, unless the properties name one in Java's way.
+// librdkafka also takes a directory, or the word probe, to find the system's authorities. Those are the default here.
+func (r *reader) takeCALocation() {
+	path := r.values["ssl.ca.location"]
+	_, hasInline := r.values["ssl.truststore.certificates"]
+	if path == "" || path == "probe" || hasInline || r.values["ssl.truststore.location"] != "" {
+		return
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return
+	}
+	r.values["ssl.truststore.type"], r.values["ssl.truststore.location"] = "PEM", path
 }
 
 // Dialer returns the function that opens a connection to a broker within timeout.
@@ -201,4 +223,5 @@ func (c *Client) Kgo() []kgo.Opt {
 }
 
 var errNoJAAS = errors.New("sasl.jaas.config is not set: it names the login module with user and password, " +
-	`org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`)
+	`org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; ` +
+	"(sasl.username and sasl.password can replace it if sasl.mechanism is PLAIN or SCRAM)")

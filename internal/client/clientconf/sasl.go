@@ -37,29 +37,21 @@ func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
 	name := r.valueOr("sasl.mechanism", auth.MechanismGSSAPI) // Kafka's default
 	switch name {
 	case auth.MechanismPlain:
-		l, err := r.findLoginModule(plainModule)
+		l, err := r.passwordLogin(plainModule)
 		if err != nil {
 			return nil, err
 		}
-		user, password, err := l.credentials()
-		if err != nil {
-			return nil, err
-		}
-		c.User, c.Password = user, password
-		return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
+		c.User, c.Password = l.User, l.Password
+		return plain.Auth{User: l.User, Pass: l.Password}.AsMechanism(), nil
 	case auth.MechanismScramSHA256, auth.MechanismScramSHA512:
-		l, err := r.findLoginModule(scramModule)
+		l, err := r.passwordLogin(scramModule)
 		if err != nil {
 			return nil, err
 		}
-		user, password, err := l.credentials()
-		if err != nil {
-			return nil, err
+		if !l.Token {
+			c.User, c.Password = l.User, l.Password
 		}
-		if !l.isOptionTrue("tokenauth") {
-			c.User, c.Password = user, password
-		}
-		return scramclient.New(name, scramclient.Login{User: user, Password: password, Token: l.isOptionTrue("tokenauth")}), nil
+		return scramclient.New(name, l), nil
 	case auth.MechanismGSSAPI:
 		return r.kerberosMechanism()
 	case auth.MechanismOAuthBearer:
@@ -104,13 +96,31 @@ func (r *reader) jvmProperties(name string) string {
 	return config.ParseJVMOptions(r.getenv("KAFKA_OPTS"))[name]
 }
 
-func (l login) credentials() (user, password string, err error) {
-	user, okUser := l.Option("username")
-	password, okPassword := l.Option("password")
-	if !okUser || !okPassword || user == "" || password == "" {
-		return "", "", errors.New("sasl.jaas.config needs username and password")
+// hasPasswordKeys reports whether the properties have a login in librdkafka's syntax, or a part of one.
+func (r *reader) hasPasswordKeys() bool {
+	return r.values["sasl.username"] != "" || r.values["sasl.password"] != ""
+}
+
+// passwordLogin returns the user and the password for PLAIN or SCRAM. If one file serves both Java's client and librdkafka,
+// sasl.jaas.config counts, as it does for Kafka's tools.
+func (r *reader) passwordLogin(module string) (scramclient.Login, error) {
+	if r.hasPasswordKeys() && r.values["sasl.jaas.config"] == "" {
+		r.hasUsedPasswordKeys = true
+		l := scramclient.Login{User: r.values["sasl.username"], Password: r.values["sasl.password"]}
+		if l.User == "" || l.Password == "" {
+			return l, errors.New("a login needs both sasl.username and sasl.password")
+		}
+		return l, nil
 	}
-	return user, password, nil
+	entry, err := r.findLoginModule(module)
+	if err != nil {
+		return scramclient.Login{}, err
+	}
+	l := scramclient.Login{User: entry.optionValue("username"), Password: entry.optionValue("password"), Token: entry.isOptionTrue("tokenauth")}
+	if l.User == "" || l.Password == "" {
+		return l, errors.New("sasl.jaas.config needs username and password")
+	}
+	return l, nil
 }
 
 // kerberosMechanism returns the GSSAPI mechanism.

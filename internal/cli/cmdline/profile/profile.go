@@ -63,9 +63,9 @@ func (p *Profile) Redacted() map[string]string {
 // MakePathsAbsolute makes the stores of certificates and the files of assertions independent of the directory in which a
 // command runs.
 func (p *Profile) MakePathsAbsolute() (err error) {
-	for _, key := range []string{"ssl.truststore.location", "ssl.keystore.location",
+	for _, key := range []string{"ssl.truststore.location", "ssl.keystore.location", "ssl.ca.location",
 		bearer.AssertionPrefix + "file", bearer.AssertionPrefix + "private.key.file", bearer.AssertionPrefix + "template.file"} {
-		if path := strings.TrimSpace(p.Values[key]); path != "" {
+		if path := strings.TrimSpace(p.Values[key]); path != "" && path != "probe" { // librdkafka's word for the system's authorities
 			if p.Values[key], err = filepath.Abs(path); err != nil {
 				return err
 			}

@@ -337,6 +337,7 @@ func Consume(e *session.Env, o ConsumeOptions) (int64, error) {
 	if err := c.findRanges(); err != nil {
 		return 0, err
 	}
+	c.explainWait()
 	toScan := search.CountOffsets(c.ranges)
 	if o.Group != "" {
 		err = c.poll()

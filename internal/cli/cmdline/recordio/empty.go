@@ -36,6 +36,23 @@ func (c *consumer) explainEmptyOutput(scanned int64) {
 	fmt.Fprintln(c.e.Stderr, "barnabas: no records:", reasonForNoRecords(o, counts))
 }
 
+// startsAtEnd reports whether no flag names a start. A group then starts at the end only where it has no offset.
+func (o *ConsumeOptions) startsAtEnd() bool {
+	return !o.FromBeginning && o.Offset == nil && o.Since == "" && o.Tail < 0 && o.Continue == nil
+}
+
+// explainWait tells a person why the terminal stays empty although the topic may have records.
+func (c *consumer) explainWait() {
+	if o := c.o; o.Exit || o.Quiet || !o.startsAtEnd() || !isTerminal(c.e.Stderr) {
+		return
+	}
+	hint := "waiting for new records; --from-beginning also reads the earlier ones"
+	if c.o.Group != "" {
+		hint = "waiting for new records of the group; a new group starts at the end, unless it has --from-beginning"
+	}
+	fmt.Fprintf(c.e.Stderr, "barnabas: %s (Ctrl-C stops)\n", hint)
+}
+
 // countOffsets lists the offsets of the chosen partitions.
 func (c *consumer) countOffsets() (counts offsetCounts, err error) {
 	ctx, cancel := context.WithTimeout(c.e.Ctx, c.e.Timeout)
@@ -82,13 +99,12 @@ func reasonForNoRecords(o *ConsumeOptions, n offsetCounts) string {
 	case len(o.Topics) > 1:
 		source = "the topics are"
 	}
-	startsAtEnd := !o.FromBeginning && o.Offset == nil && o.Since == "" && o.Tail < 0
 	switch {
 	case n.stored == 0 && n.deleted == 0:
 		return source + " empty"
 	case n.stored == 0:
 		return source + " empty, because all records have expired or were deleted"
-	case startsAtEnd && o.Group == "":
+	case o.startsAtEnd() && o.Group == "":
 		return "consume starts at the end, and --exit stops there; add --from-beginning, or --tail 10"
 	case n.open > 0:
 		return "a transaction is still open, and only committed records before it are read"

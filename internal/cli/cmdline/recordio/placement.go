@@ -151,6 +151,12 @@ func (p *placer) countOf(topic string) int32 {
 	return p.counts[topic]
 }
 
+// isMissing reports whether the target is known not to exist.
+func (p *placer) isMissing() bool {
+	_, err := p.partitionCount(p.o.Topic, false)
+	return errors.Is(err, kerr.UnknownTopicOrPartition)
+}
+
 // partitionCount looks up a topic. With mayCreate, it waits for a broker that creates the topic, as a producer does.
 func (p *placer) partitionCount(topic string, mayCreate bool) (int32, error) {
 	ctx, cancel := context.WithTimeout(p.e.Ctx, p.e.Timeout)

@@ -50,6 +50,8 @@ type ProduceOptions struct {
 	Uncommitted bool // also write the JSON lines whose transactions are not known to be committed
 	InClear     bool // also write the JSON lines of an encrypted topic to one that is not
 
+	ReportsCreation bool // say on standard error if the run has created the topic, whose name may be misspelled
+
 	// Only the tools of Kafka set these.
 	Overrides   []kgo.Opt                              // client options that override those from the fields above
 	BatchBytes  int                                    // the size limit of a batch in Overrides, if there is one
@@ -203,6 +205,7 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	ctx, stop := context.WithCancel(delivering)
 	defer stop()
 	places := newPlacer(e, &o, cl)
+	wasMissing := o.ReportsCreation && places.isMissing()
 	lines := bufio.NewReaderSize(readUntilDone(ctx, in), 64<<10)
 	end := byte('\n')
 	if o.ZeroEnds {
@@ -261,6 +264,9 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 		})
 	}
 	flushErr := cl.Flush(delivering)
+	if wasMissing && (result.count() > 0 || places.target.PartitionCount > 0) {
+		fmt.Fprintf(e.Stderr, "barnabas: created the topic %s, which did not exist\n", o.Topic)
+	}
 	if aborted > 0 {
 		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(aborted, "record"))
 	}

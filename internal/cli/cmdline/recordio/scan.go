@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"runtime"
@@ -176,8 +177,12 @@ type progress struct {
 }
 
 func (c *consumer) newProgress() *progress {
-	f, isFile := c.e.Stderr.(*os.File)
-	return &progress{c: c, total: max(1, search.CountOffsets(c.ranges)), shownAt: time.Now(), isTerminal: isFile && term.IsTerminal(int(f.Fd()))}
+	return &progress{c: c, total: max(1, search.CountOffsets(c.ranges)), shownAt: time.Now(), isTerminal: isTerminal(c.e.Stderr)}
+}
+
+func isTerminal(w io.Writer) bool {
+	f, isFile := w.(*os.File)
+	return isFile && term.IsTerminal(int(f.Fd()))
 }
 
 func (p *progress) show() {

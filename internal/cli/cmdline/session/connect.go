@@ -70,6 +70,11 @@ func (e *Env) PropertyFlags() (properties []config.Property, err error) {
 		}
 		properties = append(properties, config.Property{Name: kv[0], Value: kv[1]})
 	}
+	// A file or a profile may have the JAAS login of another user, such as the administrator. That login would take precedence,
+	// and the command would not run as the user that the command line names.
+	if slices.ContainsFunc(properties, func(p config.Property) bool { return p.Name == "sasl.username" }) {
+		properties = slices.Insert(properties, 0, config.Property{Name: "sasl.jaas.config"})
+	}
 	return properties, nil
 }
 
