@@ -45,9 +45,12 @@ type ProduceOptions struct {
 
 	Partitioner replay.Partitioner // for records that name no partition
 	Choice      replay.Partitioner // the partitioner, if the command line names it: it then overrides the partitions of JSON lines
+	Origins     []string           // other topics whose dead letters may be written to Topic
 
 	Uncommitted bool // also write the JSON lines whose transactions are not known to be committed
 	InClear     bool // also write the JSON lines of an encrypted topic to one that is not
+
+	ReportsCreation bool // say on standard error if the run has created the topic, whose name may be misspelled
 
 	// Only the tools of Kafka set these.
 	Overrides   []kgo.Opt                              // client options that override those from the fields above
@@ -141,6 +144,7 @@ func (o *ProduceOptions) lineToRecord(line []byte, p *placer) (*kgo.Record, erro
 	if err := o.Schemas.Encode(r, &j, line); err != nil {
 		return nil, err
 	}
+	from.HasNewKey = j.IsNewKey(r.Key)
 	return r, p.place(r, from)
 }
 
@@ -201,6 +205,7 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 	ctx, stop := context.WithCancel(delivering)
 	defer stop()
 	places := newPlacer(e, &o, cl)
+	wasMissing := o.ReportsCreation && places.isMissing()
 	lines := bufio.NewReaderSize(readUntilDone(ctx, in), 64<<10)
 	end := byte('\n')
 	if o.ZeroEnds {
@@ -259,6 +264,9 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 		})
 	}
 	flushErr := cl.Flush(delivering)
+	if wasMissing && (result.count() > 0 || places.target.PartitionCount > 0) {
+		fmt.Fprintf(e.Stderr, "barnabas: created the topic %s, which did not exist\n", o.Topic)
+	}
 	if aborted > 0 {
 		fmt.Fprintf(e.Stderr, "barnabas: warning: left out %s of aborted transactions; --uncommitted writes them\n", ops.FormatCount(aborted, "record"))
 	}
@@ -273,6 +281,9 @@ func lineFailure(line int, err error) error {
 	f := &session.Failure{What: fmt.Sprintf("cannot use line %d", line), Cause: err}
 	if errors.Is(err, replay.ErrNeedsChoice) {
 		f.Advice = "--partitioner murmur2_random goes by the key as Java's client does, consistent_random as librdkafka does, and keep keeps the numbers."
+	}
+	if errors.Is(err, replay.ErrForeignLetter) {
+		f.Advice = "Leave out the dead letters of that topic. If they belong in this one, add --origin with that topic's name."
 	}
 	return f
 }

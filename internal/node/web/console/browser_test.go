@@ -53,7 +53,8 @@ func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.wants("returns", "retention.ms", "86400000 (1d)")
 
 	alice.visit("/topics/returns/write")
-	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop"})
+	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop",
+		"partitioner": "murmur2_random"})
 	alice.send("/topics/returns/write")
 	alice.wants("Written: partition")
 	alice.visit("/topics/returns/records?find=small")
@@ -199,6 +200,11 @@ func browseAndResetOffsets(t *testing.T, alice *tab) {
 	alice.run("document.querySelectorAll('.opens')[2].click()")
 	alice.waitFor("document.querySelector('.opened pre')")
 	alice.picture("records")
+	alice.size(1920, 720, false)
+	if wide := alice.run("document.querySelector('td.value').offsetWidth > 1100"); wide != "true" {
+		t.Error("the values do not use the width of the window")
+	}
+	alice.size(1180, 720, false)
 	const background = "getComputedStyle(document.body).backgroundColor"
 	alice.dark(true)
 	dark := alice.run(background)
