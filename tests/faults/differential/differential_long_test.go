@@ -79,8 +79,8 @@ func install(t *testing.T, clients []*peers.Peer) {
 // compare fails for each cell that is worse than on Apache Kafka.
 //
 // Chance decides which broker a client asks, and whether a request is under way at the fault. So the worse cells run
-// again. An error, a stall or a repetition counts if each round has it. A lost or skipped record counts even once, unless Apache Kafka
-// has it in some round too.
+// again. An error, a pause, a stall or a repetition counts if each round has it. A lost or skipped record counts even once, unless Apache
+// Kafka has it in some round too.
 func (sit situation) compare(t *testing.T) {
 	apache := peers.Apache44
 	if sit.isOnZooKeeper() {
@@ -119,7 +119,10 @@ func (sit situation) compare(t *testing.T) {
 func (sit situation) findWorse(ours, apache map[string][]outcome) (worse, allowed map[string]string) {
 	worse, allowed = map[string]string{}, map[string]string{}
 	for name, rounds := range ours {
-		for _, harm := range []string{stalled, failed, repeated, skipped, lost} {
+		for _, harm := range []string{paused, stalled, failed, repeated, skipped, lost} {
+			if harm == paused && !sit.expectsProgress(name) {
+				continue
+			}
 			harmed := slices.DeleteFunc(slices.Clone(rounds), func(o outcome) bool {
 				isAsBad := func(theirs outcome) bool { return !slices.Contains(o.harms(theirs), harm) }
 				return isAsBad(outcome{}) || slices.ContainsFunc(apache[name], isAsBad)
@@ -136,6 +139,12 @@ func (sit situation) findWorse(ours, apache map[string][]outcome) (worse, allowe
 		}
 	}
 	return worse, allowed
+}
+
+// expectsProgress reports whether an application has to keep working while the fault lasts. An administrator needs the metadata store.
+func (sit situation) expectsProgress(name string) bool {
+	_, isAdministrator := administrators[strings.Split(strings.TrimPrefix(name, "franz-go."), ".")[0]]
+	return sit.sparesLeader && !isAdministrator
 }
 
 // allows reports whether docs/reference/differences.md lists a harm of an application for this situation.
@@ -157,6 +166,9 @@ func (sit situation) run(t *testing.T, kind peers.Kind, round int, only []string
 	path := filepath.Join(*outcomesFlag, sit.name+"."+name+".json")
 	t.Run(name, func(t *testing.T) {
 		options := cluster.Options{Brokers: 3, Kinds: []peers.Kind{kind}, Machines: true, ZooKeeper: sit.isOnZooKeeper()}
+		if sit.hasOwnController {
+			options.Controllers, options.ControllerKind = 1, kind
+		}
 		if _, err := os.Stat(path); err == nil {
 			return
 		}

@@ -18,7 +18,13 @@ type outcome struct {
 	IsStalled bool // it has no fatal error, and has not resumed after the repair
 	// Paused is its longest time without a record or an acknowledgement, from the fault on. It is reported, and not compared.
 	Paused time.Duration
+	// PausedInFault is the longest such time until the repair.
+	PausedInFault time.Duration
 }
+
+// maxExtraPause is how much longer than on Apache Kafka an application may pause while a fault lasts. The clients' own backoffs and
+// a busy machine stay below it. A request that waits for a proof or for the controller takes 25 to 30 s.
+const maxExtraPause = 10 * time.Second
 
 // The ways in which a cell can be worse.
 const (
@@ -27,6 +33,7 @@ const (
 	repeated = "repeated"
 	failed   = "failed"
 	stalled  = "stalled"
+	paused   = "paused"
 )
 
 // harms returns the ways in which an outcome is worse than Apache Kafka's. Only their presence counts, because their numbers depend
@@ -41,6 +48,7 @@ func (o outcome) harms(apache outcome) (all []string) {
 		repeated: o.Repeated > 0 && apache.Repeated == 0 && !hasEnded && !isWrong,
 		failed:   o.Error != "" && (!hasEnded || isOnlyOursFatal) && !isWrong,
 		stalled:  o.IsStalled && !hasEnded,
+		paused:   o.PausedInFault > apache.PausedInFault+maxExtraPause && !hasEnded,
 	} {
 		if isWorse {
 			all = append(all, harm)
@@ -94,6 +102,8 @@ func TestJudgement(t *testing.T) {
 		"an error for a loss":  {ours: outcome{Error: "timeout"}, apache: outcome{Lost: 1}},
 		"a fatal error":        {ours: outcome{Error: "timeout", IsFatal: true}, apache: outcome{Error: "timeout"}, want: []string{failed}},
 		"a stall":              {ours: outcome{IsStalled: true}, want: []string{stalled}},
+		"a pause":              {ours: outcome{PausedInFault: 30 * time.Second}, apache: outcome{PausedInFault: time.Second}, want: []string{paused}},
+		"a pause on both":      {ours: outcome{PausedInFault: 15 * time.Second}, apache: outcome{PausedInFault: 9 * time.Second}},
 	} {
 		if got := tt.ours.harms(tt.apache); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)

@@ -64,15 +64,16 @@ type application struct {
 	start        func(kind, name, topic string) error
 	kind, moment string
 
-	endAtStart int64 // what had been acknowledged in the input
-	numbers    []int64
-	lastEvent  time.Time
-	lastOK     time.Time
-	err        string
-	waited     time.Duration
-	pauseFrom  time.Time // the latest of its start, the fault and lastOK
-	paused     time.Duration
-	ending     string // the event that has ended it, or ""
+	endAtStart    int64 // what had been acknowledged in the input
+	numbers       []int64
+	lastEvent     time.Time
+	lastOK        time.Time
+	err           string
+	waited        time.Duration
+	pauseFrom     time.Time // the latest of its start, the fault and lastOK
+	paused        time.Duration
+	pausedInFault time.Duration
+	ending        string // the event that has ended it, or ""
 }
 
 // scene is a situation that runs. The leader leads all partitions, and coordinates all groups.
@@ -80,7 +81,8 @@ type scene struct {
 	*testing.T
 	c                            *cluster.Cluster
 	leader, follower, controller *cluster.Node
-	server                       cluster.Server // on ZooKeeper, it has the sessions of all brokers until the fault
+	brokers                      []*cluster.Node // the leader, the follower and the third
+	server                       cluster.Server  // on ZooKeeper, it has the sessions of all brokers until the fault
 	inputEnd                     atomic.Int64
 
 	mu           sync.Mutex
@@ -122,6 +124,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	time.Sleep(lateStart)
 	s.start(late)
 	time.Sleep(sit.length - lateStart)
+	s.notePauses()
 	s.must(repair())
 	s.c.Logf("the fault has ended")
 
@@ -135,10 +138,11 @@ func (s *scene) prepare(clients []*peers.Peer, only []string) {
 	s.must(err)
 	others := slices.DeleteFunc(slices.Clone(s.c.Nodes()), func(n *cluster.Node) bool { return n == s.controller })
 	s.leader, s.follower = others[0], others[1]
+	s.brokers = append(others, s.controller)[:3]
 	if s.c.Config["replica.selector.class"] != "" && !s.leader.Kind.IsApache() {
 		s.must(s.c.Command(s.Context(), "config", "set", "cluster", fmt.Sprint("barnabas.client.racks=0.0.0.0/0=zone", s.follower.ID)))
 	}
-	replicas := []*cluster.Node{s.leader, s.follower, s.controller}
+	replicas := s.brokers
 	creator := s.leader
 	if s.c.ZooKeeper { // there, the other brokers reject CreateTopics
 		creator = s.controller
@@ -186,7 +190,7 @@ func (s *scene) openHost(client *peers.Peer, only []string) {
 	if len(only) > 0 && !slices.ContainsFunc(only, func(name string) bool { return strings.HasPrefix(name, client.Name+".") }) {
 		return
 	}
-	bootstrap := strings.Join([]string{s.leader.Addr, s.follower.Addr, s.controller.Addr}, ",")
+	bootstrap := strings.Join([]string{s.leader.Addr, s.follower.Addr, s.brokers[2].Addr}, ",")
 	opened, err := client.Open(peers.CacheFor(s), bootstrap, filepath.Join(s.c.Dir, client.Name+".log"))
 	s.must(err)
 	host := opened.(peers.ApplicationHost)
@@ -245,6 +249,18 @@ func (s *scene) note(name, event, text string) {
 		a.ending = event
 	}
 	a.lastEvent = time.Now()
+}
+
+// notePauses is called at the end of the fault. A pause that has not ended by then counts too.
+func (s *scene) notePauses() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.applications {
+		a.pausedInFault = a.paused
+		if a.ending == "" {
+			a.pausedInFault = max(a.paused, time.Since(a.pauseFrom))
+		}
+	}
 }
 
 // isBehind reports whether an application runs, and has got nothing since a time.
@@ -306,7 +322,7 @@ func (s *scene) judge() map[string]outcome {
 		}
 		o.Error, o.Waited, o.IsStalled = a.err, a.waited.Round(time.Millisecond), a.isBehind(repaired)
 		o.IsFatal = a.ending == "fatal"
-		o.Paused = a.paused.Round(time.Millisecond)
+		o.Paused, o.PausedInFault = a.paused.Round(time.Millisecond), a.pausedInFault.Round(time.Millisecond)
 		outcomes[name] = o
 	}
 	return outcomes

@@ -21,6 +21,10 @@ type situation struct {
 	length   time.Duration
 	settings map[string]string // Apache Kafka ignores ours
 	env      []string
+	// hasOwnController adds a fourth node, which is the only controller and no broker.
+	hasOwnController bool
+	// sparesLeader says that the leader and coordinator stays healthy. Its applications may then pause hardly longer than on Apache Kafka.
+	sparesLeader bool
 	// lacksProof allows a timeout: the leader cannot prove where a partition ends, and Apache Kafka does not try.
 	lacksProof bool
 	// isDemotion allows what each change of a leader costs, because Apache Kafka leaves the roles with the broken broker. A member
@@ -43,7 +47,8 @@ const (
 )
 
 var situations = []situation{
-	{name: "hanging-controller", length: short, inject: func(s *scene) (func() error, error) { return pause(s.controller) }},
+	{name: "hanging-controller", length: short, sparesLeader: true, inject: (*scene).pauseController},
+	{name: "lost-quorum", length: long, hasOwnController: true, sparesLeader: true, inject: (*scene).pauseController},
 	{name: "hanging-quorum", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) { return pause(s.controller, s.follower) }},
 	{name: "dead-quorum", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) { return s.kill(s.controller, s.follower) }},
 	{name: "isolated-leader", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) {
@@ -64,7 +69,7 @@ var situations = []situation{
 	}},
 	{name: "full-disk", length: long, inject: (*scene).fillDisk},
 	{name: "full-pool", length: short, rejectsGroups: true, env: []string{"GOMEMLIMIT=256MiB"}, inject: (*scene).fillPool},
-	{name: "racks-by-network", length: short, settings: map[string]string{"replica.selector.class": config.RackAwareSelector},
+	{name: "racks-by-network", length: short, sparesLeader: true, settings: map[string]string{"replica.selector.class": config.RackAwareSelector},
 		inject: func(s *scene) (func() error, error) {
 			return s.follower.ClearFirewall, s.follower.DropOutgoing(cluster.BrokerListener)
 		}},
@@ -80,6 +85,8 @@ func pause[P interface{ Signal(syscall.Signal) error }](processes ...P) (resume 
 	}
 	return func() error { return signal(syscall.SIGCONT) }, signal(syscall.SIGSTOP)
 }
+
+func (s *scene) pauseController() (resume func() error, err error) { return pause(s.controller) }
 
 func (s *scene) kill(nodes ...*cluster.Node) (start func() error, _ error) {
 	for _, n := range nodes {

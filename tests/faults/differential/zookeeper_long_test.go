@@ -16,26 +16,26 @@ func TestApplicationsFareNoWorseOnZooKeeper(t *testing.T) { compareAll(t, zooKee
 
 // zooKeeperSituations have the default session timeout of 18 s. A long fault outlasts it twice.
 var zooKeeperSituations = []situation{
-	{name: "hanging-server", length: long, server: firstServer, inject: func(s *scene) (func() error, error) { return pause(s.server) }},
-	{name: "server-without-peers", length: long, server: firstServer, inject: func(s *scene) (func() error, error) {
+	{name: "hanging-server", length: long, sparesLeader: true, server: firstServer, inject: func(s *scene) (func() error, error) { return pause(s.server) }},
+	{name: "server-without-peers", length: long, sparesLeader: true, server: firstServer, inject: func(s *scene) (func() error, error) {
 		return s.server.ClearFirewall, s.server.DropPeers()
 	}},
-	{name: "dead-ensemble-leader", length: short, server: (*cluster.Cluster).EnsembleLeader, inject: func(s *scene) (func() error, error) {
+	{name: "dead-ensemble-leader", length: short, sparesLeader: true, server: (*cluster.Cluster).EnsembleLeader, inject: func(s *scene) (func() error, error) {
 		return killServers(s.server)
 	}},
-	{name: "hanging-ensemble-leader", length: long, server: (*cluster.Cluster).EnsembleLeader, inject: func(s *scene) (func() error, error) {
+	{name: "hanging-ensemble-leader", length: long, sparesLeader: true, server: (*cluster.Cluster).EnsembleLeader, inject: func(s *scene) (func() error, error) {
 		return pause(s.server)
 	}},
-	{name: "lost-ensemble-quorum", length: long, server: firstServer, inject: func(s *scene) (func() error, error) {
+	{name: "lost-ensemble-quorum", length: long, sparesLeader: true, server: firstServer, inject: func(s *scene) (func() error, error) {
 		return killServers(s.c.Servers()[1:]...)
 	}},
 	{name: "expired-leader", length: long, server: firstServer, inject: func(s *scene) (func() error, error) {
 		return s.leader.ClearFirewall, s.leader.DropZooKeeper()
 	}},
-	{name: "expired-controller", length: long, server: firstServer, inject: func(s *scene) (func() error, error) {
+	{name: "expired-controller", length: long, sparesLeader: true, server: firstServer, inject: func(s *scene) (func() error, error) {
 		return s.controller.ClearFirewall, s.controller.DropZooKeeper()
 	}},
-	{name: "slow-ensemble", length: long, server: firstServer, inject: (*scene).slowEnsemble},
+	{name: "slow-ensemble", length: long, sparesLeader: true, server: firstServer, inject: (*scene).slowEnsemble},
 	// The server is never repaired, because that would hide a cluster that cannot do without the first address of the name.
 	{name: "one-name", length: long, server: firstServer, hasOneName: true, inject: func(s *scene) (func() error, error) {
 		if _, err := pause(s.server); err != nil {
