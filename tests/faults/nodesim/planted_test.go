@@ -18,7 +18,7 @@ type plantedBug struct {
 	old, new string
 }
 
-var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs)
+var plantedBugs = slices.Concat(bugsOfProofs, bugsOfFeatures, bugsOfRepairs, bugsOfProgress, bugsOfRareSequences)
 
 // survivors has the reason for each planted bug that the simulation does not catch.
 var survivors = map[string]string{
@@ -56,6 +56,22 @@ var bugsOfRepairs = []plantedBug{
 		"if !BUG && command.MayLackRecords &&"},
 	{"lowers no share group in a failback", "rehearsal", "broker/share/sharestate/lower.go", "case s.endOffset()", "case !BUG && s.endOffset()"},
 	{"merges into the newer topic", "merge", "internal/cli/topic_merge.go", "return !u.Taken.IsUndeleted", "return BUG || !u.Taken.IsUndeleted"},
+}
+
+// bugsOfProgress lose nothing, and have no effect once the faults have ended.
+var bugsOfProgress = []plantedBug{
+	{"needs the controller for each proof", "progress", confirmationFile, "case leaderEpoch == metadata.NoLeaderEpoch:",
+		"case BUG || leaderEpoch == metadata.NoLeaderEpoch:"},
+	{"takes all replicas for witnesses", "unclean", confirmationFile, "if mayAllBeEligible ||", "if BUG || mayAllBeEligible ||"},
+	{"stays a coordinator while its disk hangs", "progress", "broker/coordinator/runtime.go", "!r.opts.Storage.HasMoved(n)",
+		"(BUG || !r.opts.Storage.HasMoved(n))"},
+}
+
+// bugsOfRareSequences need requests that client libraries seldom send.
+var bugsOfRareSequences = []plantedBug{
+	{"loads only the last batch of a producer", "idempotent", "log/producer_recall.go", "err := p.RecallBatches(",
+		"if BUG { return nil }; err := p.RecallBatches("},
+	{"commits the offsets of an aborted transaction", "exactly-once", "broker/group/coordinator.go", "committed: committed}", "committed: BUG || committed}"},
 }
 
 // plantBugs returns the source files with all bugs in place, by their paths.

@@ -125,6 +125,8 @@ func (s simulation) checkReplay(t *testing.T, first uint64, earlier []result) {
 var reached = []string{"aimed at: WriteTxnMarkers", "assignments", "batches from followers", "committed offsets", "committed transactions",
 	"compacted records", "dead letters", "denials in bursts", "end offsets", "failbacks", "finished jobs", "hoarded jobs", "interrupted commands",
 	"power cuts", "repeated commands", "revocations", "saved records", "snapshots of Raft", "undeletes", "uploads",
+	"aborts after offsets", "overlapping acknowledgements", "progress without a quorum", "records lost by unclean elections",
+	"rejections by former coordinators", "repeated batches",
 	"repairs: accepted losses", "repairs: merges", "repairs: processed records given up", "repairs: rehearsals", "repairs: restores"}
 
 // sumUp logs what the histories have done, and returns its counts.

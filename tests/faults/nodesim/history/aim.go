@@ -101,7 +101,7 @@ func (s *site) aimAtRequest() {
 	time.Sleep(handling)
 	time.AfterFunc(time.Millisecond, remove)
 	reset := func(time.Duration) { n.holdRule(reject, 0, func(l *link) bool { return l == e.link }) }
-	oneOf(m.crash, m.crash, m.cutPower, reset)(between(time.Second, 6*time.Second))
+	oneOf(m.crash, m.crash, m.cutPower, m.restart, reset)(between(time.Second, 6*time.Second))
 }
 
 // aimAtStep strikes a node in the middle of its work.

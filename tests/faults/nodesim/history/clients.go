@@ -106,8 +106,24 @@ type probe struct {
 	conn    net.Conn
 }
 
+var probeHost = hostAddress(0, 254)
+
 func (m *machine) newProbe() *probe {
-	return &probe{process: m.site.world.newProcess("probe", hostAddress(0, 254)), broker: m, port: m.site.world.clientPort()}
+	return &probe{process: m.site.world.newProcess("probe", probeHost), broker: m, port: m.site.world.clientPort()}
+}
+
+// goToLeader turns to the broker that leads a partition by the newest metadata. It reports false if none does.
+func (p *probe) goToLeader(topic string, partition int32) bool {
+	s := p.broker.site
+	state := s.image().Partition(protocol.TopicPartition{Topic: topic, Partition: partition})
+	if state == nil || state.Leader < 0 {
+		return false
+	}
+	if leader := s.machine(state.Leader); leader != p.broker {
+		p.close()
+		p.broker = leader
+	}
+	return true
 }
 
 // call sends a request in the version that it has. It returns nil if there is no response within three seconds.

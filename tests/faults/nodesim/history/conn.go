@@ -99,7 +99,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		if len(first.bytes) == 0 {
 			c.inbox = c.inbox[1:]
 		}
-		if isRequest && c == c.link.server {
+		if isRequest && c == c.link.server && !c.peer.owner.isBystander {
 			c.owner.world.observe(event{name: key.Name(), process: c.owner, link: c.link})
 		}
 	}

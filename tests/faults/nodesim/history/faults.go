@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // harm says what a kind of fault may cost a producer with acks=1.
@@ -62,12 +64,14 @@ type faultPeriod struct {
 // injectFaults runs one to three sequences of faults at once. Each history has only some kinds, so that those meet often.
 func (w *world) injectFaults(length time.Duration) {
 	kinds, sequences := someOf(oneOf(3, 6, 12), faults), oneOf(1, 2, 2, 3)
+	once := w.chooseLongFaults()
 	switch {
 	case w.DeposesLeaders:
 		kinds, sequences = append(someOf(2, faults), deposedLeader, deposedLeader, deposedLeader), 1
 	case w.has("acks-1") && oneIn(3):
 		worst := oneOf(harmless, harmless, harmsReplication)
 		kinds, sequences = slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.harm > worst }), 1
+		once = nil
 	}
 	end := time.Now().Add(length)
 	var running sync.WaitGroup
@@ -75,10 +79,13 @@ func (w *world) injectFaults(length time.Duration) {
 		running.Go(func() {
 			for time.Now().Before(end) {
 				time.Sleep(oneOf(time.Millisecond, rand.N(2*time.Second), rand.N(10*time.Second)))
-				f := oneOf(kinds...)
+				f, target := oneOf(kinds...), oneOf(w.east, oneOf(w.sites...))
+				if len(once) > 0 && oneIn(3) {
+					f, target, once = once[0], w.east, once[1:]
+				}
 				w.count("fault: " + f.name)
 				over := w.beginFault(f.harm)
-				f.inject(oneOf(w.east, oneOf(w.sites...)))
+				f.inject(target)
 				over()
 			}
 		})
@@ -91,6 +98,18 @@ func (w *world) injectFaults(length time.Duration) {
 	}
 	w.note("FAULTS END")
 	w.faultsEnded = time.Now()
+}
+
+// chooseLongFaults returns the faults that the light workloads need. Each occurs at most once, because it takes the time of several others.
+func (w *world) chooseLongFaults() (chosen []fault) {
+	lostQuorum := fault{"lost quorum", harmsNodes, (*site).loseQuorum}
+	if w.has("progress") {
+		chosen = append(chosen, oneOf(lostQuorum, lostQuorum, fault{"hanging coordinator", harmsNodes, (*site).hangCoordinator}))
+	}
+	if w.has("unclean") {
+		chosen = append(chosen, fault{"lost last replica", harmsNodes, (*site).loseLastReplica})
+	}
+	return someOf(len(chosen), chosen)
 }
 
 func (w *world) beginFault(h harm) (over func()) {
@@ -172,6 +191,23 @@ func (s *site) deposeLeader() {
 		s.separate(followers, oneOf(drop, reject), 0, between(10*time.Second, 13*time.Second))
 	}
 	s.separate(side, oneOf(drop, reject), 0, between(15*time.Second, 28*time.Second))
+}
+
+// loseQuorum breaks all links to the controllers for longer than maxPause. The brokers still reach each other.
+func (s *site) loseQuorum() {
+	v, d := oneOf(drop, reject), between(15*time.Second, 25*time.Second)
+	s.world.note("FAULT controllers of %s: %v for %v", s.name, v, d)
+	subnet := subnetOf(s.machines[0].host)
+	s.lostQuorums++
+	s.world.network.holdRule(v, d, func(l *link) bool { return subnetOf(l.to) == subnet && l.port == controllerPort })
+	s.lostQuorums--
+}
+
+// hangCoordinator lets the disk of a coordinator hang until the controller has fenced it.
+func (s *site) hangCoordinator() {
+	if t := s.image().Topic(metadata.OffsetsTopic); t != nil && t.Partitions[0].Leader >= 0 {
+		s.machine(t.Partitions[0].Leader).hangDisk(between(18*time.Second, 28*time.Second))
+	}
 }
 
 func (s *site) breakLinks() {

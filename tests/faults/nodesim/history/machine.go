@@ -32,7 +32,10 @@ type machine struct {
 	disk                             *crashfs.Disk
 	hangsUntil, slowUntil, fullUntil time.Time
 
-	isTaken bool // by a fault that ends or pauses the process
+	isTaken    bool // by a fault that ends or pauses the process
+	takenAt    time.Time
+	diskFaults int       // under way
+	faultEnded time.Time // the last one of the process or the disk
 }
 
 func (m *machine) String() string             { return fmt.Sprint(m.site.name, "-", m.id) }

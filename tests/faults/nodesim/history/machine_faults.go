@@ -16,9 +16,9 @@ func (m *machine) take(how string, d time.Duration, fault func()) {
 		return
 	}
 	m.site.world.note("FAULT %s %s for %v", how, m, d)
-	m.isTaken = true
+	m.isTaken, m.takenAt = true, time.Now()
 	fault()
-	m.isTaken = false
+	m.isTaken, m.faultEnded = false, time.Now()
 	if m.node.state == killed {
 		m.start()
 	}
@@ -119,5 +119,8 @@ func (m *machine) recoverFromFullDisk() {
 func (m *machine) disturbDisk(how string, until *time.Time, d time.Duration) {
 	m.site.world.note("FAULT the disk of %s %s for %v", m, how, d)
 	*until = time.Now().Add(d)
+	m.diskFaults++
 	time.Sleep(d)
+	m.diskFaults--
+	m.faultEnded = time.Now()
 }

@@ -23,6 +23,8 @@ const (
 
 	// userTimeout is TCP_USER_TIMEOUT between the nodes of a site.
 	userTimeout = 6 * time.Second
+	// afterFault is how long a fault still counts after its end, so that a check that looks now and then misses no short one.
+	afterFault = time.Second
 )
 
 // hostAddress is a loopback address, so that a dial that misses the simulated network does not leave the machine.
@@ -51,6 +53,12 @@ func (v verdict) String() string {
 type rule struct {
 	verdict verdict
 	matches func(*link) bool
+	began   time.Time
+	routes  []route // of the links that it has matched at its beginning; it may be meant for a single link
+}
+
+func (r *rule) covers(way route) bool {
+	return slices.Contains(r.routes, way) || r.matches(&link{route: way})
 }
 
 // route names the connections that one host opens to a port of another.
@@ -86,6 +94,7 @@ func (l *link) fail(errno error) {
 // network is TCP in memory. Dropped bytes arrive when their rule is gone, unless the connection has ended. Writes never block.
 type network struct {
 	rules     []*rule
+	ended     []*rule // within afterFault
 	listeners map[netip.AddrPort]*listener
 	links     []*link
 	dials     int
@@ -103,13 +112,31 @@ func (n *network) verdictOn(l *link) (v verdict) {
 
 // addRule applies a verdict to the links that match, also to later ones.
 func (n *network) addRule(v verdict, matches func(*link) bool) (remove func()) {
-	added := &rule{v, matches}
+	added := &rule{verdict: v, matches: matches, began: time.Now()}
+	for _, l := range n.links {
+		if matches(l) {
+			added.routes = append(added.routes, l.route)
+		}
+	}
 	n.rules = append(n.rules, added)
 	n.applyRules()
 	return func() {
 		n.rules = slices.DeleteFunc(n.rules, func(r *rule) bool { return r == added })
 		n.applyRules()
+		n.ended = append(n.ended, added)
+		time.AfterFunc(afterFault, func() { n.ended = n.ended[1:] })
 	}
+}
+
+// isDisturbed reports whether a rule applies to a link of a route, or has just done so.
+func (n *network) isDisturbed(way route) bool {
+	covers := func(r *rule) bool { return r.covers(way) }
+	return slices.ContainsFunc(n.rules, covers) || slices.ContainsFunc(n.ended, covers)
+}
+
+// isCutSince reports whether no link of a route has carried anything since a time.
+func (n *network) isCutSince(way route, since time.Time) bool {
+	return slices.ContainsFunc(n.rules, func(r *rule) bool { return r.verdict >= drop && r.began.Before(since) && r.matches(&link{route: way}) })
 }
 
 // holdRule keeps a rule for a time, and then returns.

@@ -38,6 +38,7 @@ type process struct {
 	state processState
 
 	writes        rate
+	isBystander   bool   // no fault aims at its requests, which would otherwise take most of the faults from the applications
 	failedCommand string // the command line of an operator's process that has failed
 	afterWrite    func() // may be nil
 }

@@ -45,9 +45,10 @@ func someOf[T any](count int, choices []T) []T {
 }
 
 func chooseShape() shape {
-	three := layout{3, 3, 3}
+	two, three := oneOf(layout{2, 1, 2}, layout{2, 1, 2}, layout{3, 1, 2}), layout{3, 3, 3}
+	layouts := []layout{{1, 1, 1}, two, two, three, three, three, three, {4, 3, 4}, {4, 1, 3}, {4, 1, 3}, {5, 3, 5}, {6, 3, 3}}
 	s := shape{
-		East:       oneOf(layout{1, 1, 1}, three, three, three, three, layout{4, 3, 4}, layout{4, 1, 3}, layout{4, 1, 3}, layout{5, 3, 5}, layout{6, 3, 3}),
+		East:       oneOf(layouts...),
 		West:       oneOf(layout{1, 1, 1}, three),
 		Replicas:   oneOf(2, 3, 3, 3, 3),
 		MinISR:     oneOf(1, 2, 2),
@@ -62,6 +63,12 @@ func chooseShape() shape {
 	}
 	for _, chosen := range someOf(oneOf(3, 4, 5), workloads) {
 		s.Workloads = append(s.Workloads, chosen.name)
+	}
+	if oneIn(2) {
+		s.Workloads = append(s.Workloads, "progress")
+	}
+	if s.East.Brokers > 1 && oneIn(4) {
+		s.Workloads = append(s.Workloads, "unclean")
 	}
 	s.Racks = s.has("follower-fetching") || oneIn(5)
 	s.DeposesLeaders = (s.has("offsets") || s.has("acks-1")) && oneIn(3)

@@ -22,6 +22,8 @@ type site struct {
 	newest                    *metadata.Image
 	// isFragile is set from a power cut until all replicas are in sync again. A second cut could then lose records.
 	isFragile bool
+	// lostQuorums counts the faults under way that leave no controller.
+	lostQuorums int
 	// readEarly has the writes that a consumer has got and whose producer has no acknowledgement, with the time of the read.
 	readEarly map[*write]time.Time
 }

@@ -54,8 +54,16 @@ type topic struct {
 	log map[position]*write
 }
 
-func (s *site) createTopic(name string, settings ...string) *topic {
-	s.command(strings.Join(append([]string{"topic create --if-not-exists " + name}, settings...), " --config "))
+// createTopic takes settings of the topic, and flags of the command.
+func (s *site) createTopic(name string, options ...string) *topic {
+	line := "topic create --if-not-exists " + name
+	for _, option := range options {
+		if !strings.HasPrefix(option, "--") {
+			line += " --config"
+		}
+		line += " " + option
+	}
+	s.command(line)
 	return &topic{world: s.world, site: s, name: name, maxCopies: 1, log: map[position]*write{}}
 }
 

@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,6 +52,9 @@ func runShareGroup(w *world) {
 	if oneIn(2) {
 		go q.hoard()
 	}
+	if !oneIn(3) {
+		go q.workInPairs()
+	}
 	w.await("the share group", all(q.startWriter(writer{isTransactional: oneIn(4)}).checkDone, q.checkJobs, q.checkStartOffsets))
 }
 
@@ -71,7 +76,7 @@ func (q *queue) work(p *process) {
 		records := p.poll(c)
 		var verdicts []kgo.AckStatus
 		for _, r := range records {
-			verdicts = append(verdicts, q.run(p, r))
+			verdicts = append(verdicts, q.run(p, r, r.DeliveryCount()))
 		}
 		clear(results)
 		for i, r := range records {
@@ -82,7 +87,7 @@ func (q *queue) work(p *process) {
 			err, isKnown := results[r.Partition]
 			q.world.note("%s: %v, delivery %d, verdict %v: %v", p.name, positionOf(r), r.DeliveryCount(), verdicts[i], err)
 			if isKnown && err == nil && verdicts[i] != kgo.AckRelease {
-				q.confirm(r, verdicts[i])
+				q.confirm(r, r.DeliveryCount(), verdicts[i])
 			}
 		}
 	}
@@ -106,6 +111,79 @@ func (q *queue) hoard() {
 	}
 }
 
+// workInPairs is a series of two workers that take jobs of one partition, and acknowledge them at the same moment. Members seldom
+// share a partition, so the leader would hardly ever write a second result while the first is under way.
+func (q *queue) workInPairs() {
+	for n := 0; q.world.hasFaults(); n += 2 {
+		partition := rand.N(q.world.Partitions)
+		var acknowledgements []func()
+		for i := range 2 {
+			if acknowledge := q.takeJobs(fmt.Sprintf("partner%014dA", n+i), partition); acknowledge != nil {
+				acknowledgements = append(acknowledgements, acknowledge)
+			}
+		}
+		if len(acknowledgements) == 2 {
+			q.world.count("overlapping acknowledgements")
+		}
+		var running sync.WaitGroup
+		for _, acknowledge := range acknowledgements {
+			running.Go(acknowledge)
+		}
+		running.Wait()
+		think()
+	}
+}
+
+// takeJobs begins a session, and runs the jobs of its first fetch. It returns nil if there are none, and otherwise the function that
+// acknowledges them and ends the session.
+func (q *queue) takeJobs(member string, partition int32) (acknowledge func()) {
+	p, id := q.site.brokers[0].newProbe(), q.site.image().Topic(q.name).ID
+	p.goToLeader(q.name, partition)
+	resp, ok := p.call(&kmsg.ShareFetchRequest{Version: 1, GroupID: &q.name, MemberID: &member, MaxWaitMillis: 2500, MinBytes: 1, MaxBytes: 1 << 20,
+		MaxRecords: 1, BatchSize: 1, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: id,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: partition}}}}}).(*kmsg.ShareFetchResponse)
+	if !ok {
+		// A paused broker serves all abandoned fetches when it resumes. Many of them could use up the deliveries of a job that no
+		// worker has seen.
+		time.Sleep(15 * time.Second)
+	}
+	if !ok || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions[0].AcquiredRecords) == 0 {
+		p.process.kill()
+		return nil
+	}
+	got := resp.Topics[0].Partitions[0]
+	fetched, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: q.name, Partition: partition},
+		&kmsg.FetchResponseTopicPartition{Partition: partition, RecordBatches: got.Records}, kgo.DefaultDecompressor(), nil)
+	asked := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: partition}
+	var confirmations []func()
+	for _, r := range fetched.Records {
+		for _, acquired := range got.AcquiredRecords {
+			if r.Offset < acquired.FirstOffset || r.Offset > acquired.LastOffset {
+				continue
+			}
+			delivery := int32(acquired.DeliveryCount)
+			verdict := q.run(p.process, r, delivery)
+			asked.AcknowledgementBatches = append(asked.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
+				FirstOffset: r.Offset, LastOffset: r.Offset, AcknowledgeTypes: []int8{int8(verdict)}})
+			if verdict != kgo.AckRelease {
+				confirmations = append(confirmations, func() { q.confirm(r, delivery, verdict) })
+			}
+		}
+	}
+	return func() {
+		defer p.process.kill()
+		resp, ok := p.call(&kmsg.ShareAcknowledgeRequest{Version: 1, GroupID: &q.name, MemberID: &member, ShareSessionEpoch: 1,
+			Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: id,
+				Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{asked}}}}).(*kmsg.ShareAcknowledgeResponse)
+		if !ok || resp.ErrorCode != 0 || len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+			return
+		}
+		for _, confirm := range confirmations {
+			confirm()
+		}
+	}
+}
+
 // flushAcks returns when each acknowledgement has its result.
 func flushAcks(c *kgo.Client) {
 	for {
@@ -119,13 +197,13 @@ func flushAcks(c *kgo.Client) {
 }
 
 // run decides on a job. Some jobs always fail.
-func (q *queue) run(p *process, r *kgo.Record) kgo.AckStatus {
+func (q *queue) run(p *process, r *kgo.Record, delivery int32) kgo.AckStatus {
 	of := q.observe(r)
 	j := q.jobOf(of)
 	j.deliveries++
 	// A delivery is stored only with its result, so each new leader can repeat one.
-	if j.deliveries > 2*deliveryLimit || r.DeliveryCount() > deliveryLimit {
-		q.world.fail("%s gets the job %v as delivery %d, which is its run %d", p.name, positionOf(r), r.DeliveryCount(), j.deliveries)
+	if j.deliveries > 2*deliveryLimit || delivery > deliveryLimit {
+		q.world.fail("%s gets the job %v as delivery %d, which is its run %d", p.name, positionOf(r), delivery, j.deliveries)
 	}
 	verdict := kgo.AckAccept
 	switch {
@@ -135,21 +213,21 @@ func (q *queue) run(p *process, r *kgo.Record) kgo.AckStatus {
 		verdict = kgo.AckReject
 	}
 	// A delivery whose response is lost counts too.
-	j.mayBeOver = j.mayBeOver || verdict != kgo.AckRelease || r.DeliveryCount() > deliveryLimit/2
+	j.mayBeOver = j.mayBeOver || verdict != kgo.AckRelease || delivery > deliveryLimit/2
 	return verdict
 }
 
 // confirm checks that no job ends twice. A delivery alone proves nothing, because its response can have been under way for long.
-func (q *queue) confirm(r *kgo.Record, verdict kgo.AckStatus) {
+func (q *queue) confirm(r *kgo.Record, delivery int32, verdict kgo.AckStatus) {
 	j := q.jobOf(q.writeOf(r))
-	if r.DeliveryCount() < j.finishedIn {
+	if delivery < j.finishedIn {
 		return // its lock had ended; the broker ignores an acknowledgement below the start offset
 	}
 	if !j.finished.IsZero() {
 		q.world.fail("the job %v was finished after %v, and is finished again", positionOf(r), j.finished.Sub(q.world.began))
 	}
 	q.world.count("finished jobs")
-	j.finished, j.finishedIn, j.isRejected = time.Now(), r.DeliveryCount(), verdict == kgo.AckReject
+	j.finished, j.finishedIn, j.isRejected = time.Now(), delivery, verdict == kgo.AckReject
 }
 
 func (q *queue) readLetters(p *process) {

@@ -23,13 +23,22 @@ func runPlainWrites(w *world) {
 	t.audit()
 }
 
-// runIdempotentWrites: each record is stored once, in the order in which it was sent.
+// runIdempotentWrites: each record is stored once, in the order in which it was sent, however late its batch is repeated.
 func runIdempotentWrites(w *world) {
+	var repeating sync.WaitGroup
+	defer repeating.Wait()
+	repeating.Go(func() {
+		repeated := w.east.createTopic("repeated", oneOf("segment.ms=4000", "segment.ms=15000"), "--partitions 1")
+		repeated.repeatBatches()
+		w.awaitFor(healTime, "the replicas of repeated", w.east.checkInSync)
+		repeated.auditProducers()
+	})
 	t := w.east.createTopic("idempotent", oneOf("segment.bytes=3000", "segment.ms=15000"))
 	t.isOrdered = true
 	wr := t.startWriter(writer{options: []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.ProducerBatchMaxBytes(2000)}})
 	w.await("idempotent writes", all(wr.checkDone, t.startReader().checkHasAll))
 	t.audit()
+	t.auditProducers()
 }
 
 // runFollowerFetching: a consumer at a follower gets what it would get at the leader.
@@ -51,6 +60,7 @@ func runFollowerFetching(w *world) {
 	}
 	w.await("follower fetching", all(checks...))
 	t.audit()
+	t.auditProducers()
 }
 
 // followerReads implements kgo.HookFetchBatchRead.

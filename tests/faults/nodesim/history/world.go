@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime/pprof"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -40,6 +41,12 @@ var workloads = []workload{
 	{"undelete", runUndelete},
 	{"tiering", runTiering},
 	{"mirror", runMirror},
+}
+
+// lightWorkloads send few requests, and run beside the others in a part of the histories.
+var lightWorkloads = []workload{
+	{"progress", runProgress},
+	{"unclean", runUncleanElections},
 }
 
 // world is the state of a history.
@@ -91,7 +98,7 @@ func (w *world) run() {
 			<-w.prepared
 		}
 	}
-	for _, each := range workloads {
+	for _, each := range slices.Concat(workloads, lightWorkloads) {
 		if w.has(each.name) {
 			running.Go(func() { each.run(w) })
 		}
