@@ -34,7 +34,7 @@ const shortestTimeout = 5 * time.Second
 // TestApplicationsFareNoWorse runs each situation on both brokers.
 func TestApplicationsFareNoWorse(t *testing.T) { compareAll(t, situations) }
 
-// compareAll takes situations that have the same clients.
+// compareAll takes situations of which the first has all clients.
 func compareAll(t *testing.T, situations []situation) {
 	if !netns.HasOwnMounts() {
 		install(t, situations[0].clients())

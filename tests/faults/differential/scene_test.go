@@ -49,10 +49,16 @@ func (sit situation) clients() []*peers.Peer {
 	if sit.isOnZooKeeper() {
 		names = names[:4]
 	}
+	if sit.hasMissingTopics {
+		names = names[:3]
+	}
 	return slices.DeleteFunc(append(peers.All(), peers.LeaderReaders()...), func(p *peers.Peer) bool { return !slices.Contains(names, p.Name) })
 }
 
-func kindsOf(client *peers.Peer) []string {
+func (sit situation) kindsOf(client *peers.Peer) []string {
+	if sit.hasMissingTopics {
+		return []string{"stray"}
+	}
 	if client.Name == "kafkajs" || client.Name == "kafka-go" { // their consumers use committed offsets only as members
 		return []string{"write", "subscribe", "scan"}
 	}
@@ -75,6 +81,8 @@ type application struct {
 	pausedInFault time.Duration
 	ending        string // the event that has ended it, or ""
 }
+
+func (a *application) writes() bool { return a.kind == "write" || a.kind == "stray" }
 
 // scene is a situation that runs. The leader leads all partitions, and coordinates all groups.
 type scene struct {
@@ -113,7 +121,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	} else {
 		s.c = cluster.Start(t, options)
 	}
-	s.prepare(sit.clients(), only)
+	s.prepare(sit, only)
 	s.start(before)
 	s.awaitStart()
 
@@ -132,7 +140,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	return s.judge()
 }
 
-func (s *scene) prepare(clients []*peers.Peer, only []string) {
+func (s *scene) prepare(sit situation, only []string) {
 	var err error
 	s.controller, err = s.c.Controller()
 	s.must(err)
@@ -150,15 +158,15 @@ func (s *scene) prepare(clients []*peers.Peer, only []string) {
 	s.must(creator.CreateTopic("__consumer_offsets", replicas))
 	s.must(creator.CreateTopic(inputTopic, replicas))
 	s.feedInput()
-	for _, client := range clients {
-		s.openHost(client, only)
+	for _, client := range sit.clients() {
+		s.openHost(client, sit.kindsOf(client), only)
 	}
 	conn, err := peers.Dial(s.leader.Addr, "setup")
 	s.must(err)
 	defer conn.Close()
 	for name, a := range s.applications {
 		switch a.kind {
-		case "write":
+		case "write", "stray":
 			s.must(creator.CreateTopic(name, replicas))
 		case "subscribe", "assign":
 			s.must(s.c.WaitFor("a commit", func(context.Context) error {
@@ -186,7 +194,7 @@ func (s *scene) feedInput() {
 	}()
 }
 
-func (s *scene) openHost(client *peers.Peer, only []string) {
+func (s *scene) openHost(client *peers.Peer, kinds, only []string) {
 	if len(only) > 0 && !slices.ContainsFunc(only, func(name string) bool { return strings.HasPrefix(name, client.Name+".") }) {
 		return
 	}
@@ -195,7 +203,7 @@ func (s *scene) openHost(client *peers.Peer, only []string) {
 	s.must(err)
 	host := opened.(peers.ApplicationHost)
 	s.Cleanup(host.Kill)
-	for _, kind := range kindsOf(client) {
+	for _, kind := range kinds {
 		for _, moment := range []string{before, early, late} {
 			name := client.Name + "." + kind + "." + moment
 			meetsFault := kind != "scan" || moment != before
@@ -215,7 +223,7 @@ func (s *scene) start(moment string) {
 			continue
 		}
 		topic := inputTopic
-		if a.kind == "write" {
+		if a.writes() {
 			topic = name
 		}
 		a.endAtStart, a.lastEvent = s.inputEnd.Load(), time.Now()
@@ -311,7 +319,7 @@ func (s *scene) judge() map[string]outcome {
 	for name, a := range s.applications {
 		var o outcome
 		switch {
-		case a.kind == "write":
+		case a.writes():
 			o = judgeWrites(a.numbers, s.readNumbers(name))
 		case administrators[a.kind].change != nil:
 			o = s.judgeChanges(name, a)

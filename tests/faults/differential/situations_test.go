@@ -25,6 +25,8 @@ type situation struct {
 	hasOwnController bool
 	// sparesLeader says that the leader and coordinator stays healthy. Its applications may then pause hardly longer than on Apache Kafka.
 	sparesLeader bool
+	// hasMissingTopics replaces the applications with writers that also send records to topics that do not exist.
+	hasMissingTopics bool
 	// lacksProof allows a timeout: the leader cannot prove where a partition ends, and Apache Kafka does not try.
 	lacksProof bool
 	// isDemotion allows what each change of a leader costs, because Apache Kafka leaves the roles with the broken broker. A member
@@ -49,6 +51,8 @@ const (
 var situations = []situation{
 	{name: "hanging-controller", length: short, sparesLeader: true, inject: (*scene).pauseController},
 	{name: "lost-quorum", length: long, hasOwnController: true, sparesLeader: true, inject: (*scene).pauseController},
+	{name: "missing-topic-without-quorum", length: long, hasOwnController: true, sparesLeader: true, hasMissingTopics: true,
+		settings: map[string]string{"auto.create.topics.enable": "true"}, inject: (*scene).pauseController},
 	{name: "hanging-quorum", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) { return pause(s.controller, s.follower) }},
 	{name: "dead-quorum", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) { return s.kill(s.controller, s.follower) }},
 	{name: "isolated-leader", length: long, lacksProof: true, inject: func(s *scene) (func() error, error) {

@@ -84,6 +84,15 @@ func (franzGo) applications() map[string]func(application) error {
 				return c.ProduceSync(ctx, &kgo.Record{Topic: a.topic, Value: value}).FirstErr()
 			})
 		},
+		"stray": func(a application) error {
+			c := open(a, kgo.AllowAutoTopicCreation())
+			return a.write(func(value []byte) error {
+				if number, _ := strconv.Atoi(string(value)); number%25 == 1 {
+					c.Produce(ctx, &kgo.Record{Topic: fmt.Sprint(a.topic, ".missing.", number), Value: value}, nil)
+				}
+				return c.ProduceSync(ctx, &kgo.Record{Topic: a.topic, Value: value}).FirstErr()
+			})
+		},
 		"subscribe": func(a application) error {
 			return follow(a, open(a, kgo.ConsumerGroup(a.name), kgo.ConsumeTopics(a.topic)), noEnd)
 		},

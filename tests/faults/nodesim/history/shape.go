@@ -83,7 +83,7 @@ func (s *shape) has(workload string) bool { return slices.Contains(s.Workloads, 
 
 // commonSettings shorten what would not happen in a history of minutes. The timeouts between nodes keep their defaults.
 const commonSettings = `
-	controller.listener.names=CONTROLLER barnabas.admin.listener= auto.create.topics.enable=false
+	controller.listener.names=CONTROLLER barnabas.admin.listener=
 	offsets.topic.num.partitions=2 transaction.state.log.num.partitions=2 share.coordinator.state.topic.num.partitions=1
 	offsets.topic.segment.bytes=8000 transaction.state.log.segment.bytes=8000 share.coordinator.state.topic.segment.bytes=8000
 	log.roll.ms=40000 log.retention.check.interval.ms=10000 log.cleaner.backoff.ms=5000 log.cleaner.dedupe.buffer.size=1100000
@@ -126,6 +126,7 @@ func (m *machine) settings() []string {
 	set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT")
 	set("controller.quorum.voters", strings.Join(voters, ","))
 	set("log.dirs", strings.Join(w.dataDirs(), ","))
+	set("auto.create.topics.enable", w.has("progress"))
 	set("num.partitions", w.Partitions)
 	set("replica.lag.time.max.ms", w.MaxLag.Milliseconds())
 	set("barnabas.durable", w.Durable)

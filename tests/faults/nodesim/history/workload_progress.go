@@ -197,6 +197,11 @@ func produceCode(r *kmsg.ProduceResponse) int16 { return r.Topics[0].Partitions[
 func (t *topic) newSteadyWriter(partition int32, minISR int) *steadyClient {
 	return &steadyClient{site: t.site, topic: t.name, partition: partition, minISR: minISR, round: func(p *probe) error {
 		lookUp := &kmsg.MetadataRequest{Version: 7, Topics: []kmsg.MetadataRequestTopic{{Topic: &t.name}}}
+		if t.site.lostQuorums > 0 {
+			// The producer has a record for a topic that no controller can create now. Responses keep their order, so a long
+			// wait for that topic would stop the writes to this one.
+			lookUp.Topics, lookUp.AllowAutoTopicCreation = append(lookUp.Topics, kmsg.MetadataRequestTopic{Topic: new("missing")}), true
+		}
 		if _, err := ask(p, lookUp, func(*kmsg.MetadataResponse) int16 { return 0 }); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ class Application implements Runnable {
     @Override
     public void run() {
         try {
-            if (kind.equals("write")) write();
+            if (kind.equals("write") || kind.equals("stray")) write();
             else read();
             report("end", "");
         } catch (Exception e) {
@@ -45,6 +45,10 @@ class Application implements Runnable {
     private void write() throws InterruptedException {
         KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         for (int number = 0; ; number++) {
+            if (kind.equals("stray") && number % 25 == 1) {
+                ProducerRecord<String, String> stray = new ProducerRecord<>(topic + ".missing." + number, Integer.toString(number));
+                new Thread(() -> producer.send(stray)).start(); // send blocks until the topic exists
+            }
             try {
                 producer.send(new ProducerRecord<>(topic, Integer.toString(number))).get();
                 report("ok", number);

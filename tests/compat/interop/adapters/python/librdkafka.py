@@ -106,6 +106,22 @@ def write(app):
     app.write(send)
 
 
+def stray(app):
+    producer = Producer(bootstrap)
+
+    def send(value):
+        if int(value) % 25 == 1:
+            producer.produce("%s.missing.%d" % (app.topic, int(value)), value)
+        errors = []
+        producer.produce(app.topic, value, on_delivery=lambda error, _: errors.append(error))
+        while not errors:  # flush would wait for the missing topic too
+            producer.poll(0.1)
+        if errors[0]:
+            raise RuntimeError(errors[0])
+
+    app.write(send)
+
+
 def follow(app, begin, **more):
     consumer = Consumer(dict(bootstrap, **{"group.id": app.name}, **more))
     begin(consumer)
@@ -133,4 +149,4 @@ def scan(app):
     follow(app, lambda c: c.assign([TopicPartition(app.topic, 0, OFFSET_BEGINNING)]), **{"enable.partition.eof": True, "enable.auto.commit": False})
 
 
-lines.serve(produce, consume, create, transform, applications=[write, subscribe, assign, scan])
+lines.serve(produce, consume, create, transform, applications=[write, stray, subscribe, assign, scan])
