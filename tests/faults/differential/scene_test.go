@@ -49,10 +49,16 @@ func (sit situation) clients() []*peers.Peer {
 	if sit.isOnZooKeeper() {
 		names = names[:4]
 	}
+	if sit.hasMissingTopics {
+		names = names[:3]
+	}
 	return slices.DeleteFunc(append(peers.All(), peers.LeaderReaders()...), func(p *peers.Peer) bool { return !slices.Contains(names, p.Name) })
 }
 
-func kindsOf(client *peers.Peer) []string {
+func (sit situation) kindsOf(client *peers.Peer) []string {
+	if sit.hasMissingTopics {
+		return []string{"stray"}
+	}
 	if client.Name == "kafkajs" || client.Name == "kafka-go" { // their consumers use committed offsets only as members
 		return []string{"write", "subscribe", "scan"}
 	}
@@ -64,23 +70,27 @@ type application struct {
 	start        func(kind, name, topic string) error
 	kind, moment string
 
-	endAtStart int64 // what had been acknowledged in the input
-	numbers    []int64
-	lastEvent  time.Time
-	lastOK     time.Time
-	err        string
-	waited     time.Duration
-	pauseFrom  time.Time // the latest of its start, the fault and lastOK
-	paused     time.Duration
-	ending     string // the event that has ended it, or ""
+	endAtStart    int64 // what had been acknowledged in the input
+	numbers       []int64
+	lastEvent     time.Time
+	lastOK        time.Time
+	err           string
+	waited        time.Duration
+	pauseFrom     time.Time // the latest of its start, the fault and lastOK
+	paused        time.Duration
+	pausedInFault time.Duration
+	ending        string // the event that has ended it, or ""
 }
+
+func (a *application) writes() bool { return a.kind == "write" || a.kind == "stray" }
 
 // scene is a situation that runs. The leader leads all partitions, and coordinates all groups.
 type scene struct {
 	*testing.T
 	c                            *cluster.Cluster
 	leader, follower, controller *cluster.Node
-	server                       cluster.Server // on ZooKeeper, it has the sessions of all brokers until the fault
+	brokers                      []*cluster.Node // the leader, the follower and the third
+	server                       cluster.Server  // on ZooKeeper, it has the sessions of all brokers until the fault
 	inputEnd                     atomic.Int64
 
 	mu           sync.Mutex
@@ -111,7 +121,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	} else {
 		s.c = cluster.Start(t, options)
 	}
-	s.prepare(sit.clients(), only)
+	s.prepare(sit, only)
 	s.start(before)
 	s.awaitStart()
 
@@ -122,6 +132,7 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	time.Sleep(lateStart)
 	s.start(late)
 	time.Sleep(sit.length - lateStart)
+	s.notePauses()
 	s.must(repair())
 	s.c.Logf("the fault has ended")
 
@@ -129,16 +140,17 @@ func (sit situation) play(t *testing.T, options cluster.Options, only []string) 
 	return s.judge()
 }
 
-func (s *scene) prepare(clients []*peers.Peer, only []string) {
+func (s *scene) prepare(sit situation, only []string) {
 	var err error
 	s.controller, err = s.c.Controller()
 	s.must(err)
 	others := slices.DeleteFunc(slices.Clone(s.c.Nodes()), func(n *cluster.Node) bool { return n == s.controller })
 	s.leader, s.follower = others[0], others[1]
+	s.brokers = append(others, s.controller)[:3]
 	if s.c.Config["replica.selector.class"] != "" && !s.leader.Kind.IsApache() {
 		s.must(s.c.Command(s.Context(), "config", "set", "cluster", fmt.Sprint("barnabas.client.racks=0.0.0.0/0=zone", s.follower.ID)))
 	}
-	replicas := []*cluster.Node{s.leader, s.follower, s.controller}
+	replicas := s.brokers
 	creator := s.leader
 	if s.c.ZooKeeper { // there, the other brokers reject CreateTopics
 		creator = s.controller
@@ -146,15 +158,15 @@ func (s *scene) prepare(clients []*peers.Peer, only []string) {
 	s.must(creator.CreateTopic("__consumer_offsets", replicas))
 	s.must(creator.CreateTopic(inputTopic, replicas))
 	s.feedInput()
-	for _, client := range clients {
-		s.openHost(client, only)
+	for _, client := range sit.clients() {
+		s.openHost(client, sit.kindsOf(client), only)
 	}
 	conn, err := peers.Dial(s.leader.Addr, "setup")
 	s.must(err)
 	defer conn.Close()
 	for name, a := range s.applications {
 		switch a.kind {
-		case "write":
+		case "write", "stray":
 			s.must(creator.CreateTopic(name, replicas))
 		case "subscribe", "assign":
 			s.must(s.c.WaitFor("a commit", func(context.Context) error {
@@ -182,16 +194,16 @@ func (s *scene) feedInput() {
 	}()
 }
 
-func (s *scene) openHost(client *peers.Peer, only []string) {
+func (s *scene) openHost(client *peers.Peer, kinds, only []string) {
 	if len(only) > 0 && !slices.ContainsFunc(only, func(name string) bool { return strings.HasPrefix(name, client.Name+".") }) {
 		return
 	}
-	bootstrap := strings.Join([]string{s.leader.Addr, s.follower.Addr, s.controller.Addr}, ",")
+	bootstrap := strings.Join([]string{s.leader.Addr, s.follower.Addr, s.brokers[2].Addr}, ",")
 	opened, err := client.Open(peers.CacheFor(s), bootstrap, filepath.Join(s.c.Dir, client.Name+".log"))
 	s.must(err)
 	host := opened.(peers.ApplicationHost)
 	s.Cleanup(host.Kill)
-	for _, kind := range kindsOf(client) {
+	for _, kind := range kinds {
 		for _, moment := range []string{before, early, late} {
 			name := client.Name + "." + kind + "." + moment
 			meetsFault := kind != "scan" || moment != before
@@ -211,7 +223,7 @@ func (s *scene) start(moment string) {
 			continue
 		}
 		topic := inputTopic
-		if a.kind == "write" {
+		if a.writes() {
 			topic = name
 		}
 		a.endAtStart, a.lastEvent = s.inputEnd.Load(), time.Now()
@@ -245,6 +257,18 @@ func (s *scene) note(name, event, text string) {
 		a.ending = event
 	}
 	a.lastEvent = time.Now()
+}
+
+// notePauses is called at the end of the fault. A pause that has not ended by then counts too.
+func (s *scene) notePauses() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.applications {
+		a.pausedInFault = a.paused
+		if a.ending == "" {
+			a.pausedInFault = max(a.paused, time.Since(a.pauseFrom))
+		}
+	}
 }
 
 // isBehind reports whether an application runs, and has got nothing since a time.
@@ -295,7 +319,7 @@ func (s *scene) judge() map[string]outcome {
 	for name, a := range s.applications {
 		var o outcome
 		switch {
-		case a.kind == "write":
+		case a.writes():
 			o = judgeWrites(a.numbers, s.readNumbers(name))
 		case administrators[a.kind].change != nil:
 			o = s.judgeChanges(name, a)
@@ -306,7 +330,7 @@ func (s *scene) judge() map[string]outcome {
 		}
 		o.Error, o.Waited, o.IsStalled = a.err, a.waited.Round(time.Millisecond), a.isBehind(repaired)
 		o.IsFatal = a.ending == "fatal"
-		o.Paused = a.paused.Round(time.Millisecond)
+		o.Paused, o.PausedInFault = a.paused.Round(time.Millisecond), a.pausedInFault.Round(time.Millisecond)
 		outcomes[name] = o
 	}
 	return outcomes

@@ -45,9 +45,10 @@ func someOf[T any](count int, choices []T) []T {
 }
 
 func chooseShape() shape {
-	three := layout{3, 3, 3}
+	two, three := oneOf(layout{2, 1, 2}, layout{2, 1, 2}, layout{3, 1, 2}), layout{3, 3, 3}
+	layouts := []layout{{1, 1, 1}, two, two, three, three, three, three, {4, 3, 4}, {4, 1, 3}, {4, 1, 3}, {5, 3, 5}, {6, 3, 3}}
 	s := shape{
-		East:       oneOf(layout{1, 1, 1}, three, three, three, three, layout{4, 3, 4}, layout{4, 1, 3}, layout{4, 1, 3}, layout{5, 3, 5}, layout{6, 3, 3}),
+		East:       oneOf(layouts...),
 		West:       oneOf(layout{1, 1, 1}, three),
 		Replicas:   oneOf(2, 3, 3, 3, 3),
 		MinISR:     oneOf(1, 2, 2),
@@ -63,6 +64,12 @@ func chooseShape() shape {
 	for _, chosen := range someOf(oneOf(3, 4, 5), workloads) {
 		s.Workloads = append(s.Workloads, chosen.name)
 	}
+	if oneIn(2) {
+		s.Workloads = append(s.Workloads, "progress")
+	}
+	if s.East.Brokers > 1 && oneIn(4) {
+		s.Workloads = append(s.Workloads, "unclean")
+	}
 	s.Racks = s.has("follower-fetching") || oneIn(5)
 	s.DeposesLeaders = (s.has("offsets") || s.has("acks-1")) && oneIn(3)
 	if s.DeposesLeaders {
@@ -76,7 +83,7 @@ func (s *shape) has(workload string) bool { return slices.Contains(s.Workloads, 
 
 // commonSettings shorten what would not happen in a history of minutes. The timeouts between nodes keep their defaults.
 const commonSettings = `
-	controller.listener.names=CONTROLLER barnabas.admin.listener= auto.create.topics.enable=false
+	controller.listener.names=CONTROLLER barnabas.admin.listener=
 	offsets.topic.num.partitions=2 transaction.state.log.num.partitions=2 share.coordinator.state.topic.num.partitions=1
 	offsets.topic.segment.bytes=8000 transaction.state.log.segment.bytes=8000 share.coordinator.state.topic.segment.bytes=8000
 	log.roll.ms=40000 log.retention.check.interval.ms=10000 log.cleaner.backoff.ms=5000 log.cleaner.dedupe.buffer.size=1100000
@@ -119,6 +126,7 @@ func (m *machine) settings() []string {
 	set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT")
 	set("controller.quorum.voters", strings.Join(voters, ","))
 	set("log.dirs", strings.Join(w.dataDirs(), ","))
+	set("auto.create.topics.enable", w.has("progress"))
 	set("num.partitions", w.Partitions)
 	set("replica.lag.time.max.ms", w.MaxLag.Milliseconds())
 	set("barnabas.durable", w.Durable)
