@@ -76,9 +76,39 @@ func auditedHandlers(b *brokertest.Broker, to *frozenAudit, granted ...grantOf) 
 		Access: authorizer, Audit: to.log}, admin.Options{Tokens: inspect.Broker(b).DelegationTokens()})
 }
 
-func requestOfBob(key int16) *network.Request {
-	return &network.Request{Conn: &network.Conn{}, API: &network.API{Key: key, Name: protocol.APIName(key)}, Key: key, Msg: protocol.RequestForKey(key),
-		IsReset: key == protocol.KeyOffsetCommit, Session: &network.Session{Principal: auth.User("bob"), Host: addressOfBob, Listener: &network.Listener{}}}
+// resettingClient is the handler of a connection whose last OffsetCommit was a reset. It passes on the origin of each request.
+type resettingClient struct {
+	network.Handler
+	network.ConnHandler
+	request.Client
+	origins chan *network.Request
+}
+
+func (c *resettingClient) Connect(*network.Conn) network.ConnHandler                { return c }
+func (*resettingClient) Authenticated(*network.Conn, *network.Authentication) error { return nil }
+func (*resettingClient) API(key int16) *network.API {
+	return &network.API{Key: key, Name: protocol.APIName(key), OwnDecoder: true}
+}
+func (*resettingClient) Flush() {}
+func (*resettingClient) Close() {}
+
+func (c *resettingClient) Handle(r *network.Request) {
+	c.origins <- r.Origin()
+	r.ReplyNothing()
+}
+
+func requestOfBob(t *testing.T, key int16) *network.Request {
+	c := &resettingClient{Client: request.Client{Reset: request.Reset{IsCertain: true}}, origins: make(chan *network.Request, 1)}
+	s := network.New(network.Options{Handler: c, Settings: network.Settings{ConnectionsMaxIdle: -1}})
+	t.Cleanup(s.Close)
+	conn, err := s.Attach(network.Represented{Principal: auth.User("bob"), Address: addressOfBob})
+	if err != nil {
+		t.Fatal(err)
+	}
+	(&fixture.Wire{T: t, Conn: conn}).Send(protocol.RequestForKey(key))
+	r := <-c.origins
+	r.Msg = protocol.RequestForKey(key)
+	return r
 }
 
 func TestAuditLimitsOnlyClientsWithoutAPermissionToChange(t *testing.T) {
@@ -113,7 +143,7 @@ func TestAuditLimitsOnlyClientsWithoutAPermissionToChange(t *testing.T) {
 		protocol.KeyRemoveRaftVoter:             alterCluster,
 	} {
 		to.useUpAllowanceOfBob(t, key)
-		r, before := requestOfBob(key), to.lines.Load()
+		r, before := requestOfBob(t, key), to.lines.Load()
 		if err := auditedHandlers(b, to, readOnly...).AuditBegin(r); !errors.Is(err, audit.ErrTooMany) || to.lines.Load() != before {
 			t.Errorf("%s of a client that may only read is not limited: %v", r.API.Name, err)
 		}
@@ -133,7 +163,7 @@ func TestAuditLimitsFailuresOnlyOfClientsWithoutAPermissionToChange(t *testing.T
 	invalid := &kmsg.CreateTopicsResponse{Topics: []kmsg.CreateTopicsResponseTopic{{Topic: "orders", ErrorCode: int16(protocol.ErrInvalidRequest)}}}
 	for op, want := range map[acl.Operation]int64{acl.Describe: 0, acl.Create: 1} {
 		before := to.lines.Load()
-		auditedHandlers(b, to, grantOf{op, acl.Cluster()}).AuditEnd(requestOfBob(protocol.KeyCreateTopics), invalid)
+		auditedHandlers(b, to, grantOf{op, acl.Cluster()}).AuditEnd(requestOfBob(t, protocol.KeyCreateTopics), invalid)
 		if got := to.lines.Load() - before; got != want {
 			t.Errorf("with %v on the cluster, %d lines are written", op, got)
 		}
@@ -151,7 +181,7 @@ func TestAuditLimitsOnlyClientsThatMayNotManageTokens(t *testing.T) {
 			token           string
 			want            error
 		}{{false, "", audit.ErrTooMany}, {true, "token", audit.ErrTooMany}, {true, "", nil}} {
-			r := requestOfBob(key)
+			r := requestOfBob(t, key)
 			r.Session.Authenticated, r.Session.TokenID = tt.isAuthenticated, tt.token
 			if err := h.AuditBegin(r); !errors.Is(err, tt.want) {
 				t.Errorf("%s, %+v: %v", r.API.Name, tt, err)

@@ -23,6 +23,7 @@ type client struct {
 	conn *network.Conn
 
 	produces  produce.Connection // used only by the goroutine that reads the connection's requests
+	workBegan time.Time          // of the present request; only that goroutine uses it too
 	committer group.Committer
 
 	// What Activity was last told. Only that goroutine uses these too.
@@ -44,23 +45,23 @@ func (c *client) API(key int16) *network.API {
 
 // Handle implements [network.ConnHandler]. It passes a request to its API's handler.
 func (c *client) Handle(r *network.Request) {
+	r.StartWorkClock(&c.workBegan)
 	if r.Key == protocol.KeyOffsetCommit {
-		c.h.groupAPIs.MarkReset(r, &c.committer)
+		c.Reset = c.h.groupAPIs.CheckReset(r, &c.committer)
 	}
 	if err := c.h.admin.AuditBegin(r); err != nil {
 		r.HangUp(err)
 		return
 	}
-	began := r.Received
 	if r.Key != protocol.KeyProduce {
 		c.produces.Flush()
 	}
-	c.Exempt, c.Waited = false, 0
+	c.Exempt = false
 	c.h.requestLog.Begin(r)
 	c.beginActivity(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
-		c.UseTime(c.conn.Session(), c.conn.ClientID(), began.Add(c.Waited))
+		c.UseTime(c.conn.Session(), c.conn.ClientID(), c.workBegan)
 	}
 }
 
@@ -88,6 +89,12 @@ func (c *client) Finished(r *network.Request, now time.Time) {
 		c.noteFailures(r, r.Outcome.Status, now)
 	}
 }
+
+// BeginHold implements [network.Observer].
+func (c *client) BeginHold() { c.Reading.BeginHold() }
+
+// EndHold implements [network.Observer].
+func (c *client) EndHold() { c.Reading.EndHold() }
 
 // Close implements [network.ConnHandler].
 func (c *client) Close() {

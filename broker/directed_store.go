@@ -54,13 +54,18 @@ func (h *handlers) handleInterBrokerRequest(r *network.Request) {
 		// kmsg decodes the two fields after the controller id in the wrong order.
 		stop.IsKRaftController, stop.ControllerEpoch = r.Body[4] != 0, int32(binary.BigEndian.Uint32(r.Body[5:]))
 	}
-	resp := h.directed.HandleRequest(r.Context(), r.Msg)
-	// The controller frees the name of a deleted topic after this response, so the logs must be gone.
-	if r.Msg.Key() == protocol.KeyStopReplica {
-		if err := h.updates.wait(r.Context()); err != nil {
-			r.HangUp(err)
-			return
+	var resp kmsg.Response
+	var err error
+	r.Wait(network.ForStore, network.OwnDeadline, func(ctx context.Context) {
+		resp = h.directed.HandleRequest(ctx, r.Msg)
+		// The controller frees the name of a deleted topic after this response, so the logs must be gone.
+		if r.Key == protocol.KeyStopReplica {
+			err = h.updates.wait(ctx)
 		}
+	})
+	if err != nil {
+		r.HangUp(err)
+		return
 	}
 	r.Reply(resp)
 }

@@ -5,6 +5,7 @@
 // on them: partitions, coordinators, fetch sessions, waiting requests. It knows nothing of HTTP or schemas.
 //
 // Each connection has one goroutine that reads the requests and starts their handlers in the order of arrival. A handler
-// responds at once, or later from any goroutine. The connection sends the responses in the order of the requests. A handler may
-// block the connection's goroutine only for disk I/O or for a call to the metadata store.
+// responds at once, or later from any goroutine. The connection sends the responses in the order of the requests. A handler
+// blocks that goroutine for the disk and for memory. For anything else, such as the metadata store, a proof of leadership or a
+// coordinator, it calls [network.Request.Wait] or [network.Request.Park]. docs/internals/handlers.md has the rules for handlers.
 package broker

@@ -40,7 +40,7 @@ func (b *Broker) registerMethods() {
 	adminapi.Handle(&b.methods, adminapi.ExpireOldPassword, b.expireOldPassword)
 	adminapi.HandlePaged(&b.methods, adminapi.UserTokens, b.admin.TokensOfUser)
 	adminapi.Handle(&b.methods, adminapi.ExpireToken, func(ctx context.Context, _ adminapi.Filter, in adminapi.TokenID) (adminapi.None, error) {
-		return adminapi.None{}, b.admin.ExpireAnyToken(ctx.Value(requestKey{}).(*network.Request), in.ID)
+		return adminapi.None{}, b.admin.ExpireAnyToken(ctx, ctx.Value(requestKey{}).(*network.Request), in.ID)
 	})
 	adminapi.Handle(&b.methods, adminapi.GroupChanges, func(_ context.Context, _ adminapi.Filter, in adminapi.Group) ([]adminapi.GroupChange, error) {
 		return b.groups.Changes(in.ID)
@@ -89,8 +89,13 @@ func methodPermissions() (permissions []request.Permission) {
 // handleAdmin serves API key 20000, v0: a method of package adminapi, whose table has the permissions that it needs.
 func (h *handlers) handleAdmin(r *network.Request) {
 	req, caller := r.Msg.(*protocol.AdminRequest), &methodCaller{h: h, r: r}
-	ctx := context.WithValue(request.OnBehalfOf(r.Context(), r), requestKey{}, r)
-	resp, err := h.methods.Serve(ctx, caller, req)
+	var resp *protocol.AdminResponse
+	var err error
+	// Many methods ask the store or other brokers, and each such call has its own timeout. A deadline for the whole method
+	// could stop a change between two of its steps.
+	r.Wait(network.ForService, network.OwnDeadline, func(ctx context.Context) {
+		resp, err = h.methods.Serve(context.WithValue(request.OnBehalfOf(ctx, r), requestKey{}, r), caller, req)
+	})
 	if caller.auditErr != nil {
 		r.HangUp(caller.auditErr)
 		return
@@ -136,7 +141,7 @@ func (c *methodCaller) Audit(changes []adminapi.Change, act func() error) error 
 		return e
 	}
 	if c.h.Audit.FailClosed() {
-		if c.auditErr = c.h.Audit.Record(event(audit.Begun)); c.auditErr != nil {
+		if c.auditErr = c.h.Record(c.r, event(audit.Begun)); c.auditErr != nil {
 			return c.auditErr
 		}
 	}

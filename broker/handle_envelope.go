@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -35,7 +37,8 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 	default:
 		if !h.ByProof { // without a cluster secret, the sender may be any super user rather than a broker, so audit this
 			login := network.Authentication{Mechanism: "ENVELOPE", Principal: who.Principal, Previous: r.Session.Principal, Certificate: r.Session.Certificate}
-			if err := (connectionHandler{h}).Authenticated(r.Conn, &login); err != nil {
+			r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { err = connectionHandler{h}.Authenticated(r.Conn, &login) })
+			if err != nil {
 				r.HangUp(err)
 				return
 			}

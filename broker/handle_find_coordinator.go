@@ -88,9 +88,7 @@ func (h *handlers) findCoordinator(r *network.Request, kind int8, key string) km
 	default:
 		return fail(protocol.ErrInvalidRequest, *request.DefaultMessage(protocol.ErrInvalidRequest))
 	}
-	if err := h.admin.EnsureTopic(r.Context(), name); err != nil {
-		return fail(protocol.ErrCoordinatorNotAvailable, "")
-	}
+	h.admin.WaitForTopic(r, name)
 	image := h.RoutingImage()
 	topic := image.Topic(name)
 	if topic == nil || len(topic.Partitions) == 0 {

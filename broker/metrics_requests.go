@@ -37,8 +37,8 @@ func (b *Broker) ProduceTotals() (count int64, totalMs float64) {
 // phaseMetrics has Apache Kafka's names of the phases.
 var phaseMetrics = [network.Phases]struct{ name, help string }{
 	network.RequestQueue:  {"requestqueuetimems", "Milliseconds that requests waited for memory, or for their turn to build a large response."},
-	network.Local:         {"localtimems", "Milliseconds in the handler. That includes appends, and most waits for the controller."},
-	network.Remote:        {"remotetimems", "Milliseconds that requests waited for followers, a sync, new records, a coordinator or other members."},
+	network.Local:         {"localtimems", "Milliseconds in the handler. That includes appends, but no wait for another node."},
+	network.Remote:        {"remotetimems", "Milliseconds that requests waited for followers, a sync, new records, the controller, a coordinator or other members."},
 	network.ResponseQueue: {"responsequeuetimems", "Milliseconds that responses waited for those of earlier requests on their connection."},
 	network.ResponseSend:  {"responsesendtimems", "Milliseconds until the socket had taken the responses."},
 }

@@ -297,7 +297,7 @@ func (b *Broker) buildCoordinators() {
 	b.tenants.WatchGroups(b.groups.EachStored)
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{
 		FetchedBy:     func(client uint64, next map[protocol.TopicPartition]int64) { b.backlogs.FetchedBy(client, next) },
-		EnsureTopic:   b.admin.EnsureTopic,
+		WaitForTopic:  b.admin.WaitForTopic,
 		FormerOffsets: b.opts.FormerOffsets,
 	})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
@@ -308,7 +308,7 @@ func (b *Broker) buildCoordinators() {
 		Groups:          b.groups,
 		GroupHandlers:   b.groupAPIs,
 		BrokerEpoch:     b.node.Epoch,
-		EnsureTopic:     b.admin.EnsureTopic,
+		WaitForTopic:    b.admin.WaitForTopic,
 		StateDurability: func() log.Durability { return b.durabilityOf(b.Image(), txn.StateTopic) },
 	})
 }

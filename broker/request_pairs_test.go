@@ -66,30 +66,7 @@ func TestPairsOfRequestsGetTheSameResponsesWithoutWaiting(t *testing.T) {
 	}
 }
 
-// fieldValues has values for the fields of a message, at any depth, by their names. nil is the zero value.
-type fieldValues map[string]any
-
-func (values fieldValues) setIn(v reflect.Value) {
-	switch v.Kind() {
-	case reflect.Struct:
-		for i := range v.NumField() {
-			switch value, ok := values[v.Type().Field(i).Name]; {
-			case !ok:
-				values.setIn(v.Field(i))
-			case value == nil:
-				v.Field(i).SetZero()
-			default:
-				v.Field(i).Set(reflect.ValueOf(value).Convert(v.Field(i).Type()))
-			}
-		}
-	case reflect.Slice:
-		for i := range v.Len() {
-			values.setIn(v.Index(i))
-		}
-	case reflect.Pointer:
-		values.setIn(v.Elem())
-	}
-}
+type fieldValues = sweep.Values
 
 // variableFields clears the fields of responses that differ between two clusters.
 var variableFields = fieldValues{"TopicID": nil, "ClusterID": nil, "ControllerID": nil, "Host": nil, "Port": nil, "ClientHost": nil,
@@ -152,8 +129,8 @@ func (c *pairClient) beginSubject(name string) {
 // request returns a request that has the subject's name in every string and one item in every list, apart from the values.
 func (c *pairClient) request(key kmsg.Key, version int16, values fieldValues) kmsg.Request {
 	req := sweep.Request(key.Int16(), version, c.name)
-	c.known.setIn(reflect.ValueOf(req))
-	values.setIn(reflect.ValueOf(req))
+	c.known.SetIn(reflect.ValueOf(req))
+	values.SetIn(reflect.ValueOf(req))
 	return req
 }
 
@@ -204,7 +181,7 @@ func (c *pairClient) pairThatMayFail(first, second kmsg.Request) kmsg.Response {
 		if err := copied.ReadFrom(resp.AppendTo(nil)); err != nil {
 			c.T.Fatal(err)
 		}
-		variableFields.setIn(reflect.ValueOf(copied))
+		variableFields.SetIn(reflect.ValueOf(copied))
 		encoded, _ := json.Marshal(copied) // no field can fail
 		text += "\n\t" + string(encoded)
 	}

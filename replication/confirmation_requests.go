@@ -46,19 +46,18 @@ type WitnessConnection interface {
 	Close() error
 }
 
-// Confirm begins a confirmation, and settles it.
+// Confirm begins a confirmation, and settles it for at most [MaxProofWait].
 func (m *Manager) Confirm(ctx context.Context, partitions ...*Partition) *Confirmation {
-	return m.BeginConfirmation(partitions...).Settle(ctx, nil)
-}
-
-// Settle makes attempts until no leadership is unproven, and returns the last one. It gives up when ctx ends, after [MaxProofWait],
-// or if mayGoOn, which may be nil, reports false between two attempts.
-func (c *Confirmation) Settle(ctx context.Context, mayGoOn func() bool) *Confirmation {
 	ctx, cancel := context.WithTimeout(ctx, MaxProofWait)
 	defer cancel()
+	return m.BeginConfirmation(partitions...).Settle(ctx)
+}
+
+// Settle makes attempts until no leadership is unproven, and returns the last one. It gives up when ctx ends.
+func (c *Confirmation) Settle(ctx context.Context) *Confirmation {
 	for {
 		c.Wait(ctx)
-		if !c.hasUnproven() || ctx.Err() != nil || (mayGoOn != nil && !mayGoOn()) {
+		if !c.hasUnproven() || ctx.Err() != nil {
 			return c
 		}
 		if c.IsDone() { // the metadata will say who leads in the later epoch
@@ -92,7 +91,7 @@ func (c *Confirmation) Then(ctx context.Context, f func(*Confirmation)) {
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, detachedWait)
 		defer cancel()
-		f(c.Settle(ctx, nil))
+		f(c.Settle(ctx))
 	}()
 }
 

@@ -42,7 +42,7 @@ func (h *Handlers) isAdministrative(r *network.Request) bool {
 	case protocol.KeyWriteTxnMarkers:
 		return !h.isFromOtherBroker(r)
 	case protocol.KeyOffsetCommit:
-		return r.IsReset
+		return request.ClientOf(r).Reset.IsCertain
 	}
 	return administrative[r.Key]
 }
@@ -93,16 +93,20 @@ func (h *Handlers) AuditBegin(r *network.Request) error {
 	e := request.Event(r, audit.Administration, audit.Begun)
 	e.Changes, e.NoPermission = requestedChangesForAudit(h.withTopicNames(r.Msg)), h.lacksAllMutatingPermissions(r)
 	h.nameTopicsDeletedByID(e.Changes, r.Msg, nil)
-	return h.Audit.Record(e)
+	return h.Record(r, e)
 }
 
 // AuditEnd records the outcome of an administrative request.
 func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
-	if !h.isAdministrative(r) && r.LateReset == nil {
+	var reset request.Reset
+	if r.Key == protocol.KeyOffsetCommit {
+		reset = request.ClientOf(r).Reset
+	}
+	if !h.isAdministrative(r) && reset.Late == nil {
 		return
 	}
 	e := request.Event(r, audit.Administration, audit.Succeeded)
-	e.Changes, e.Repeated = requestedChangesForAudit(h.withTopicNames(r.Msg)), r.OmittedResets
+	e.Changes, e.Repeated = requestedChangesForAudit(h.withTopicNames(r.Msg)), reset.Omitted
 	h.nameTopicsDeletedByID(e.Changes, r.Msg, resp)
 	if r.AuditedToken != "" { // a request about a token has one change
 		e.Changes[0].Resource += ":" + r.AuditedToken
@@ -128,8 +132,8 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 	// The permissions alone do not prove that, because the request may just have removed its own client's permissions.
 	e.NoPermission = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.lacksAllMutatingPermissions(r)
 	e.HasNoEffect = isValidateOnly(r.Msg) || !slices.ContainsFunc(slices.Collect(maps.Keys(codes)), mayHaveEffect)
-	if r.LateReset != nil {
-		h.recordIfReset(e, r.LateReset)
+	if reset.Late != nil {
+		h.recordIfReset(e, reset.Late)
 		return
 	}
 	h.Audit.RecordAsync(e)

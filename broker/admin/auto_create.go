@@ -15,27 +15,20 @@ const autoCreateTimeout = 30 * time.Second
 
 // autoCreateTopics creates topics with the broker's defaults, and internal topics with Kafka's settings for
 // them. It returns the error codes of topics that it could not create. A topic that another client
-// created at the same time is no error.
-func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[string]protocol.ErrorCode {
+// created at the same time is no error. The names must differ. The second result is the error of the whole command.
+func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) (map[string]protocol.ErrorCode, error) {
 	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
 	defer cancel()
 	c := metadata.CreateTopics{OnDemand: true}
-	seen := map[string]bool{}
 	for _, name := range names {
-		if !seen[name] {
-			seen[name] = true
-			c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.autoCreatedTopicSpec(name)))
-		}
+		c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.autoCreatedTopicSpec(name)))
 	}
-	failed := map[string]protocol.ErrorCode{}
 	results, err := h.Metadata.CreateTopics(ctx, c)
 	if err != nil {
 		h.LimitedLogger("", "").Warn("cannot create topics on demand", "err", err)
-		for _, name := range names {
-			failed[name] = protocol.ErrLeaderNotAvailable
-		}
-		return failed
+		return failAll(names, protocol.ErrLeaderNotAvailable), err
 	}
+	failed := map[string]protocol.ErrorCode{}
 	for _, res := range results {
 		switch code := request.CodeOf(res.Err); code {
 		case protocol.None, protocol.ErrTopicAlreadyExists:
@@ -49,6 +42,14 @@ func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[str
 			h.LimitedLogger("", "").Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)
 			failed[res.Name] = protocol.ErrLeaderNotAvailable
 		}
+	}
+	return failed, nil
+}
+
+func failAll(names []string, code protocol.ErrorCode) map[string]protocol.ErrorCode {
+	failed := map[string]protocol.ErrorCode{}
+	for _, name := range names {
+		failed[name] = code
 	}
 	return failed
 }

@@ -102,7 +102,7 @@ func (h *Handlers) HandleCreateACLs(r *network.Request) {
 		}
 	}
 	if len(valid) > 0 {
-		results, err := h.Metadata.CreateACLs(h.commandContext(r), valid)
+		results, err := callStore(h, r, h.Metadata.CreateACLs, valid)
 		for n, i := range at {
 			errs[i] = err
 			if err == nil {
@@ -173,7 +173,7 @@ func (h *Handlers) HandleDeleteACLs(r *network.Request) {
 			filters[i].PatternType = acl.Literal
 		}
 	}
-	results, err := h.Metadata.DeleteACLs(h.commandContext(r), filters)
+	results, err := callStore(h, r, h.Metadata.DeleteACLs, filters)
 	if err != nil {
 		fail(err)
 		return

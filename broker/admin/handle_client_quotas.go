@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -51,7 +52,11 @@ func (h *Handlers) HandleAlterClientQuotas(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	results, err := h.Metadata.AlterClientQuotas(h.commandContext(r), alterations, req.ValidateOnly)
+	var results []metadata.QuotaResult
+	var err error
+	h.waitForStore(r, func(ctx context.Context) {
+		results, err = h.Metadata.AlterClientQuotas(ctx, alterations, req.ValidateOnly)
+	})
 	if err != nil {
 		for _, a := range alterations {
 			add(a.Entity, err)

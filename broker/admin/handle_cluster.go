@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -311,12 +312,13 @@ func (h *Handlers) HandleElectLeaders(r *network.Request) {
 	}
 	// The timeout limits the wait for the new leaders to take over. In this broker they have already taken over when the
 	// store returns, so a timeout of 0 is accepted, as by Apache Kafka with ZooKeeper. Apache Kafka with KRaft rejects 0.
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	if req.TimeoutMillis <= 0 {
-		ctx = h.commandContext(r)
+	var results []metadata.PartitionResult
+	var err error
+	if req.TimeoutMillis > 0 {
+		results, err = runCommand(h, r, req.TimeoutMillis, h.Metadata.ElectLeaders, c)
+	} else {
+		results, err = callStore(h, r, h.Metadata.ElectLeaders, c)
 	}
-	defer cancel()
-	results, err := h.Metadata.ElectLeaders(ctx, c)
 	if err != nil {
 		resp.ErrorCode = request.ErrorCode(err)
 		for _, tp := range c.Partitions {
@@ -371,9 +373,7 @@ func (h *Handlers) HandleAlterPartitionReassignments(r *network.Request) {
 				TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, Replicas: p.Replicas})
 		}
 	}
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	defer cancel()
-	results, err := h.Metadata.AlterPartitionReassignments(ctx, c)
+	results, err := runCommand(h, r, req.TimeoutMillis, h.Metadata.AlterPartitionReassignments, c)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	}
@@ -428,7 +428,9 @@ func (h *Handlers) HandleListPartitionReassignments(r *network.Request) {
 			asked = append(asked, protocol.TopicPartition{Topic: t.Topic, Partition: n})
 		}
 	}
-	states, err := h.Metadata.ListPartitionReassignments(r.Context(), asked)
+	var states []metadata.ReassignmentState
+	var err error
+	h.waitForOwnCommand(r, func(ctx context.Context) { states, err = h.Metadata.ListPartitionReassignments(ctx, asked) })
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	}
@@ -478,7 +480,11 @@ func (h *Handlers) HandleUpdateFeatures(r *network.Request) {
 		at[up.Name] = len(updates)
 		updates = append(updates, up)
 	}
-	results, err := h.Metadata.UpdateFeatures(h.commandContext(r), updates, r.Version >= 1 && req.ValidateOnly)
+	var results []metadata.FeatureResult
+	var err error
+	h.waitForStore(r, func(ctx context.Context) {
+		results, err = h.Metadata.UpdateFeatures(ctx, updates, r.Version >= 1 && req.ValidateOnly)
+	})
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	}

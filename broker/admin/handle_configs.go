@@ -223,7 +223,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		// Respond as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
 		failed = protocol.ErrUnknownServerError
 	case len(c.Alterations) > 0:
-		results, failed = h.Metadata.IncrementalAlterConfigs(h.commandContext(r), c)
+		results, failed = callStore(h, r, h.Metadata.IncrementalAlterConfigs, c)
 	}
 	alterError := configErrorLookup(results, failed)
 	for i, asked := range req.Resources {
@@ -299,7 +299,7 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	var results []metadata.ConfigResult
 	var failed error
 	if len(c.Replacements) > 0 {
-		results, failed = h.Metadata.AlterConfigs(h.commandContext(r), c)
+		results, failed = callStore(h, r, h.Metadata.AlterConfigs, c)
 	}
 	alterError := configErrorLookup(results, failed)
 	for i, asked := range req.Resources {

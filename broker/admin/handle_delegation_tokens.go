@@ -135,12 +135,16 @@ func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 }
 
 // createToken stores a new token. If the controller chooses its id and times, createToken writes them to t.
-func (h *Handlers) createToken(r *network.Request, req kmsg.CreateDelegationTokenRequest, t *metadata.DelegationToken) error {
+func (h *Handlers) createToken(r *network.Request, req kmsg.CreateDelegationTokenRequest, t *metadata.DelegationToken) (err error) {
 	issuer, ok := h.servingStore().(tokenIssuer)
 	if !ok {
-		return h.Metadata.CreateDelegationToken(r.Context(), *t)
+		h.waitForOwnCommand(r, func(ctx context.Context) { err = h.Metadata.CreateDelegationToken(ctx, *t) })
+		return err
 	}
-	made, err := forwardTokenRequest[*kmsg.CreateDelegationTokenResponse](h.commandContext(r), issuer, &req)
+	var made *kmsg.CreateDelegationTokenResponse
+	h.waitForStore(r, func(ctx context.Context) {
+		made, err = forwardTokenRequest[*kmsg.CreateDelegationTokenResponse](ctx, issuer, &req)
+	})
 	if err != nil {
 		return err
 	}
@@ -238,8 +242,10 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	case err != nil:
 	case forwards:
 		var renewed *kmsg.RenewDelegationTokenResponse
-		if renewed, err = forwardTokenRequest[*kmsg.RenewDelegationTokenResponse](h.commandContext(r), issuer, &kmsg.RenewDelegationTokenRequest{
-			HMAC: req.HMAC, RenewTimeMillis: req.RenewTimeMillis}); err == nil {
+		h.waitForStore(r, func(ctx context.Context) {
+			renewed, err = forwardTokenRequest[*kmsg.RenewDelegationTokenResponse](ctx, issuer, new(*req))
+		})
+		if err == nil {
 			resp.ExpiryTimestamp, err = renewed.ExpiryTimestamp, errorOfCode(renewed.ErrorCode)
 		}
 	default:
@@ -269,12 +275,15 @@ func (h *Handlers) HandleExpireDelegationToken(r *network.Request) {
 	case err != nil:
 	case forwards:
 		var expired *kmsg.ExpireDelegationTokenResponse
-		if expired, err = forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](h.commandContext(r), issuer, &kmsg.ExpireDelegationTokenRequest{
-			HMAC: req.HMAC, ExpiryPeriodMillis: req.ExpiryPeriodMillis}); err == nil {
+		h.waitForStore(r, func(ctx context.Context) {
+			expired, err = forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](ctx, issuer, new(*req))
+		})
+		if err == nil {
 			resp.ExpiryTimestamp, err = expired.ExpiryTimestamp, errorOfCode(expired.ErrorCode)
 		}
 	case req.ExpiryPeriodMillis < 0:
-		if err = h.Metadata.RemoveDelegationToken(r.Context(), t.ID); err == nil {
+		h.waitForOwnCommand(r, func(ctx context.Context) { err = h.Metadata.RemoveDelegationToken(ctx, t.ID) })
+		if err == nil {
 			resp.ExpiryTimestamp = now
 			h.Logger.Info("removed a delegation token", "token", t.ID, "owner", t.Owner, "principal", r.Session.Principal.String())
 		}
@@ -312,7 +321,9 @@ func isOwnerOrRenewer(t *metadata.DelegationToken, p auth.Principal) bool {
 
 func (h *Handlers) setTokenExpiry(r *network.Request, t *metadata.DelegationToken, expiryMs int64) (int64, error) {
 	expiryMs = min(expiryMs, t.MaxTimestampMs)
-	if err := h.Metadata.SetDelegationTokenExpiry(r.Context(), t.ID, expiryMs); err != nil {
+	var err error
+	h.waitForOwnCommand(r, func(ctx context.Context) { err = h.Metadata.SetDelegationTokenExpiry(ctx, t.ID, expiryMs) })
+	if err != nil {
 		return 0, err
 	}
 	return expiryMs, nil
@@ -364,7 +375,7 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 		if !own && showsHMAC {
 			e := request.Event(r, audit.Administration, audit.Succeeded)
 			e.Changes = []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "reveal its secret, owner=" + t.Owner}}
-			showsHMAC = h.Audit.Record(e) == nil
+			showsHMAC = h.Record(r, e) == nil
 		}
 		details = append(details, h.describeToken(t, showsHMAC))
 	}

@@ -46,9 +46,9 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 			deletions = append(deletions, d)
 		}
 	}
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	defer cancel()
-	h.awaitFollowerDeletions(ctx, deleteRecords(h.deleteRemoteRecords(ctx, deletions)))
+	h.waitForCommand(r, req.TimeoutMillis, func(ctx context.Context) {
+		h.awaitFollowerDeletions(ctx, deleteRecords(h.deleteRemoteRecords(ctx, deletions)))
+	})
 	r.Reply(resp)
 }
 

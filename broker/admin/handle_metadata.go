@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -19,7 +20,8 @@ import (
 //
 // The response to the request that creates a topic already names the leader, which Apache Kafka cannot do. Some clients from
 // 2015 give up if that first response has no leader. There is one exception: if a topic of the same name was deleted
-// earlier, the first response (v1 and later) says that the topic does not exist.
+// earlier, the first response (v1 and later) says that the topic does not exist. If the creation takes longer than
+// topicWait, the response has no leader, and the creation goes on.
 func (h *Handlers) HandleMetadata(r *network.Request) {
 	req := r.Msg.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()
@@ -153,9 +155,7 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 				}
 			}
 		}
-		for name, code := range h.autoCreateAndAudit(r, missing) {
-			failed[name] = code
-		}
+		h.createMissing(r, missing, failed)
 		image = h.RoutingImage()
 	}
 	// Existing topics come first, as in Apache's responses.
@@ -184,41 +184,57 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 	return image
 }
 
-// autoCreateAndAudit calls autoCreateTopics, charges the new partitions to the client's quota, and writes an audit event. It returns
-// the error codes of topics that were not created.
-func (h *Handlers) autoCreateAndAudit(r *network.Request, names []string) map[string]protocol.ErrorCode {
-	rejected, spent := map[string]protocol.ErrorCode{}, map[string]int{}
-	names = slices.DeleteFunc(names, func(name string) bool {
-		if _, twice := spent[name]; !twice && rejected[name] == protocol.None {
-			n := h.autoCreatedTopicSpec(name)
-			if partitions := h.PartitionsOf(&n); request.MayCreate(r, partitions) {
-				spent[name] = partitions
-			} else {
-				rejected[name] = protocol.ErrUnknownTopicOrPartition
-			}
+// createMissing charges the new partitions to the client's quota, and creates the topics. It adds the error codes to failed. A
+// topic has none if its creation has not ended, or was begun by another request.
+func (h *Handlers) createMissing(r *network.Request, names []string, failed map[string]protocol.ErrorCode) {
+	spent := map[string]int{}
+	charge := func(name string) bool {
+		n := h.autoCreatedTopicSpec(name)
+		spent[name] = h.PartitionsOf(&n)
+		if !request.MayCreate(r, spent[name]) {
+			failed[name] = protocol.ErrUnknownTopicOrPartition
+			return false
 		}
-		return rejected[name] != protocol.None
-	})
-	if h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
-		for _, name := range names {
-			rejected[name] = protocol.ErrUnknownTopicOrPartition
-		}
-		names = nil
+		return true
 	}
-	if len(names) > 0 {
-		// With commandContext, the client would get no metadata for as long as ZooKeeper is down.
-		r.Await(func() { maps.Copy(rejected, h.autoCreateTopics(request.OnBehalfOf(r.Context(), r), names)) })
+	origin := r.Origin()
+	var rejected map[string]protocol.ErrorCode // belongs to the creation until that is done
+	own, all := h.beginCreation(names, charge, func(names []string) { rejected = h.createAndAudit(origin, names, spent) })
+	h.waitForCreations(r, all, topicWait)
+	if own == nil {
+		return
+	}
+	select {
+	case <-own.done:
+		maps.Copy(failed, rejected)
+	default:
+	}
+}
+
+// createAndAudit calls autoCreateTopics, writes an audit event, and refunds what was spent for topics that were not created. It
+// returns their error codes.
+func (h *Handlers) createAndAudit(r *network.Request, names []string, spent map[string]int) map[string]protocol.ErrorCode {
+	var rejected map[string]protocol.ErrorCode
+	if h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
+		rejected = failAll(names, protocol.ErrUnknownTopicOrPartition)
+	} else {
+		var err error
+		rejected, err = h.autoCreateTopics(request.OnBehalfOf(h.Ctx, r), names)
+		if errors.Is(err, protocol.ErrRequestTimedOut) {
+			// A controller that was paused may still execute the command. So the charge stays, and the attempt is recorded, as
+			// for CreateTopics. Otherwise a topic could appear of which the audit log knows nothing.
+			_ = h.AuditCreation(r, audit.Failed, names)
+			return rejected
+		}
 		h.NoteCreator(r, names...)
 	}
 	unmade := 0
-	for name, partitions := range spent {
-		if rejected[name] != protocol.None {
-			unmade += partitions
-		}
+	for name := range rejected {
+		unmade += spent[name]
 	}
 	request.NotCreated(r, unmade)
-	// This fails only for audit.Begun.
-	_ = h.AuditCreation(r, audit.Succeeded, slices.DeleteFunc(names, func(name string) bool { return rejected[name] != protocol.None }))
+	created := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return rejected[name] != protocol.None })
+	_ = h.AuditCreation(r, audit.Succeeded, created) // it fails only for audit.Begun
 	return rejected
 }
 

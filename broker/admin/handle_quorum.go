@@ -43,7 +43,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 			out := kmsg.NewDescribeQuorumResponseTopicPartition()
 			out.Partition = p.Partition
 			if checksPermission {
-				describeQuorum(&out, store.Quorum())
+				r.Wait(network.ForStore, network.OwnDeadline, func(context.Context) { describeQuorum(&out, store.Quorum()) })
 			} else {
 				out.LeaderID, out.LeaderEpoch = -1, -1
 				out.ErrorCode, out.ErrorMessage = request.Explain(protocol.ErrUnknownTopicOrPartition)
@@ -125,8 +125,9 @@ func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 	case req.BrokerID == h.NodeID:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
 	default:
-		if err = h.Metadata.UnregisterBroker(h.commandContext(r), req.BrokerID); err == nil {
-			err = removeFromDrainedBrokers(r.Context(), h.Metadata, req.BrokerID)
+		h.waitForStore(r, func(ctx context.Context) { err = h.Metadata.UnregisterBroker(ctx, req.BrokerID) })
+		if err == nil {
+			h.waitForOwnCommand(r, func(ctx context.Context) { err = removeFromDrainedBrokers(ctx, h.Metadata, req.BrokerID) })
 		}
 	}
 	if err != nil {
@@ -177,7 +178,7 @@ func (h *Handlers) HandleRemoveRaftVoter(r *network.Request) {
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Remove voter request didn't include a valid voter")
 	default:
-		err = store.RemoveVoter(h.commandContext(r), req.VoterID, req.VoterDirectoryID)
+		h.waitForStore(r, func(ctx context.Context) { err = store.RemoveVoter(ctx, req.VoterID, req.VoterDirectoryID) })
 	}
 	resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	r.Reply(resp)
@@ -199,7 +200,7 @@ func (h *Handlers) HandleUnregisterController(r *network.Request) {
 	case !h.Authorize(r, acl.Alter, acl.Cluster()):
 		err = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "%s", *request.DefaultMessage(protocol.ErrClusterAuthorizationFailed))
 	case isRegistered:
-		err = registry.UnregisterController(h.commandContext(r), req.ControllerID)
+		h.waitForStore(r, func(ctx context.Context) { err = registry.UnregisterController(ctx, req.ControllerID) })
 	case req.ControllerID == h.Image().ControllerID():
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Controller %d is the active controller.", req.ControllerID)
 	default:

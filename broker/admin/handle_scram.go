@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -104,7 +105,9 @@ func (h *Handlers) HandleAlterUserSCRAMCredentials(r *network.Request) {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		err = &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *clusterUnauthorizedMessage(acl.Alter)}
 	} else {
-		results, err = h.Metadata.AlterUserScramCredentials(h.commandContext(r), deletions, upsertions)
+		h.waitForStore(r, func(ctx context.Context) {
+			results, err = h.Metadata.AlterUserScramCredentials(ctx, deletions, upsertions)
+		})
 	}
 	if err != nil {
 		slices.Sort(users)

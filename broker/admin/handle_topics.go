@@ -12,15 +12,46 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commandContext returns the context for the metadata commands that a request asks for.
-func (h *Handlers) commandContext(r *network.Request) context.Context {
-	client := metadata.WaitingClient{HasLeft: r.Conn.IsAbandoned, IsAtFencedBroker: h.opts.IsFenced}
-	return metadata.WithWaitingClient(request.OnBehalfOf(r.Context(), r), client)
+// commandTimeout is the timeout of a metadata command whose request has none.
+const commandTimeout = 30 * time.Second
+
+// waitForCommand lets a request wait for the metadata commands that it asks for, with the timeout that the client has set.
+func (h *Handlers) waitForCommand(r *network.Request, timeoutMs int32, run func(context.Context)) {
+	deadline := time.Now().Add(time.Duration(timeoutMs) * time.Millisecond)
+	r.Wait(network.ForStore, deadline, func(ctx context.Context) { run(h.commandContext(ctx, r)) })
 }
 
-// commandContextWithTimeout is like commandContext, with the timeout that the client has set.
-func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(h.commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
+// waitForStore is waitForCommand for a request without a timeout.
+func (h *Handlers) waitForStore(r *network.Request, run func(context.Context)) {
+	h.waitForOwnCommand(r, func(ctx context.Context) { run(h.commandContext(ctx, r)) })
+}
+
+// waitForOwnCommand is waitForStore for a command that the broker sends in its own name. During an outage of ZooKeeper, Apache Kafka
+// holds a request until ZooKeeper is back, and its clients do not retry after a timeout. So there the wait goes on while the client
+// is connected.
+func (h *Handlers) waitForOwnCommand(r *network.Request, run func(context.Context)) {
+	reason := network.ForStore
+	if _, onZooKeeper := h.servingStore().(metadata.ZooKeeperStore); onZooKeeper {
+		reason = network.ForZooKeeper
+	}
+	r.Wait(reason, time.Now().Add(commandTimeout), run)
+}
+
+func (h *Handlers) commandContext(ctx context.Context, r *network.Request) context.Context {
+	client := metadata.WaitingClient{HasLeft: r.Conn.IsAbandoned, IsAtFencedBroker: h.opts.IsFenced}
+	return metadata.WithWaitingClient(request.OnBehalfOf(ctx, r), client)
+}
+
+// runCommand is waitForCommand for a single command.
+func runCommand[In, Out any](h *Handlers, r *network.Request, timeoutMs int32, command func(context.Context, In) (Out, error), in In) (out Out, err error) {
+	h.waitForCommand(r, timeoutMs, func(ctx context.Context) { out, err = command(ctx, in) })
+	return out, err
+}
+
+// callStore is waitForStore for a single command.
+func callStore[In, Out any](h *Handlers, r *network.Request, command func(context.Context, In) (Out, error), in In) (out Out, err error) {
+	h.waitForStore(r, func(ctx context.Context) { out, err = command(ctx, in) })
+	return out, err
 }
 
 // HandleCreateTopics serves API key 19, v0-v7 (KIP-4, KIP-464, KIP-525). Needs Create on the cluster or on each topic, and
@@ -65,9 +96,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 			c.Topics = append(c.Topics, n)
 		}
 	}
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	defer cancel()
-	results, err := h.Metadata.CreateTopics(ctx, c)
+	results, err := runCommand(h, r, req.TimeoutMillis, h.Metadata.CreateTopics, c)
 	if err != nil {
 		results, spent = nil, nil // the store may still create the topics, so do not refund the quota
 		for _, t := range c.Topics {
@@ -227,9 +256,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 			}
 		}
 	}
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	defer cancel()
-	results, err := h.Metadata.DeleteTopics(ctx, refs)
+	results, err := runCommand(h, r, req.TimeoutMillis, h.Metadata.DeleteTopics, refs)
 	if err != nil {
 		for _, ref := range refs {
 			add(nilIfEmpty(ref.Name), ref.ID, err)
@@ -333,9 +360,7 @@ func (h *Handlers) HandleCreatePartitions(r *network.Request) {
 		}
 		c.Topics = append(c.Topics, n)
 	}
-	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
-	defer cancel()
-	results, err := h.Metadata.CreatePartitions(ctx, c)
+	results, err := runCommand(h, r, req.TimeoutMillis, h.Metadata.CreatePartitions, c)
 	if err != nil {
 		for _, t := range c.Topics {
 			add(t.Topic, err)

@@ -37,12 +37,15 @@ type Handlers struct {
 	*request.Context
 	opts      Options
 	creations internalTopicCreations
+	pending   pendingTopics
 	tokenRoom tokenLimits
-	wg        sync.WaitGroup // counts the goroutines that wait to create an internal topic, or to record a reset
+	wg        sync.WaitGroup // counts the goroutines that create a topic, or wait to record a reset
 }
 
 // New returns handlers.
-func New(c *request.Context, opts Options) *Handlers { return &Handlers{Context: c, opts: opts} }
+func New(c *request.Context, opts Options) *Handlers {
+	return &Handlers{Context: c, opts: opts, pending: pendingTopics{byName: map[string]*creation{}}}
+}
 
 // Wait waits until the goroutines of the handlers have ended. The caller cancels the context of the broker first.
 func (h *Handlers) Wait() { h.wg.Wait() }

@@ -27,7 +27,7 @@ func (h *Handlers) TokensOfUser(_ context.Context, _ adminapi.Filter, in adminap
 
 // ExpireAnyToken serves [adminapi.ExpireToken], which the caller has authorized. It removes the token, so that its owner
 // cannot renew it.
-func (h *Handlers) ExpireAnyToken(r *network.Request, id string) error {
+func (h *Handlers) ExpireAnyToken(ctx context.Context, r *network.Request, id string) error {
 	if r.Session.TokenID != "" {
 		return protocol.Errorf(protocol.ErrDelegationTokenRequestNotAllowed, "A client that has logged in with a token cannot expire tokens.")
 	}
@@ -38,7 +38,7 @@ func (h *Handlers) ExpireAnyToken(r *network.Request, id string) error {
 	if t == nil {
 		return protocol.Errorf(protocol.ErrDelegationTokenNotFound, "There is no such token.")
 	}
-	if err := h.removeToken(r, t); err != nil {
+	if err := h.removeToken(ctx, r, t); err != nil {
 		return err
 	}
 	h.Logger.Info("removed a delegation token", "token", t.ID, "owner", t.Owner, "principal", r.Session.Principal.String())
@@ -47,13 +47,13 @@ func (h *Handlers) ExpireAnyToken(r *network.Request, id string) error {
 
 // removeToken removes a token from the store. Apache Kafka's controllers accept that only from the owner or a renewer, so
 // they get the request in the owner's name.
-func (h *Handlers) removeToken(r *network.Request, t *metadata.DelegationToken) error {
+func (h *Handlers) removeToken(ctx context.Context, r *network.Request, t *metadata.DelegationToken) error {
 	issuer, forwards := h.servingStore().(tokenIssuer)
 	if !forwards {
-		return h.Metadata.RemoveDelegationToken(r.Context(), t.ID)
+		return h.Metadata.RemoveDelegationToken(ctx, t.ID)
 	}
 	owner := auth.ParsePrincipal(t.Owner)
-	ctx := metadata.WithClient(r.Context(), metadata.Client{PrincipalType: owner.Type, PrincipalName: owner.Name, Host: r.Session.Host, ID: r.ClientID})
+	ctx = metadata.WithClient(ctx, metadata.Client{PrincipalType: owner.Type, PrincipalName: owner.Name, Host: r.Session.Host, ID: r.ClientID})
 	expired, err := forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](ctx, issuer,
 		&kmsg.ExpireDelegationTokenRequest{HMAC: h.opts.Tokens.HMAC(t.ID), ExpiryPeriodMillis: -1})
 	if err != nil {

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -65,23 +66,22 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 	// An exceeded quota must take effect before the next request starts.
 	mayDetach := !confirmation.IsSettled() && request.ThrottleMs(r) == 0
 	if !mayDetach || !h.detachedReplies.TryAcquire(1) {
-		reply(request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{}))
+		reply(request.WaitForProof(r, confirmation, replication.MaxProofWait))
 		return
 	}
-	r.BeginWait(time.Now())
-	conn := request.ClientOf(r).Reading
-	conn.BeginHold()
+	ctx, cancel := context.WithCancel(r.Context())
+	r.Park(network.ForProof, time.Now().Add(replication.MaxProofWait), cancel)
 	go func() {
 		defer h.detachedReplies.Release(1)
-		defer conn.EndHold()
-		reply(confirmation.Settle(r.Context(), r.MayKeepWaiting))
+		defer cancel()
+		reply(confirmation.Settle(ctx))
 	}()
 }
 
 // confirmEpochEnds waits for a confirmation, and removes the results of OffsetForLeaderEpoch that lack it.
 func (h *Handlers) confirmEpochEnds(r *network.Request, resp *kmsg.OffsetForLeaderEpochResponse, ends *reportedEnds) {
 	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
-	errs := ends.check(request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{}))
+	errs := ends.check(request.WaitForProof(r, confirmation, replication.MaxProofWait))
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			out := &t.Partitions[i]

@@ -88,13 +88,13 @@ const fetchPartitionMemory = 64 + int(unsafe.Sizeof(fetchPartition{})+unsafe.Siz
 
 // reserveMemory waits for the memory of the request's partitions, and of the active ones of its session, which may be nil.
 // A small fetch needs no reservation.
-func (f *fetch) reserveMemory(partitions int, continued *session, claimsFollower bool) (err error) {
+func (f *fetch) reserveMemory(partitions int, continued *session, claimsFollower bool) error {
 	if continued != nil {
 		partitions += continued.activeCount()
 	}
 	bytes := int64(partitions)*int64(fetchPartitionMemory) + int64(len(f.r.Body))
 	if bytes > network.FreeMemory {
-		f.memory, err = f.r.ReserveFetch(bytes, claimsFollower)
+		return f.r.ReserveFetch(bytes, claimsFollower)
 	}
-	return err
+	return nil
 }

@@ -44,11 +44,9 @@ type fetch struct {
 	hardLimit bool // maxBytes is a hard limit (v0-v2): not even the first batch may exceed it
 	deadline  time.Time
 
-	mu      sync.Mutex // serializes calls of fetch.tryComplete
-	waiter  *replication.Waiter
-	expired network.Timer
-	late    atomic.Bool        // the deadline has passed, or the connection closed
-	memory  network.WorkMemory // what r holds; see fetch.reserveMemory
+	mu     sync.Mutex // serializes calls of fetch.tryComplete
+	waiter *replication.Waiter
+	late   atomic.Bool // the deadline has passed, or the connection closed
 	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer
 	// leader epoch, or for memory to down-convert records.
 	held    atomic.Bool

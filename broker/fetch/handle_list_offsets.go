@@ -112,16 +112,16 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 	if r.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = min(timeout, time.Duration(req.TimeoutMillis)*time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	defer cancel()
-	for ; len(pending) > 0 && log.AwaitPending(ctx, pending[0].err); pending = pending[1:] {
-		s := pending[0]
-		topic := &resp.Topics[s.topic]
-		out := &topic.Partitions[s.partition]
-		if s.err = h.listOffset(r, topic.Topic, &s.asked, req, ends, false, out); setSearchError(out, s.err) {
-			pending = append(pending, s)
+	r.Wait(network.ForService, time.Now().Add(timeout), func(ctx context.Context) {
+		for ; len(pending) > 0 && log.AwaitPending(ctx, pending[0].err); pending = pending[1:] {
+			s := pending[0]
+			topic := &resp.Topics[s.topic]
+			out := &topic.Partitions[s.partition]
+			if s.err = h.listOffset(r, topic.Topic, &s.asked, req, ends, false, out); setSearchError(out, s.err) {
+				pending = append(pending, s)
+			}
 		}
-	}
+	})
 }
 
 // segmentLookBytes is the cost of examining one segment for ListOffsets v0. It is charged to the request's [network.ResponseBudget]

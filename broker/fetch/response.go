@@ -38,10 +38,6 @@ func (f *fetch) addResponsePartition(i int) *protocol.FetchResponsePartition {
 
 // reply sends the response, with the results of the last read.
 func (f *fetch) reply() {
-	if f.waiter != nil {
-		f.h.Sockets.Timers.Stop(&f.expired)
-		f.c.WaitingFetches.Add(-1)
-	}
 	if f.chargeOrThrottle() {
 		f.replyThrottled()
 		return
@@ -123,7 +119,7 @@ func (f *fetch) chargeOrThrottle() bool {
 	for i := range f.results {
 		size += max(0, f.results[i].out.RecordsSize)
 	}
-	request.Wait(f.r, request.TakeFetchQuota(f.r, len(f.results), size))
+	request.Throttle(f.r, request.TakeFetchQuota(f.r, len(f.results), size))
 	return f.r.Throttle > 0
 }
 

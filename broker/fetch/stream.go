@@ -17,7 +17,7 @@ import (
 // records: the authorization, the audit log, the throttle's count and the metrics.
 type stream struct {
 	h      *Handlers
-	opened network.Request // what authorization and the audit log need of the request that has opened the stream
+	opened *network.Request // what authorization and the audit log need of the request that has opened the stream
 	sender *replication.StreamSender
 	rack   *request.RackMeter
 	ctx    context.Context // ends when nothing more is read
@@ -30,9 +30,7 @@ var errStreamNotAllowed = protocol.Errorf(protocol.ErrClusterAuthorizationFailed
 
 // OpenStream turns the connection of r into a replica stream; see [adminapi.OpenReplicaStream]. The caller responds to r.
 func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) error {
-	s := &stream{h: h, rack: request.ClientOf(r).Rack, opened: network.Request{
-		Conn: r.Conn, API: r.API, Session: r.Session, Key: r.Key, Version: r.Version, CorrelationID: r.CorrelationID, ClientID: r.ClientID,
-	}}
+	s := &stream{h: h, rack: request.ClientOf(r).Rack, opened: r.Origin()}
 	switch {
 	case !s.isAllowed():
 		return errStreamNotAllowed
@@ -59,8 +57,8 @@ func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) err
 // isAllowed reports whether the principal may replicate now. It is asked for each frame in both directions. A dry run of the
 // ACLs does not count: the follower then uses Fetch, where each denial is recorded.
 func (s *stream) isAllowed() bool {
-	if s.h.Decide(&s.opened, acl.ClusterAction, acl.Cluster()).Denied() {
-		s.h.Authorize(&s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial
+	if s.h.Decide(s.opened, acl.ClusterAction, acl.Cluster()).Denied() {
+		s.h.Authorize(s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial
 		return false
 	}
 	return true
@@ -99,7 +97,7 @@ func (s *stream) send(frame *replication.StreamFrame) error {
 	bytes := int64(0)
 	for i := range frame.Records {
 		records := &frame.Records[i]
-		_ = s.h.AuditAccess(&s.opened, image, acl.ClusterAction, records.Partition.Topic) // it does not fail for a follower
+		_ = s.h.AuditAccess(s.opened, image, acl.ClusterAction, records.Partition.Topic) // it does not fail for a follower
 		s.h.sending.Record(records.Partition.TopicPartition, records.Size, now)
 		records.Partition.Traffic.ReplicationBytesOut.Add(records.Size)
 		bytes += records.Size

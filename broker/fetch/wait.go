@@ -3,6 +3,7 @@ package fetch
 import (
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -26,7 +27,7 @@ func (f *fetch) tryCompleteLocked() bool {
 		enough := f.readAllPartitions()
 		urgent := f.updateActive()
 		mustRespond := enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
-		if mustRespond || !f.tryBeginWait() {
+		if mustRespond {
 			f.ended = true
 			return true
 		}
@@ -42,28 +43,9 @@ func (f *fetch) tryCompleteLocked() bool {
 	return false
 }
 
-// maxWaitingFetches limits how many fetches of one connection may wait. Each holds on to the records that it copies,
-// and all of them may complete at once, when it is too late to apply backpressure to the connection. Additional
-// fetches complete with whatever is available. That cannot make a client spin, because their responses are queued
-// behind those of the waiting fetches.
-const maxWaitingFetches = 4
-
-// tryBeginWait reports whether the request may be parked. If so, it counts as waiting until it gets its response, and the caller
-// must set f.waiter.
-func (f *fetch) tryBeginWait() bool {
-	if f.waiter != nil || f.c.WaitingFetches.Add(1) <= maxWaitingFetches {
-		return true
-	}
-	f.c.WaitingFetches.Add(-1)
-	return false
-}
-
 // park parks the request until enough bytes have arrived, and then calls fetch.tryComplete again. It returns false, without
 // parking, if the bytes arrived while the waiter was being registered.
 func (f *fetch) park() bool {
-	if f.waiter != nil {
-		f.h.Sockets.Timers.Stop(&f.expired)
-	}
 	var partitions []*replication.Partition // a session has its feed instead
 	if f.session == nil {
 		partitions = make([]*replication.Partition, 0, len(f.results))
@@ -77,7 +59,9 @@ func (f *fetch) park() bool {
 	if f.hasFollowerSession() {
 		missing = 1 // the leader must see each change, and the records of a throttled follower are no reason to respond
 	}
-	f.waiter = replication.Wait(partitions, f.upTo, missing, func() { go f.tryComplete() })
+	waiter := replication.Wait(partitions, f.upTo, missing, func() { go f.tryComplete() })
+	f.waiter = waiter
+	f.r.Park(network.ForRecords, f.waitEnd(), func() { f.expire(waiter) })
 	if !f.hasFollowerSession() {
 		available = f.availableBytes()
 	}
@@ -88,7 +72,6 @@ func (f *fetch) park() bool {
 	if f.session != nil {
 		f.notifyOfChanges()
 	}
-	f.armDeadlineAndClose(f.waiter)
 	if f.confirming != nil {
 		f.proofWaits().waiter.Store(f.waiter)
 	}
@@ -98,51 +81,15 @@ func (f *fetch) park() bool {
 	return true
 }
 
-// armDeadlineAndClose arranges for the wait to end at the deadline or when the connection closes.
-func (f *fetch) armDeadlineAndClose(waiter *replication.Waiter) {
-	f.startTimer(waiter)
-	if !f.r.OnClose(func() { f.expire(waiter) }) {
-		go f.expire(waiter)
-	}
-}
-
-// largeWait is how long a fetch that has reserved memory waits before it checks whether other requests need that memory.
-const largeWait = 200 * time.Millisecond
-
-// startTimer starts the timer that ends the wait. It is called with mu held.
-func (f *fetch) startTimer(waiter *replication.Waiter) {
-	end := f.deadline
+// waitEnd returns when the next wait ends.
+func (f *fetch) waitEnd() time.Time {
 	switch {
 	case f.held.Load():
-		end = f.holdUntil
+		return f.holdUntil
 	case f.hasFollowerSession() && time.Now().UnixNano() < f.h.hurryUntil.Load():
-		end = f.r.Received.Add(hurriedWait)
+		return f.r.Received.Add(hurriedWait)
 	}
-	at := end
-	if f.memory.IsReserved() {
-		if next := time.Now().Add(largeWait); next.Before(at) {
-			at = next
-		}
-	}
-	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.onTimerFired(waiter, end) })
-}
-
-// onTimerFired runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until
-// end if there is enough memory for other requests.
-func (f *fetch) onTimerFired(waiter *replication.Waiter, end time.Time) {
-	if !f.held.Load() && f.memory.IsReserved() && time.Now().Before(end) && f.memory.HasRoomToWait() {
-		go f.restartTimerIfWaiting(waiter)
-		return
-	}
-	f.expire(waiter)
-}
-
-func (f *fetch) restartTimerIfWaiting(waiter *replication.Waiter) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.ended && f.waiter == waiter {
-		f.startTimer(waiter)
-	}
+	return f.deadline
 }
 
 // availableBytes estimates how many bytes could be read from the partitions now.
@@ -167,8 +114,8 @@ func (f *fetch) availableBytes() int64 {
 	return sum
 }
 
-// expire makes the request respond with whatever is available. It does not lock mu, because a read that holds mu can be
-// stuck on a slow disk, and the timer goroutine must also serve other requests.
+// expire makes the request respond with whatever is available. It does not lock mu, so that a read that is under
+// way, for example on a slow disk, is the last one.
 func (f *fetch) expire(waiter *replication.Waiter) {
 	f.late.Store(true)
 	waiter.Fire()

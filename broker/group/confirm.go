@@ -45,7 +45,7 @@ func (h *Handlers) confirmCoordinator(r *network.Request, req *kmsg.OffsetFetchR
 	if !confirmation.IsDone() && r.Conn.HasNextRequest() {
 		h.confirmAllGroups(r)
 	}
-	proof.confirmation = request.AwaitConfirmation(r.Context(), r, confirmation, network.WorkMemory{})
+	proof.confirmation = request.WaitForProof(r, confirmation, replication.MaxProofWait)
 	return proof
 }
 

@@ -75,7 +75,7 @@ func (h *Handlers) HandleJoinGroup(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	defer r.DetachMemory().Release()
+	r.Park(network.ForMembers, network.OwnDeadline, nil)
 	h.groups.JoinGroup(ContextOf(r), req, h.describableTopics(r), func(resp *kmsg.JoinGroupResponse) { r.Reply(resp) })
 }
 
@@ -92,7 +92,7 @@ func (h *Handlers) HandleSyncGroup(r *network.Request) {
 		resp.ErrorCode = int16(protocol.ErrGroupAuthorizationFailed)
 		r.Reply(resp)
 	default:
-		defer r.DetachMemory().Release()
+		r.Park(network.ForMembers, network.OwnDeadline, nil)
 		h.groups.SyncGroup(ContextOf(r), req, func(resp *kmsg.SyncGroupResponse) { r.Reply(resp) })
 	}
 }
@@ -151,7 +151,7 @@ func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 		h.commitV0Offsets(r, req, store)
 		return
 	}
-	_ = h.opts.EnsureTopic(r.Context(), OffsetsTopic) // if this fails, the group has no coordinator and the response says so
+	h.opts.WaitForTopic(r, OffsetsTopic) // if this fails, the group has no coordinator and the response says so
 	h.groups.OffsetCommit(ContextOf(r), req, h.Lookup(r, acl.Read), func(resp *kmsg.OffsetCommitResponse) {
 		mergeCommitResponseTopics(resp)
 		r.Reply(resp)
@@ -206,7 +206,7 @@ func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	if r.Version == 0 && h.Decide(r, acl.Describe, acl.Group(req.Group)).Allowed {
 		// __consumer_offsets is normally created by FindCoordinator, but clients that use v0 do not send that request
 		// first.
-		_ = h.opts.EnsureTopic(r.Context(), OffsetsTopic)
+		h.opts.WaitForTopic(r, OffsetsTopic)
 	}
 	if r.Version >= 10 {
 		// Topics with unknown ids come last.

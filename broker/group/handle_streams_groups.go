@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
@@ -58,15 +59,18 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 			r.Reply(resp)
 			return
 		}
+		ctx, cancel := context.WithCancel(request.OnBehalfOf(h.Ctx, r))
+		r.Park(network.ForStore, time.Now().Add(createTimeout), cancel)
 		h.wg.Go(func() { // use a goroutine, because callbacks of the coordinator must not block
-			h.makeInternalTopics(r, resp, o.missing)
+			defer cancel()
+			h.makeInternalTopics(ctx, r, resp, o.missing)
 			r.Reply(resp)
 		})
 	})
 }
 
 // makeInternalTopics creates the topics that a Streams application needs, and adds any failures to the response.
-func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
+func (h *Handlers) makeInternalTopics(ctx context.Context, r *network.Request, resp *kmsg.StreamsGroupHeartbeatResponse, missing []InternalTopic) {
 	var faults []string
 	c, names := metadata.CreateTopics{}, []string{}
 	// The partitions charged to the client's quota, by topic, and how many of them have not been created.
@@ -98,8 +102,6 @@ func (h *Handlers) makeInternalTopics(r *network.Request, resp *kmsg.StreamsGrou
 		faults = append(faults, "They cannot be created: the audit event cannot be written.")
 	}
 	if len(c.Topics) > 0 && len(faults) == 0 {
-		ctx, cancel := context.WithTimeout(request.OnBehalfOf(h.Ctx, r), createTimeout)
-		defer cancel()
 		results, err := h.Metadata.CreateTopics(ctx, c)
 		if err != nil {
 			faults = append(faults, "They cannot be created: "+err.Error())

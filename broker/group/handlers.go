@@ -1,20 +1,20 @@
 package group
 
 import (
-	"context"
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // HandlerOptions are the dependencies of the handlers besides a [request.Context].
 type HandlerOptions struct {
-	// EnsureTopic creates an internal topic unless it exists.
-	EnsureTopic func(ctx context.Context, name string) error
+	// WaitForTopic creates an internal topic unless it exists, and lets the request wait for that. It can return without the topic.
+	WaitForTopic func(r *network.Request, name string)
 	// FormerOffsets may be nil.
 	FormerOffsets FormerOffsets
 	// FetchedBy stores, for each key of the map, the offset up to which the open connections of a client have fetched. It leaves an

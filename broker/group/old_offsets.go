@@ -53,9 +53,11 @@ func (h *Handlers) commitV0Offsets(r *network.Request, req *kmsg.OffsetCommitReq
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), oldOffsetsTimeout)
-	defer cancel()
-	for i, err := range store.SetConsumerOffsets(ctx, req.Group, partitions, offsets) {
+	var errs []error
+	r.Wait(network.ForStore, time.Now().Add(oldOffsetsTimeout), func(ctx context.Context) {
+		errs = store.SetConsumerOffsets(ctx, req.Group, partitions, offsets)
+	})
+	for i, err := range errs {
 		*codes[i] = request.ErrorCode(err)
 	}
 	mergeCommitResponseTopics(resp)
@@ -92,11 +94,11 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), oldOffsetsTimeout)
-	defer cancel()
 	var offsets []int64
 	var errs []error
-	r.Await(func() { offsets, errs = store.ConsumerOffsets(ctx, req.Group, partitions) })
+	r.Wait(network.ForStore, time.Now().Add(oldOffsetsTimeout), func(ctx context.Context) {
+		offsets, errs = store.ConsumerOffsets(ctx, req.Group, partitions)
+	})
 	for i, response := range responses {
 		response.Offset, response.ErrorCode = offsets[i], request.ErrorCode(errs[i])
 	}

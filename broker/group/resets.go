@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"hash/maphash"
 	"net/netip"
 	"slices"
@@ -47,7 +48,7 @@ const (
 	isConsumer // a commit has followed the client's fetches
 )
 
-// Committer is what [Handlers.MarkReset] remembers of one connection. The zero value has seen nothing.
+// Committer is what [Handlers.CheckReset] remembers of one connection. The zero value has seen nothing.
 type Committer struct {
 	mu     sync.Mutex          // a leaf lock
 	groups map[uint64]standing // by the hash of the id
@@ -65,8 +66,7 @@ func (c *Committer) raise(group uint64, s standing) (before standing) {
 	return before
 }
 
-// MarkReset finds out whether an OffsetCommit resets a group's offsets, and must be audited. It runs before the commit, and sets
-// IsReset and OmittedResets of the request, or LateReset.
+// CheckReset finds out whether an OffsetCommit resets a group's offsets, and must be audited. It runs before the commit.
 //
 // A tool that resets offsets sends the same request as a consumer that assigns its partitions itself, and chooses its own client id.
 // So the effect decides. A commit without membership is a reset if it moves an offset back, or past what the client has fetched,
@@ -74,24 +74,24 @@ func (c *Committer) raise(group uint64, s standing) (before standing) {
 // From then on, only its moves back count.
 //
 // Only the leaders know the fetches. A commit of an application must not wait for them, so they are asked beside the commit.
-func (h *Handlers) MarkReset(r *network.Request, c *Committer) {
+func (h *Handlers) CheckReset(r *network.Request, c *Committer) (reset request.Reset) {
 	req, ok := r.Msg.(*kmsg.OffsetCommitRequest)
 	if !ok || req.Generation >= 0 || !h.Decide(r, acl.Read, acl.Group(req.Group)).Allowed {
-		return
+		return reset
 	}
 	moves, hasHadMembers := h.groups.findMoves(req.Group, req.Version, h.permittedOffsets(r, req))
 	if len(moves) == 0 {
-		return
+		return reset
 	}
 	movesBack := slices.ContainsFunc(moves, func(m move) bool { return m.to < m.from })
 	group := maphash.String(h.resets.seed, req.Group)
 	before := c.raise(group, hasCommitted)
 	if before == isConsumer && !movesBack {
-		return
+		return reset
 	}
 	who := resetter{r.Session.Principal.String(), r.ClientID, r.Session.Host, group}
 	if !h.resets.hasRoom(who, moves, time.Now()) {
-		return
+		return reset
 	}
 	takesOver, conn := hasHadMembers && before == hasNotCommitted, request.ReadingOf(r)
 	isOfConsumer := func() bool {
@@ -103,16 +103,17 @@ func (h *Handlers) MarkReset(r *network.Request, c *Committer) {
 	}
 	switch {
 	case movesBack, takesOver:
-		r.IsReset = true
+		reset.IsCertain = true
 	case isResetTool(r.ClientID): // it may wait, so that barnabas.audit.fail.closed can stop its reset
-		r.IsReset = !isOfConsumer()
+		r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { reset.IsCertain = !isOfConsumer() })
 	default:
-		r.LateReset = h.checkInBackground(req, who, moves, isOfConsumer)
-		r.IsReset = r.LateReset == nil
+		reset.Late = h.checkInBackground(req, who, moves, isOfConsumer)
+		reset.IsCertain = reset.Late == nil
 	}
-	if r.IsReset {
-		r.OmittedResets = h.resets.take(who, moves, time.Now())
+	if reset.IsCertain {
+		reset.Omitted = h.resets.take(who, moves, time.Now())
 	}
+	return reset
 }
 
 // isResetTool reports whether a client id is that of Java's AdminClient, or of our command line or console.
@@ -120,7 +121,7 @@ func isResetTool(clientID string) bool {
 	return strings.HasPrefix(clientID, "adminclient-") || clientID == toolClientID || clientID == "barnabas-console"
 }
 
-// checkInBackground returns the channel for [network.Request].LateReset, or nil if too many checks are under way.
+// checkInBackground returns the channel for [request.Reset].Late, or nil if too many checks are under way.
 func (h *Handlers) checkInBackground(req *kmsg.OffsetCommitRequest, who resetter, moves []move, isOfConsumer func() bool) <-chan int64 {
 	weight := int64(weightOfCheck)
 	for _, t := range req.Topics {

@@ -60,16 +60,3 @@ func (c *Conn) handleRepeatable(r *Request) (missingBytes int) {
 	c.handler.Handle(r)
 	return int(b.missingBytes.Swap(-1))
 }
-
-// Await calls wait, which may block, for example on the controller. Other requests can use the request's build permit during
-// the call, which counts as [Remote]. Only the handler may call Await, from the reading goroutine unless the API is pipelined, and
-// wait must not respond.
-func (r *Request) Await(wait func()) {
-	if r.build != nil {
-		r.build.release()
-		defer r.build.acquire(r)
-	}
-	began := time.Now()
-	wait()
-	r.Outcome.Times[Remote] += time.Since(began)
-}

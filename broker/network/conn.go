@@ -69,7 +69,7 @@ func (s *Session) Client() limit.Client {
 // sent in request order, as Kafka clients expect: a response waits in the queue until all earlier ones are ready, is then
 // moved to the output buffer (Conn.out), and is sent by writeLoop. Another broker can waive that order with [Conn.Multiplex].
 //
-// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except [Observer.Finished].
+// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except those of [Observer].
 type Conn struct {
 	// Constant after newConn.
 	server   *Server
@@ -112,26 +112,29 @@ type Conn struct {
 	buffer *buffer
 	// buf holds the bytes being parsed. It is normally the pooled buffer above, but is allocated separately for a large
 	// frame or when the pool is exhausted.
-	buf          []byte
-	start        int // buf[start:end] has been read and not been parsed
-	end          int
-	clientID     string // the client id of the last request; cached because it rarely changes
-	lastAPI      *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
-	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
-	readFn       func(fd uintptr) bool
-	readN        int
-	readErr      error
-	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
-	arrivedAt    time.Time     // Invariant: all bytes in buf were read before
-	lastHold     time.Duration // see Request.Hold
-	readAt       time.Time
-	isHandling   bool      // the handler of the last request has not returned
-	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
-	slowRequest  receiveRateMeter
-	omitted      map[int]error   // nil unless the present frame is from readOversized
-	omittedBytes int             // by how much readOversized has shortened the present frame
-	frames       FrameHandler    // nil until Upgrade
-	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
+	buf           []byte
+	start         int // buf[start:end] has been read and not been parsed
+	end           int
+	clientID      string // the client id of the last request; cached because it rarely changes
+	lastAPI       *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
+	largestFrame  int    // largest complete frame so far; makeRoom allocates that much in one step
+	readFn        func(fd uintptr) bool
+	readN         int
+	readErr       error
+	partial       []byte        // the beginning of a frame, while the connection waits without a buffer
+	arrivedAt     time.Time     // Invariant: all bytes in buf were read before
+	lastProofWait time.Duration // see longProofWait
+	readAt        time.Time
+	isHandling    bool      // the handler of the last request has not returned
+	resumedAt     time.Time // when the last wait for a quota, for memory or for the client ended
+	slowRequest   receiveRateMeter
+	omitted       map[int]error   // nil unless the present frame is from readOversized
+	omittedBytes  int             // by how much readOversized has shortened the present frame
+	frames        FrameHandler    // nil until Upgrade
+	slice         timeslice.Slice // a connection whose socket is always full never waits by itself
+
+	// handlerMemory is released when the present handler returns; see ReserveElements and Park.
+	handlerMemory WorkMemory
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
@@ -159,6 +162,8 @@ type Conn struct {
 	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
 	closed   bool
+	alarm    *time.Timer // ends the waits of requests; nil until the first one
+	alarmAt  time.Time   // zero while the alarm is not set
 }
 
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
@@ -403,8 +408,7 @@ func (c *Conn) discardInput() error {
 	}
 }
 
-// close closes the connection. It calls the onClose functions of requests that have no response yet; their responses are
-// dropped.
+// close closes the connection. It ends the waits that have no purpose without the client. Later responses are dropped.
 func (c *Conn) close() {
 	c.mu.Lock()
 	if c.closed {
@@ -412,13 +416,7 @@ func (c *Conn) close() {
 		return
 	}
 	c.closed = true
-	var callbacks []func()
-	for r := c.head; r != nil; r = r.next {
-		if r.onClose != nil && !r.done {
-			callbacks = append(callbacks, r.onClose)
-			r.onClose = nil
-		}
-	}
+	c.checkWaitsLocked()
 	c.addConvertedBytes(-c.out.converted)
 	c.out.release()
 	c.room.Broadcast()
@@ -426,23 +424,5 @@ func (c *Conn) close() {
 	c.mu.Unlock()
 
 	nc.Close()
-	for _, f := range callbacks {
-		f()
-	}
 	c.server.removeConn(c)
-}
-
-// OnClose calls f if the connection closes before the request has a response. If the connection is closed already, OnClose
-// reports false and f is never called.
-func (r *Request) OnClose(f func()) bool {
-	c := r.Conn
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
-	}
-	if !r.done {
-		r.onClose = f
-	}
-	return true
 }

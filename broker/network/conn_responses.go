@@ -11,7 +11,7 @@ import (
 func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.noteWaitLocked()
+	c.parkLastRequestLocked()
 	if !r.admitted.IsReserved() {
 		c.awaitQueueRoomLocked()
 	}
@@ -91,7 +91,7 @@ func (c *Conn) markResponded(r *Request) {
 	r.admitted = WorkMemory{}
 	c.held += held
 	r.done = true
-	r.onClose = nil
+	c.endWaitLocked(r)
 	if c.isUnordered(r.API) {
 		c.moveToHeadLocked(r)
 	}
@@ -108,7 +108,7 @@ func (c *Conn) markResponded(r *Request) {
 }
 
 // ReplyAll sends the responses to requests that the handler has deferred in order to batch them. The requests must have no
-// reserved memory and no attachments, and the Encoded field of each must be a complete frame. Only the connection's
+// reserved memory, no wait and no attachments, and the Encoded field of each must be a complete frame. Only the connection's
 // [ConnHandler] may call it.
 func (c *Conn) ReplyAll(requests []*Request) {
 	if len(requests) == 0 {
@@ -124,7 +124,6 @@ func (c *Conn) ReplyAll(requests []*Request) {
 		r.clock.responded = responded
 		c.held += r.heldBytes()
 		r.done = true
-		r.onClose = nil
 	}
 	if c.head.done {
 		c.moveResponsesToOutputLocked()
@@ -179,6 +178,9 @@ func (c *Conn) moveResponsesToOutputLocked() {
 		requests.Put(r)
 	}
 	finished.flushToMetrics(&c.server.Metrics)
+	if c.closed && c.head == nil {
+		c.checkWaitsLocked() // the alarm would keep the connection in memory until a deadline that the client has chosen
+	}
 	c.room.Signal()
 }
 
@@ -216,7 +218,7 @@ func (c *Conn) startWriterLocked() {
 func (c *Conn) flush() error {
 	c.handler.Flush()
 	c.mu.Lock()
-	c.noteWaitLocked()
+	c.parkLastRequestLocked()
 	c.inline = nil
 	if c.closed {
 		c.mu.Unlock()

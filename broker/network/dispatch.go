@@ -19,6 +19,8 @@ func (c *Conn) dispatch(frame []byte) error {
 		missingBytes, err = c.startRequest(frame, missingBytes+missingBytes/8) // the response may grow during the wait
 	}
 	c.isHandling = false
+	c.handlerMemory.Release()
+	c.handlerMemory = WorkMemory{}
 	return err
 }
 
@@ -150,21 +152,22 @@ func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 }
 
 // ReserveElements waits for the memory to process that many array elements with nameBytes of names, and to respond to them.
-// It is for an API with its own decoder. It returns what it has reserved of [Server.Memory], which is nothing for a small
-// request. The handler must release that before it returns: a request that waits for followers must not hold what
+// It is for an API with its own decoder. It reports whether it has reserved any of [Server.Memory], which it does not for a small
+// request. That memory is released when the handler returns: a request that waits for followers must not hold what
 // other requests need.
-func (r *Request) ReserveElements(elements, nameBytes int) (WorkMemory, error) {
+func (r *Request) ReserveElements(elements, nameBytes int) (isReserved bool, _ error) {
 	if int64(nameBytes)+int64(elements)*elementResponseBytes <= bufferSize {
-		return WorkMemory{}, nil
+		return false, nil
 	}
 	work, err := r.workMemory(2*int64(nameBytes), elements) // decoded, and in the response
 	if err != nil {
-		return WorkMemory{}, err
+		return false, err
 	}
 	if err := r.awaitEstimatedResponse(nameBytes, elements); err != nil {
-		return WorkMemory{}, err
+		return false, err
 	}
-	return r.acquireMemory(clientWork, work), nil
+	r.Conn.handlerMemory = r.acquireMemory(clientWork, work)
+	return true, nil
 }
 
 // maxRepeatedNames is the limit that CheckRepeated applies to small requests, in bytes.

@@ -53,7 +53,7 @@ type API struct {
 	Multiplexed bool
 	// Repeatable means that the server may drop a response for which there is no memory, and handle the request again when
 	// there is. It is for APIs that describe stored state. The handler must respond before it returns, must have no effect
-	// that a second run changes, and should block only in [Request.Await].
+	// that a second run changes, and should block only in [Request.Wait].
 	Repeatable bool
 }
 

@@ -1,6 +1,9 @@
 package network
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
@@ -15,9 +18,7 @@ func (r *Request) Intercepted() bool { return r.intercept != nil }
 func (r *Request) runInterceptor() {
 	f := r.intercept
 	r.intercept = nil
-	r.Conn.mu.Lock()
-	r.onClose = nil // the handler set this callback, but now considers the request complete
-	r.Conn.mu.Unlock()
+	r.Park(ForCoordinator, OwnDeadline, nil) // the handler's own wait is over, and only the test decides when this one is
 	f()
 }
 
@@ -36,9 +37,7 @@ func (r *Request) DropResponse() {
 // request of the connection is begun, and the connection stays open until the client closes it.
 func (r *Request) NeverReply() {
 	r.Conn.ending.Store(true)
-	if !r.OnClose(r.ReplyNothing) {
-		r.ReplyNothing()
-	}
+	r.Park(ForSharedRecords, OwnDeadline, r.ReplyNothing) // only the end of the connection ends such a wait
 }
 
 // Delay sends the responses that are ready, and waits before the request is handled. Only the handler may call it, from
@@ -46,7 +45,7 @@ func (r *Request) NeverReply() {
 func (r *Request) Delay(d time.Duration) bool {
 	r.Conn.Mute(d)
 	var err error
-	r.Await(func() { err = r.Conn.waitWhileMuted() })
+	r.Wait(ForReplicas, OwnDeadline, func(context.Context) { err = r.Conn.waitWhileMuted() })
 	return err == nil
 }
 

@@ -185,7 +185,7 @@ func TestDisconnectIsNoticedBehindUnreadBytes(t *testing.T) {
 	}
 	conn.Write(slices.Repeat(request(protocol.KeyFetch, 1), 2))
 	first, closed := <-h.started, make(chan struct{})
-	first.OnClose(func() { close(closed) })
+	first.Park(ForRecords, OwnDeadline, func() { close(closed) })
 	conn.Write(request(protocol.KeyFetch, 2))
 	if isClosedByPeer(first.Conn.tcp) {
 		t.Error("unread bytes count as a disconnect")

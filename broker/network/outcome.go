@@ -12,12 +12,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Observer is implemented by a [ConnHandler] that accounts for finished requests.
+// Observer is implemented by a [ConnHandler] that accounts for finished requests, and for waits.
 type Observer interface {
 	// Finished is called once for each request, when its response moves to the connection's output or is dropped. Any goroutine
 	// may call it, also after Close, with the connection's lock held. So the calls for one connection never overlap. It must not
 	// block, call a method of the connection that locks, read r.Body, or keep r. r.API is nil for a step of a login.
 	Finished(r *Request, now time.Time)
+	// BeginHold and EndHold surround each wait whose time is added to the session of a group's member; see waitRules. Such
+	// waits can overlap. Both are called like Finished.
+	BeginHold()
+	EndHold()
 }
 
 // Outcome describes a finished request. Its throttle time is Request.Throttle.

@@ -15,7 +15,7 @@ type Phase int
 const (
 	RequestQueue  Phase = iota // it waits for memory, or for a build permit
 	Local                      // it is decoded, and its handler runs
-	Remote                     // it waits for followers, a sync, records, a coordinator or other members
+	Remote                     // it waits for followers, a sync, records, a coordinator or anything else; see [Reason]
 	ResponseQueue              // its response waits for those of earlier requests
 	ResponseSend               // the socket has not taken all of its response
 	Phases                     // the number of phases
@@ -24,29 +24,18 @@ const (
 // requestClock has the moments between the phases of a request. Only a request that waits reads the clock for them.
 type requestClock struct {
 	began     time.Time
-	waitBegan time.Time // zero if the handler has responded at once; guarded by conn.mu unless the API is pipelined
+	waitBegan time.Time // zero unless the request was parked; written with conn.mu held
 	responded time.Time // zero if the response has waited for no other; guarded by conn.mu
-}
-
-// BeginWait ends the phase [Local]. Only the handler of an [API.Pipelined] API calls it. Any other request waits from the
-// moment at which its handler has returned.
-func (r *Request) BeginWait(now time.Time) { r.clock.waitBegan = now }
-
-// noteWaitLocked does that for the last request. The reading goroutine calls it before it goes on to other work.
-func (c *Conn) noteWaitLocked() {
-	r := c.tail
-	if r == nil || r.done || r.API == nil || r.API.Pipelined {
-		return
-	}
-	if !c.isHandling && r.clock.waitBegan.IsZero() {
-		r.clock.waitBegan = time.Now()
-	}
 }
 
 // noteQueued adds a wait that ends now to the phase [RequestQueue]. Only the reading goroutine calls it.
 func (r *Request) noteQueued(since time.Time) {
 	r.Conn.resumedAt = time.Now()
-	r.Outcome.Times[RequestQueue] += r.Conn.resumedAt.Sub(since)
+	waited := r.Conn.resumedAt.Sub(since)
+	r.Outcome.Times[RequestQueue] += waited
+	if r.workClock != nil {
+		*r.workClock = r.workClock.Add(waited)
+	}
 }
 
 // startClock is called when the request joins the queue of its connection.

@@ -25,7 +25,7 @@ func TestPhasesOfPipelinedRequests(t *testing.T) {
 		h, s, conn := sendParked(t, protocol.KeyProduce, protocol.KeyProduce)
 		started := h.takeStarted(t, 2)
 		time.Sleep(time.Millisecond)
-		started[0].BeginWait(time.Now())
+		started[0].Park(ForReplicas, OwnDeadline, nil)
 		started[1].Reply(kmsg.NewPtrProduceResponse())
 		time.Sleep(30 * time.Millisecond)
 		started[0].Reply(kmsg.NewPtrProduceResponse())

@@ -31,11 +31,6 @@ type Request struct {
 	Exempt        bool          // set by the handler: the request does not count against the request-time quota
 	ByFollower    bool          // set by the handler: replication needs the response, so it reserves no memory; Exempt implies that
 	AuditedToken  string        // set by the handler: the id of the delegation token that the request changes
-	IsReset       bool          // set before the handler: an OffsetCommit resets offsets, and is audited
-	OmittedResets int64         // set with it: how many earlier commits were above the limit for that
-
-	// LateReset is set in place of IsReset if that is not known yet. It receives OmittedResets for a reset, and is closed otherwise.
-	LateReset <-chan int64
 
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
 	// must copy what it needs later.
@@ -57,11 +52,10 @@ type Request struct {
 	Outcome Outcome // complete when [Observer.Finished] is called
 	Summary string  // set by the handler: what the log of requests says about the body
 	clock   requestClock
-	names   *Names // of Msg, once DetachMemory has dropped it
+	names   *Names // of Msg, once Park has dropped it
 
-	// onClose, if set, is called when the connection closes before the response, with no
-	// lock held; it runs at most once. Guarded by conn.mu.
-	onClose func()
+	wait      waitState
+	workClock *time.Time // see StartWorkClock; nil while the request waits
 
 	intercept func() // see InterceptResponse
 
@@ -190,17 +184,11 @@ func (r *Request) Charge(size int) bool {
 // ErrResponseTooLarge is the error for the remaining elements of a request once Charge has returned false.
 var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
 
-// DetachMemory drops the decoded message and transfers r's memory reservation to the caller. The handler
-// must release it when it no longer needs the message. A request that may wait a long time for other
-// clients' requests uses this, so that its reservation does not block those requests. For the same reason it releases the
-// memory that was reserved for the response.
-func (r *Request) DetachMemory() (admitted WorkMemory) {
-	r.names = new(r.requestNames())
-	r.releaseReservation()
-	r.Conn.mu.Lock()
-	defer r.Conn.mu.Unlock()
-	admitted, r.admitted, r.Msg = r.admitted, WorkMemory{}, nil
-	return admitted
+// Origin returns a request that only says who has sent r, for authorization, quotas and the audit log. Work that outlasts the
+// response uses it, because r is reused. It counts as parked, and nothing may respond to it.
+func (r *Request) Origin() *Request {
+	return &Request{Conn: r.Conn, API: r.API, Session: r.Session, Key: r.Key, Version: r.Version, CorrelationID: r.CorrelationID,
+		ClientID: r.ClientID, wait: waitState{reason: ForService}}
 }
 
 // reset prepares the request for its next use. It keeps small response buffers.

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"math"
@@ -213,7 +214,7 @@ func TestBuildPermitsLimitHandlersAndExpire(t *testing.T) {
 		awaited, blocked := make(chan struct{}), make(chan struct{})
 		defer close(blocked)
 		h.onHandle = func(r *Request) {
-			r.Await(func() { <-awaited })
+			r.Wait(ForStore, OwnDeadline, func(context.Context) { <-awaited })
 			running.Add(1)
 			<-blocked
 		}
@@ -221,7 +222,7 @@ func TestBuildPermitsLimitHandlersAndExpire(t *testing.T) {
 			askForBytes(t, s, "app", keyRepeatable, 1)
 		}
 		if n := s.permits[keyRepeatable].InUse(); n != 0 {
-			t.Errorf("handlers in Await hold %d permits", n)
+			t.Errorf("handlers in Wait hold %d permits", n)
 		}
 		close(awaited)
 		for _, want := range []int32{2, 4, 6} {

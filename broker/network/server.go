@@ -69,7 +69,7 @@ type ListenerSettings struct {
 type Server struct {
 	// Metrics count what the server does.
 	Metrics Metrics
-	// Timers are the deadlines of connections and of waiting requests.
+	// Timers are the deadlines of connections, for their logins and their waiting requests.
 	Timers *Timers
 	// Memory limits what the decoded requests of all clients hold together.
 	Memory *MemoryPool

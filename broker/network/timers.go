@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// Timers holds the deadlines of all waiting requests and connections. The address of a [Timer] chooses one of several
-// heaps, so that requests seldom wait for the same lock.
+// Timers holds the deadlines of all connections. The address of a [Timer] chooses one of several
+// heaps, so that connections seldom wait for the same lock.
 type Timers struct {
 	seed   maphash.Seed
 	shards [shardCount]timerShard

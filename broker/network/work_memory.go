@@ -79,11 +79,11 @@ func (r *Request) growMemory(bytes int64) {
 }
 
 // ReserveFetch waits for the memory of a Fetch request, or returns an error if no request may take that much. The request
-// holds the memory until it has its response, so the caller must not release it. claimsFollower has an effect only with the
+// holds the memory until it has its response. claimsFollower has an effect only with the
 // permission of a node. The handler may call ReserveFetch once, before it returns.
-func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) (WorkMemory, error) {
+func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) error {
 	if bytes > r.Conn.server.maxWorkBytes {
-		return WorkMemory{}, fmt.Errorf("its topics and partitions would take about %d MiB", bytes>>20)
+		return fmt.Errorf("its topics and partitions would take about %d MiB", bytes>>20)
 	}
 	pool := clientWork
 	if claimsFollower && r.isBetweenNodes() {
@@ -93,17 +93,20 @@ func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) (WorkMemory, er
 	r.Conn.mu.Lock()
 	defer r.Conn.mu.Unlock()
 	r.admitted = memory
-	return memory, nil
+	return nil
 }
 
 // IsReserved reports whether m holds any memory.
 func (m WorkMemory) IsReserved() bool { return m.bytes > 0 }
 
-// HasRoomToWait reports whether a request may keep m during a long wait. It may if its pool has room, and no other request
-// waits for its client's share. m must be reserved.
-func (m WorkMemory) HasRoomToWait() bool {
+// isNeeded reports whether a request must not keep m during a long wait. It may keep m if its pool has room, and no other request
+// waits for its client's share.
+func (m WorkMemory) isNeeded() bool {
+	if !m.IsReserved() {
+		return false
+	}
 	client := m.conn.memoryAccount()
-	return client != nil && client.work[m.pool].waiting.Load() == 0 && m.conn.server.work[m.pool].HasRoomToWait()
+	return client == nil || client.work[m.pool].waiting.Load() > 0 || !m.conn.server.work[m.pool].HasRoomToWait()
 }
 
 func (r *Request) isBetweenNodes() bool {

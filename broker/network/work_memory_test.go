@@ -7,10 +7,10 @@ func TestOneClientGetsHalfOfTheWorkMemory(t *testing.T) {
 		quarter := s.Memory.Limit() / 4
 		admitted := make(chan WorkMemory, 7)
 		h.onHandle = func(r *Request) {
-			if _, err := r.ReserveFetch(quarter, true); err != nil { // the claim has no effect without the permission
+			if err := r.ReserveFetch(quarter, true); err != nil { // the claim has no effect without the permission
 				t.Error(err)
 			}
-			admitted <- r.DetachMemory()
+			admitted <- r.admitted
 		}
 		for range 6 {
 			askForBytes(t, s, "greedy", keyOnce, 1)
@@ -19,7 +19,7 @@ func TestOneClientGetsHalfOfTheWorkMemory(t *testing.T) {
 			t.Fatalf("%d requests of one client are admitted, want 2", len(admitted))
 		}
 		first := <-admitted
-		if first.HasRoomToWait() {
+		if !first.isNeeded() {
 			t.Error("a fetch may keep memory for which its client waits")
 		}
 		askForBytes(t, s, "other", keyOnce, 1)

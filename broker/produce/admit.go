@@ -55,6 +55,7 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	if err := p.unproven[partition]; err != nil {
 		return nil, opts, err
 	}
+	checks := p.c.target.checks // a wait for the audit log ends the connection's run, which can clear the cache
 	if p.c.target.isAudited {
 		if err := p.h.AuditAccess(p.r, checked.image, acl.Write, topic.name); err != nil {
 			return nil, opts, err
@@ -64,7 +65,7 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 		explainInResponse(out, err)
 		return nil, opts, p.countAsFailedAppend(partition, err, out, counts)
 	}
-	if checks := p.c.target.checks; checks != (schemaChecks{}) {
+	if checks != (schemaChecks{}) {
 		if err := p.checkSchemaIDs(checks, partition, topic.name, asked.Records); err != nil {
 			return nil, opts, p.countAsFailedAppend(partition, err, out, counts)
 		}

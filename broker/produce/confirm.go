@@ -1,11 +1,9 @@
 package produce
 
 import (
-	"context"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -13,16 +11,14 @@ import (
 // awaitProof is for acks=1 at a broker without a lease. If it reaches neither the controller nor a partition's followers, it could not
 // acknowledge the records, and would store each retry again. So the request waits before the append, up to its timeout. The partitions
 // that have no proof then are put into p.unproven.
-func (p *produce) awaitProof(memory network.WorkMemory) {
+func (p *produce) awaitProof() {
 	doubtful := p.partitionsWithoutProof()
 	if len(doubtful) == 0 {
 		return
 	}
 	p.c.Flush()
-	ctx, cancel := context.WithDeadline(p.r.Context(), p.r.Arrived.Add(time.Duration(p.req.TimeoutMs)*time.Millisecond))
-	defer cancel()
-	if ctx.Err() == nil {
-		request.AwaitConfirmation(ctx, p.r, p.h.Replicas.BeginConfirmation(doubtful...), memory)
+	if left := time.Until(p.r.Arrived.Add(time.Duration(p.req.TimeoutMs) * time.Millisecond)); left > 0 {
+		request.WaitForProof(p.r, p.h.Replicas.BeginConfirmation(doubtful...), left)
 	}
 	p.unproven = map[*replication.Partition]error{}
 	for _, partition := range doubtful {

@@ -10,28 +10,27 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// decode decodes the request. A large request waits for its memory first. The caller must release that memory, also after
-// an error.
-func (p *produce) decode() (network.WorkMemory, error) {
+// decode decodes the request. A large request waits for its memory first. decode reports whether it has reserved any.
+func (p *produce) decode() (isLarge bool, _ error) {
 	r := p.r
 	err := p.req.Decode(r.Version, r.Body, network.SmallDecodeBytes)
 	if err == nil {
 		return r.ReserveElements(p.countElements())
 	}
 	if !errors.Is(err, protocol.ErrRequestMemory) {
-		return network.WorkMemory{}, err
+		return false, err
 	}
 	elements, nameBytes, err := countEncodedElements(r.Version, r.Body)
 	if err != nil {
-		return network.WorkMemory{}, fmt.Errorf("decode Produce v%d request: %w", r.Version, err)
+		return false, fmt.Errorf("decode Produce v%d request: %w", r.Version, err)
 	}
-	memory, err := r.ReserveElements(elements, nameBytes)
+	isLarge, err = r.ReserveElements(elements, nameBytes)
 	if err != nil {
-		return memory, err
+		return false, err
 	}
 	p.resp.Partitions = slices.Grow(p.resp.Partitions, elements) // growth in steps would allocate five times as much
 	const largestElement = int(unsafe.Sizeof(protocol.ProduceTopic{}))
-	return memory, p.req.Decode(r.Version, r.Body, elements*largestElement)
+	return isLarge, p.req.Decode(r.Version, r.Body, elements*largestElement)
 }
 
 // countElements returns how many topics and partitions the request has, and the size of its topic names.

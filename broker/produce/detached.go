@@ -2,7 +2,6 @@ package produce
 
 import (
 	"bytes"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -62,6 +61,7 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	p.c = &Connection{h: c.h, conn: c.conn, target: c.target} // c belongs to the reading goroutine
 	appended := make(chan struct{})
 	c.detached = append(c.detached, appended)
+	p.r.Park(network.ForCoordinator, p.r.Received.Add(network.MaxCoordinatorWait), nil)
 	go func() {
 		defer close(appended)
 		defer c.h.detachedBytes.Release(size)
@@ -77,9 +77,10 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 func (p *produce) appendDetached(checked checkedRequest) {
 	p.awaitCoordinator()
 	client, session, clientID := request.ClientOf(p.r), p.r.Session, p.r.ClientID // the response releases p and p.r
-	began := time.Now()
+	began := &p.c.workBegan
+	p.r.StartWorkClock(began)
 	p.appendAll(checked)
-	client.UseTime(session, clientID, began)
+	client.UseTime(session, clientID, *began)
 }
 
 // copyViews makes the decoded request independent of the connection's buffer, which the next request will use.

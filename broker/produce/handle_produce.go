@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -37,8 +38,7 @@ type produce struct {
 	verified []verifiedPartition
 	passed   int          // number of entries in the slice above that verificationOf has moved past
 	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
-	expired  network.Timer
-	mu       sync.Mutex // guards the fields resp and ended while acknowledgements arrive
+	mu       sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
 	ended    bool
 	gaveUp   atomic.Bool // the timeout has passed
 
@@ -68,8 +68,7 @@ var produces = sync.Pool{New: func() any { return new(produce) }}
 func (c *Connection) HandleProduce(r *network.Request) {
 	h, p := c.h, produces.Get().(*produce)
 	p.h, p.c, p.r = h, c, r
-	memory, err := p.decode()
-	defer memory.Release()
+	isLarge, err := p.decode()
 	if err != nil {
 		p.release()
 		r.HangUp(err)
@@ -77,7 +76,7 @@ func (c *Connection) HandleProduce(r *network.Request) {
 	}
 	request.ChargeQuota(r, quota.Produce, float64(len(r.Body)+r.OmittedBytes))
 	if p.req.Acks == 1 && !h.Replicas.HasLease() {
-		p.awaitProof(memory)
+		p.awaitProof()
 	}
 	if p.unproven != nil && r.Conn.IsAbandoned() { // the client repeats this request, and those behind it, on a new connection
 		p.release()
@@ -89,10 +88,12 @@ func (c *Connection) HandleProduce(r *network.Request) {
 		c.Flush()
 	}
 	checked := p.check()
-	if !memory.IsReserved() && c.detach(p, checked) {
+	if !isLarge && c.detach(p, checked) {
 		return
 	}
-	c.AwaitAppends()
+	if c.lastDetached() != nil {
+		r.Wait(network.ForCoordinator, network.OwnDeadline, func(context.Context) { c.AwaitAppends() })
+	}
 	p.appendAll(checked)
 }
 
@@ -292,9 +293,7 @@ func (p *produce) parkUntilAcked() {
 	isIdempotent := p.isIdempotent()
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
 	p.left.Store(int32(len(p.waits)) + 1)
-	now := time.Now()
-	p.r.BeginWait(now)
-	p.h.Sockets.Timers.Start(&p.expired, now.Add(timeout), p.onTimeout)
+	p.r.Park(network.ForReplicas, time.Now().Add(timeout), p.onTimeout)
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp
@@ -343,7 +342,6 @@ func (p *produce) onAck(index int, err error) {
 	p.ended = true
 	p.mu.Unlock()
 	if !ended {
-		p.h.Sockets.Timers.Stop(&p.expired)
 		p.replyToParked()
 	}
 }

@@ -2,6 +2,7 @@ package produce
 
 import (
 	"context"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -47,7 +48,8 @@ type Connection struct {
 	run    *coalescedRequests // requests to append together, or nil
 	target cachedPartition
 
-	detached []chan struct{} // one for each detached request, oldest first; closed after its append
+	detached  []chan struct{} // one for each detached request, oldest first; closed after its append
+	workBegan time.Time       // only in the Connection of a detached request
 }
 
 // Connect returns the state of a new connection.

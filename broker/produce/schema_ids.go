@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -118,13 +119,12 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	return nil
 }
 
-func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) error {
+func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) (err error) {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)
 	}
-	ctx, cancel := context.WithDeadline(p.r.Context(), p.schemaDeadline)
-	defer cancel()
-	return p.h.removeKnownSchemas(ctx, subject, ids)
+	p.r.Wait(network.ForService, p.schemaDeadline, func(ctx context.Context) { err = p.h.removeKnownSchemas(ctx, subject, ids) })
+	return err
 }
 
 // unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry

@@ -1,7 +1,10 @@
 package produce
 
 import (
+	"context"
+
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -110,10 +113,10 @@ func (p *produce) awaitCoordinator() {
 		return
 	}
 	var got verifyResult
-	p.r.Await(func() {
+	p.r.Wait(network.ForCoordinator, network.OwnDeadline, func(ctx context.Context) {
 		select {
 		case got = <-p.coordinatorResult:
-		case <-p.r.Context().Done():
+		case <-ctx.Done():
 			got.code = protocol.ErrNotCoordinator
 		}
 	})

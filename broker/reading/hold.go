@@ -13,11 +13,8 @@ type holds struct {
 	total time.Duration // before that
 }
 
-// BeginHold notes that a request waits for the broker, and so delays the heartbeats behind it. It does nothing for nil.
+// BeginHold notes that a request waits for the broker, and so delays the heartbeats behind it.
 func (c *Conn) BeginHold() {
-	if c == nil {
-		return
-	}
 	h := &c.holds
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -29,9 +26,6 @@ func (c *Conn) BeginHold() {
 
 // EndHold follows each BeginHold.
 func (c *Conn) EndHold() {
-	if c == nil {
-		return
-	}
 	h := &c.holds
 	h.mu.Lock()
 	defer h.mu.Unlock()

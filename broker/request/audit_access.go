@@ -67,7 +67,7 @@ func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.
 		c.Audit.RecordAsync(e)
 	case time.Since(a.failed) < accessRetryPause:
 		return errAccessNotRecorded
-	case c.Audit.Record(e) != nil:
+	case c.Record(r, e) != nil:
 		a.failed = time.Now()
 		return errAccessNotRecorded
 	}

@@ -196,5 +196,14 @@ func (c *Context) AuditCreation(r *network.Request, outcome audit.Outcome, names
 		c.Audit.RecordAsync(e)
 		return nil
 	}
-	return c.Audit.Record(e)
+	return c.Record(r, e)
+}
+
+// Record is [audit.Log.Record] for the event of a request, which waits for it with barnabas.audit.fail.closed.
+func (c *Context) Record(r *network.Request, e audit.Event) (err error) {
+	if !c.Audit.FailClosed() {
+		return c.Audit.Record(e)
+	}
+	r.Wait(network.ForService, network.OwnDeadline, func(context.Context) { err = c.Audit.Record(e) })
+	return err
 }

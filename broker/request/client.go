@@ -2,7 +2,6 @@ package request
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
@@ -26,8 +25,6 @@ type Client struct {
 	// none does.
 	Follower atomic.Int32
 
-	// WaitingFetches is how many Fetch requests of this connection wait for records.
-	WaitingFetches atomic.Int32
 	// Redirections belongs to package fetch. It is empty until the client is first sent to another replica.
 	Redirections atomic.Value
 	// ProofWaits belongs to that package too. It is empty until a fetch first lacks a proof of leadership.
@@ -43,8 +40,16 @@ type Client struct {
 	// Exempt means that the request-time quota does not count the current request; see the function ExemptFromQuota. Only the
 	// reading goroutine uses it.
 	Exempt bool
-	// Waited is the part of the current request that this quota does not count; see AwaitConfirmation.
-	Waited time.Duration
+	// Reset is about the last OffsetCommit request. No other request of the connection starts before that has its response.
+	Reset Reset
+}
+
+// Reset says whether an OffsetCommit request resets offsets, and so is audited.
+type Reset struct {
+	IsCertain bool
+	Omitted   int64 // set with IsCertain: how many earlier commits were above the limit for audit entries
+	// Late is set in place of IsCertain if that is not known yet. It receives Omitted for a reset, and is closed otherwise.
+	Late <-chan int64
 }
 
 // Shared returns c. Through this method, ClientOf finds the Client that is embedded in a connection's handler.

@@ -17,12 +17,11 @@ func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 	if !c.Context.Quotas.Limits().Any(kind) {
 		return
 	}
-	Wait(r, c.Usage.Record(c.Context.Quotas, kind, r.Session.Principal.Name, r.ClientID, amount, time.Now()))
+	Throttle(r, c.Usage.Record(c.Context.Quotas, kind, r.Session.Principal.Name, r.ClientID, amount, time.Now()))
 }
 
-// UseTime charges the time of a request to the request-time quota: from its arrival until its handler returned, without any
-// wait after that. The request's own response may have been sent by then, so the next response on the connection carries the
-// throttle time.
+// UseTime charges the work on a request to the request-time quota. began is from [network.Request.StartWorkClock], so no wait
+// counts. The request's own response may have been sent by then, so the next response on the connection carries the throttle time.
 func (c *Client) UseTime(session *network.Session, clientID string, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
 		return
@@ -36,8 +35,8 @@ func (c *Client) UseTime(session *network.Session, clientID string, began time.T
 // brokers. Throttled replicas would fall out of sync. The handler calls it before it returns.
 func ExemptFromQuota(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, true }
 
-// Wait raises the throttle time of the request to at least d.
-func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
+// Throttle raises the throttle time of the request to at least d.
+func Throttle(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
 
 // ThrottleMs returns the throttle time of the response in milliseconds, and stops reading from the connection for that time.
 // It is called once, before the connection's next request can start: when the response is encoded, or when a request of a
@@ -72,11 +71,11 @@ func ChargeMutations(r *network.Request, strictFrom int16, partitions int) error
 	}
 	user, now := r.Session.Principal.Name, time.Now()
 	if r.Version < strictFrom {
-		Wait(r, c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, user, r.ClientID, float64(partitions), now))
+		Throttle(r, c.Usage.Record(c.Context.Quotas, quota.ControllerMutation, user, r.ClientID, float64(partitions), now))
 		return nil
 	}
 	d, ok := c.Usage.Admit(c.Context.Quotas, user, r.ClientID, float64(partitions), now)
-	Wait(r, d)
+	Throttle(r, d)
 	if !ok {
 		return protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
 	}

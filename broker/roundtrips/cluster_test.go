@@ -36,6 +36,7 @@ import (
 // cluster is the nodes 1 to 3. Each of them leads one partition of each internal topic.
 type cluster struct {
 	t         *testing.T
+	settings  []string // beside those of startNode
 	links     links
 	roundTrip time.Duration
 	nodes     [4]*node.Node
@@ -48,12 +49,14 @@ type cluster struct {
 }
 
 // inCluster starts a cluster whose links have no delay, and runs a test.
-func inCluster(t *testing.T, test func(*cluster)) {
+func inCluster(t *testing.T, test func(*cluster)) { inClusterWith(t, nil, test) }
+
+func inClusterWith(t *testing.T, settings []string, test func(*cluster)) {
 	// Two collections empty each sync.Pool, whose objects may have channels of the bubble before.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t)
+		c := startCluster(t, settings)
 		c.roundTrip = time.Millisecond // for settle
 		test(c)
 	})
@@ -73,8 +76,8 @@ func atEachDistance(t *testing.T, test func(*cluster)) {
 }
 
 // startCluster forms the cluster without delays, because the controller holds a mutex while it admits a node.
-func startCluster(t *testing.T) *cluster {
-	c := &cluster{t: t}
+func startCluster(t *testing.T, settings []string) *cluster {
+	c := &cluster{t: t, settings: settings}
 	t.Cleanup(c.stop)
 	var starting sync.WaitGroup
 	for id := int32(1); id <= 3; id++ {
@@ -97,12 +100,12 @@ func startCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) startNode(id int32) error {
-	settings, err := config.Load(config.Options{Overrides: []string{
+	settings, err := config.Load(config.Options{Overrides: append([]string{
 		fmt.Sprintf("node.id=%d", id), "log.dirs=/data", "process.roles=broker,controller", "controller.listener.names=CONTROLLER",
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:1%d,CONTROLLER://127.0.0.1:%d", id, id),
 		"controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3",
 		"min.insync.replicas=2", "group.initial.rebalance.delay.ms=0", "barnabas.admin.listener=", "default.replication.factor=3", "num.partitions=3",
-	}})
+	}, c.settings...)})
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,15 @@ import (
 type links struct {
 	roundTrip atomic.Int64       // a time.Duration
 	extra     [4][4]atomic.Int64 // further delay from one host to another, a time.Duration
-	listeners sync.Map           // of *listener, by address
-	pipes     sync.Map           // its keys are all pipes
+	outage    atomic.Pointer[outage]
+	listeners sync.Map // of *listener, by address
+	pipes     sync.Map // its keys are all pipes
+}
+
+// outage holds back what the nodes send each other on connections to some addresses.
+type outage struct {
+	until      time.Time
+	isAffected func(address string) bool
 }
 
 // close ends all connections. Raft leaves some open when it stops.
@@ -63,7 +70,7 @@ func (h host) DialContext(ctx context.Context, _, address string) (net.Conn, err
 			return nil, err
 		}
 	}
-	up, down := h.newPipe(h.id, l.host), h.newPipe(l.host, h.id)
+	up, down := h.newPipe(h.id, l.host, address), h.newPipe(l.host, h.id, address)
 	select {
 	case l.backlog <- &conn{in: up, out: down, address: l.address}:
 		return &conn{in: down, out: up, address: l.address}, nil
@@ -111,8 +118,13 @@ type packet struct {
 	bytes   []byte // nil for the end of the stream
 }
 
-func (l *links) newPipe(from, to int32) *pipe {
-	p := &pipe{delay: func() time.Duration { return l.delay(from, to) }}
+func (l *links) newPipe(from, to int32, address string) *pipe {
+	p := &pipe{delay: func() time.Duration {
+		if o := l.outage.Load(); o != nil && from != 0 && to != 0 && from != to && o.isAffected(address) {
+			return max(l.delay(from, to), time.Until(o.until))
+		}
+		return l.delay(from, to)
+	}}
 	p.changed.L = &p.mu
 	l.pipes.Store(p, nil)
 	return p

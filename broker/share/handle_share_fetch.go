@@ -110,21 +110,19 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 	f.request = locks.Acquisition{MaxRecords: int64(req.MaxRecords), Exactly: req.ShareAcquireMode == 1, BatchSize: int64(req.BatchSize)}
 	f.deadline = r.WaitDeadline(req.MaxWaitMillis)
 	wanted := f.session.epoch != shareSessionCloses && !req.IsRenewAck && req.MaxRecords > 0 && req.MaxBytes > 0
-	if !r.OnClose(func() { close(f.closed) }) {
-		close(f.closed)
-	}
 	// The wait for records has no reservation, so it must keep little more of the request than the session accounts for.
 	f.session.add, f.session.forget = nil, nil
 	if len(acks.partitions) > len(partitions)+maxWaitingAcks {
 		f.deadline = r.Received
 	}
-	memory := r.DetachMemory()
+	r.Park(network.ForCoordinator, r.Received.Add(network.MaxCoordinatorWait), nil)
 	go func() {
 		acks.applyAndWait(f.session.shareMember)
 		for i := range acks.partitions {
 			acks.partitions[i].batches = nil
 		}
-		memory.Release()
+		// At f.deadline the fetch makes a last attempt, which must still notice a disconnect. So fetch keeps that deadline itself.
+		r.Park(network.ForSharedRecords, network.OwnDeadline, func() { close(f.closed) })
 		if f.session.epoch == shareSessionCloses {
 			h.shared.closeMemberSession(f.session.shareMember)
 		}
@@ -334,7 +332,7 @@ func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
 		if got.throttle > 0 {
 			// A response with records has no throttle time, because it would hold up their acknowledgements.
 			if !left.HasOthers {
-				request.Wait(f.r, got.throttle)
+				request.Throttle(f.r, got.throttle)
 			}
 			f.found, isFull = true, true
 			continue

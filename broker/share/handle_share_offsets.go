@@ -1,7 +1,8 @@
 package share
 
 import (
-	"sync"
+	"context"
+	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -20,7 +21,8 @@ import (
 // Needs Describe on each group and on each topic. If the request asks for all topics, unauthorized ones are left out.
 func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DescribeShareGroupOffsetsRequest), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
-	searches := shareOffsetLookups{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
+	searches := shareOffsetLookups{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{},
+		progress: make(chan struct{}, 1)}
 	resp.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(req.Groups))
 	for i, g := range req.Groups {
 		out := &resp.Groups[i]
@@ -49,14 +51,20 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 			h.describeShareTopic(r, g.GroupID, &t, &out.Topics[j], &searches)
 		}
 	}
-	r.Await(searches.wait)
+	var err error
+	r.Wait(network.ForCoordinator, r.Received.Add(network.MaxCoordinatorWait), func(ctx context.Context) { err = searches.wait(ctx) })
+	if err != nil { // the lookups may still write to resp
+		r.HangUp(err)
+		return
+	}
 	r.Reply(resp)
 }
 
 // shareOffsetLookups tracks the lookups of one request. A partition that the request repeats is looked up only once, because its
 // state may be on another broker, where each lookup costs a remote call.
 type shareOffsetLookups struct {
-	sync.WaitGroup
+	ended    atomic.Int64  // how many lookups are done
+	progress chan struct{} // gets a value after each of them, if it has room
 	// The entries are complete once all lookups are done.
 	found map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 	again []duplicatePartition
@@ -68,11 +76,26 @@ type duplicatePartition struct {
 	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 }
 
-func (s *shareOffsetLookups) wait() {
-	s.Wait()
+func (s *shareOffsetLookups) noteDone() {
+	s.ended.Add(1)
+	select {
+	case s.progress <- struct{}{}:
+	default:
+	}
+}
+
+func (s *shareOffsetLookups) wait(ctx context.Context) error {
+	for s.ended.Load() < int64(len(s.found)) {
+		select {
+		case <-s.progress:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for _, a := range s.again {
 		*a.out = *s.found[a.key]
 	}
+	return nil
 }
 
 // sharedPartitionBytes is the approximate size of a partition in the response.
@@ -121,8 +144,7 @@ func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked 
 			continue
 		}
 		searches.found[key] = p
-		searches.Add(1)
-		h.describeSharePartition(key, topic.Name, p, searches.Done)
+		h.describeSharePartition(key, topic.Name, p, searches.noteDone)
 	}
 }
 

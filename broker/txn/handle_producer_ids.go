@@ -87,7 +87,7 @@ func (h *Handlers) HandleInitProducerID(r *network.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRequest) (int64, int16, error) {
+func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRequest) (id int64, epoch int16, err error) {
 	if h.Decide(r, acl.IdempotentWrite, acl.Cluster()).Denied() && h.DecideAny(r, acl.Write, acl.TopicResource).Denied() &&
 		!h.Authorize(r, acl.IdempotentWrite, acl.Cluster()) { // unlike Decide, Authorize also records the denial
 		return -1, -1, protocol.ErrClusterAuthorizationFailed
@@ -96,6 +96,6 @@ func (h *Handlers) initProducerID(r *network.Request, req *kmsg.InitProducerIDRe
 		return -1, -1, protocol.ErrInvalidRequest
 	}
 	// Only transactional producers can continue from an existing epoch. Other producers get a new id, as in Apache Kafka.
-	id, err := h.ids.nextID(r.Context())
+	r.Wait(network.ForStore, network.OwnDeadline, func(ctx context.Context) { id, err = h.ids.nextID(ctx) })
 	return id, 0, err
 }

@@ -49,7 +49,7 @@ func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitP
 		return
 	}
 	if id != "" {
-		_ = h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
+		h.opts.WaitForTopic(r, StateTopic) // if this fails, the id has no coordinator and the response says so
 	}
 	owner := coordinator.OwnerOf(r.Session.Principal.String())
 	h.coordinator.InitProducerID(r.Context(), owner, id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, respond)
@@ -239,7 +239,7 @@ func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 		respond(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
-	_ = h.opts.EnsureTopic(r.Context(), group.OffsetsTopic) // if this fails, so does PartitionFor
+	h.opts.WaitForTopic(r, group.OffsetsTopic) // if this fails, so does PartitionFor
 	partition, ok := h.opts.Groups.PartitionFor(req.Group)
 	if !ok {
 		respond(protocol.ErrCoordinatorNotAvailable)
@@ -298,7 +298,7 @@ func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
-	_ = h.opts.EnsureTopic(r.Context(), group.OffsetsTopic) // if this fails, the group has no coordinator
+	h.opts.WaitForTopic(r, group.OffsetsTopic) // if this fails, the group has no coordinator
 	h.verifyOffsets(req, func(v *log.Verification, code protocol.ErrorCode) {
 		if code != protocol.None {
 			reject(group.VerificationCode(code, r.Version))
@@ -397,8 +397,7 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	}
 	request.ExemptFromQuota(r)
 	if r.Conn.IsMultiplexed() { // markers that wait for a slow partition must not hold the memory that other markers need
-		memory := r.DetachMemory()
-		defer memory.Release()
+		r.Park(network.ForMarkers, r.Received.Add(network.MaxCoordinatorWait), nil)
 		r.Msg = req // for the audit log
 	}
 	left := countdown(count, func() { r.Reply(resp) })

@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/coordinator/internaltopic"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
@@ -25,8 +26,8 @@ type HandlerOptions struct {
 	Groups        *group.Coordinator
 	GroupHandlers *group.Handlers
 	BrokerEpoch   func() int64 // returns the epoch of this broker's registration
-	// EnsureTopic creates an internal topic unless it exists.
-	EnsureTopic func(ctx context.Context, name string) error
+	// WaitForTopic creates an internal topic unless it exists, and lets the request wait for that. It can return without the topic.
+	WaitForTopic func(r *network.Request, name string)
 	// StateDurability returns the value of barnabas.durable that holds for __transaction_state.
 	StateDurability func() log.Durability
 }
