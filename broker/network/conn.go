@@ -79,6 +79,7 @@ type Conn struct {
 	tcp      *net.TCPConn
 	peer     netip.AddrPort
 	id       uint64
+	gone     chan struct{} // closed when the connection is closed; nil if its listener has no logins
 
 	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
 	represents netip.Addr
@@ -100,6 +101,12 @@ type Conn struct {
 	waiting         unauthenticatedEntry   // guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
 
+	loginClock    loginClock
+	authDeadline  time.Duration // when authTimer fires, on the loginClock; used by the reading goroutine alone
+	loginSteps    int           // how often the present login has asked for a CPU slot; used by the reading goroutine alone
+	hasLoginBegun atomic.Bool   // the broker has sent a TLS message, or handled a SASL frame
+	isReading     atomic.Bool   // the reading goroutine is in a read of the socket
+
 	credentials watchedCredentials
 
 	session atomic.Pointer[Session]
@@ -112,31 +119,32 @@ type Conn struct {
 	buffer *buffer
 	// buf holds the bytes being parsed. It is normally the pooled buffer above, but is allocated separately for a large
 	// frame or when the pool is exhausted.
-	buf           []byte
-	start         int // buf[start:end] has been read and not been parsed
-	end           int
-	clientID      string // the client id of the last request; cached because it rarely changes
-	lastAPI       *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
-	largestFrame  int    // largest complete frame so far; makeRoom allocates that much in one step
-	readFn        func(fd uintptr) bool
-	readN         int
-	readErr       error
-	partial       []byte        // the beginning of a frame, while the connection waits without a buffer
-	arrivedAt     time.Time     // Invariant: all bytes in buf were read before
-	lastProofWait time.Duration // see longProofWait
-	readAt        time.Time
-	isHandling    bool      // the handler of the last request has not returned
-	resumedAt     time.Time // when the last wait for a quota, for memory or for the client ended
-	slowRequest   receiveRateMeter
-	omitted       map[int]error   // nil unless the present frame is from readOversized
-	omittedBytes  int             // by how much readOversized has shortened the present frame
-	frames        FrameHandler    // nil until Upgrade
-	slice         timeslice.Slice // a connection whose socket is always full never waits by itself
+	buf          []byte
+	start        int // buf[start:end] has been read and not been parsed
+	end          int
+	clientID     string // the client id of the last request; cached because it rarely changes
+	lastAPI      *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
+	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
+	readFn       func(fd uintptr) bool
+	readN        int
+	readErr      error
+	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
+	arrivedAt    time.Time     // Invariant: all bytes in buf were read before
+	proofWait    time.Duration // the last one; see longProofWait
+	readAt       time.Time
+	isHandling   bool      // the handler of the last request has not returned
+	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
+	slowRequest  receiveRateMeter
+	omitted      map[int]error   // nil unless the present frame is from readOversized
+	omittedBytes int             // by how much readOversized has shortened the present frame
+	frames       FrameHandler    // nil until Upgrade
+	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
 
 	// handlerMemory is released when the present handler returns; see ReserveElements and Park.
 	handlerMemory WorkMemory
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
+	receive      receiveBuffer
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
 
@@ -169,6 +177,9 @@ type Conn struct {
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	c := &Conn{server: s, listener: l, net: nc, id: id}
 	c.room.L = &c.mu
+	if l.authenticates {
+		c.gone = make(chan struct{})
+	}
 	if addr, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		c.peer = addr.AddrPort()
 		c.peer = netip.AddrPortFrom(c.peer.Addr().Unmap(), c.peer.Port())
@@ -222,6 +233,7 @@ func (c *Conn) logger() *slog.Logger {
 
 // serve reads and begins requests until the connection ends.
 func (c *Conn) serve() {
+	c.loginClock.start()
 	err := c.beginAuthentication()
 	if err == nil {
 		err = c.readLoop()
@@ -243,6 +255,7 @@ func (c *Conn) serve() {
 	}
 	c.handler.Close()
 	c.releaseBuffers()
+	c.releaseReceiveShare()
 	c.releaseIncomingMemory()
 	c.releaseMemoryAccount()
 }
@@ -416,6 +429,9 @@ func (c *Conn) close() {
 		return
 	}
 	c.closed = true
+	if c.gone != nil {
+		close(c.gone)
+	}
 	c.checkWaitsLocked()
 	c.addConvertedBytes(-c.out.converted)
 	c.out.release()

@@ -16,9 +16,13 @@ const maxPartial = 2 << 10
 func (c *Conn) readAvailable() error {
 	buffered := c.end - c.start
 	c.slice.Pause()
-	if err := c.readOnce(); err != nil {
+	c.isReading.Store(true)
+	err := c.readOnce()
+	c.isReading.Store(false)
+	if err != nil {
 		return err
 	}
+	c.noteReceived(c.end - c.start - buffered)
 	c.slice.Resume(c.end - c.start - buffered)
 	return nil
 }
@@ -208,6 +212,9 @@ func (c *Conn) checkRequestSize(size int) error {
 func (c *Conn) makeRoom(size int) error {
 	if c.buf == nil || c.start+size <= len(c.buf) {
 		return nil
+	}
+	if size > bufferSize {
+		c.markBulkSender()
 	}
 	have := c.end - c.start
 	if c.start > 0 && (have < keyEnd || have+min(size-have, bufferSize/2) <= len(c.buf)) {

@@ -111,10 +111,10 @@ func (r *Request) Wait(reason Reason, deadline time.Time, wait func(ctx context.
 		defer r.build.acquire(r)
 	}
 	if reason == ForProof {
-		if c.lastProofWait >= longProofWait {
+		if c.proofWait >= longProofWait {
 			c.readAhead()
 		}
-		defer func() { c.lastProofWait = time.Since(began) }()
+		defer func() { c.proofWait = time.Since(began) }()
 	}
 	c.mu.Lock()
 	c.startWriterLocked()
