@@ -93,7 +93,7 @@ type Conn struct {
 	// hasCPUSlot is true while the connection holds a slot for CPU-heavy authentication work; see acquireCPUSlot. Only
 	// the reading goroutine uses it.
 	hasCPUSlot      bool
-	authTimer       Timer                  // the authentication deadline; also used by closeLater and linger
+	authTimer       timer                  // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool            // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool            // a failed authentication has been logged
 	loginID         atomic.Pointer[string] // the client id of SaslHandshake; nil before that request

@@ -240,8 +240,7 @@ func (c *Conn) startAuthTimer(timeout time.Duration) {
 
 // armAuthTimer sets the timer to the moment at which the running loginClock reaches c.authDeadline.
 func (c *Conn) armAuthTimer() {
-	c.server.Timers.Stop(&c.authTimer)
-	c.server.Timers.Start(&c.authTimer, time.Now().Add(c.authDeadline-c.loginClock.elapsed()), func() {
+	c.authTimer.start(time.Now().Add(c.authDeadline-c.loginClock.elapsed()), func() {
 		if c.authPending.Load() {
 			r := Rejection{Mechanism: BySASL, Reason: errors.New("authentication timed out")}
 			if id := c.loginID.Load(); id != nil {
@@ -255,7 +254,7 @@ func (c *Conn) armAuthTimer() {
 
 func (c *Conn) stopAuthTimer() {
 	c.authPending.Store(false)
-	c.server.Timers.Stop(&c.authTimer)
+	c.authTimer.stop()
 }
 
 // Authenticated reports whether the client has authenticated, or the listener does not ask for SASL. Only a

@@ -26,8 +26,7 @@ func (c *Conn) closeLater(r *Request, response []byte, delay time.Duration) erro
 		return err
 	}
 	c.authPending.Store(false)
-	c.server.Timers.Stop(&c.authTimer)
-	c.server.Timers.Start(&c.authTimer, time.Now().Add(delay), func() {
+	c.authTimer.start(time.Now().Add(delay), func() {
 		if response == nil {
 			c.close()
 			return
@@ -80,5 +79,5 @@ func (c *Conn) checkLinger(n, left int) {
 		c.close()
 		return
 	}
-	c.server.Timers.Start(&c.authTimer, time.Now().Add(lingerAt[n]), func() { c.checkLinger(n+1, left) })
+	c.authTimer.start(time.Now().Add(lingerAt[n]), func() { c.checkLinger(n+1, left) })
 }

@@ -58,7 +58,7 @@ func (c *Conn) pauseLoginClock() {
 	}
 	c.loginClock.stop()
 	if c.authPending.Load() {
-		c.server.Timers.Stop(&c.authTimer)
+		c.authTimer.stop()
 	}
 }
 

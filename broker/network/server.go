@@ -69,8 +69,6 @@ type ListenerSettings struct {
 type Server struct {
 	// Metrics count what the server does.
 	Metrics Metrics
-	// Timers are the deadlines of connections, for their logins and their waiting requests.
-	Timers *Timers
 	// Memory limits what the decoded requests of all clients hold together.
 	Memory *MemoryPool
 
@@ -134,7 +132,7 @@ func New(o Options) *Server {
 	o.RateWindows = cmp.Or(o.RateWindows, 11)
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
-		Timers: newTimers(), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
+		clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
 	}
 	s.openPools()
 	s.permits = newBuildPermits()
@@ -239,7 +237,6 @@ func (s *Server) Close() {
 	s.CloseListeners()
 	s.CloseConnections("", nil)
 	s.closeWorkPools()
-	s.Timers.close()
 	s.cancel()
 }
 

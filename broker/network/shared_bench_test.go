@@ -10,23 +10,6 @@ import (
 
 // These benchmarks measure what connections share, from one goroutine. docs/internals/locks.md computes limits from them.
 
-// BenchmarkSharedTimers starts and stops the deadline of a request, while 1,000 others wait.
-func BenchmarkSharedTimers(b *testing.B) {
-	s := New(Options{})
-	s.Serve()
-	defer s.Close()
-	at, fire := time.Now().Add(time.Hour), func() {}
-	waiting := make([]Timer, 1000)
-	for i := range waiting {
-		s.Timers.Start(&waiting[i], at.Add(time.Duration(i)), fire)
-	}
-	for i := len(waiting); b.Loop(); i++ {
-		oldest := &waiting[i%len(waiting)]
-		s.Timers.Stop(oldest)
-		s.Timers.Start(oldest, at.Add(time.Duration(i)), fire)
-	}
-}
-
 // BenchmarkSharedBuffers takes a buffer, checks for a shortage and returns the buffer, as a read of a request does.
 func BenchmarkSharedBuffers(b *testing.B) {
 	s := New(Options{})

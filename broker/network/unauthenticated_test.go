@@ -78,10 +78,8 @@ func TestAClosedSocketWithUnreadBytesLosesNoResponse(t *testing.T) {
 		t.Fatal(err)
 	}
 	raw, _ := server.(*net.TCPConn).SyscallConn()
-	ts := newTimers()
-	defer ts.close()
 	l := &Listener{name: "A", auth: plaintext{}}
-	b := &Server{Timers: ts, handler: noRequests{}, connections: limitsOf(Settings{}, oneListener("A")), conns: map[*Conn]struct{}{}}
+	b := &Server{handler: noRequests{}, connections: limitsOf(Settings{}, oneListener("A")), conns: map[*Conn]struct{}{}}
 	c := newConn(b, l, server, 1)
 	b.conns[c] = struct{}{}
 	b.connections.admit("A", c.address())

@@ -31,7 +31,7 @@ func (r *Request) Upgrade(newHandler func() FrameHandler) error {
 	if c.gate != nil {
 		if at, expires := c.gate.ExpiresAt(); expires {
 			c.stopAuthTimer()
-			c.server.Timers.Start(&c.authTimer, at, func() {
+			c.authTimer.start(at, func() {
 				c.server.Metrics.ExpiredSessions.Add(1)
 				c.Abort()
 			})

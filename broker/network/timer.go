@@ -1,0 +1,31 @@
+package network
+
+import (
+	"sync"
+	"time"
+)
+
+// timer calls a function at a deadline, in a goroutine of its own. Any goroutine may use it. The zero value is stopped.
+type timer struct {
+	mu      sync.Mutex // a leaf
+	running *time.Timer
+}
+
+// start replaces the deadline and the function.
+func (t *timer) start(at time.Time, fire func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running != nil {
+		t.running.Stop()
+	}
+	t.running = time.AfterFunc(time.Until(at), fire)
+}
+
+func (t *timer) stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running != nil {
+		t.running.Stop()
+		t.running = nil
+	}
+}
