@@ -29,6 +29,7 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 	if principal := a.Options.Principal; principal != nil {
 		settings.Codecs = l.Codecs(principal.Name)
 	}
+	settings.Codecs.Waiter = a.Options.Waiter
 	if err := v.Validate(a.Records, &settings, &a.result); err != nil {
 		return err
 	}

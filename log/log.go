@@ -46,6 +46,8 @@ type AppendOptions struct {
 
 	// Principal is the client that writes. Its new producers may have to wait for memory. It is nil if the broker itself appends.
 	Principal *limit.Principal
+	// Waiter is used if the batches have to wait for the pool of codecs. It may be nil.
+	Waiter limit.Waiter
 
 	// Verification is required for a transactional batch of a client, and nil for others.
 	Verification *Verification

@@ -11,7 +11,8 @@ import (
 // whose number is fixed.
 type CodecUser struct {
 	Pool      *limit.WorkPool
-	Principal string // its name; empty for the node itself
+	Principal string       // its name; empty for the node itself
+	Waiter    limit.Waiter // may be nil
 }
 
 // codecCost is the memory for the work on one batch, without that of its decompressor.
@@ -50,7 +51,7 @@ func (buf *RecordsBuffer) runBounded(u CodecUser, sizes compress.Sizes, cost fun
 		size := min(allowed, sizes.Most)
 		c := cost(size)
 		err = buf.runLeased(u.Pool, limit.Work{Principal: u.Principal, InputBytes: int64(size), Bytes: int64(sizes.ReaderBytes(size) + c.bytes),
-			KeepsResult: c.keepsResult}, size, work)
+			KeepsResult: c.keepsResult, Waiter: u.Waiter}, size, work)
 		if !buf.isCut {
 			break
 		}
@@ -122,7 +123,7 @@ func (u CodecUser) Keep(size int) (release func()) {
 	if size <= maxUncountedBytes {
 		return func() {}
 	}
-	lease := u.Pool.Acquire(limit.Work{Principal: u.Principal, Bytes: int64(size), KeepsResult: true})
+	lease := u.Pool.Acquire(limit.Work{Principal: u.Principal, Bytes: int64(size), KeepsResult: true, Waiter: u.Waiter})
 	defer lease.Release()
 	u.Pool.AddKept(int64(size))
 	return func() { u.Pool.AddKept(-int64(size)) }

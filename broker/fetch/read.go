@@ -408,7 +408,7 @@ func (f *fetch) downConvert(l *log.Log, p *fetchPartition, res *fetchResult, mos
 	defer network.PutBuffer(stored)
 	batches, readErr := res.region.AppendOpened(stored[:0])
 	from := len(f.r.Scratch)
-	scratch, err := f.appendConverted(l.Codecs(f.r.Session.Principal.Name), batches, magic, p.fetchOffset)
+	scratch, err := f.appendConverted(request.Codecs(f.r, l), batches, magic, p.fetchOffset)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const (
 	notWaiting       Reason = iota
 	ForStore                // the metadata store
 	ForZooKeeper            // the same, for a change that goes on past its deadline while its client is connected
-	ForService              // the audit log, the schema registry, the object store or other brokers
+	ForService              // the audit log, the schema registry, the object store, the pool of codecs or other brokers
 	ForProof                // a proof that this broker still leads
 	ForCoordinator          // a coordinator, which usually waits until its write is replicated
 	ForReplicas             // followers, or a sync of the disk

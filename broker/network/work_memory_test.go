@@ -11,6 +11,7 @@ func TestOneClientGetsHalfOfTheWorkMemory(t *testing.T) {
 				t.Error(err)
 			}
 			admitted <- r.admitted
+			r.admitted = WorkMemory{} // the memory outlasts the response
 		}
 		for range 6 {
 			askForBytes(t, s, "greedy", keyOnce, 1)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -80,7 +81,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	if err != nil {
 		return err
 	}
-	limits, codecs := l.Config(), l.Codecs(p.r.Session.Principal.Name)
+	limits, codecs := l.Config(), request.Codecs(p.r, l)
 	var parts []*keysOrValues
 	if checks.keys {
 		parts = append(parts, &keysOrValues{name: "key", header: schemaid.KeyHeader,

@@ -15,6 +15,14 @@ type Work struct {
 	Bytes      int64  // the most memory that it holds
 	// KeepsResult says that the caller may count a result with [WorkPool.AddKept], which outlives the work.
 	KeepsResult bool
+	Waiter      Waiter // may be nil
+}
+
+// Waiter waits on behalf of work that cannot start at once. A request uses that to send its earlier responses first, and to keep the
+// time out of its client's quota.
+type Waiter interface {
+	// WaitUntil returns when the channel is closed, and no earlier.
+	WaitUntil(granted <-chan struct{})
 }
 
 // Work falls into a class by its input: up to smallInputBytes, up to mediumInputBytes, or more.
@@ -89,7 +97,11 @@ func (p *WorkPool) Acquire(w Work) Lease {
 		return Lease{}
 	}
 	c := &p.classes[p.classOf(w)]
-	if granted := p.startOrEnqueue(c, w); granted != nil {
+	switch granted := p.startOrEnqueue(c, w); {
+	case granted == nil:
+	case w.Waiter != nil:
+		w.Waiter.WaitUntil(granted)
+	default:
 		<-granted
 	}
 	return Lease{pool: p, class: c, bytes: w.Bytes}
