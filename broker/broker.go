@@ -13,7 +13,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/backlog"
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/group"
@@ -24,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
+	"github.com/barnabas-broker/barnabas/broker/tracking"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
@@ -107,12 +107,12 @@ type Broker struct {
 	listeners  []*listener
 	security   *security.Manager
 	node       *lifecycle.Node
-	cluster    *ClusterMetrics
+	cluster    *lifecycle.ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	cpu        cpuMeter
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
-	survey     *activity.Survey
+	review     *tracking.Review
 	budget     *limit.Budget // for the state of all coordinators
 
 	monitors sync.WaitGroup // counts the goroutines that run drift, tenants, survey and the log of requests

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/reading"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/tracking"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -26,10 +27,7 @@ type client struct {
 	workBegan time.Time          // of the present request; only that goroutine uses it too
 	committer group.Committer
 
-	// What Activity was last told. Only that goroutine uses these too.
-	knownSession  *network.Session
-	knownID       string
-	missingTopics []string // see noteMissingTopics
+	tracking tracking.Conn
 }
 
 // clientOf returns the client that sent a request.
@@ -58,7 +56,7 @@ func (c *client) Handle(r *network.Request) {
 	}
 	c.Exempt = false
 	c.h.requestLog.Begin(r)
-	c.beginActivity(r)
+	c.tracking.Begin(r)
 	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
 		c.UseTime(c.conn.Session(), c.conn.ClientID(), c.workBegan)
@@ -73,21 +71,14 @@ func (c *client) BeforeReply(r *network.Request, resp kmsg.Response) {
 	request.SetThrottle(r, resp)
 	c.h.admin.AuditEnd(r, resp)
 	if r.Key == protocol.KeyMetadata || r.Key == protocol.KeyFindCoordinator {
-		c.noteLookup(r, resp)
+		c.tracking.NoteLookup(r, resp)
 	}
 }
 
 // Finished implements [network.Observer].
 func (c *client) Finished(r *network.Request, now time.Time) {
 	c.h.requestLog.Finished(r, now)
-	c.Activity.Finish(r.Key, r.Outcome.RequestBytes, r.Outcome.ResponseBytes, r.Throttle, len(r.Outcome.Errors) > 0)
-	c.Rack.CountRequest(r)
-	for _, e := range r.Outcome.Errors {
-		c.noteFailures(r, e.Code, now)
-	}
-	if r.Outcome.Status != protocol.None {
-		c.noteFailures(r, r.Outcome.Status, now)
-	}
+	c.tracking.Finished(r, now)
 }
 
 // BeginHold implements [network.Observer].
@@ -114,9 +105,14 @@ type connectionHandler struct{ *handlers }
 // Connect implements [network.Handler].
 func (h connectionHandler) Connect(c *network.Conn) network.ConnHandler {
 	counter := h.Clients.Connect()
-	return &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}, Activity: counter,
+	made := &client{Client: request.Client{Context: h.Context, Usage: quota.Client{Address: c.Peer().Addr()}, Activity: counter,
 		Reading: new(reading.Conn), Rack: h.NewRackMeter(c, counter)}, h: h.handlers, conn: c, produces: h.produces.Connect(c)}
+	made.tracking.Client = &made.Client
+	return made
 }
+
+// Rejected implements [network.RejectionObserver].
+func (h connectionHandler) Rejected(r network.Rejection) { tracking.Rejected(h.Clients, r) }
 
 // ConnectionDelay implements [network.Handler].
 func (h connectionHandler) ConnectionDelay(address netip.Addr) time.Duration {

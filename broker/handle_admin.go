@@ -33,7 +33,7 @@ func (b *Broker) registerMethods() {
 	adminapi.Handle(&b.methods, adminapi.LagSeconds, b.backlogs.HandleLagSeconds)
 	adminapi.Handle(&b.methods, adminapi.Backlogs, b.backlogs.HandleBacklogs)
 	adminapi.Handle(&b.methods, adminapi.DescribeGroupActivity, b.describeGroupActivity)
-	adminapi.Handle(&b.methods, adminapi.ClientEvidence, b.handleClientEvidence)
+	adminapi.Handle(&b.methods, adminapi.ClientEvidence, b.review.HandleEvidence)
 	adminapi.Handle(&b.methods, adminapi.CanTakeOver, withoutRequest(b.node.CanTakeOver))
 	adminapi.Handle(&b.methods, adminapi.PasswordSalts, b.passwordSalts)
 	adminapi.Handle(&b.methods, adminapi.ChangePassword, b.changePassword)

@@ -34,8 +34,8 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 	if valid && r.Version >= 3 {
 		c := request.ClientOf(r)
 		c.SoftwareName, c.SoftwareVersion = string(req.ClientSoftwareName), string(req.ClientSoftwareVersion)
-		if own, isOfBroker := r.Conn.Handler().(*client); isOfBroker && own.knownSession != nil {
-			own.identify(r)
+		if own, isOfBroker := r.Conn.Handler().(*client); isOfBroker {
+			own.tracking.NoteSoftware(r)
 		}
 	}
 	switch {

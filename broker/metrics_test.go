@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/internal/fixture"
+	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition/prom"
 	"github.com/barnabas-broker/barnabas/internal/testkit"
@@ -179,7 +179,7 @@ func TestDocumentMetricsListsThemAll(t *testing.T) {
 	var process prom.Samples
 	prom.WriteRuntime(process.Writer())
 	node := metricsOf(t)
-	broker.WriteZooKeeperMetrics(node.Writer(), metadata.ZooKeeperStatus{})
+	lifecycle.WriteZooKeeperMetrics(node.Writer(), metadata.ZooKeeperStatus{})
 	isBegun := map[string]bool{}
 	for _, f := range slices.Concat(node.Families(), process.Families()) {
 		if isBegun[f.Name] {

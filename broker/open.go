@@ -27,6 +27,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
+	"github.com/barnabas-broker/barnabas/broker/tracking"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/base/env"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -110,8 +111,8 @@ func (b *Broker) buildHandlerContext() {
 		Clock:    b.opts.Clock,
 		Memory:   b.opts.Memory,
 	}
-	b.survey = activity.NewSurvey(b.Clients)
-	b.Clients.Reviewer = failureReviewer{b.Context, b.survey}
+	b.review = tracking.NewReview(b.Context, func(id int32) kmsg.Requestor { return b.peers.Broker(id) },
+		func() *txn.Coordinator { return b.transactions.Coordinator() })
 	b.Readings.Memory = b.Memory.Open(mempool.Caches)
 	b.Ctx, b.cancel = context.WithCancel(context.Background())
 	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)

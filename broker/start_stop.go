@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -45,7 +46,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	b.monitors.Go(func() { b.requestLog.Run(b.Ctx) })
 	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
 	b.monitors.Go(func() { b.tenants.Run(b.Ctx) })
-	b.monitors.Go(func() { b.survey.Run(b.Ctx, b.gatherEvidence) })
+	b.monitors.Go(func() { b.review.Run(b.Ctx) })
 	b.ready.Store(true)
 	return nil
 }
@@ -83,7 +84,7 @@ func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 	if err := b.updates.wait(ctx); err != nil { // a broker does not begin to serve without its replicas
 		return err
 	}
-	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
+	b.cluster = lifecycle.NewClusterMetrics(b.NodeID, b.Metadata)
 	if b.directed != nil {
 		b.directed.Direct(b.submitControllerCommands)
 	}

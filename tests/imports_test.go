@@ -55,7 +55,7 @@ var allowed = map[string]string{
 	// The broker.
 	"broker": core + "broker/admin broker/audit broker/backlog broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
-		"broker/reading " +
+		"broker/reading broker/tracking " +
 		"broker/requestlog broker/activity broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
 	"broker/activity":                  "acl protocol",
 	"broker/admin":                     handler + "broker/audit broker/security",
@@ -83,6 +83,7 @@ var allowed = map[string]string{
 	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
 	"broker/telemetry":        "metadata protocol",
 	"broker/tenants":          "log metadata broker/request",
+	"broker/tracking":         handler + "broker/activity broker/txn",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
 		"broker/txn/hanging",
 	"broker/txn/hanging": "protocol broker/coordinator",

@@ -36,9 +36,9 @@ func TestHandlersWaitOnlyByWaitAndPark(t *testing.T) {
 				if !isSelector {
 					return true
 				}
-				// Package backlog and the statistics of quotas have such names too, for other things.
+				// Package backlog has a function Await for its own rounds of requests.
 				text, of := types.ExprString(e), types.ExprString(e.X)
-				isFormer := slices.Contains(formerCalls, e.Sel.Name) && of != "backlog" && of != "u"
+				isFormer := slices.Contains(formerCalls, e.Sel.Name) && of != "backlog"
 				isContext := text == "r.Context" || strings.HasSuffix(text, ".r.Context")
 				if (isFormer || isContext) && permitted[f.Name.Name+": "+text] == "" {
 					t.Errorf("%s: %s uses %s; let the request wait by Wait or Park", positions.Position(e.Pos()), f.Name, text)

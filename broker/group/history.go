@@ -200,8 +200,8 @@ func (c *Coordinator) UnstableMembers() []UnstableMember {
 	return append(first, further...)
 }
 
-// WriteChangeMetrics writes the counters of each group that has a history.
-func (c *Coordinator) WriteChangeMetrics(w *exposition.Writer) {
+// writeChangeMetrics writes the counters of each group that has a history.
+func (c *Coordinator) writeChangeMetrics(w *exposition.Writer) {
 	counts, moved := map[string]map[adminapi.ChangeReason]int64{}, map[string]int64{}
 	c.history.mu.Lock()
 	for id, g := range c.history.groups {

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Stats are the coordinator's counters since its start, and its current gauges. They are plain numbers; the broker gives
-// them their metric names.
+// Stats are the coordinator's counters since its start, and its current gauges. They are plain numbers;
+// [Coordinator.WriteMetrics] gives them their metric names.
 type Stats struct {
 	coordinator.Stats
 

@@ -56,8 +56,11 @@ type Reset struct {
 func (c *Client) Shared() *Client { return c }
 
 // ClientOf returns the client that has sent a request.
-func ClientOf(r *network.Request) *Client {
-	return r.Conn.Handler().(interface{ Shared() *Client }).Shared()
+func ClientOf(r *network.Request) *Client { return ClientOfConn(r.Conn) }
+
+// ClientOfConn returns the client of a connection.
+func ClientOfConn(c *network.Conn) *Client {
+	return c.Handler().(interface{ Shared() *Client }).Shared()
 }
 
 // ReadingOf returns what the broker observes of the consumer that has sent a request, or nil.

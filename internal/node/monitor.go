@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
 )
@@ -33,7 +33,7 @@ func (s brokerMonitorSource) UnusedACLs() []*acl.Binding { return s.broker.Unuse
 // controllerMonitorSource implements health.Monitored, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerMonitorSource struct {
-	*broker.ClusterMetrics
+	*lifecycle.ClusterMetrics
 	watch *health.Watch
 }
 
@@ -86,7 +86,7 @@ func (n *Node) reportOnAdminPort() {
 	}
 	var source health.Monitored = brokerMonitorSource{n}
 	if n.broker == nil {
-		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
+		metrics := lifecycle.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close
 		source = controllerMonitorSource{metrics, n.watch}
 	}

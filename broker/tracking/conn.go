@@ -1,20 +1,32 @@
-package broker
+package tracking
 
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/trafficapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// beginActivity notes the start of a request. A client gets no row in the table before its login.
-func (c *client) beginActivity(r *network.Request) {
-	if r.Key == protocol.KeyAPIVersions && !c.conn.Authenticated() {
+// Conn tracks the client of one connection.
+type Conn struct {
+	*request.Client
+
+	// What Activity was last told. Only the goroutine that reads the connection uses these.
+	knownSession  *network.Session
+	knownID       string
+	missingTopics []string // see noteMissingTopics
+}
+
+// Begin notes the start of a request. A client gets no row in the table before its login.
+func (c *Conn) Begin(r *network.Request) {
+	if r.Key == protocol.KeyAPIVersions && !r.Conn.Authenticated() {
 		return
 	}
 	if r.Session != c.knownSession || r.ClientID != c.knownID {
@@ -40,11 +52,30 @@ func (c *client) beginActivity(r *network.Request) {
 	}
 }
 
-func (c *client) identify(r *network.Request) {
+// Finished notes the end of a request; see [network.Observer].
+func (c *Conn) Finished(r *network.Request, now time.Time) {
+	c.Activity.Finish(r.Key, r.Outcome.RequestBytes, r.Outcome.ResponseBytes, r.Throttle, len(r.Outcome.Errors) > 0)
+	c.Rack.CountRequest(r)
+	for _, e := range r.Outcome.Errors {
+		c.noteFailures(r, e.Code, now)
+	}
+	if r.Outcome.Status != protocol.None {
+		c.noteFailures(r, r.Outcome.Status, now)
+	}
+}
+
+// NoteSoftware updates the client's row, if it has one, after ApiVersions has set the name of its software.
+func (c *Conn) NoteSoftware(r *network.Request) {
+	if c.knownSession != nil {
+		c.identify(r)
+	}
+}
+
+func (c *Conn) identify(r *network.Request) {
 	s := r.Session
 	c.knownSession, c.knownID = s, r.ClientID
 	broker := brokerOfClientID(r.ClientID)
-	isNode := (c.h.ByProof || broker >= 0) && c.h.IsBetweenNodes(s, protocol.KeyFetch)
+	isNode := (c.Context.ByProof || broker >= 0) && c.Context.IsBetweenNodes(s, protocol.KeyFetch)
 	if !isNode {
 		broker = -1
 	}

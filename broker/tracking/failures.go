@@ -1,4 +1,4 @@
-package broker
+package tracking
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ import (
 )
 
 // noteFailures reports an error code of a finished request to the table of clients, once for each resource that has it.
-func (c *client) noteFailures(r *network.Request, code protocol.ErrorCode, now time.Time) {
+func (c *Conn) noteFailures(r *network.Request, code protocol.ErrorCode, now time.Time) {
 	row := activity.RowOf(code)
 	class := row.ClassIn(r.APIName())
 	if class == activity.Normal || r.API == nil { // Rejected reports the steps of a login
@@ -31,7 +31,7 @@ func (c *client) noteFailures(r *network.Request, code protocol.ErrorCode, now t
 	for _, found := range bestExplained(r.Outcome.Failures, code) {
 		f := c.describeFailure(found, row)
 		f.API, f.Class = r.API.Name, class
-		isCreated := r.Key == protocol.KeyMetadata && code == protocol.ErrUnknownTopicOrPartition && c.h.Image().Topic(found.Topic) != nil
+		isCreated := r.Key == protocol.KeyMetadata && code == protocol.ErrUnknownTopicOrPartition && c.Context.Image().Topic(found.Topic) != nil
 		isResultOfMethod := r.Key == protocol.KeyAdmin && f.Denied == nil
 		if !isCreated && !isResultOfMethod && !slices.Contains(noted, f.Resource) {
 			noted = append(noted, f.Resource)
@@ -47,7 +47,7 @@ const (
 
 // noteMissingTopics counts a heartbeat as a failure while its member subscribes to a topic that does not exist. Where the broker
 // assigns the partitions, no response has that error. A heartbeat has the subscription only if it has changed.
-func (c *client) noteMissingTopics(r *network.Request) {
+func (c *Conn) noteMissingTopics(r *network.Request) {
 	var subscribed []string
 	switch req := r.Msg.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:
@@ -61,11 +61,11 @@ func (c *client) noteMissingTopics(r *network.Request) {
 		subscribed = c.missingTopics
 	}
 	c.missingTopics = nil
-	image := c.h.Image()
+	image := c.Context.Image()
 	for _, name := range subscribed {
 		hasRoom := len(c.missingTopics) < maxMissingTopics && len(name) < 256
 		// A client that reads its own last error must not learn whether a hidden topic exists.
-		if hasRoom && image.Topic(name) == nil && c.h.Decide(r, acl.Describe, acl.Topic(name)).Allowed {
+		if hasRoom && image.Topic(name) == nil && c.Context.Decide(r, acl.Describe, acl.Topic(name)).Allowed {
 			c.missingTopics = append(c.missingTopics, name)
 			c.Activity.NoteFailure(activity.Failure{API: r.API.Name, Code: protocol.ErrUnknownTopicOrPartition, Class: activity.Mistake,
 				Resource: acl.Topic(name), Reason: reasonNoTopic}, r.Received)
@@ -99,8 +99,8 @@ func bestExplained(all []network.Failure, code protocol.ErrorCode) []network.Fai
 }
 
 // describeFailure chooses the resource of a failure, and puts its reason into words.
-func (c *client) describeFailure(found network.Failure, row *activity.CodeRow) activity.Failure {
-	f, image := activity.Failure{Code: found.Code}, c.h.Image()
+func (c *Conn) describeFailure(found network.Failure, row *activity.CodeRow) activity.Failure {
+	f, image := activity.Failure{Code: found.Code}, c.Context.Image()
 	if t := image.TopicByID(found.TopicID); t != nil && found.Topic == "" {
 		found.Topic = t.Name
 	}
@@ -130,8 +130,8 @@ func (c *client) describeFailure(found network.Failure, row *activity.CodeRow) a
 	return f
 }
 
-// Rejected implements [network.RejectionObserver].
-func (h connectionHandler) Rejected(r network.Rejection) {
+// Rejected reports a rejected login or connection to the table; see [network.RejectionObserver].
+func Rejected(table *activity.Table, r network.Rejection) {
 	failure, isFailure := errors.AsType[*auth.Failure](r.Reason)
 	if isFailure && failure.IsOutage { // a notice would tell the operator to correct a client that does nothing wrong
 		return
@@ -142,7 +142,7 @@ func (h connectionHandler) Rejected(r network.Rejection) {
 		f.Class = activity.Mistake
 	}
 	if r.Conn != nil {
-		if c := r.Conn.Handler().(*client).Activity; c.IsIdentified() {
+		if c := request.ClientOfConn(r.Conn).Activity; c.IsIdentified() {
 			c.NoteFailure(f, time.Now())
 			return
 		}
@@ -161,5 +161,5 @@ func (h connectionHandler) Rejected(r network.Rejection) {
 	if r.Mechanism != "" && r.Code == protocol.None && !r.HasCredentials { // a slow broker can cause it
 		f.Class = activity.Occasional
 	}
-	h.Clients.NoteFailure(f, r.Host)
+	table.NoteFailure(f, r.Host)
 }

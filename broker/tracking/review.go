@@ -1,4 +1,4 @@
-package broker
+package tracking
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/activity"
@@ -21,6 +23,25 @@ const (
 	evidenceTimeout  = 5 * time.Second
 	maxExistingNames = 1000
 )
+
+// Review gathers what the brokers know about the clients that fail.
+type Review struct {
+	*request.Context
+	survey       *activity.Survey
+	broker       func(id int32) kmsg.Requestor
+	transactions func() *txn.Coordinator
+}
+
+// NewReview sets the reviewer of c.Clients. It does not call the functions, which return the client for another broker, and the
+// coordinator of this one.
+func NewReview(c *request.Context, broker func(id int32) kmsg.Requestor, transactions func() *txn.Coordinator) *Review {
+	v := &Review{Context: c, survey: activity.NewSurvey(c.Clients), broker: broker, transactions: transactions}
+	c.Clients.Reviewer = failureReviewer{c, v.survey}
+	return v
+}
+
+// Run asks the brokers until ctx ends.
+func (v *Review) Run(ctx context.Context) { v.survey.Run(ctx, v.gatherEvidence) }
 
 // failureReviewer is the [activity.Reviewer]. It judges by the present ACLs, and not by those at the time of the failure.
 type failureReviewer struct {
@@ -120,17 +141,17 @@ func (r failureReviewer) existing(principal string, prefix acl.Resource) (found 
 }
 
 // gatherEvidence asks all brokers that are alive. The result is partial if one does not respond, as those of Apache Kafka never do.
-func (b *Broker) gatherEvidence(ctx context.Context, questions []trafficapi.Question) []trafficapi.Evidence {
+func (v *Review) gatherEvidence(ctx context.Context, questions []trafficapi.Question) []trafficapi.Evidence {
 	ctx, cancel := context.WithTimeout(ctx, evidenceTimeout)
 	defer cancel()
-	image := b.Image()
-	others := slices.DeleteFunc(slices.Clone(image.Brokers()), func(other *metadata.Broker) bool { return other.Fenced || other.ID == b.NodeID })
+	image := v.Image()
+	others := slices.DeleteFunc(slices.Clone(image.Brokers()), func(other *metadata.Broker) bool { return other.Fenced || other.ID == v.NodeID })
 	responses := make([][]trafficapi.Evidence, len(others))
 	var asking sync.WaitGroup
 	for i, other := range others {
-		asking.Go(func() { responses[i], _ = adminapi.ClientEvidence.Call(ctx, b.peers.Broker(other.ID), questions) })
+		asking.Go(func() { responses[i], _ = adminapi.ClientEvidence.Call(ctx, v.broker(other.ID), questions) })
 	}
-	sums := b.ownEvidence(questions)
+	sums := v.ownEvidence(questions)
 	asking.Wait()
 	for _, response := range responses {
 		for i := range sums {
@@ -144,24 +165,24 @@ func (b *Broker) gatherEvidence(ctx context.Context, questions []trafficapi.Ques
 	return sums
 }
 
-// handleClientEvidence implements [adminapi.ClientEvidence].
-func (b *Broker) handleClientEvidence(_ context.Context, _ adminapi.Filter, questions []trafficapi.Question) ([]trafficapi.Evidence, error) {
+// HandleEvidence implements [adminapi.ClientEvidence].
+func (v *Review) HandleEvidence(_ context.Context, _ adminapi.Filter, questions []trafficapi.Question) ([]trafficapi.Evidence, error) {
 	if len(questions) > trafficapi.MaxQuestions {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "more than %d questions", trafficapi.MaxQuestions)
 	}
-	return b.ownEvidence(questions), nil
+	return v.ownEvidence(questions), nil
 }
 
-func (b *Broker) ownEvidence(questions []trafficapi.Question) []trafficapi.Evidence {
+func (v *Review) ownEvidence(questions []trafficapi.Question) []trafficapi.Evidence {
 	found := make([]trafficapi.Evidence, len(questions))
 	var ids []string
 	isComplete := true
 	if slices.ContainsFunc(questions, func(q trafficapi.Question) bool { return q.TransactionalPrefix != "" }) {
-		ids, isComplete = b.transactionalIDs()
+		ids, isComplete = v.transactionalIDs()
 	}
 	for i, q := range questions {
 		if q.TransactionalPrefix == "" {
-			found[i].HasArrived = b.Clients.HasArrived(q.Listener, q.Host)
+			found[i].HasArrived = v.Clients.HasArrived(q.Listener, q.Host)
 			continue
 		}
 		found[i].IsPartial = !isComplete
@@ -175,12 +196,12 @@ func (b *Broker) ownEvidence(questions []trafficapi.Question) []trafficapi.Evide
 }
 
 // transactionalIDs returns those that this broker coordinates. They are not complete while some have no coordinator that serves.
-func (b *Broker) transactionalIDs() (ids []string, isComplete bool) {
-	_, code := b.transactions.Coordinator().List(func(d *txn.Description) bool {
+func (v *Review) transactionalIDs() (ids []string, isComplete bool) {
+	_, code := v.transactions().List(func(d *txn.Description) bool {
 		ids = append(ids, d.TransactionalID)
 		return false
 	})
-	state := b.Image().Topic(metadata.TransactionStateTopic)
+	state := v.Image().Topic(metadata.TransactionStateTopic)
 	isOffline := state != nil && slices.ContainsFunc(state.Partitions, func(p *metadata.Partition) bool { return p.Leader == metadata.NoLeader })
 	return ids, code == protocol.None && !isOffline
 }

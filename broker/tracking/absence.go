@@ -1,4 +1,4 @@
-package broker
+package tracking
 
 import (
 	"fmt"
@@ -24,14 +24,14 @@ func isOfBootstrap(key int16) bool {
 	return false
 }
 
-// noteLookup counts a response to Metadata or FindCoordinator as a failure if the client keeps asking for it, and does not arrive.
-func (c *client) noteLookup(r *network.Request, resp kmsg.Response) {
+// NoteLookup counts a response to Metadata or FindCoordinator as a failure if the client keeps asking for it, and does not arrive.
+func (c *Conn) NoteLookup(r *network.Request, resp kmsg.Response) {
 	name, isFound := lookedUp(r.Msg, resp)
 	isOwn := r.Session.IsRepresented() || strings.HasPrefix(r.ClientID, toolClientID)
 	if !isFound || isOwn || !c.Activity.NoteLookup(name, r.Key == protocol.KeyFindCoordinator, r.Received) {
 		return
 	}
-	self, listener := c.h.Image().Broker(c.h.NodeID), r.Session.Listener
+	self, listener := c.Context.Image().Broker(c.Context.NodeID), r.Session.Listener
 	if self == nil {
 		return
 	}
