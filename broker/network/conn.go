@@ -69,7 +69,7 @@ func (s *Session) Client() limit.Client {
 // sent in request order, as Kafka clients expect: a response waits in the queue until all earlier ones are ready, is then
 // moved to the output buffer (Conn.out), and is sent by writeLoop. Another broker can waive that order with [Conn.Multiplex].
 //
-// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except [Observer.Finished].
+// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except those of [Observer].
 type Conn struct {
 	// Constant after newConn.
 	server   *Server
@@ -93,7 +93,7 @@ type Conn struct {
 	// hasCPUSlot is true while the connection holds a slot for CPU-heavy authentication work; see acquireCPUSlot. Only
 	// the reading goroutine uses it.
 	hasCPUSlot      bool
-	authTimer       Timer                  // the authentication deadline; also used by closeLater and linger
+	authTimer       timer                  // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool            // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool            // a failed authentication has been logged
 	loginID         atomic.Pointer[string] // the client id of SaslHandshake; nil before that request
@@ -131,7 +131,7 @@ type Conn struct {
 	readErr      error
 	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
 	arrivedAt    time.Time     // Invariant: all bytes in buf were read before
-	lastHold     time.Duration // see Request.Hold
+	proofWait    time.Duration // the last one; see longProofWait
 	readAt       time.Time
 	isHandling   bool      // the handler of the last request has not returned
 	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
@@ -142,6 +142,9 @@ type Conn struct {
 	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
 
 	isClosedByClient bool // set by the reading goroutine at its end
+
+	// handlerMemory is released when the present handler returns; see ReserveElements and Park.
+	handlerMemory WorkMemory
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
 	receive      receiveBuffer
@@ -170,6 +173,8 @@ type Conn struct {
 	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
 	closed   bool
+	alarm    *time.Timer // ends the waits of requests; nil until the first one
+	alarmAt  time.Time   // zero while the alarm is not set
 }
 
 func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
@@ -426,8 +431,7 @@ func (c *Conn) discardInput() error {
 	}
 }
 
-// close closes the connection. It calls the onClose functions of requests that have no response yet; their responses are
-// dropped.
+// close closes the connection. It ends the waits that have no purpose without the client. Later responses are dropped.
 func (c *Conn) close() {
 	c.mu.Lock()
 	if c.closed {
@@ -438,13 +442,7 @@ func (c *Conn) close() {
 	if c.gone != nil {
 		close(c.gone)
 	}
-	var callbacks []func()
-	for r := c.head; r != nil; r = r.next {
-		if r.onClose != nil && !r.done {
-			callbacks = append(callbacks, r.onClose)
-			r.onClose = nil
-		}
-	}
+	c.checkWaitsLocked()
 	c.addConvertedBytes(-c.out.converted)
 	c.out.release()
 	c.room.Broadcast()
@@ -452,23 +450,5 @@ func (c *Conn) close() {
 	c.mu.Unlock()
 
 	nc.Close()
-	for _, f := range callbacks {
-		f()
-	}
 	c.server.removeConn(c)
-}
-
-// OnClose calls f if the connection closes before the request has a response. If the connection is closed already, OnClose
-// reports false and f is never called.
-func (r *Request) OnClose(f func()) bool {
-	c := r.Conn
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
-	}
-	if !r.done {
-		r.onClose = f
-	}
-	return true
 }

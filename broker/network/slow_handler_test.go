@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"sync"
@@ -83,11 +84,7 @@ func (h unprovenHandler) Connect(*Conn) ConnHandler { return h }
 
 func (h unprovenHandler) Handle(r *Request) {
 	if r.CorrelationID == 1 {
-		r.Hold(func(mayGoOn func() bool) {
-			for end := time.Now().Add(5 * maxStall); mayGoOn() && time.Now().Before(end); {
-				time.Sleep(100 * time.Millisecond)
-			}
-		})
+		r.Wait(ForProof, time.Now().Add(5*maxStall), func(ctx context.Context) { <-ctx.Done() })
 	}
 	h.correlations.Handle(r)
 }

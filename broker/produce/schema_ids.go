@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -79,7 +81,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	if err != nil {
 		return err
 	}
-	limits, codecs := l.Config(), l.Codecs(p.r.Session.Principal.Name)
+	limits, codecs := l.Config(), request.Codecs(p.r, l)
 	var parts []*keysOrValues
 	if checks.keys {
 		parts = append(parts, &keysOrValues{name: "key", header: schemaid.KeyHeader,
@@ -118,13 +120,12 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	return nil
 }
 
-func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) error {
+func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) (err error) {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)
 	}
-	ctx, cancel := context.WithDeadline(p.r.Context(), p.schemaDeadline)
-	defer cancel()
-	return p.h.removeKnownSchemas(ctx, subject, ids)
+	p.r.Wait(network.ForService, p.schemaDeadline, func(ctx context.Context) { err = p.h.removeKnownSchemas(ctx, subject, ids) })
+	return err
 }
 
 // unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
