@@ -21,7 +21,7 @@ func (e *unreadableCertError) Error() string {
 
 func (e *unreadableCertError) Unwrap() error { return e.err }
 
-// parseCertificate reads a certificate. All errors are unreadableErrors.
+// parseCertificate parses a certificate in DER. An error is always an *unreadableCertError.
 func parseCertificate(der []byte) (*x509.Certificate, error) {
 	c, err := x509.ParseCertificate(der)
 	if err != nil {

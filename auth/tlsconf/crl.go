@@ -26,8 +26,8 @@ func idOf(c *x509.Certificate) certificateID {
 type RevocationList struct {
 	Path       string
 	Issuer     string
-	Count      int       // of revoked certificates
-	NextUpdate time.Time // zero if the list names none
+	Count      int       // number of revoked certificates
+	NextUpdate time.Time // when the issuer will publish the next list; zero if the list does not say
 }
 
 // IsStale reports whether the issuer has promised a newer list by now.
@@ -35,8 +35,8 @@ func (l RevocationList) IsStale(now time.Time) bool {
 	return !l.NextUpdate.IsZero() && now.After(l.NextUpdate)
 }
 
-// splitCRLFile returns the lists of a file in DER, and the certificates beside them. With an error it still returns the
-// parts that are whole.
+// splitCRLFile splits a file, in PEM or DER, into its revocation lists and the certificates that it also contains. The lists are
+// returned in DER. Even if it returns an error, it returns the parts of the file that are complete.
 func splitCRLFile(data []byte) (lists [][]byte, certificates []*x509.Certificate, err error) {
 	blocks := bytes.Count(data, []byte("-----BEGIN"))
 	if blocks == 0 {

@@ -20,7 +20,8 @@ import (
 // whose pattern matches the whole name.
 type Mapper struct {
 	rules []mappingRule
-	// GroupAttributes are the attributes of a subject, such as OU, whose values are the groups of the principal.
+	// GroupAttributes lists attributes of a certificate's subject, such as OU. Each value of such an attribute becomes a group of
+	// the principal.
 	GroupAttributes []string
 	// BySPIFFEID makes the rules apply to the certificate's SPIFFE ID in place of its subject. A certificate without one is
 	// rejected.
@@ -35,7 +36,8 @@ type mappingRule struct {
 	lower, upper bool
 }
 
-// Kafka's grammar of the rules. They are separated by commas, and can have commas in them too.
+// mappingRuleText is Kafka's grammar for one rule. Commas separate the rules, but a rule can also contain commas, so the list is
+// split with this expression.
 const mappingRuleText = `(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?).*?|(.*?)`
 
 var (
@@ -144,7 +146,8 @@ func (m *Mapper) Map(dn string) (string, error) {
 	return "", fmt.Errorf("%w %.400q", ErrNoMapping, dn)
 }
 
-// MayGive reports whether some certificate may get this user name. It assumes that each group of a rule's pattern can have any text.
+// MayGive reports whether the rules could map some certificate to this user name. It assumes that each capture group of a rule's
+// pattern can match any text, so it may return true for a name that no certificate gets.
 func (m *Mapper) MayGive(user string) bool {
 	return slices.ContainsFunc(m.rules, func(r mappingRule) bool {
 		switch {
@@ -201,7 +204,8 @@ func (m *Mapper) identityOf(c *x509.Certificate) (string, error) {
 	return FormatDN(c.RawSubject)
 }
 
-// PeerCertificateID names the certificate that the peer of a finished handshake has sent, if it has sent one.
+// PeerCertificateID returns the issuer and the serial number of the certificate that the peer has sent in a completed handshake.
+// It returns the zero value if the peer has sent no certificate.
 func PeerCertificateID(state tls.ConnectionState) auth.CertificateID {
 	if len(state.PeerCertificates) == 0 {
 		return auth.CertificateID{}

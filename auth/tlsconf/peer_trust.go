@@ -12,22 +12,25 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// ErrNoLongerTrusted says that a certificate has expired since its handshake, or that its authority has left the trust store.
+// ErrNoLongerTrusted means that a certificate has expired since its handshake, or that its certificate authority has been removed
+// from the trust store.
 var ErrNoLongerTrusted = errors.New("the certificate is no longer trusted")
 
 // peerTrust checks that a new handshake would still accept the certificates of an open connection; see
 // [Options.ChecksOpenConnections]. Any number of goroutines may use it.
 type peerTrust struct {
 	// Constant.
-	sent  []*x509.Certificate // by the peer; not empty
+	sent  []*x509.Certificate // the certificates that the peer has sent; not empty
 	usage x509.ExtKeyUsage
 
 	mu       sync.Mutex
-	verified [][]*x509.Certificate // each leads from the peer to an authority, and has valid signatures
+	verified [][]*x509.Certificate // chains from the peer's certificate to an authority, whose signatures have been verified
 }
 
-// check verifies signatures only if no known chain holds any more. Another chain may hold then, as after the renewal of an
-// authority with the same key.
+// check returns an error if the given stores no longer trust the peer. Usually a chain that was verified earlier is still
+// trusted, and no signature needs to be verified. If none is, check verifies the peer's certificates from scratch, because a
+// different chain may be valid now. That happens, for example, when an authority's certificate has been renewed with the same
+// key.
 func (p *peerTrust) check(stores *loadedStores) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,8 +46,9 @@ func (p *peerTrust) check(stores *loadedStores) error {
 	return nil
 }
 
-// stillTrusts reports whether no certificate of a verified chain has expired, and its authority is in the trust store. The
-// system's authorities do not change while the process runs.
+// stillTrusts reports whether a chain that was verified earlier is still valid: none of its certificates has expired, and its
+// authority is still in the trust store. Without a trust store, the system's authorities apply. They do not change while the
+// process runs, so only the expiry is checked then.
 func (m *loadedStores) stillTrusts(chain []*x509.Certificate) bool {
 	now := time.Now()
 	if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return now.After(c.NotAfter) }) {
@@ -54,7 +58,8 @@ func (m *loadedStores) stillTrusts(chain []*x509.Certificate) bool {
 	return m.trusted == nil || slices.ContainsFunc(m.trusted, isAuthority)
 }
 
-// withPeerTrust returns a check that is notRevoked followed by a [peerTrust]. The peer must have sent a certificate.
+// withPeerTrust returns a check that first calls notRevoked, and then verifies with a [peerTrust] that the peer is still trusted.
+// The peer must have sent a certificate.
 func withPeerTrust(notRevoked auth.Validity, state tls.ConnectionState, usage x509.ExtKeyUsage,
 	stores func() *loadedStores) auth.Validity {
 	trust := &peerTrust{sent: state.PeerCertificates, usage: usage, verified: state.VerifiedChains}
@@ -66,9 +71,9 @@ func withPeerTrust(notRevoked auth.Validity, state tls.ConnectionState, usage x5
 	}
 }
 
-// PeerValidity returns the check of an open connection: that of [Server.Validity] and, with
-// [Options.ChecksOpenConnections], that the client's certificate is still trusted. The check does no I/O. It is nil if there
-// is nothing to check.
+// PeerValidity returns a function that checks the client's certificate again while the connection is open. The function fails if
+// the certificate has been revoked (see [Server.Validity]). With [Options.ChecksOpenConnections], it also fails if the
+// certificate is no longer trusted. It does no I/O. PeerValidity returns nil if there is nothing to check.
 func (s *Server) PeerValidity(state tls.ConnectionState) auth.Validity {
 	notRevoked := s.Validity(state.PeerCertificates)
 	if !s.checksOpenConnections || len(state.PeerCertificates) == 0 {
@@ -77,8 +82,9 @@ func (s *Server) PeerValidity(state tls.ConnectionState) auth.Validity {
 	return withPeerTrust(notRevoked, state, x509.ExtKeyUsageClientAuth, s.current.Load)
 }
 
-// PeerValidity is like [Server.PeerValidity], for a server's certificate. The check reads the files when that is due. It uses
-// the trust store of c's newest successor. c may be nil.
+// PeerValidity is like [Server.PeerValidity], but checks a server's certificate. Unlike a Server's check, this check can do I/O,
+// because it reloads the files at intervals. If a newer Client has replaced c, the check uses the trust store of the newest
+// Client. c may be nil.
 func (c *Client) PeerValidity(state tls.ConnectionState) auth.Validity {
 	notRevoked := c.Validity(state.PeerCertificates)
 	if c == nil || !c.options.ChecksOpenConnections || len(state.PeerCertificates) == 0 {
@@ -89,7 +95,8 @@ func (c *Client) PeerValidity(state tls.ConnectionState) auth.Validity {
 	})
 }
 
-// verifyChain checks everything about a peer's certificate but its name. If roots is nil, the system's authorities count.
+// verifyChain verifies a peer's certificates, but does not check the host name. If roots is nil, it trusts the system's
+// authorities.
 func verifyChain(sent []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	if len(sent) == 0 {
 		return nil, errors.New("the peer has no certificate")

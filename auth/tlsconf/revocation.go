@@ -20,17 +20,19 @@ import (
 const (
 	// crlInterval is how often the files of revocation lists are read.
 	crlInterval = 2 * time.Second
-	// maxPeerCertificates bounds the signatures that the check of one peer verifies.
+	// maxPeerCertificates limits how many certificates a peer may send, and thereby how many signatures the revocation check
+	// verifies.
 	maxPeerCertificates = 16
 )
 
-// ErrRevoked says that a certificate, or an authority above it, is in a revocation list.
+// ErrRevoked means that a revocation list names a certificate, or one of the authorities in its chain.
 var ErrRevoked = errors.New("the certificate is revoked")
 
-// revocations are the certificates that the files of barnabas.tls.crl.files have named since the start. The files are read
-// apart from the stores, so that a bad key store does not delay a revocation.
+// revocations holds every certificate that the revocation lists in barnabas.tls.crl.files have named since the start. These files
+// are reloaded independently of the key store and the trust store, so that an invalid key store does not delay a revocation.
 //
-// Invariant: the set only grows. So a file that is missing, half written or older than the last one lets no peer in again.
+// Invariant: the set only grows. So a revoked certificate stays revoked even if a file is later missing, half written, or
+// replaced by an older version.
 type revocations struct {
 	// Constant.
 	paths []string
@@ -45,10 +47,11 @@ type revocations struct {
 // revokedSet is the result of one reload. It is immutable.
 type revokedSet struct {
 	ids map[certificateID]bool
-	// authorities are the known authorities that are revoked or below a revoked one. A peer need not send the certificate
-	// of an authority that is in the trust store, so its own chain may not show the revocation.
+	// authorities are the known certificate authorities that are revoked, or whose own chain contains a revoked authority. They
+	// are kept because a peer need not send the certificate of an authority that is in the trust store. A lookup of the peer's
+	// certificates in ids would then miss the revocation.
 	authorities []*x509.Certificate
-	lists       []RevocationList // the valid lists that the files have now
+	lists       []RevocationList // the valid lists that this reload found in the files
 }
 
 // newRevocations reads the lists that the options name. It returns nil if they name none.
@@ -62,8 +65,8 @@ func newRevocations(o Options, trusted []TrustedCertificate) (*revocations, erro
 	return r, err
 }
 
-// reload reads the files. Each valid list takes effect, whatever is wrong with the others. An error is returned
-// once for each change.
+// reload reads the files, and updates the set if they or the trusted certificates have changed. Each valid list takes effect,
+// even if other lists are invalid. Only the first call after a change returns the error.
 func (r *revocations) reload(trusted []TrustedCertificate) (changed bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,8 +101,11 @@ type crlFile struct {
 	err   error
 }
 
-// with returns a copy of the set that also has the entries of all valid lists, and what is wrong with the files.
+// with returns a copy of the set, extended by the entries of all valid lists in the files. The error describes the invalid files.
+// The returned set is usable even if there is an error.
 func (s *revokedSet) with(files []crlFile, trusted []*x509.Certificate) (*revokedSet, error) {
+	// A list must be signed by a known authority. That may be an intermediate authority whose certificate is in any of the files,
+	// so we collect the certificates of all files before we verify the first list.
 	var intermediates []*x509.Certificate
 	for i := range files {
 		if f := &files[i]; f.err == nil {
@@ -124,6 +130,7 @@ func (s *revokedSet) with(files []crlFile, trusted []*x509.Certificate) (*revoke
 			problems = append(problems, fmt.Errorf("barnabas.tls.crl.files %s: %w", f.path, f.err))
 		}
 	}
+	// The lists may have revoked authorities. Record these, and all known authorities below them.
 	listed := slices.DeleteFunc(slices.Clone(authorities), func(c *x509.Certificate) bool { return !next.ids[idOf(c)] })
 	for _, c := range withSubordinates(listed, authorities) {
 		if !slices.ContainsFunc(next.authorities, c.Equal) {
@@ -165,12 +172,15 @@ func (r *revocations) enforce(config *tls.Config) {
 	}
 }
 
-// validity returns the check of a peer's certificates. It is nil if r is nil or there are none.
+// validity returns a function that checks whether a certificate in a peer's chain has been revoked. It returns nil if r is nil or
+// the chain is empty.
 func (r *revocations) validity(chain []*x509.Certificate) auth.Validity {
 	if r == nil || len(chain) == 0 {
 		return nil
 	}
-	// The set only grows, so an equal size means equal content.
+	// The function is called again and again while the connection is open, and set.check may verify signatures. So we remember
+	// the size of the last set that the chain passed. The set only grows: if its size is the same, so is its content, and we can
+	// skip the check.
 	var passedSize atomic.Int64
 	return func() error {
 		set := r.current.Load()

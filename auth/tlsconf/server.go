@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Server is the TLS settings of one listener. New connections use the latest valid content of its
-// files. Existing connections keep the settings that they began with.
+// Server holds the TLS settings of one listener, and can reload its key store and trust store. A new connection uses the latest
+// valid content of these files. An open connection keeps the settings of its handshake.
 type Server struct {
 	current atomic.Pointer[loadedStores]
 	revoked *revocations // constant; nil without revocation lists
@@ -29,7 +29,7 @@ type Server struct {
 	seen    [sha256.Size]byte // digest of the files when they were last read, whether valid or not
 }
 
-// NewServer reads the stores. It fails on whatever is wrong with them or the options.
+// NewServer loads the key store, the trust store and the revocation lists. It fails if any of them, or an option, is invalid.
 func NewServer(options Options) (*Server, error) {
 	// Compute the digest before loading. If a file changes in between, Reload sees a different digest and loads it again.
 	s := &Server{options: options, seen: options.storeFilesDigest(), checksOpenConnections: options.ChecksOpenConnections}
@@ -61,8 +61,9 @@ func (s *Server) Current() *tls.Config { return s.current.Load().config }
 // Warnings describes settings that work but are questionable. They are meant to be logged at startup.
 func (s *Server) Warnings() []string { return s.current.Load().warnings }
 
-// Reload reads the files again if their content has changed. If the new content is not valid, the
-// old settings stay. Reload returns the error once for each change.
+// Reload loads the key store and the trust store again if their content has changed. If the new content is invalid, the old
+// settings stay in use. Only the first call after the change returns the error, so that a periodic caller does not log it again
+// and again.
 func (s *Server) Reload() (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,8 +88,8 @@ func (s *Server) Alter(options Options) error {
 	return nil
 }
 
-// Check returns the error that Alter would return, and changes nothing. It also rejects a trust store that does not
-// fit the revocation lists, because NewServer would.
+// Check returns the error that Alter would return, and changes nothing. Unlike Alter, it also fails if the revocation lists
+// cannot be loaded with the new trust store, because NewServer would then fail at the next start.
 func (s *Server) Check(options Options) error {
 	next, err := options.load()
 	if err != nil {
@@ -161,8 +162,9 @@ func (o *Options) storeFilesDigest() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// checkReloadAllowed returns an error if a reload would leave a certificate without a renewal, or would add or remove the trust
-// store. The aliases of the keys do not matter, because clients do not see them.
+// checkReloadAllowed returns an error if the new stores must not replace the old ones while the broker runs. A reload may not add
+// or remove the trust store. And for each old certificate, the new key store must contain a renewal, as checkRenewal defines it.
+// The aliases of the keys do not matter, because clients do not see them.
 func (o *Options) checkReloadAllowed(before, after *loadedStores) error {
 	if (before.trusted == nil) != (after.trusted == nil) {
 		return errors.New("a trust store cannot be added or removed while the broker runs")
@@ -183,7 +185,8 @@ func (o *Options) checkReloadAllowed(before, after *loadedStores) error {
 	return nil
 }
 
-// checkRenewal checks that a certificate has the subject of an old one, and is valid for all its alternative names.
+// checkRenewal returns an error unless the certificate next is a renewal of old: it has the same subject, and is valid for all of
+// old's subject alternative names. AllowDNChanges turns the first condition off, and AllowSANChanges the second.
 func (o *Options) checkRenewal(old, next *x509.Certificate) error {
 	if !o.AllowDNChanges && !slices.EqualFunc(old.Subject.Names, next.Subject.Names, isSameAttribute) {
 		return fmt.Errorf("the subject changed from %v to %v and ssl.allow.dn.changes is not set", old.Subject, next.Subject)

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// maxSPIFFEIDBytes is the length up to which the SPIFFE standard asks for support.
+// maxSPIFFEIDBytes is the length of the longest SPIFFE ID that the SPIFFE standard requires an implementation to support.
 const maxSPIFFEIDBytes = 2048
 
 // spiffeIDSyntax matches the SPIFFE ID of a workload: a trust domain in lower case, and a path. It has no escapes, so two
@@ -19,7 +19,8 @@ var spiffeIDSyntax = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\Aspiffe://[a-z0-9._-]+(/[A-Za-z0-9._-]+)+\z`)
 })
 
-// spiffeID returns the SPIFFE ID of a certificate, with the checks that the standard for X.509 SVIDs asks of a validator.
+// spiffeID returns the SPIFFE ID of a certificate: the URI, such as spiffe://example.org/billing, that identifies a workload. It
+// performs the checks that SPIFFE's standard for X.509 certificates (X509-SVID) requires of a validator.
 func spiffeID(c *x509.Certificate) (string, error) {
 	if c.IsCA || c.KeyUsage&(x509.KeyUsageCertSign|x509.KeyUsageCRLSign) != 0 {
 		return "", errors.New("a certificate that can sign others is not the identity of a workload")
@@ -39,8 +40,8 @@ func spiffeID(c *x509.Certificate) (string, error) {
 	return id, nil
 }
 
-// rawURIs returns the URIs among the subject's alternative names, as the authority has signed them. Certificate.URIs has them
-// after a normalization that makes some different ones equal.
+// rawURIs returns the URIs among the subject alternative names, exactly as the authority has signed them. We cannot use
+// Certificate.URIs, because package x509 normalizes those URIs, and some different URIs then become equal.
 func rawURIs(c *x509.Certificate) (uris []string, err error) {
 	const uriTag = 6 // in GeneralName of RFC 5280
 	for _, e := range c.Extensions {
@@ -52,7 +53,8 @@ func rawURIs(c *x509.Certificate) (uris []string, err error) {
 			return nil, errors.New("the alternative names of the certificate are malformed")
 		}
 		for _, name := range names {
-			// Package x509 skips a constructed one, also when it checks the name constraints of an authority.
+			// Package x509 ignores a URI in ASN.1's constructed (compound) encoding, also when it checks an authority's name
+			// constraints. Such a URI has not been checked, so we ignore it too.
 			if name.Class == asn1.ClassContextSpecific && name.Tag == uriTag && !name.IsCompound {
 				uris = append(uris, string(name.Bytes))
 			}
