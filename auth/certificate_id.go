@@ -1,10 +1,11 @@
 package auth
 
-// CertificateID names one certificate, as a revocation list does. The zero value stands for none.
+// CertificateID identifies a certificate by its issuer and serial number, as a revocation list does. The zero value means that
+// there is no certificate.
 type CertificateID struct {
 	Issuer string // the distinguished name of the authority
 	Serial string // in upper-case hexadecimal, as OpenSSL prints it
 }
 
-// MaxCertificateIDBytes is the length at which each field of a [CertificateID] is cut.
+// MaxCertificateIDBytes is the length to which each field of a [CertificateID] is truncated.
 const MaxCertificateIDBytes = 256

@@ -10,10 +10,10 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// tokenCredentials bounds how many derived credentials TokenSecrets keeps.
+// tokenCredentials is the number of derived SCRAM credentials that TokenSecrets caches.
 const tokenCredentials = 10_000
 
-// NewDelegationTokenID returns a random id, made as Apache makes its ids.
+// NewDelegationTokenID returns a random token id, in the same format as Apache Kafka's.
 func NewDelegationTokenID() string { return protocol.NewUUID().String() }
 
 // TokenSecrets derives the secrets of a delegation token from the token's id and delegation.token.secret.key, which all
@@ -34,7 +34,7 @@ func NewTokenSecrets(key Secret) *TokenSecrets {
 	return &TokenSecrets{key: key, credentials: credentials}
 }
 
-// HMAC returns the secret half of a token: HMAC-SHA-512 of its id.
+// HMAC returns the secret of a token, which is the HMAC-SHA-512 of the token's id.
 func (t *TokenSecrets) HMAC(id string) []byte {
 	mac := hmac.New(sha512.New, []byte(t.key.Reveal()))
 	mac.Write([]byte(id))
@@ -59,7 +59,7 @@ func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
 	return c
 }
 
-// Forget drops the credentials of a token that no longer exists.
+// Forget removes the cached credentials of a token that no longer exists.
 func (t *TokenSecrets) Forget(id string) {
 	for _, h := range []ScramHash{ScramSHA256, ScramSHA512} {
 		t.credentials.Remove(tokenCredentialKey{id: id, hash: h})
@@ -82,8 +82,7 @@ func SaltPassword(h ScramHash, password string, salt []byte, iterations int32) [
 	return salted
 }
 
-// ScramFromSalted makes the credential from a salted password, as AlterUserScramCredentials
-// carries it.
+// ScramFromSalted derives the credential from a salted password, which is the form that AlterUserScramCredentials carries.
 func ScramFromSalted(h ScramHash, salted, salt []byte, iterations int32) ScramCredential {
 	return ScramCredential{
 		Salt:       salt,

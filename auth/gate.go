@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// handshakeMaxBytes bounds a frame before the mechanism is known.
+	// handshakeMaxBytes limits the size of a frame before the client has chosen a mechanism.
 	handshakeMaxBytes = 4 << 10
-	// requestOverheadBytes is allowed on top of a token for the request around it.
+	// requestOverheadBytes is the room for the rest of a SaslAuthenticate request, in addition to the size limit of its token.
 	requestOverheadBytes = 2 << 10
 	// rawTokenMaxBytes limits the size of a connection's first frame if GSSAPI is enabled. That frame may be a GSSAPI token,
 	// because old clients send one without a handshake.
 	rawTokenMaxBytes = 64 << 10
-	// maxRounds bounds the tokens of one exchange; GSSAPI, the longest, needs three.
+	// maxRounds limits how many tokens a client may send in one exchange. GSSAPI, the longest exchange, needs three.
 	maxRounds = 12
 	// minReauthInterval is how long a connection has to wait between two starts of
 	// re-authentication.
 	minReauthInterval = time.Second
 )
 
-// GateOptions are what all Gates of one listener share.
+// GateOptions are the settings that all Gates of one listener share.
 type GateOptions struct {
-	// Mechanisms are those enabled on the listener, in the order they are listed to clients.
+	// Mechanisms are the listener's enabled mechanisms, in the order in which a SaslHandshake response lists them.
 	Mechanisms []Mechanism
 	// MaxReauth returns connections.max.reauth.ms for a mechanism, or 0 for no limit. If MaxReauth is nil, no mechanism has
 	// a limit.
@@ -40,10 +40,9 @@ type GateOptions struct {
 	// Anonymous lets clients send ordinary requests before they authenticate. The caller chooses the principal for those
 	// requests. Apache Kafka has no such option.
 	Anonymous bool
-	// ChangePrincipal, if set, lets a connection authenticate again at any time, with any
-	// enabled mechanism and as any identity for which it returns no error. If it is nil,
-	// KIP-368 holds: only a session that expires can re-authenticate, with the same
-	// mechanism and the same principal.
+	// ChangePrincipal decides whether a re-authentication may replace one identity by another, and returns an error if not. If it
+	// is set, every session may re-authenticate, with any enabled mechanism. If it is nil, the rules of KIP-368 apply: only a
+	// session with an expiry time may re-authenticate, and it must keep its mechanism and its principal.
 	ChangePrincipal func(from, to *Identity) error
 	// Now is the clock, and must be set.
 	Now func() time.Time
@@ -58,6 +57,7 @@ func (o *GateOptions) mechanism(name []byte) Mechanism {
 	return nil
 }
 
+// maxReceive returns the smaller of the gate's own size limit, ours, and sasl.server.max.receive.size.
 func (o *GateOptions) maxReceive(ours int) int {
 	if o.MaxReceiveBytes > 0 {
 		return min(ours, o.MaxReceiveBytes)
@@ -65,7 +65,7 @@ func (o *GateOptions) maxReceive(ours int) int {
 	return min(ours, 512<<10)
 }
 
-// gateState is what a Gate waits for.
+// gateState says which frame a Gate expects next.
 type gateState int8
 
 const (
@@ -78,21 +78,25 @@ const (
 	gateClosed                        // failed; all further frames are rejected
 )
 
-// Gate decides for each frame of a connection to a SASL listener whether it is a request that
-// the broker serves. It lets pass what Kafka's SaslServerAuthenticator lets pass:
+// Gate is the SASL state machine of one connection. For each frame it decides whether the broker serves the frame as a request,
+// whether the frame is a step of a login, or whether the connection must be closed. It accepts the same sequence as Apache
+// Kafka's SaslServerAuthenticator:
 //
 //	[ApiVersions] -> SaslHandshake -> tokens -> open: requests -> SaslHandshake -> tokens -> open ...
 //
-// The gate opens when the client has proved an identity. It then serves requests until the
-// session expires. A SaslHandshake on an open gate begins a re-authentication (KIP-368), during
-// which the gate accepts only tokens. A failure closes the gate for good.
+// A token is one message of the SASL mechanism. After SaslHandshake v1, each token arrives in a SaslAuthenticate request. After
+// SaslHandshake v0, each token arrives as a bare frame, which has a size but no request header.
+//
+// The gate opens when the client has authenticated, and a session begins. The gate then lets requests pass until the session
+// expires. A SaslHandshake on an open gate begins a re-authentication (KIP-368), during which the gate accepts only tokens. After
+// a failure, the gate stays closed.
 type Gate struct {
 	options *GateOptions
 	peer    Peer
 
 	state     gateState
 	framed    bool // tokens come in SaslAuthenticate requests, not as bare frames
-	rounds    int
+	rounds    int  // number of tokens that the client has sent in the current exchange
 	mechanism Mechanism
 	exchange  Exchange
 
@@ -132,12 +136,13 @@ func (g *Gate) AllowsRequests() bool {
 // ExpiresAt returns when the session expires, or false if it never does.
 func (g *Gate) ExpiresAt() (time.Time, bool) { return g.expiresAt, g.expires }
 
-// AddDelay records for how long the broker itself has delayed reading the next frame. If
-// the session expired in that time, the frame is still served.
+// AddDelay records for how long the broker itself has delayed reading the next frame, for example while it waited for memory. The
+// gate subtracts that time when it checks whether the session has expired. Otherwise a client that sent its request in time would
+// lose its connection because the broker was slow. A second call replaces the value of the first.
 func (g *Gate) AddDelay(d time.Duration) { g.delayed = d }
 
-// MaxFrameBytes returns the size limit of the next frame. The caller must not read a larger
-// frame, but call BadFrameSize. 0 means that only socket.request.max.bytes limits it.
+// MaxFrameBytes returns the size limit of the next frame, or 0 if only socket.request.max.bytes limits it. If the frame is
+// larger, the caller must call BadFrameSize instead of reading it.
 func (g *Gate) MaxFrameBytes() int {
 	switch g.state {
 	case gateOpen:
@@ -161,8 +166,8 @@ func (g *Gate) BadFrameSize(size int) Verdict {
 	return g.close(CloseDelayed, fmt.Errorf("invalid frame size of %d bytes before authentication", size))
 }
 
-// HandleFrame decides what the caller has to do with the next frame, which comes without the four
-// bytes of its size. Neither the Gate nor the Verdict keeps the frame.
+// HandleFrame decides what the caller has to do with the next frame. The argument is the frame without its four-byte size prefix.
+// Neither the Gate nor the Verdict keeps a reference to the frame, so the caller may reuse the buffer.
 func (g *Gate) HandleFrame(frame []byte) Verdict {
 	switch g.state {
 	case gateOpen:
@@ -177,11 +182,13 @@ func (g *Gate) HandleFrame(frame []byte) Verdict {
 	return g.handleFirstFrame(frame)
 }
 
-// handleFrameWhenOpen handles a frame on an open gate. Every request goes through it, so it allocates
-// nothing.
+// handleFrameWhenOpen handles a frame of an authenticated client. Every request on a SASL listener comes through here, so the
+// path of an ordinary request allocates nothing.
 func (g *Gate) handleFrameWhenOpen(frame []byte) Verdict {
 	delayed := g.delayed
 	g.delayed = 0
+	// The first two bytes of a request are its API key. We look for a SaslHandshake before we check the expiry, because a client
+	// that was idle until after the end of its session may still re-authenticate.
 	if len(frame) >= 2 && int16(frame[0])<<8|int16(frame[1]) == protocol.KeySASLHandshake && g.mayReauthenticate() {
 		h, err := protocol.ParseRequestHeader(frame)
 		if err != nil {
@@ -207,7 +214,7 @@ func (g *Gate) mayReauthenticate() bool {
 	return g.reauthStarted.IsZero() || g.options.Now().Sub(g.reauthStarted) >= minReauthInterval
 }
 
-// handleFirstFrame handles a frame that comes before a mechanism is chosen.
+// handleFirstFrame handles every frame that arrives before the client has chosen a mechanism, not only the very first.
 func (g *Gate) handleFirstFrame(frame []byte) Verdict {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
@@ -227,7 +234,7 @@ func (g *Gate) handleFirstFrame(frame []byte) Verdict {
 	case h.Key == protocol.KeyAPIVersions:
 		return g.handleAPIVersions(h, frame)
 	}
-	// The body is not even parsed: a client has to authenticate before the broker works for it.
+	// The broker does no work for a client that has not authenticated, so we do not even parse the request's body.
 	return g.close(CloseDelayed, fmt.Errorf("request with key %d before authentication", h.Key))
 }
 
@@ -267,7 +274,8 @@ func (g *Gate) handleAPIVersions(h protocol.RequestHeader, frame []byte) Verdict
 	return Verdict{Do: ServeAPIVersions}
 }
 
-// handleHandshake begins an exchange, the first or that of a re-authentication.
+// handleHandshake handles a SaslHandshake request. It begins an exchange with the mechanism that the client has chosen, either
+// for the first login or for a re-authentication.
 func (g *Gate) handleHandshake(h protocol.RequestHeader, frame []byte) Verdict {
 	var req protocol.SASLHandshakeRequest
 	if err := req.Decode(h.Version, frame[h.BodyPos:]); err != nil {
@@ -286,6 +294,8 @@ func (g *Gate) handleHandshake(h protocol.RequestHeader, frame []byte) Verdict {
 		return v
 	}
 	if g.identity != nil && m.Name() != g.identity.Mechanism && g.options.ChangePrincipal == nil {
+		// A re-authentication must keep its mechanism. The handshake still gets a normal response, and the connection is closed
+		// when the next frame arrives.
 		g.state = expectWrongToken
 	} else {
 		g.beginExchange(m, h.Version >= 1)
@@ -301,7 +311,8 @@ func (g *Gate) mechanismNames() []string {
 	return names
 }
 
-// handleToken handles a frame of an exchange: a bare token, or one in a SaslAuthenticate request.
+// handleToken handles a frame during an exchange. The frame is either a bare token or a SaslAuthenticate request that contains
+// the token.
 func (g *Gate) handleToken(frame []byte) Verdict {
 	if !g.framed {
 		step, err := g.stepExchange(frame)
@@ -358,6 +369,7 @@ func (g *Gate) stepExchange(token []byte) (Step, error) {
 		}
 		return step, nil
 	}
+	// The principal must stay the same. Its groups may differ, because they can have changed since the last login.
 	if from, to := g.identity.Principal, step.Done.Principal; from.WithoutGroups() != to.WithoutGroups() {
 		return Step{}, &Failure{Message: fmt.Sprintf("Cannot change principals during re-authentication from %s.%s: %s.%s",
 			from.Type, from.Name, to.Type, to.Name)}
@@ -400,6 +412,8 @@ func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 		failure = &Failure{Reason: err}
 	}
 	if failure.Retriable {
+		// A client treats SASL_AUTHENTICATION_FAILED as a rejection of its credentials. If we only close the connection, the
+		// client tries again with the same credentials.
 		return g.close(CloseNow, err)
 	}
 	resp := protocol.SASLAuthenticateResponse{ErrorCode: protocol.ErrSASLAuthenticationFailed, ErrorMessage: failure.Message}
@@ -415,9 +429,9 @@ func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 	return v
 }
 
-// rejectUnexpectedRequest rejects a request that came instead of a SaslAuthenticate. The client expects the
-// response of the API that it called. The gate can build those of SaslHandshake and ApiVersions;
-// for any other API it leaves the response to its caller, see Verdict.Code.
+// rejectUnexpectedRequest rejects a request that arrived when the gate expected a SaslAuthenticate. The client expects a response
+// in the format of the API that it called. The gate can encode such a response for SaslHandshake and ApiVersions. For any other
+// API, it leaves the response to its caller; see Verdict.Code.
 func (g *Gate) rejectUnexpectedRequest(h protocol.RequestHeader) Verdict {
 	v := g.close(CloseDelayed, &Failure{Message: "Unexpected Kafka request of type " + apacheAPIName(h.Key) + " during SASL authentication."})
 	switch {
@@ -428,7 +442,7 @@ func (g *Gate) rejectUnexpectedRequest(h protocol.RequestHeader) Verdict {
 		resp := protocol.APIVersionsResponse{ErrorCode: protocol.ErrIllegalSASLState, FinalizedFeaturesEpoch: -1}
 		v.Response = resp.AppendFrame(nil, h.Version, h.CorrelationID)
 	default:
-		h.ClientID = slices.Clone(h.ClientID)
+		h.ClientID = slices.Clone(h.ClientID) // the verdict must not refer to the frame
 		v.Code, v.Header = protocol.ErrIllegalSASLState, h
 	}
 	return v
@@ -446,6 +460,7 @@ func apacheAPIName(key int16) string {
 	return string(out)
 }
 
+// close moves the gate to its final state, and returns the verdict that ends the connection.
 func (g *Gate) close(how Action, err error) Verdict {
 	v := Verdict{Do: how, Err: err}
 	if g.mechanism != nil {

@@ -14,8 +14,13 @@ const GroupType = "Group"
 
 var dnEscaper = strings.NewReplacer(`\`, `\\`, `,`, `\,`, `+`, `\+`, `"`, `\"`, `;`, `\;`, `<`, `\<`, `>`, `\>`)
 
-// NormalGroupName returns one spelling for all distinguished names that differ only in case, spaces, escapes, or the order within an
-// RDN. It returns any other name as it is. Directories differ in further rules of Unicode, so those could make one group of two.
+// NormalGroupName returns the normal form of a group's name, so that an ACL and a login match even if they spell a distinguished
+// name (DN) differently. For example, "CN=Ops, DC=Example" becomes "cn=ops,dc=example". DNs have the same normal form if they
+// differ only in case, spaces, escapes, or the order of the attributes within one component (RDN). A name that is not a DN is
+// returned unchanged.
+//
+// No further Unicode normalization is applied. Directories differ in those rules, so applying them could merge two groups that a
+// directory keeps apart.
 func NormalGroupName(name string) string {
 	mayChange := func(c rune) bool { return lowerCase(c) != c || strings.ContainsRune(` \+";<>`, c) }
 	if !strings.ContainsFunc(name, mayChange) || !IsDN(name) {
@@ -44,14 +49,16 @@ func NormalGroupName(name string) string {
 	return strings.Join(rdns, ",")
 }
 
-// IsDN reports whether the name of a group has the form of a distinguished name, with several parts and no value in BER.
+// IsDN reports whether a group's name looks like a distinguished name with at least two components. It returns false if a value
+// is written as hexadecimal BER, as in CN=#0403616263.
 func IsDN(name string) bool {
 	kind, rest, _ := strings.Cut(name, "=")
 	hasParent := strings.Contains(rest, ",") && strings.Contains(rest, "=")
 	return hasParent && isAttributeType(strings.TrimSpace(kind)) && !strings.Contains(strings.ReplaceAll(name, " ", ""), "=#")
 }
 
-// IsSID reports whether the name of a group has the form of a SID. [Account] adds the domain to that of a built-in group.
+// IsSID reports whether a group's name has the form of a Windows security identifier (SID). The SID of a built-in group must end
+// with @DOMAIN, which [Account] appends. Any other SID must have no domain.
 func IsSID(name string) bool {
 	sid, _, hasDomain := strings.Cut(name, "@")
 	parts, ok := strings.CutPrefix(sid, "S-1-")
@@ -68,7 +75,8 @@ func isAttributeType(text string) bool {
 	return text != "" && strings.Trim(strings.Map(upperASCII, text), "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.") == ""
 }
 
-// lowerCase keeps a character such as the Kelvin sign, whose lower case belongs to another letter.
+// lowerCase returns the lower case of c, but only if c is the upper case of that result. For example, it leaves the Kelvin sign
+// unchanged: its lower case is k, so it would otherwise become equal to the letter K.
 func lowerCase(c rune) rune {
 	if lower := unicode.ToLower(c); unicode.ToUpper(lower) == c {
 		return lower

@@ -5,9 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// A tool asks a broker for the minimum length of passwords with a DescribeUserScramCredentials request that names only the
-// user PasswordRuleUser. The response then has the tagged field protocol.TagPasswordRule. DescribeConfigs
-// would not do, because a principal that may set passwords can lack the permission for it.
+// PasswordRuleUser is a special user name with which a tool asks a broker for the minimum length of passwords. The tool sends a
+// DescribeUserScramCredentials request that names only this user, and the response has the tagged field protocol.TagPasswordRule.
+// The tool cannot use DescribeConfigs, because a principal that may set passwords need not have the permission to read settings.
 const PasswordRuleUser = "barnabas.password.min.length"
 
 // CheckPasswordLength returns an error if a user's new password has fewer than minLength characters.

@@ -13,20 +13,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// plainMaxTokenBytes allows three names of 1,000 characters; RFC 4616 asks for 255 octets.
+// plainMaxTokenBytes leaves room for 1,000 characters in each of the token's three fields. RFC 4616 requires only 255 bytes for
+// each.
 const plainMaxTokenBytes = 4 << 10
 
-// PlainVerifier checks the passwords of users. The check takes as long for a user that does not exist as for
-// a wrong password. An error means that the password could not be checked now.
+// PlainVerifier checks a user's password. The check must take as long for an unknown user as for a wrong password, so that its
+// duration does not reveal which users exist. A wrong password is not an error: an error means that the password could not be
+// checked at the moment.
 type PlainVerifier interface {
 	VerifyPlain(peer *Peer, user string, password []byte) (bool, error)
 }
 
-// PlainUsers is the user table of a PlainLoginModule.
+// PlainUsers is a [PlainVerifier] for the users that are listed in the JAAS options of a PlainLoginModule.
 type PlainUsers struct {
-	key         [sha256.Size]byte // random; mixed into each digest, so that digests differ between processes
-	digests     map[string][sha256.Size]byte
-	dummyDigest [sha256.Size]byte // a random digest to compare with if the user does not exist
+	key         [sha256.Size]byte            // random; mixed into each digest, so that digests differ between processes
+	digests     map[string][sha256.Size]byte // for each user whose password is configured in clear text, the digest of the password
+	dummyDigest [sha256.Size]byte            // a random digest to compare with if the user does not exist
 
 	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
 	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
@@ -55,8 +57,8 @@ func (u *PlainUsers) has(user string) bool {
 	return hasDigest || u.hashed[user] != nil
 }
 
-// digest returns a digest of a password. All digests have one length, so comparing them takes
-// the same time for all passwords.
+// digest returns a keyed digest of a password. We compare digests instead of passwords because all digests have the same length,
+// so the comparison takes the same time for every password.
 func (u *PlainUsers) digest(password []byte) [sha256.Size]byte {
 	h := sha256.New()
 	h.Write(u.key[:])
@@ -86,29 +88,32 @@ func (u *PlainUsers) VerifyPlain(peer *Peer, user string, password []byte) (bool
 	return false, err
 }
 
-// Directory checks the passwords of accounts.
+// Directory checks the passwords of accounts, which are the users of an LDAP directory; see [AccountType].
 type Directory interface {
-	// IsLocal reports whether a name is that of a local user, whose password must not go to the directory.
+	// IsLocal reports whether the name belongs to a user that the cluster itself defines. The password of such a local user must
+	// not be sent to the directory.
 	IsLocal(user string) bool
-	// LogIn returns the identity of an account, with a Validity. An error is a [Failure].
+	// LogIn checks the password at the directory and returns the account's identity, with its Validity set. An error is always a
+	// [Failure].
 	LogIn(peer *Peer, user, password string) (*Identity, error)
 }
 
 // Plain is the mechanism PLAIN (RFC 4616).
 type Plain struct {
-	// Directory checks the names that are not local. It may be nil, and is set before the first exchange.
+	// Directory checks the passwords of users that are not local. It may be nil. It must not be changed after the first exchange
+	// has begun.
 	Directory Directory
 
 	verifier PlainVerifier
 }
 
-// NewPlain returns the mechanism. It asks the verifier about each password.
+// NewPlain returns a PLAIN mechanism that checks passwords with verifier.
 func NewPlain(verifier PlainVerifier) *Plain { return &Plain{verifier: verifier} }
 
 // Name returns PLAIN.
 func (*Plain) Name() string { return MechanismPlain }
 
-// MaxTokenBytes bounds authorization id, user and password together.
+// MaxTokenBytes limits the total size of the authorization id, the user name and the password.
 func (*Plain) MaxTokenBytes() int { return plainMaxTokenBytes }
 
 // Start begins an exchange.
@@ -119,7 +124,8 @@ type plainExchange struct {
 	peer Peer
 }
 
-// Step takes the only token, [authzid] NUL authcid NUL passwd. The error messages are the same as Apache Kafka's.
+// Step handles the only token of PLAIN, which has the form [authorization id] NUL user NUL password. The error messages are the
+// same as Apache Kafka's.
 func (e *plainExchange) Step(token []byte) (Step, error) {
 	parts := bytes.SplitN(token, []byte{0}, 4)
 	if len(parts) != 3 {
@@ -145,13 +151,16 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	return Step{Token: []byte{}, Done: who}, nil
 }
 
-// logIn checks a password. The name alone decides where: a failed local login does not go on to the directory.
+// logIn checks a password, either locally or at the directory. The user name alone decides which of the two is asked. If the
+// local check fails, the password is not tried at the directory.
 func (e *plainExchange) logIn(user string, password []byte) (*Identity, error) {
 	users, isTable := e.verifier.(*PlainUsers)
 	isInTable := isTable && users.has(user)
 	checked, rejection := user, e.peer.CheckAdmission(User(user))
 	if rejection != nil {
-		checked = "" // no user has this name, so the check takes as long for the right password as for a wrong one
+		// This user may not log in here, and the client must not learn whether its password was right. So we check the password
+		// against the empty name, which no user has. That check takes the same time for every password.
+		checked = ""
 	} else if !isInTable && e.Directory != nil && !e.Directory.IsLocal(user) {
 		return e.logInAtDirectory(user, password)
 	}
@@ -171,6 +180,8 @@ func (e *plainExchange) logIn(user string, password []byte) (*Identity, error) {
 	return &Identity{Principal: User(user), Mechanism: MechanismPlain}, nil
 }
 
+// logInAtDirectory lets the directory check a password. If the directory rejects the login, the client gets the same message as
+// for a wrong local password.
 func (e *plainExchange) logInAtDirectory(user string, password []byte) (*Identity, error) {
 	who, err := e.Directory.LogIn(&e.peer, user, string(password))
 	if failure, ok := errors.AsType[*Failure](err); ok {

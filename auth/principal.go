@@ -10,21 +10,28 @@ import (
 
 // Principal is the authenticated identity of a connection, like Kafka's KafkaPrincipal.
 //
-// Two logins of one user can have different groups, and then their principals differ. So a cache of permissions uses the whole
-// value as its key. Code that asks whether it is the same user compares the results of [Principal.WithoutGroups].
+// Two logins of the same user can have different groups, and their Principal values then differ. A cache of permissions must use
+// the whole value as its key, because the groups affect the permissions. To find out whether two principals are the same user,
+// compare the results of [Principal.WithoutGroups].
 type Principal struct {
 	Type string // "User" for Kafka's own mechanisms, or [AccountType]
 	Name string
-	// Groups are the groups that the token, the certificate or the directory of the login names, sorted and joined by GroupSeparator.
-	// Only [Principal.WithGroups] and [Principal.LinkedTo] build the value. It is a string so that principals can be compared.
+	// Groups holds the groups that the login got from its access token, its certificate or the directory. The names are sorted
+	// and joined by GroupSeparator. Groups is a string and not a slice, so that principals can be compared with ==.
+	//
+	// The string can have two more items: a linked account at the start (see linkMark), and the original spellings of the names
+	// at the end (see spellingsMark). So build it only with [Principal.WithGroups] or [Principal.LinkedTo], and use
+	// [Principal.GroupNames] to list the groups.
 	Groups string
 }
 
-// GroupSeparator stands between the names in [Principal.Groups].
+// GroupSeparator separates the names in [Principal.Groups].
 const GroupSeparator = "\n"
 
-// spellingsMark begins the last item of [Principal.Groups] if a name was not in its normal form. That item has all names as the
-// login spelled them, joined by spellingSeparator. It matches no group, because it has control characters.
+// [Principal.Groups] holds each name in the form of [NormalGroupName]. If the login spelled any name differently,
+// [Principal.GroupsToForward] still needs the original spellings. Groups then ends with an extra item: spellingsMark, followed by
+// all the original names joined by spellingSeparator. This item is never equal to the name of a group, because it contains
+// control characters.
 const (
 	spellingSeparator = "\r"
 	spellingsMark     = GroupSeparator + spellingSeparator
@@ -36,8 +43,9 @@ const (
 	MaxGroupsBytes = 128 << 10
 )
 
-// WithGroups returns p with the named groups in the place of its own. It fails if there are too many or a name is invalid.
-// It never leaves a group out, because an ACL may deny something to that group. Each gets its [NormalGroupName].
+// WithGroups returns p with its groups replaced by the given names, each converted by [NormalGroupName]. If a name is invalid or
+// the limits are exceeded, WithGroups fails. It never just drops a group, because an ACL that denies something to that group
+// would then not apply.
 func (p Principal) WithGroups(names []string) (Principal, error) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	spellings := strings.Join(names, spellingSeparator)
@@ -60,8 +68,9 @@ func (p Principal) WithGroups(names []string) (Principal, error) {
 	return p, nil
 }
 
-// GroupsToForward returns the groups for another node. They are spelled as in the login, because an earlier version compares them
-// with its ACLs byte by byte. Such a version rejects a principal with a linked account.
+// GroupsToForward encodes the groups for another node, which decodes them with [Principal.WithForwardedGroups]. The other node
+// may run an earlier version of Barnabas, which compares group names with its ACLs byte by byte. So the names are sent as the
+// login spelled them. For a principal with a linked account, Groups is sent unchanged, and such an earlier version rejects it.
 func (p Principal) GroupsToForward() string {
 	_, spellings, hasSpellings := strings.Cut(p.Groups, spellingsMark)
 	if !hasSpellings || strings.HasPrefix(p.Groups, linkMark) {
@@ -70,10 +79,10 @@ func (p Principal) GroupsToForward() string {
 	return strings.ReplaceAll(spellings, spellingSeparator, GroupSeparator)
 }
 
-// WithoutGroups returns the part of p that is the same in all logins of the user.
+// WithoutGroups returns only the type and the name of p. They are the same in all logins of a user.
 func (p Principal) WithoutGroups() Principal { return Principal{Type: p.Type, Name: p.Name} }
 
-// GroupNames returns the names in [Principal.Groups].
+// GroupNames returns the names of p's groups, in their normal form. A linked account is not among them.
 func (p Principal) GroupNames() []string {
 	names, _, _ := strings.Cut(p.Groups, spellingsMark)
 	if strings.HasPrefix(names, linkMark) {
@@ -91,11 +100,11 @@ var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
 // String returns Type:Name, the form that ACLs and super.users use.
 func (p Principal) String() string { return p.Type + ":" + p.Name }
 
-// User returns the principal of a user's name.
+// User returns the principal User:name.
 func User(name string) Principal { return Principal{Type: "User", Name: name} }
 
-// ParsePrincipal is the inverse of [Principal.String]. Text without a colon becomes the Type, with an empty Name. A group gets its
-// [NormalGroupName].
+// ParsePrincipal is the inverse of [Principal.String]. Text without a colon becomes the Type, with an empty Name. If the type is
+// Group, the name is converted by [NormalGroupName].
 func ParsePrincipal(text string) Principal {
 	kind, name, _ := strings.Cut(text, ":")
 	if kind == GroupType {
@@ -104,5 +113,5 @@ func ParsePrincipal(text string) Principal {
 	return Principal{Type: kind, Name: name}
 }
 
-// IsUserOrAccount reports whether p has a type that a login can give.
+// IsUserOrAccount reports whether p has the type User or Account, the two types that a login can produce.
 func (p Principal) IsUserOrAccount() bool { return p.Type == "User" || p.IsAccount() }

@@ -22,13 +22,13 @@ import (
 const (
 	// scramMinIterations is Kafka's minimum; a stored credential with fewer iterations is rejected.
 	scramMinIterations = 4096
-	// scramMaxTokenBytes is far above any message of a real client.
+	// scramMaxTokenBytes limits the size of a client's message. Real clients send much less.
 	scramMaxTokenBytes = 4 << 10
 	// scramNonceBytes is the number of random bytes in the server's half of the nonce.
 	scramNonceBytes = 24
 )
 
-// ScramHash is one of Kafka's two SCRAM mechanisms; the numbers are Kafka's.
+// ScramHash identifies one of Kafka's two SCRAM mechanisms. The values are the numbers that Kafka's protocol uses.
 type ScramHash int8
 
 // The SCRAM mechanisms.
@@ -60,14 +60,16 @@ func (h ScramHash) new() hash.Hash {
 	return sha512.New()
 }
 
-// ScramCredential is what a broker keeps of a password.
+// ScramCredential is what a broker stores instead of a user's password (RFC 5802). The broker verifies the client's proof with
+// StoredKey. With ServerKey it signs its last message, which shows the client that the broker knows the credential.
 type ScramCredential struct {
 	Salt       []byte
 	StoredKey  []byte
 	ServerKey  []byte
 	Iterations int32
-	// OldStoredKey and OldServerKey are the keys of a second password that is accepted too. They are nil if there is none.
-	// Both passwords have the same salt, because the server sends the salt before it knows which one the client has.
+	// OldStoredKey and OldServerKey are the keys of the user's previous password, if that password is still accepted after a
+	// change. Otherwise they are nil. Both passwords have the same salt, because the server must send the salt before it knows
+	// which password the client has.
 	OldStoredKey, OldServerKey []byte
 }
 
@@ -76,7 +78,7 @@ func (c *ScramCredential) isUsable(h ScramHash) bool {
 	return len(c.Salt) > 0 && len(c.StoredKey) == h.Size() && len(c.ServerKey) == h.Size() && c.Iterations >= scramMinIterations
 }
 
-// DelegationTokenLogin is what SCRAM needs of a delegation token.
+// DelegationTokenLogin holds the data of a delegation token that a SCRAM exchange needs.
 type DelegationTokenLogin struct {
 	Owner      Principal
 	ExpiresAt  time.Time
@@ -111,7 +113,7 @@ type Scram struct {
 	pepper  []byte
 }
 
-// NewScram makes the mechanism.
+// NewScram returns a SCRAM mechanism.
 func NewScram(options ScramOptions) *Scram {
 	if options.Rand == nil {
 		options.Rand = rand.Reader
@@ -130,20 +132,30 @@ func NewScram(options ScramOptions) *Scram {
 // Name returns the mechanism's name.
 func (s *Scram) Name() string { return s.options.Hash.Mechanism() }
 
-// MaxTokenBytes bounds either message of a client.
+// MaxTokenBytes limits the size of each of the client's two messages.
 func (s *Scram) MaxTokenBytes() int { return scramMaxTokenBytes }
 
 // Start begins an exchange.
 func (s *Scram) Start(peer Peer) Exchange { return &scramExchange{scram: s, peer: peer} }
 
-// scramExchange gives a user that does not exist the same responses as one that exists, until the
-// proof fails. So a client cannot find out which users exist.
+// scramExchange is one SCRAM login. It has four messages:
+//
+//	client-first   the user name and the client's nonce
+//	server-first   the combined nonce, the salt and the iteration count
+//	client-final   the combined nonce and the proof
+//	server-final   the server's signature
+//
+// The proof is a value that the client computes from its password and the messages so far. It shows that the client knows the
+// password, without revealing the password.
+//
+// If the user does not exist, the exchange continues with a fake credential, and fails only at the proof, as it does for a wrong
+// password. If it failed earlier, the responses would reveal which users exist.
 type scramExchange struct {
 	scram *Scram
 	peer  Peer
 
 	started     bool
-	known       error // why the login will fail whatever the proof; nil if it may succeed
+	known       error // a reason, known since the first message, why the login must fail; nil if the proof decides
 	credential  ScramCredential
 	identity    Identity
 	gs2Header   string
@@ -152,7 +164,7 @@ type scramExchange struct {
 	authMessage []byte // client-first-bare "," server-first ",", exactly as they were sent
 }
 
-// Step takes the client's first, then its final message.
+// Step handles the client-first message in its first call, and the client-final message in its second call.
 func (e *scramExchange) Step(token []byte) (Step, error) {
 	if !e.started {
 		e.started = true
@@ -161,6 +173,7 @@ func (e *scramExchange) Step(token []byte) (Step, error) {
 	return e.handleClientFinal(token)
 }
 
+// handleClientFirst looks up the credential and returns the server-first message.
 func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	first, err := parseScramClientFirst(token)
 	if err != nil {
@@ -186,7 +199,9 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	return Step{Token: []byte(response)}, nil
 }
 
-// lookUpCredentialOrFake finds the user's credential. If there is none, it substitutes a fake one that looks real but matches no password.
+// lookUpCredentialOrFake sets e.credential and e.identity for the user or the delegation token that the client has named. The
+// login may already be certain to fail, for example because the user does not exist or the token has expired. In that case
+// e.credential is a fake that looks real but matches no password, and e.known holds the reason.
 func (e *scramExchange) lookUpCredentialOrFake(first scramClientFirst) {
 	o := &e.scram.options
 	e.identity = Identity{Mechanism: o.Hash.Mechanism()}
@@ -215,6 +230,7 @@ func (e *scramExchange) lookUpCredentialOrFake(first scramClientFirst) {
 	if err := e.peer.CheckAdmission(e.identity.Principal); err != nil {
 		found, e.known = false, err
 	}
+	// The fake is computed even if it is not needed, so existing and unknown users cause the same work here.
 	pretended := e.scram.fakeCredential(first)
 	if found {
 		e.known = nil
@@ -257,6 +273,7 @@ func NewScramSalt() []byte {
 	return scramSalt(random)
 }
 
+// handleClientFinal verifies the client's proof, and returns the server-final message together with the identity.
 func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 	final, err := parseScramClientFinal(token)
 	if err != nil {
@@ -276,6 +293,8 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 		return Step{}, &Failure{Reason: fmt.Errorf("the proof has the wrong size: %d bytes", len(final.proof))}
 	}
 	e.authMessage = append(e.authMessage, final.withoutProof...)
+	// The proof is verified and the signature is computed before we look at e.known. So a login with a fake credential does the
+	// same work as a login with a wrong password.
 	storedKey, serverKey, matches := e.credential.matchProof(h, e.authMessage, final.proof)
 	signature := macOf(h, serverKey, e.authMessage)
 	if e.known != nil {
@@ -290,8 +309,9 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 	return Step{Token: []byte("v=" + base64.StdEncoding.EncodeToString(signature)), Done: &done}, nil
 }
 
-// matchProof returns the keys of the password that a proof was made from. It always checks two keys, so that its duration does
-// not reveal whether the user has an old password.
+// matchProof checks a proof against the user's current and old password, and returns the keys of the password that matches. If
+// neither matches, it returns the current keys and false. If the user has no old password, it checks the current key twice, so
+// that its duration does not reveal whether there is an old password.
 func (c *ScramCredential) matchProof(h ScramHash, authMessage, proof []byte) (storedKey, serverKey []byte, matches bool) {
 	oldStoredKey, oldServerKey := c.StoredKey, c.ServerKey
 	if c.OldStoredKey != nil {
@@ -304,8 +324,10 @@ func (c *ScramCredential) matchProof(h ScramHash, authMessage, proof []byte) (st
 	return c.StoredKey, c.ServerKey, matchesNew
 }
 
+// isProofOf reports whether the proof was computed from the password to which storedKey belongs.
 func isProofOf(h ScramHash, storedKey, authMessage, proof []byte) bool {
-	// This is the client's signature. The XOR below turns it into the client key.
+	// RFC 5802 defines the proof as ClientKey XOR HMAC(StoredKey, AuthMessage), and StoredKey as the hash of ClientKey. So we
+	// compute the HMAC, recover ClientKey by another XOR, and compare its hash with the stored key.
 	clientKey := macOf(h, storedKey, authMessage)
 	subtle.XORBytes(clientKey, clientKey, proof)
 	return subtle.ConstantTimeCompare(digestOf(h, clientKey), storedKey) == 1
@@ -434,8 +456,8 @@ func parseScramClientFinal(token []byte) (scramClientFinal, error) {
 	return f, nil
 }
 
-// unescapeSaslName undoes =2C for a comma and =3D for an equals sign. Any other = is
-// malformed, and so is an empty name.
+// unescapeSaslName decodes a user name, in which =2C stands for a comma and =3D for an equals sign. It returns false if the name
+// is empty or contains any other =.
 func unescapeSaslName(s string) (string, bool) {
 	if s == "" {
 		return "", false

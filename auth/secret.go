@@ -10,14 +10,14 @@ import (
 // redacted is printed in place of a Secret's value.
 const redacted = "[redacted]"
 
-// Secret is a password, a key or a token. Whatever prints it, in whatever manner, prints
-// [redacted]; [Secret.Reveal] is the only way to the value. The zero value is empty.
+// Secret holds a password, a key or a token, and keeps it out of logs and error messages. Packages fmt, slog and json all print
+// [redacted] for it, and only [Secret.Reveal] returns the value. The zero value is an empty secret.
 //
 // When a Secret is an unexported field of a struct, fmt prints it without calling its methods. The value is therefore behind
 // a pointer, so that in this case fmt prints only an address.
 type Secret struct{ value *string }
 
-// NewSecret makes a secret of a value.
+// NewSecret returns a Secret that holds value.
 func NewSecret(value string) Secret {
 	if value == "" {
 		return Secret{}
@@ -36,8 +36,8 @@ func (s Secret) Reveal() string {
 // IsEmpty reports whether there is no value.
 func (s Secret) IsEmpty() bool { return s.value == nil }
 
-// Equal compares the values in a time that does not depend on where they differ, nor on how long
-// the other is. Do not use == on Secrets: it compares pointers.
+// Equal reports whether two secrets have the same value. It compares their digests in constant time, so its duration does not
+// reveal where the values differ. Do not use == on Secrets, because that compares pointers.
 func (s Secret) Equal(other Secret) bool {
 	a, b := sha256.Sum256([]byte(s.Reveal())), sha256.Sum256([]byte(other.Reveal()))
 	return subtle.ConstantTimeCompare(a[:], b[:]) == 1

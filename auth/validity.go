@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Validity returns an error if a credential that was accepted earlier is no longer in force, such as a certificate that has
-// been revoked since. It compares the credential with the present state. Any number of goroutines may call it. A nil
-// Validity stands for a credential that is not checked again.
+// Validity checks a credential again after its login, because a connection can stay open much longer than its credential stays
+// valid. It returns an error if, for example, the certificate has been revoked or the password has been changed since the login.
+// Any number of goroutines may call it. A nil Validity means that the credential is not checked again.
 type Validity func() error
 
 // Err calls v, unless it is nil.
@@ -18,8 +18,8 @@ func (v Validity) Err() error {
 	return v()
 }
 
-// Watch calls v every second in a goroutine until ctx is done. At the first error it calls end, and stops. It does nothing
-// if v is nil.
+// Watch starts a goroutine that calls v every second until ctx is done. If v returns an error, the goroutine passes the error to
+// end and exits. Watch does nothing if v is nil.
 func (v Validity) Watch(ctx context.Context, end func(reason error)) {
 	if v == nil {
 		return

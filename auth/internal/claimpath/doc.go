@@ -1,8 +1,11 @@
-// Package claimpath reads the JSONPath of Strimzi's OAuth: a [Path] selects claims, and a [Filter] tests them.
+// Package claimpath evaluates the JSONPath expressions in the options of Strimzi's OAuth library against the claims of an access
+// token. A [Path] selects claims, and a [Filter] tests whether the claims meet a condition.
 //
-// Strimzi has the dialect of Jayway JsonPath, which is older than RFC 9535. The library theory/jsonpath parses and applies
-// the selectors. The conditions are ours, because the RFC lacks most of their operators and treats an absent value otherwise.
+// Strimzi uses the dialect of the Java library Jayway JsonPath, which is older than RFC 9535. The Go library theory/jsonpath
+// parses and applies the selectors. This package implements the conditions itself, because the RFC lacks most of Jayway's
+// operators and treats a missing value differently.
 //
-// A result is either that of Jayway JsonPath or an error. An error ends the whole evaluation, so no negation can turn it
-// into a match. Values are those of encoding/json, with numbers as json.Number. Paths and filters are immutable.
+// An evaluation either gives the same result as Jayway JsonPath or returns an error. An error ends the whole evaluation and does
+// not count as false, because a negation would otherwise turn it into a match. Values have the types that encoding/json produces,
+// with numbers as json.Number. Paths and filters are immutable.
 package claimpath
