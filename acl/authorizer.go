@@ -24,12 +24,12 @@ type Authorizer interface {
 // AllowAll is the Authorizer of a broker without authorizer.class.name.
 type AllowAll struct{}
 
-// Authorize allows.
+// Authorize allows every operation.
 func (AllowAll) Authorize(auth.Principal, netip.Addr, Operation, Resource) Decision {
 	return Decision{Allowed: true, Reason: NoAuthorizer}
 }
 
-// AuthorizeAny allows.
+// AuthorizeAny allows every operation.
 func (AllowAll) AuthorizeAny(auth.Principal, netip.Addr, Operation, ResourceType) Decision {
 	return Decision{Allowed: true, Reason: NoAuthorizer}
 }
@@ -37,8 +37,8 @@ func (AllowAll) AuthorizeAny(auth.Principal, netip.Addr, Operation, ResourceType
 // Enabled is false.
 func (AllowAll) Enabled() bool { return false }
 
-// Options of a StandardAuthorizer. The zero value is Apache's default: no super users,
-// and what no ACL allows is denied.
+// Options configure a StandardAuthorizer. The zero value is Apache Kafka's default: there are no super users, and an operation is
+// denied unless an ACL allows it.
 type Options struct {
 	SuperUsers                []auth.Principal // super.users
 	AllowEveryoneIfNoACLFound bool             // allow.everyone.if.no.acl.found
@@ -47,11 +47,13 @@ type Options struct {
 	// Groups maps each principal to the groups that it belongs to. An ACL for Group:name applies to every member of that
 	// group. Apache Kafka has no such feature. [Snapshot.WithGroups] overrides it.
 	Groups map[auth.Principal][]auth.Principal
-	// ProtectedTopics are the topics whose content the broker trusts. A change of one needs an ACL with its literal name.
-	// ACLs for * or for a prefix, and AllowEveryoneIfNoACLFound, are not enough. Apache Kafka has no such topics.
+	// ProtectedTopics are topics in which the broker keeps data that it relies on, such as the audit log or the schemas. To write
+	// to such a topic, or to create, alter or delete it, a principal needs an ACL with the topic's literal name. An ACL for * or
+	// for a prefix is not enough, and neither is AllowEveryoneIfNoACLFound. Apache Kafka has no such topics.
 	ProtectedTopics []string
-	// BrokersProveSecret is true if brokers are known by the cluster secret. An ACL for ClusterAction then opens none of the
-	// ProtectedTopics.
+	// BrokersProveSecret is true if brokers authenticate to each other with the cluster secret. If it is false, a principal that
+	// has ClusterAction counts as a broker, and may write to the ProtectedTopics. If it is true, ClusterAction gives no such
+	// permission.
 	BrokersProveSecret bool
 }
 
@@ -102,6 +104,8 @@ func (a *StandardAuthorizer) Authorize(who auth.Principal, host netip.Addr, op O
 	return a.decide(a.snapshot.Load(), who, host, op, resource)
 }
 
+// decide makes a decision from the snapshot s. The caller loads the snapshot once, so that all steps of the decision see the same
+// ACLs, even if Swap is called at the same time.
 func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.Addr, op Operation, resource Resource) Decision {
 	if len(a.superUsers) > 0 && a.superUsers[who.WithoutGroups()] {
 		return Decision{Allowed: true, Reason: SuperUser}
@@ -120,13 +124,15 @@ func (a *StandardAuthorizer) newQuery(s *Snapshot, who auth.Principal, host neti
 	if groups := a.groupsOf(s); len(groups) > 0 {
 		q.groups = listedGroups(groups, who)
 	}
+	// A principal that is linked to an account of the directory also gets the ACLs of that account, and of the groups in which
+	// the settings list the account.
 	if account, isLinked := who.LinkedAccount(); isLinked {
 		q.groups = append(append(q.groups, account), a.groupsOf(s)[account]...)
 	}
 	return q
 }
 
-// applyOverrides applies the options that take precedence over the ACLs.
+// applyOverrides applies the two options that can turn a denial into a permission: AllowEveryoneIfNoACLFound and DryRun.
 func (a *StandardAuthorizer) applyOverrides(d Decision) Decision {
 	if d.Reason == DefaultDeny && !d.Covered && a.opts.AllowEveryoneIfNoACLFound {
 		return Decision{Allowed: true, Reason: DefaultAllow}

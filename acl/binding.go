@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Binding is one ACL: it allows or denies a principal an operation on the resources that a
-// pattern covers. It is comparable.
+// Binding is one ACL. It allows or denies an operation to a principal, on all resources that match its pattern. The first three
+// fields are the pattern. Bindings can be compared with ==.
 type Binding struct {
 	ResourceType ResourceType
 	ResourceName string
@@ -20,7 +20,7 @@ type Binding struct {
 	Permission   Permission
 }
 
-// Validate returns an error, in Apache's words, if a client may not create the ACL.
+// Validate returns an error if the ACL is invalid, so that a client may not create it. The messages follow Apache Kafka's.
 func (b *Binding) Validate() error {
 	invalid := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)

@@ -12,15 +12,19 @@ const (
 	// cacheMin and cacheMax bound the number of decisions that a Cache has room for. The cache grows as long as the
 	// connection uses more resources than fit into it.
 	cacheMin, cacheMax = 16, 1024
-	// cacheWays is how many slots a decision can be stored in; its hash chooses them.
+	// cacheWays is the number of slots in a set. The hash of a check selects one set, and the decision may be stored in any slot
+	// of that set.
 	cacheWays = 4
-	// cacheNameMax is the longest name that is kept. Topics cannot have longer ones, and clients
-	// must not be able to fill the memory with names that they make up.
+	// cacheNameMax is the length of the longest resource name whose decision is cached. No topic has a longer name. Clients
+	// choose the names, so without a limit the cached names could use a lot of memory.
 	cacheNameMax = 249
 )
 
-// Cache keeps decisions of one connection. Its zero value is empty and ready. A change of
-// ACLs, of groups, of the connection's principal or of its address empties it.
+// Cache holds the recent decisions of one connection, in a set-associative table. The zero value is an empty cache that is ready
+// for use.
+//
+// The decisions are valid only for one snapshot, one principal and one address. If a call finds that any of the three has
+// changed, it empties the cache. So a change of the ACLs or the groups takes effect at the next check, and needs no notification.
 type Cache struct {
 	mu       sync.Mutex
 	snapshot *Snapshot
@@ -28,7 +32,7 @@ type Cache struct {
 	host     netip.Addr
 	slots    []cachedDecision
 	missed   int // cache misses since the last growth or reset
-	hand     int
+	hand     int // counts evictions, and so selects the slot to overwrite in a full set
 }
 
 type cachedDecision struct {
@@ -60,6 +64,8 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	c.mu.Unlock()
 	d := a.decide(s, who, host, op, resource)
 	c.mu.Lock()
+	// The lock was not held during the decision, so another goroutine may have reset the cache for a different snapshot,
+	// principal or address. Our decision must not be stored then, because later calls would take it for a current one.
 	if c.snapshot == s && c.who == who && c.host == host {
 		c.put(hash, cachedDecision{name: resource.Name, t: resource.Type, op: op, decision: d})
 	}
@@ -76,7 +82,9 @@ func (c *Cache) slotsForHash(hash uint64) []cachedDecision {
 	return c.slots[at : at+cacheWays]
 }
 
+// put stores a decision. If its set is full, it overwrites another decision.
 func (c *Cache) put(hash uint64, e cachedDecision) {
+	// If there have been as many misses as there are slots, double the table. The old decisions are dropped, not copied.
 	if len(c.slots) == 0 || (c.missed >= len(c.slots) && len(c.slots) < cacheMax) {
 		c.slots = make([]cachedDecision, max(cacheMin, 2*len(c.slots)))
 		c.missed = 0
@@ -84,7 +92,7 @@ func (c *Cache) put(hash uint64, e cachedDecision) {
 	c.missed++
 	set := c.slotsForHash(hash)
 	for i := range set {
-		if set[i].t == UnknownResource {
+		if set[i].t == UnknownResource { // an empty slot
 			set[i] = e
 			return
 		}

@@ -8,21 +8,21 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Reason is the kind of rule that decided.
+// Reason says which kind of rule has made a decision.
 type Reason uint8
 
-// The reasons. The zero value is the one that denies.
+// The reasons. The zero value is DefaultDeny.
 const (
 	// DefaultDeny: ACLs cover the resource and none of them applies to the principal, or no ACL
 	// covers it and allow.everyone.if.no.acl.found is false.
 	DefaultDeny Reason = iota
 	// DefaultAllow: no ACL covers the resource, and allow.everyone.if.no.acl.found is true.
 	DefaultAllow
-	// MatchingACL: the ACL in Decision.Binding.
+	// MatchingACL: the ACL in Decision.Binding allows or denies the operation.
 	MatchingACL
 	// SuperUser: the principal is in super.users.
 	SuperUser
-	// NoAuthorizer: none is configured, and everything is allowed.
+	// NoAuthorizer: no authorizer is configured, so everything is allowed.
 	NoAuthorizer
 	// ProtectedTopic: the topic is one of Options.ProtectedTopics, and no ACL with its name allows the change.
 	ProtectedTopic
@@ -43,7 +43,7 @@ type Decision struct {
 // Denied reports whether the rule denies the operation, even if dry run mode allows it.
 func (d Decision) Denied() bool { return !d.Allowed || d.DryRun }
 
-// Rule names what decided, as Apache's log does.
+// Rule returns the rule that made the decision, in the format of Apache Kafka's authorizer log.
 func (d Decision) Rule() string {
 	switch d.Reason {
 	case DefaultAllow:
@@ -61,7 +61,7 @@ func (d Decision) Rule() string {
 	}
 }
 
-// Why explains in a sentence what decided.
+// Why returns a sentence that explains the decision to a person.
 func (d Decision) Why() string {
 	switch {
 	case d.Reason == DefaultAllow:
@@ -129,8 +129,8 @@ func appendEscaped(dst []byte, text string) []byte {
 	return dst
 }
 
-// GrantCommand returns the command that would allow what d denies, by adding an ACL or removing a denial. It returns "" if
-// d denies nothing.
+// GrantCommand returns the command line with which an operator can allow the action that d denies. The command deletes the Deny
+// ACL if one has matched, and otherwise creates an Allow ACL. GrantCommand returns "" if d is not a denial.
 func (a *Action) GrantCommand(d Decision) string {
 	if !d.Denied() {
 		return ""
@@ -146,19 +146,21 @@ func (a *Action) GrantCommand(d Decision) string {
 	return b.commandLine("create", "")
 }
 
-// IsProducerIDRequest reports whether the action is the first request of an idempotent producer. It is denied as
-// IdempotentWrite on the cluster, but Write on any topic allows it too (KIP-679), and the producer needs that permission anyway.
-// The request does not name the topic.
+// IsProducerIDRequest reports whether the action is the InitProducerId request with which an idempotent producer starts. A denial
+// of that request is reported as IdempotentWrite on the cluster. But Write on any topic allows the request too (KIP-679), and the
+// producer needs Write anyway, so GrantCommand suggests that permission. The request names no topic, so the suggested command has
+// the placeholder TOPIC.
 func (a *Action) IsProducerIDRequest() bool {
 	return a.Operation == IdempotentWrite && a.API == "InitProducerId"
 }
 
-// CreateCommand is the command that makes the ACL, and one like it for each of the other operations.
+// CreateCommand returns the command line that creates this ACL. The command also creates the same ACL for each operation in
+// others.
 func (b *Binding) CreateCommand(others ...Operation) string {
 	return b.commandLine("create", "", others...)
 }
 
-// DeleteCommand is the command that removes the ACL, without asking.
+// DeleteCommand returns the command line that deletes this ACL without asking for confirmation.
 func (b *Binding) DeleteCommand() string { return b.commandLine("delete", "--execute") }
 
 // commandLine returns the command line "barnabas acl <verb>" for this ACL. The flags are the same as those of kafka-acls.sh.

@@ -9,10 +9,12 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// editID identifies one change of a snapshot while it is being made. A part of the index whose edit
-// field points to it was made by this change: no other goroutine can see that part yet, so the
-// change may modify it in place. All other parts are shared with older snapshots and are copied
-// before they change. The blank field gives the struct a non-zero size, so that each editID has a unique address.
+// editID identifies one edit: a call that builds a new snapshot by adding or removing any number of ACLs. Snapshots share the
+// unchanged parts of their index, so an edit must copy a part before it changes the part (copy on write). To avoid a new copy for
+// every ACL, each part records in its edit field which edit has created it. If that is the current edit, no other goroutine can
+// see the part yet, and the edit may modify it in place.
+//
+// The blank field gives the struct a non-zero size, so that each editID has a unique address.
 type editID struct{ _ byte }
 
 // indexedACL is an ACL in the index.
@@ -22,11 +24,12 @@ type indexedACL struct {
 	used atomic.Bool  // set once this ACL has decided an authorization check
 }
 
-// hostACLs holds the ACLs that have the same resource pattern, principal and host. It is immutable.
+// hostACLs holds the ACLs that have the same resource pattern, principal and host. Its bit sets summarize these ACLs, so that a
+// check tests one bit instead of reading each ACL. It is immutable.
 type hostACLs struct {
 	allow uint32 // bit n: operation n is allowed, implied ones included
 	exact uint32 // like the field allow, but without implied operations
-	deny  uint32
+	deny  uint32 // bit n: operation n is denied
 	rules []*indexedACL
 }
 
@@ -43,7 +46,7 @@ func newHostACLs(rules []*indexedACL) hostACLs {
 	return c
 }
 
-// firstMatch returns the first ACL in the cell that gives the permission p for the operation.
+// firstMatch returns the first ACL of c that allows (p is Allow) or denies (p is Deny) the operation, or nil.
 func (c *hostACLs) firstMatch(p Permission, op Operation) *indexedACL {
 	for _, r := range c.rules {
 		if r.Permission == p && (r.Operation.namedOperations()|r.Operation.impliedBy(p))&(1<<op) != 0 {
@@ -53,6 +56,8 @@ func (c *hostACLs) firstMatch(p Permission, op Operation) *indexedACL {
 	return nil
 }
 
+// impliedBy returns the bit set of the further operations to which an ACL for op with the permission p applies. Only an Allow
+// implies other operations.
 func (op Operation) impliedBy(p Permission) uint32 {
 	if p == Allow {
 		return op.impliedOperations()
@@ -81,7 +86,7 @@ func (g *principalACLs) empty() bool {
 	return len(g.any.rules) == 0 && len(g.hosts) == 0 && len(g.networks) == 0 && len(g.inert) == 0
 }
 
-// aclsForHost returns the ACLs for the given host.
+// aclsForHost returns the ACLs whose host is exactly h. For an invalid host, it returns all ACLs with invalid hosts.
 func (g *principalACLs) aclsForHost(h *hostPattern) []*indexedACL {
 	switch {
 	case h.every:
@@ -141,7 +146,7 @@ func (g *principalACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove boo
 	return g
 }
 
-// has reports whether the ACL is among those of g.
+// has reports whether g contains an ACL equal to r. g may be nil.
 func (g *principalACLs) has(r *indexedACL) bool {
 	return g != nil && slices.ContainsFunc(g.aclsForHost(r.host), func(have *indexedACL) bool { return have.Binding == r.Binding })
 }
@@ -168,7 +173,9 @@ func (g *principalACLs) appendAll(dst []*indexedACL) []*indexedACL {
 // fewPrincipals is how many principals of a pattern are kept in a list and searched one by one. If there are more, they are in a map.
 const fewPrincipals = 8
 
-// patternACLs holds the ACLs of one resource pattern, grouped by principal. An entries value that is in an index is never empty.
+// patternACLs holds the ACLs of one resource pattern, grouped by principal.
+//
+// Invariant: a patternACLs in an index is never empty. So if a pattern has a patternACLs, at least one ACL covers its resources.
 type patternACLs struct {
 	edit *editID
 	few  []*principalACLs
@@ -192,7 +199,8 @@ func (e *patternACLs) get(who auth.Principal) *principalACLs {
 
 func (e *patternACLs) empty() bool { return len(e.few) == 0 && len(e.many) == 0 }
 
-// withAddedOrRemoved returns e, which may be nil, with r added or removed; nil when nothing is left.
+// withAddedOrRemoved returns e with the ACL r added or, if remove is true, removed. It copies e first unless e belongs to the
+// edit ed. Both e and the result are nil for a pattern without ACLs.
 func (e *patternACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove bool) *patternACLs {
 	switch {
 	case e == nil && remove:
@@ -217,6 +225,7 @@ func (e *patternACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove bool)
 	return e
 }
 
+// put stores g as the ACLs of its principal, or removes the principal if g is empty. e must belong to the current edit.
 func (e *patternACLs) put(g *principalACLs) {
 	if e.many != nil {
 		if g.empty() {

@@ -41,15 +41,16 @@ func (a *StandardAuthorizer) Explain(q Action) Explanation {
 	return x
 }
 
-// HasOtherGroups reports whether an ACL for a group covers the resource and does not apply. A login with that group could
-// get another decision.
+// HasOtherGroups reports whether the resource is covered by an ACL for a group, and that ACL does not apply to the action. The
+// same user might then get a different decision if it logged in with that group.
 func (x Explanation) HasOtherGroups() bool {
 	return slices.ContainsFunc(x.ACLs, func(c Considered) bool {
 		return !c.Applies && strings.HasPrefix(c.Binding.Principal, GroupPrincipalType+":")
 	})
 }
 
-// mismatchReason returns the reason why an ACL that covers the resource does not apply; empty if it does.
+// mismatchReason explains why the ACL b, which covers the resource, does not apply to the action q. It returns "" if the ACL
+// applies.
 func (a *StandardAuthorizer) mismatchReason(s *Snapshot, b *Binding, q *Action) string {
 	who, ok := parsePrincipal(b.Principal)
 	query := a.newQuery(s, q.Principal, q.Host, q.Operation)
@@ -72,7 +73,7 @@ func (a *StandardAuthorizer) mismatchReason(s *Snapshot, b *Binding, q *Action) 
 	}
 }
 
-// String is the explanation for a person, several lines.
+// String formats the explanation for a person, in several lines.
 func (x Explanation) String() string {
 	var s strings.Builder
 	verdict := "allowed"

@@ -8,8 +8,12 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// ParseGroups parses group definitions such as ops=User:alice|User:bob;dev=User:carl. It returns a map from each member to
-// its groups. A member can be a group of a login, which so gets another name, but not a group of this list.
+// ParseGroups parses the setting barnabas.acl.principal.groups, such as ops=User:alice|User:bob;dev=User:carl. It returns a map
+// from each member to its groups.
+//
+// A member may be a group that clients get at their login, for example from an access token. With ops=Group:1234, ACLs can use
+// the name ops for the group 1234. A member must not be a group that the setting itself defines, because those groups cannot be
+// nested.
 func ParseGroups(text string) (map[auth.Principal][]auth.Principal, error) {
 	groups := map[auth.Principal][]auth.Principal{}
 	var defined []auth.Principal
@@ -43,17 +47,19 @@ func ParseGroups(text string) (map[auth.Principal][]auth.Principal, error) {
 // GroupPrincipalType is the principal type with which an ACL names a group of principals, as in Group:ops.
 const GroupPrincipalType = auth.GroupType
 
-// WithGroups returns a copy of s in which groups take the place of [Options.Groups]; with nil, the options apply again.
-// The groups are a part of the snapshot so that they change together with the ACLs, and a change empties every [Cache].
+// WithGroups returns a copy of s whose groups override [Options.Groups]. If groups is nil, the options apply again. The groups
+// are part of the snapshot so that they change atomically with the ACLs, and so that a change empties every [Cache].
 func (s *Snapshot) WithGroups(groups map[auth.Principal][]auth.Principal) *Snapshot {
 	next := *s
 	next.groups = groups
 	return &next
 }
 
-// listedGroups returns the groups of the list that have the principal as a member, or a group of its login.
+// listedGroups returns the groups that the settings give to a principal. The argument list is the result of [ParseGroups]. The
+// principal is in a group if the list names the principal itself as a member, or names a group that the principal got at its
+// login.
 func listedGroups(list map[auth.Principal][]auth.Principal, who auth.Principal) []auth.Principal {
-	groups := slices.Clip(list[who.WithoutGroups()]) // an append must not write to the list
+	groups := slices.Clip(list[who.WithoutGroups()]) // the list is shared, so the append below must copy the slice
 	for rest := who.Groups; rest != ""; {
 		member := auth.Principal{Type: GroupPrincipalType}
 		member.Name, rest, _ = strings.Cut(rest, auth.GroupSeparator)
@@ -62,7 +68,7 @@ func listedGroups(list map[auth.Principal][]auth.Principal, who auth.Principal) 
 	return groups
 }
 
-// describeMembership says why a principal is in a group. It returns "" if it is not.
+// describeMembership explains why a principal is a member of a group. It returns "" if the principal is not a member.
 func describeMembership(list map[auth.Principal][]auth.Principal, who, group auth.Principal) string {
 	const listKey = "barnabas.acl.principal.groups"
 	source := "the login"
@@ -83,7 +89,8 @@ func describeMembership(list map[auth.Principal][]auth.Principal, who, group aut
 	return strings.Join(reasons, "; ")
 }
 
-// anyGroup reports whether matches is true for a group of the principal: one from the settings, or one of its login.
+// anyGroup reports whether matches returns true for any group of the principal. It tries the groups in q.groups, and then the
+// groups that the principal got at its login.
 func (q *accessQuery) anyGroup(matches func(group auth.Principal) bool) bool {
 	for _, group := range q.groups {
 		if matches(group) {

@@ -12,7 +12,7 @@ type hostPattern struct {
 	network netip.Prefix // set if the ACL is for a network; the host bits are zero
 }
 
-// everyHost is the host *. Most ACLs have it, so they share this copy.
+// everyHost is the parsed form of the host *. Most ACLs have that host, so they all point to this value.
 var everyHost = hostPattern{every: true}
 
 // parseHost parses the host of an ACL: *, an address, or, as of Kafka 4.4, a network such as 10.0.0.0/8, whose host bits are

@@ -56,7 +56,7 @@ func (t ResourceType) Operations() []Operation {
 	}
 }
 
-// PatternType is the way in which the name in an ACL covers the names of resources.
+// PatternType says how the name in an ACL is matched against the names of resources.
 type PatternType int8
 
 // The pattern types. AnyPattern and MatchPattern occur only in filters.
@@ -117,7 +117,7 @@ func (op Operation) namedOperations() uint32 {
 	}
 }
 
-// Permission is what an ACL does, with Kafka's codes.
+// Permission says whether an ACL allows or denies, with Kafka's codes.
 type Permission int8
 
 // The permissions.
@@ -131,7 +131,7 @@ const (
 // ClusterName is the only name a cluster resource has.
 const ClusterName = "kafka-cluster"
 
-// Wildcard is the literal name that covers every name, and the host that is every host.
+// Wildcard is *. As a literal resource name it matches every name, and as a host it matches every host.
 const Wildcard = "*"
 
 // WildcardPrincipal is the principal of an ACL that applies to every principal.

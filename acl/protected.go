@@ -8,18 +8,22 @@ import (
 // changesTopic is the set of operations that change a topic or its records, as a bit field.
 const changesTopic = 1<<Write | 1<<Create | 1<<Delete | 1<<Alter | 1<<AlterConfigs
 
-// Protects reports whether a topic is one of [Options.ProtectedTopics], or collides with one. Kafka allows only one of two
-// topics whose names differ only in dots and underscores, so a topic .schemas would prevent the creation of _schemas.
+// Protects reports whether a topic is one of [Options.ProtectedTopics], or has a name that collides with a protected topic's
+// name. Two names collide if they differ only in dots and underscores, and Kafka lets only one of the two topics exist. For
+// example, a topic .schemas would prevent the creation of _schemas, so that name is protected too.
 func (a *StandardAuthorizer) Protects(topic string) bool {
 	return slices.ContainsFunc(a.opts.ProtectedTopics, func(protected string) bool {
 		return len(protected) == len(topic) && strings.ReplaceAll(protected, ".", "_") == strings.ReplaceAll(topic, ".", "_")
 	})
 }
 
-// lacksProtectedTopicACL reports whether an action that the ordinary rules allow must be denied, because it changes a protected
-// topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
-// broker, and brokers write these topics through each other. Options.AllowEveryoneIfNoACLFound makes no principal a broker,
-// and with Options.BrokersProveSecret no ACL does.
+// lacksProtectedTopicACL reports whether an action must be denied although the ordinary rules allow it. That is the case if the
+// action changes a protected topic, and no ACL with the topic's literal name allows the action.
+//
+// There is an exception for brokers, which write to these topics by sending requests to each other. A principal that has
+// ClusterAction on the cluster counts as a broker, and needs no such ACL for Write. The exception does not apply if the principal
+// has ClusterAction only through Options.AllowEveryoneIfNoACLFound, because then every client has it. Nor does it apply with
+// Options.BrokersProveSecret, because brokers are then recognized by the cluster secret.
 func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool {
 	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
 		return false
@@ -34,8 +38,9 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 	})
 }
 
-// CannotDistinguishBrokersFromClients reports whether brokers would be denied when they write the protected topics through each
-// other, because they have ClusterAction only as every client has it: by Options.AllowEveryoneIfNoACLFound.
+// CannotDistinguishBrokersFromClients reports whether the settings would prevent brokers from writing to the protected topics on
+// other brokers. That happens if there are no super users, no cluster secret and no ACLs on the cluster, and brokers have
+// ClusterAction only through Options.AllowEveryoneIfNoACLFound, like every client. See lacksProtectedTopicACL.
 func (a *StandardAuthorizer) CannotDistinguishBrokersFromClients() bool {
 	o := &a.opts
 	return len(o.ProtectedTopics) > 0 && o.AllowEveryoneIfNoACLFound && !o.BrokersProveSecret && !o.DryRun &&

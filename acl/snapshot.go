@@ -10,21 +10,25 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Snapshot is an immutable set of ACLs with an index. One walk along a resource's name finds all
-// patterns that cover it, so the time for a decision does not grow with the number of ACLs.
-// [Snapshot.Apply] returns a changed snapshot, which shares the unchanged parts with the old one.
+// Snapshot is an immutable set of ACLs with an index. The index has these levels:
+//
+//	resource type (typeIndex) -> pattern (radixNode, patternACLs) -> principal (principalACLs) -> host (hostACLs)
+//
+// The patterns are in a radix tree, so one walk along a resource's name finds all patterns that cover the resource. A decision
+// therefore does not read the ACLs of other resources. [Snapshot.Apply] returns a changed snapshot, which shares the unchanged
+// parts with the old snapshot.
 type Snapshot struct {
 	types  [resourceTypeCount]typeIndex
 	count  int
 	groups map[auth.Principal][]auth.Principal // see WithGroups
 }
 
-// typeIndex is the ACLs of one resource type.
+// typeIndex holds the ACLs of one resource type.
 type typeIndex struct {
-	root     *radixNode   // nil if there is none
+	root     *radixNode   // the tree of all patterns except the literal *; nil until the first such ACL is added
 	wildcard *patternACLs // ACLs for the literal name *
-	// byPrincipal indexes the same ACLs by principal, for decisions about any resource of the type.
-	// A change copies only the shard of its principal.
+	// byPrincipal indexes the same ACLs by principal, for decideForAnyName. It is split into shards, so that a change copies only
+	// the shard of its principal instead of one large map.
 	byPrincipal *[principalShards]*shard
 }
 
@@ -35,7 +39,7 @@ type shard struct {
 	rules map[auth.Principal][]*indexedACL
 }
 
-// seed is the seed of the hash that chooses the shard. It only has to stay the same while the process runs.
+// seed is the seed of the hashes that choose a shard and a set of a Cache. It only has to stay the same while the process runs.
 var seed = maphash.MakeSeed()
 
 func shardOf(who auth.Principal) int { return int(maphash.String(seed, who.Name) % principalShards) }
@@ -158,10 +162,13 @@ func (t *typeIndex) aclsForPattern(b *Binding) *patternACLs {
 	}
 }
 
+// putShard adds r to t.byPrincipal or, if remove is true, removes it.
 func (t *typeIndex) putShard(ed *editID, who auth.Principal, r *indexedACL, remove bool) {
 	n := shardOf(who)
 	h := t.shard(n)
 	if h == nil || h.edit != ed {
+		// The shard may be shared with older snapshots, so we copy it, and also the array that points to it. The slices are
+		// clipped, so that a later append does not write into an array that an older snapshot uses.
 		copied := &shard{edit: ed, rules: map[auth.Principal][]*indexedACL{}}
 		if h != nil {
 			for p, rules := range h.rules {
@@ -253,7 +260,8 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 	return covering
 }
 
-// Unused returns the ACLs that have not determined any decision since they were added or since this process started.
+// Unused returns the ACLs that have not determined any decision since they were put into the index. That is when an ACL was
+// added, when this process started, or when [Snapshot.Apply] last rebuilt the index to remove many ACLs.
 func (s *Snapshot) Unused() []*Binding {
 	var unused []*Binding
 	for r := range s.allIndexedACLs() {
@@ -272,8 +280,8 @@ type accessQuery struct {
 	network netip.Addr // host without its IPv6 zone; netip.Prefix.Contains is false for an address with a zone
 	op      Operation
 
-	groups      []auth.Principal // from the settings
-	loginGroups string           // auth.Principal.Groups
+	groups      []auth.Principal // groups from the settings, and the linked account if there is one
+	loginGroups string           // the groups from the login, in the format of auth.Principal.Groups
 }
 
 var wildcardPrincipal = auth.Principal{Type: "User", Name: "*"}
@@ -284,13 +292,15 @@ var wildcardPrincipal = auth.Principal{Type: "User", Name: "*"}
 type prefixWalk struct {
 	at    *radixNode
 	rest  string
-	last  bool // true once the prefixed entries of the current node have been visited
+	last  bool // true once next has visited the prefixed ACLs of the current node
 	found *patternACLs
 }
 
 func (t *typeIndex) walk(name string) prefixWalk { return prefixWalk{at: t.root, rest: name} }
 
-// next sets found to the entries of the next pattern. It returns false if there is none.
+// next advances to the next pattern that covers the name, and sets w.found to its ACLs. It returns false if there are no more
+// patterns. Shorter prefixes come first and the literal pattern comes last. w.at is nil after the literal pattern, which is how
+// isCoveredByDeny recognizes it.
 func (w *prefixWalk) next() bool {
 	for w.at != nil {
 		n := w.at
@@ -365,6 +375,8 @@ type matchState struct {
 
 func (v *matchState) denyDecision(op Operation) Decision { return v.deny.decision(Deny, op) }
 
+// decision returns the Decision for an operation that c allows (p is Allow) or denies (p is Deny). It also marks the deciding ACL
+// as used; see [Snapshot.Unused].
 func (c *hostACLs) decision(p Permission, op Operation) Decision {
 	d := Decision{Allowed: p == Allow, Reason: MatchingACL, Covered: true}
 	if r := c.firstMatch(p, op); r != nil {
@@ -376,8 +388,9 @@ func (c *hostACLs) decision(p Permission, op Operation) Decision {
 	return d
 }
 
-// checkPattern checks the ACLs of one pattern that covers the resource: those for the principal, for
-// User:* and for the principal's groups. It returns true if one of them denies the operation.
+// checkPattern checks the ACLs of one pattern that covers the resource. It looks at the ACLs for the principal, for User:* and
+// for the principal's groups. It returns true if any of these ACLs denies the operation. An ACL that allows the operation is only
+// recorded in v.allow, because a later pattern may still deny the operation.
 func (v *matchState) checkPattern(e *patternACLs, q *accessQuery) bool {
 	v.covered = true
 	if v.checkPrincipal(e, q.who, q) || v.checkPrincipal(e, wildcardPrincipal, q) {
@@ -386,6 +399,8 @@ func (v *matchState) checkPattern(e *patternACLs, q *accessQuery) bool {
 	return q.anyGroup(func(group auth.Principal) bool { return v.checkPrincipal(e, group, q) })
 }
 
+// checkPrincipal is the part of checkPattern for the ACLs that name who. It checks the ACLs for the host *, for the client's
+// address, and for each network that contains the address.
 func (v *matchState) checkPrincipal(e *patternACLs, who auth.Principal, q *accessQuery) bool {
 	g := e.get(who)
 	if g == nil {
@@ -407,6 +422,7 @@ func (v *matchState) checkPrincipal(e *patternACLs, who auth.Principal, q *acces
 	return false
 }
 
+// checkHost returns true if c denies the operation. Otherwise, if c is the first to allow the operation, it records c in v.allow.
 func (v *matchState) checkHost(c *hostACLs) bool {
 	if c.deny&v.bit != 0 {
 		v.deny = c
@@ -475,6 +491,7 @@ func (t *typeIndex) isCoveredByDeny(q *accessQuery, b *Binding) bool {
 	v := matchState{bit: 1 << q.op}
 	for w := t.walk(b.ResourceName); w.next(); {
 		if literal := w.at == nil; literal && b.PatternType == Prefixed {
+			// A Deny for the literal name "a" does not cover all names with the prefix "a".
 			continue
 		}
 		if v.checkPattern(w.found, q) {

@@ -5,10 +5,11 @@ import (
 	"strings"
 )
 
-// radixNode is a node of a radix tree of resource names. The labels from the root to a node, joined,
-// are its path. A walk along a resource's name passes all nodes whose path is a prefix of the
-// name. Nodes are immutable once the edit that made them is over: a later change copies the nodes
-// from the root to the changed one, and shares the rest.
+// radixNode is a node of a radix tree of resource names. The path of a node is the concatenation of the labels from the root to
+// that node. A walk along a resource's name visits all nodes whose path is a prefix of the name.
+//
+// A node is immutable once the edit that created it has ended (see editID). A later edit copies the nodes between the root and
+// the node that it changes, and shares all other nodes.
 type radixNode struct {
 	edit     *editID
 	label    string       // the part of the path after the parent's path. Invariant: empty for the root only
@@ -50,6 +51,8 @@ func (n *radixNode) withAddedOrRemoved(ed *editID, name string, r *indexedACL, r
 		if remove {
 			return n
 		}
+		// The name ends or differs in the middle of the child's label, so we split the child. For example, to add "order" beside
+		// "origin", the child becomes a node "or" with a node "igin" below it.
 		lower := *child
 		lower.edit, lower.label, lower.children = ed, child.label[common:], slices.Clone(child.children)
 		child = &radixNode{edit: ed, label: child.label[:common], index: lower.label[:1], children: []*radixNode{&lower}}
