@@ -16,16 +16,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// accountLookup finds the accounts of tickets and certificates on a listener that is tied to a directory. It rejects those of other
-// realms and authorities. Otherwise they could have the principal of a person without that person's groups.
+// accountLookup finds the LDAP account of a client that has logged in by a Kerberos ticket or a certificate, so that the client
+// gets the account's groups. A listener has an accountLookup if barnabas.ldap.lookup.enable is set. Such a listener is said to be
+// tied to the directory.
+//
+// The settings list the Kerberos realms and the certificate authorities whose names are accounts of the directory. A login from
+// any other realm or authority is rejected, except as isExempt and byTicket describe. This ensures that the ACLs for a person's
+// groups apply to every login with that person's principal.
 type accountLookup struct {
 	directory   *sharedDirectory
-	realms      []string
-	authorities []string // their subjects
+	realms      []string // barnabas.ldap.kerberos.realms
+	authorities []string // barnabas.ldap.certificate.authorities: the subjects of the authorities
 	superUsers  []auth.Principal
 }
 
-// newAccountLookup returns nil for a listener that is not tied. It does not use the network.
+// newAccountLookup returns the accountLookup of a listener, or nil if the listener is not tied to a directory. It does not use
+// the network.
 func (m *Manager) newAccountLookup(c *config.Config, listener string) (a *accountLookup, err error) {
 	if !c.IsTiedToDirectory(listener) {
 		return a, nil
@@ -44,7 +50,7 @@ func (m *Manager) newAccountLookup(c *config.Config, listener string) (a *accoun
 	return a, nil
 }
 
-// readAccountLookup returns the settings of a tied listener, without a directory.
+// readAccountLookup returns an accountLookup with the listener's settings. It leaves the field directory nil.
 func readAccountLookup(c *config.Config, listener string) *accountLookup {
 	realms, _ := c.ListenerValue(listener, auth.MechanismGSSAPI, config.LDAPRealmsKey)
 	a := &accountLookup{realms: config.SplitCSV(realms)}
@@ -58,17 +64,21 @@ func readAccountLookup(c *config.Config, listener string) *accountLookup {
 	return a
 }
 
-// isExempt reports whether a principal is that of a node or a super user. These log in without the directory, so that the cluster
-// works and can be repaired while the directory is down. The spelling must be exact, or a person could shed their groups by asking
-// for a ticket in upper case.
+// isExempt reports whether a principal logs in without a lookup in the directory. Nodes and super users do, so that the cluster
+// keeps working and can be repaired while the directory is down. The comparison is exact, including case, so that the exemption
+// applies to no other principal.
 //
-// The name of a local user is not exempt. A person may have a password of PLAIN or SCRAM beside an account, or may have had one
-// years ago. Their ticket would then escape each Deny for their groups, and would work after the account is deleted.
+// A name is not exempt just because a PLAIN or SCRAM user has the same name. A person can have both such a password and an
+// account. That person's tickets and certificates must still get the account's groups, and must stop working when the account is
+// deleted.
 func (a *accountLookup) isExempt(p auth.Principal) bool {
 	return a.directory.manager.rejectNodePrincipal(p) != nil || slices.Contains(a.superUsers, p.WithoutGroups())
 }
 
-// byTicket implements [kerberos.Options.LookUp].
+// byTicket links the identity from a Kerberos ticket to its account. It implements [kerberos.Options.LookUp].
+//
+// A ticket with a PAC already contains an account and its groups, written by Active Directory. Such a ticket is accepted without
+// a lookup if its realm is not listed, or if the directory is down.
 func (a *accountLookup) byTicket(peer *auth.Peer, client kerberos.Name, who auth.Identity) (auth.Identity, error) {
 	hasPAC, isNamed := who.Principal.IsAccount(), slices.Contains(a.realms, client.Realm)
 	name := client.Service
@@ -79,24 +89,30 @@ func (a *accountLookup) byTicket(peer *auth.Peer, client kerberos.Name, who auth
 		return auth.Identity{}, &auth.Failure{Reason: fmt.Errorf("the realm of %.200q is not in %s", client.String(), config.LDAPRealmsKey)}
 	case hasPAC:
 		name = who.Principal.Name[:strings.LastIndexByte(who.Principal.Name, '@')]
-	case client.Host != "" && who.Principal.Name != client.Service: // the rules say that carl/host is not carl
+	case client.Host != "" && who.Principal.Name != client.Service:
+		// The mapping rules have not mapped carl/host to the user carl, so we must not look up carl's account for it.
 		name += "/" + client.Host
 	}
 	linked, err := a.link(peer, name, client.Realm, who)
-	if hasPAC && auth.IsRetriable(err) && !errors.Is(err, ldap.ErrTooManyLogins) { // a client can cause the latter
+	// If the directory is down, the groups in the PAC are enough. ErrTooManyLogins is retriable too, but it comes from the
+	// broker's own limit on logins and is not an outage, so that login fails.
+	if hasPAC && auth.IsRetriable(err) && !errors.Is(err, ldap.ErrTooManyLogins) {
 		return who, nil
 	}
 	return linked, err
 }
 
-// byCertificate compares the subjects in the trust store only, because any authority can give an intermediate one any name.
+// byCertificate links the identity from a certificate to its account. The certificate's chain must end at one of a.authorities.
+// Only the last certificate of a chain is compared, because it comes from the operator's trust store. The names of intermediate
+// authorities are chosen by their issuers, so they prove nothing.
 func (a *accountLookup) byCertificate(peer *auth.Peer, state tls.ConnectionState, who auth.Identity) (auth.Identity, error) {
 	if a.isExempt(who.Principal) {
 		return who, nil
 	}
 	var subject string
 	isNamed := func(chain []*x509.Certificate) bool {
-		subject, _ = tlsconf.FormatDN(chain[len(chain)-1].RawSubject) // no entry is empty
+		// If the subject cannot be formatted, it is "", which matches no entry of a.authorities.
+		subject, _ = tlsconf.FormatDN(chain[len(chain)-1].RawSubject)
 		return slices.Contains(a.authorities, subject)
 	}
 	if !slices.ContainsFunc(state.VerifiedChains, isNamed) {
@@ -105,6 +121,8 @@ func (a *accountLookup) byCertificate(peer *auth.Peer, state tls.ConnectionState
 	return a.link(peer, who.Principal.Name, "", who)
 }
 
+// link looks up the account of a name, and returns who linked to that account; see [auth.Principal.LinkedTo]. The realm is "" for
+// a certificate. The identity takes over the account's Validity, so the session ends when the account changes.
 func (a *accountLookup) link(peer *auth.Peer, name, realm string, who auth.Identity) (auth.Identity, error) {
 	m := a.directory.manager
 	account, err := a.directory.servers.Identify(m.ctx, peer, name, realm)

@@ -69,7 +69,7 @@ func (m addressPrincipals) find(ip netip.Addr) (auth.Principal, bool) {
 	return auth.Principal{}, false
 }
 
-// anonymousPrincipals decides on the principal of clients that do not authenticate, for one listener.
+// anonymousPrincipals holds the settings of one listener that determine the principal of a client that does not authenticate.
 type anonymousPrincipals struct {
 	principal   auth.Principal    // barnabas.anonymous.principal
 	addresses   addressPrincipals // barnabas.address.principals; these take precedence

@@ -16,8 +16,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// directories are the LDAP directories of a Manager. Listeners with equal settings share one, and so its cache and its limits.
-// The settings are read-only, so a directory outlives the changes of its mechanism.
+// directories holds the LDAP directories of a Manager. Listeners with equal LDAP settings share one directory, including its
+// cache and its limits. The LDAP settings cannot change while the broker runs, so a directory stays in use when a PLAIN mechanism
+// is rebuilt for other changed settings.
 type directories struct {
 	mu        sync.Mutex
 	byOptions map[ldap.Options]*sharedDirectory
@@ -26,13 +27,13 @@ type directories struct {
 	localNames atomic.Pointer[localNames]
 }
 
-// localNames has the folded form of the names in the JAAS configurations of all listeners.
+// localNames is the set of user names in the JAAS configurations of all listeners, each converted by foldName.
 type localNames map[string]bool
 
 // passwordDirectory implements [auth.Directory] for one listener.
 type passwordDirectory struct {
 	*sharedDirectory
-	isTied bool
+	isTied bool // see accountLookup
 }
 
 // sharedDirectory is one of the [directories].
@@ -56,7 +57,8 @@ func ldapOptions(c *config.Config, listener string) ldap.Options {
 		MaxAge: time.Duration(maxAgeMs) * time.Millisecond, MaxFailedBinds: maxFailedBinds, IsStrict: c.IsStrict()}
 }
 
-// newPlain creates the mechanism PLAIN. A start does not contact its directory, because local users must work without that.
+// newPlain creates the mechanism PLAIN. The broker does not contact the LDAP directory before it starts, because local users must
+// be able to log in while the directory is down.
 func (m *Manager) newPlain(c *config.Config, listener string, file config.JAASFile) (preparedMechanism, error) {
 	options, err := loginModuleOptions(c, listener, auth.MechanismPlain, plainLoginModule, file)
 	if err != nil {
@@ -115,7 +117,9 @@ func (m *Manager) DirectoryOutages() map[string]error {
 	return outages
 }
 
-// configure reads the names of local users again. It comes before the mechanisms change, which report an invalid file.
+// configure reads the names of the local users again. Manager.Configure calls it before it replaces the mechanisms, so a new
+// local user is known here before any listener accepts that user. An invalid JAAS file is ignored here, because configureSASL
+// logs that error.
 func (all *directories) configure(next *config.Config) {
 	if all.localNames.Load() == nil {
 		return
@@ -144,10 +148,12 @@ func readLocalNames(c *config.Config, file config.JAASFile) *localNames {
 	return &names
 }
 
-// foldName ignores what directories ignore in a name.
+// foldName converts a name to lower case and trims its spaces, because directories ignore these differences.
 func foldName(name string) string { return strings.ToLower(strings.TrimSpace(name)) }
 
-// IsLocal covers the users of all listeners and mechanisms, because a client can choose the wrong one, and HTTP tries them all.
+// IsLocal reports whether a name belongs to a local user or a delegation token, whose password must not be sent to the directory.
+// It looks at the users of all listeners and mechanisms, because a client can pick the wrong listener or mechanism by mistake,
+// and because an HTTP login tries every mechanism.
 func (d *sharedDirectory) IsLocal(user string) bool {
 	image, folded := d.manager.opts.Store.Image(), foldName(user)
 	isInJAAS := (*d.manager.directories.localNames.Load())[folded]
@@ -158,7 +164,7 @@ func isScramUser(image *metadata.Image, name string) bool {
 	return image.ScramCredential(name, metadata.ScramSHA256) != nil || image.ScramCredential(name, metadata.ScramSHA512) != nil
 }
 
-// LogIn asks the directory.
+// LogIn lets the directory check the password.
 func (d passwordDirectory) LogIn(peer *auth.Peer, user, password string) (*auth.Identity, error) {
 	return d.servers.LogIn(d.manager.ctx, peer, user, password, d.isTied)
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// Listener is what one listener needs to authenticate its clients.
+// Listener holds the TLS and SASL settings with which one listener authenticates its clients. It implements
+// network.Authenticator.
 type Listener struct {
 	// Constant after Manager.Listen.
 	manager *Manager
@@ -24,7 +25,7 @@ type Listener struct {
 	files   *tlsconf.Server   // the key store and trust store; nil on a listener without TLS
 	tls     *tls.Config       // always uses the current contents of the TLS files
 	mapper  *tlsconf.Mapper   // maps certificates to principals; nil unless mapsCertificates
-	lookup  *accountLookup    // nil unless the listener is tied to a directory
+	lookup  *accountLookup    // nil unless barnabas.ldap.lookup.enable applies to the listener
 
 	anonymous anonymousPrincipals
 }
@@ -92,14 +93,15 @@ func (l *Listener) TLS() *tls.Config { return l.tls }
 // Gate returns the settings of SASL authentication, nil on a listener without SASL.
 func (l *Listener) Gate() *auth.GateOptions { return l.gate }
 
-// PlaintextAllowed reports whether a client of a listener with TLS may connect without it.
-// ssl.client.auth=required, which may be set while the listener is open, forbids it.
+// PlaintextAllowed reports whether a client may connect to this TLS listener without TLS (barnabas.tls.optional.enable). It
+// returns false while ssl.client.auth is required. That setting can change while the listener is open, so each call reads it
+// again.
 func (l *Listener) PlaintextAllowed() bool {
 	return l.anonymous.tlsOptional && !l.manager.config.Load().RequiresCertificate(l.config)
 }
 
-// CertificateIdentity returns the identity of a client that has sent a certificate, on a
-// listener without SASL or with barnabas.sasl.certificate.enable. It may wait for the directory.
+// CertificateIdentity returns the identity of a client that has sent a certificate. It is called on a listener without SASL, and
+// on a listener with barnabas.sasl.certificate.enable. It may block while it looks the client up in the LDAP directory.
 func (l *Listener) CertificateIdentity(state tls.ConnectionState, address netip.Addr) (auth.Identity, error) {
 	p, err := l.mapper.Principal(state)
 	if err == nil && !isBetweenNodes(l.config) {
@@ -123,8 +125,9 @@ func (l *Listener) AnonymousPrincipal(address netip.Addr) (p auth.Principal, byA
 	return l.anonymous.principal, false
 }
 
-// CertificateValidity returns the check that a client's certificate has not been revoked since its handshake. With the
-// strict profile it also checks that the certificate is still trusted. It is nil if there is nothing to check.
+// CertificateValidity returns a function that checks whether a client's certificate has been revoked since the handshake. With
+// security.profile=strict, the function also checks that the certificate is still trusted. The result is nil if there is nothing
+// to check.
 func (l *Listener) CertificateValidity(state tls.ConnectionState) auth.Validity {
 	if l.files == nil {
 		return nil
@@ -153,7 +156,8 @@ func (l *Listener) ReloadTLS() error {
 	return err
 }
 
-// mapsCertificates reports whether a certificate can give the principal on a listener with TLS.
+// mapsCertificates reports whether a client of a TLS listener can log in by its certificate. That is always so without SASL. With
+// SASL, it needs barnabas.sasl.certificate.enable.
 func mapsCertificates(c *config.Config, l config.Listener) bool {
 	return !l.Protocol.SASL() || c.ListenerSwitch(l.Name, config.CertificateLoginKey)
 }
@@ -170,8 +174,9 @@ func readSSLPrincipalMapper(c *config.Config, l config.Listener) (*tlsconf.Mappe
 	return mapper, nil
 }
 
-// tlsOptions reads the ssl.* keys of a listener. It may use another listener's key store, with the rules for its renewal, but
-// never that listener's trust in clients.
+// tlsOptions reads the ssl.* settings of a listener. A listener can borrow the key store of another listener (see
+// config.Config.KeyStoreListener). The key store's settings, ssl.allow.dn.changes and ssl.allow.san.changes then come from that
+// other listener. The trust store and ssl.client.auth, which decide which clients are accepted, are never borrowed.
 func tlsOptions(c *config.Config, l config.Listener) tlsconf.Options {
 	owner := c.KeyStoreListener(l)
 	lookup := func(key string) (string, bool) {

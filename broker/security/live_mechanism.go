@@ -11,8 +11,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// liveMechanism is one mechanism of a listener. Its settings, such as the passwords in its JAAS configuration, may
-// change while the broker runs. A change applies to all authentications that begin later.
+// liveMechanism is a SASL mechanism of a listener whose settings, such as the passwords in its JAAS configuration, may change
+// while the broker runs. It forwards each login to the current mechanism, which is replaced when the settings change. A login
+// that has already begun continues with the old mechanism.
 type liveMechanism struct {
 	// Constant.
 	manager        *Manager
@@ -21,8 +22,12 @@ type liveMechanism struct {
 	admitsNodes    bool // the principals of barnabas.node.principals may log in
 
 	current atomic.Pointer[auth.Mechanism]
-	// plain holds the login options, which include the passwords, if the mechanism is PLAIN. It is updated after the field
-	// current, so that Passwords.Check cannot note the new password while the mechanism still accepts the old one.
+	// plain holds the JAAS options, which include the passwords, if the mechanism is PLAIN.
+	//
+	// Passwords.Check and boundExchange record a user's password from here, so that they can detect a later change. The order
+	// matters: replace stores current first and plain second, and readers load plain first and current second. Otherwise a reader
+	// could record the new password while the mechanism still accepts the old one, and a login with the old password would stay
+	// valid after the change.
 	plain  atomic.Pointer[map[string]string]
 	issuer atomic.Pointer[bearer.KeySource] // see preparedMechanism
 
@@ -45,12 +50,14 @@ func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange {
 	if !m.bindsSessions {
 		return (*m.current.Load()).Start(peer)
 	}
+	// Load plain before current; see the field plain.
 	plain := *m.plain.Load()
 	return boundExchange{Exchange: (*m.current.Load()).Start(peer), mechanism: m, plain: plain}
 }
 
-// credentials returns the stored forms of a user's present password and of a valid old one. Each is "" if the mechanism has
-// none. The mechanism is PLAIN or SCRAM.
+// credentials returns what is stored for a user's current password, and for the old password if that is still accepted. For PLAIN
+// this is the value of the JAAS option, and for SCRAM it is the stored key. A result is "" if the user has no such password. The
+// mechanism must be PLAIN or SCRAM.
 func (m *liveMechanism) credentials(user string) (present, old string) {
 	number := metadata.ScramSHA256
 	switch m.name {
@@ -63,30 +70,30 @@ func (m *liveMechanism) credentials(user string) (present, old string) {
 	return string(c.StoredKey), string(c.OldStoredKey)
 }
 
-// isInForce reports whether a stored form that was noted earlier is still one of the user's passwords. For "", it reports
-// whether the user still has no password.
+// isInForce reports whether noted, a value that the method credentials returned earlier, still belongs to a password that the
+// user can log in with. If noted is "", it reports whether the user still has no password.
 func (m *liveMechanism) isInForce(user, noted string) bool {
 	present, old := m.credentials(user)
 	return noted == present || (old != "" && noted == old)
 }
 
-// preparedMechanism is a mechanism made from its settings, before it is in use.
+// preparedMechanism is a mechanism that has been built from its settings, but is not in use yet.
 type preparedMechanism struct {
 	auth.Mechanism
-	// plain has the login options of PLAIN, with its users; nil for other mechanisms.
+	// plain holds the JAAS options of PLAIN, which list its users. It is nil for other mechanisms.
 	plain map[string]string
-	// issuer has the keys of OAUTHBEARER; nil for other mechanisms, and for unsigned tokens.
+	// issuer provides the keys that verify the tokens of OAUTHBEARER. It is nil for other mechanisms, and for unsigned tokens.
 	issuer *bearer.KeySource
 	// check contacts the services that the mechanism depends on, such as an issuer or a KDC. It may be nil and may take
 	// long.
 	check func(ctx context.Context) error
-	// diagnose takes the place of check if a failure must not stop a start. Only [CheckListener] calls it.
+	// diagnose is like check, but is for problems that must not prevent the broker from starting. Only [CheckListener] calls it.
 	diagnose func(ctx context.Context) error
 	// run works in the background while the mechanism is in use; it may be nil.
 	run func(ctx context.Context)
 }
 
-// open makes the mechanism for the first time.
+// open builds the mechanism when the broker starts. It fails if the settings are invalid or the mechanism's check fails.
 func (m *liveMechanism) open(ctx context.Context, c *config.Config, file config.JAASFile) error {
 	m.settings = mechanismSettingsDigest(c, m.listener, m.name, file)
 	made, err := m.manager.newMechanism(c, m.listener, m.name, file)
@@ -115,6 +122,7 @@ func (m *liveMechanism) replace(made preparedMechanism) {
 	if m.stop != nil {
 		m.stop()
 	}
+	// Store current before plain; see the field plain.
 	m.Swap(made.Mechanism)
 	m.plain.Store(&made.plain)
 	m.issuer.Store(made.issuer)

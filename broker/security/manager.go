@@ -22,7 +22,7 @@ import (
 // filesWatchInterval is how often TLS files and keytabs are checked for changes.
 const filesWatchInterval = 10 * time.Second
 
-// MetadataStore is what this package needs of the metadata store.
+// MetadataStore is the part of the metadata store that this package uses.
 type MetadataStore interface {
 	Image() *metadata.Image
 	RemoveDelegationToken(ctx context.Context, id string) error
@@ -36,7 +36,8 @@ type Options struct {
 	Memory *mempool.Budget // may be nil
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
-	// ExpiryTime returns the time by which expired tokens are removed from the metadata. If it is nil, Clock counts.
+	// ExpiryTime returns the time that counts as now when expired delegation tokens are removed from the metadata. If it is nil,
+	// Clock.Now is used.
 	ExpiryTime func() time.Time
 	// ScramPepper helps to hide which SCRAM users exist. For an unknown user the broker sends a fake salt, which it derives
 	// from delegation.token.secret.key or, if that is not set, from ScramPepper. If ScramPepper is empty, New generates a
@@ -59,7 +60,8 @@ type Manager struct {
 	// accepted cannot be replayed on another.
 	kerberosReplays *kerberos.ReplayCache
 	hashing         *limit.FairSemaphore // limits concurrent password hashing, across all listeners
-	// nodePrincipals is barnabas.node.principals, as Type:name. It is read once, so no dynamic setting changes it.
+	// nodePrincipals holds barnabas.node.principals, each in the form Type:name. It is read once at startup, and does not follow
+	// dynamic changes of the settings.
 	nodePrincipals []string
 
 	config          atomic.Pointer[config.Config] // the current configuration
@@ -105,7 +107,7 @@ func (m *Manager) Start() {
 	}
 }
 
-// Close stops what Start and the mechanisms do in the background, and waits for it.
+// Close stops the background goroutines of the Manager and its mechanisms, and waits until they have exited.
 func (m *Manager) Close() {
 	m.cancel()
 	m.wg.Wait()
@@ -120,8 +122,8 @@ func (m *Manager) Apply(d *metadata.Delta, image *metadata.Image) (removedTokens
 	return m.tokens.apply(d, image)
 }
 
-// Configure puts changed TLS and SASL settings in force for new connections. A listener or a
-// mechanism whose new settings are invalid keeps the old ones.
+// Configure applies changed TLS and SASL settings to new connections. If the new settings of a listener or a mechanism are
+// invalid, that listener or mechanism keeps its old settings.
 func (m *Manager) Configure(next *config.Config) {
 	m.config.Store(next)
 	m.directories.configure(next)
@@ -131,9 +133,9 @@ func (m *Manager) Configure(next *config.Config) {
 	}
 }
 
-// Check returns what is wrong with the TLS and SASL settings that an alteration would change, nil if Configure would
-// accept them. Unchanged settings are not checked: a file that has become invalid in the past must not prevent other
-// alterations.
+// Check validates the configuration next before a change of the settings is accepted. It returns nil if Configure could apply the
+// TLS and SASL settings in it. Settings that do not change are not checked. Otherwise a file that became invalid earlier would
+// block unrelated changes.
 func (m *Manager) Check(next *config.Config) error {
 	if err := next.CheckProfile(); err != nil {
 		return err

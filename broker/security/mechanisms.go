@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Login modules, by Apache's names.
+// The class names of Apache Kafka's JAAS login modules.
 const (
 	plainLoginModule = "org.apache.kafka.common.security.plain.PlainLoginModule"
 	scramLoginModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
@@ -73,8 +73,11 @@ func (m *Manager) newMechanism(c *config.Config, listener, name string, file con
 		fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
 }
 
-// isLeftOutOfJAASFile reports whether the JAAS file has only the modules of other mechanisms for PLAIN or SCRAM. Apache Kafka starts
-// with such a file. An unknown module remains an error, and so does a missing one that the nodes need.
+// isLeftOutOfJAASFile reports whether PLAIN or SCRAM is enabled, but the JAAS file lists only login modules of other mechanisms.
+// Apache Kafka starts with such a file, so Barnabas starts too, and the mechanism rejects every login.
+//
+// It returns false, so that the missing module is an error, if the file lists an unknown module, or if the nodes use this
+// mechanism to log in to each other.
 func isLeftOutOfJAASFile(c *config.Config, listener, name string, file config.JAASFile) bool {
 	if !hasPasswords(name) || c.IsSet(strings.ToLower("listener.name."+listener+"."+name)+".sasl.jaas.config") {
 		return false
@@ -119,7 +122,8 @@ func (m *Manager) newMechanismWithoutUsers(listener, name string) (preparedMecha
 	return made, nil
 }
 
-// scramCredential returns the credential of a user. It has the keys of the old password only while that is valid.
+// scramCredential returns a user's SCRAM credential from the current metadata. After a change of the password, the credential
+// includes the keys of the old password only until that password expires.
 func (m *Manager) scramCredential(user string, mechanism metadata.ScramMechanism) (auth.ScramCredential, bool) {
 	now := m.opts.Clock.Now()
 	c := m.opts.Store.Image().ScramCredential(user, mechanism)

@@ -8,11 +8,12 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// isBetweenNodes reports whether the principals of barnabas.node.principals may use a listener. It is false for all HTTP
-// listeners.
+// isBetweenNodes reports whether l is the inter-broker listener or a controller listener. The principals in
+// barnabas.node.principals may log in only on these listeners. It returns false for all HTTP listeners.
 func isBetweenNodes(l config.Listener) bool { return l.InterBroker || l.Controller }
 
-// rejectNodePrincipal returns an error for the principals of barnabas.node.principals.
+// rejectNodePrincipal returns an error if p is listed in barnabas.node.principals. Listeners for clients call it at each login,
+// so that a node's credentials are not accepted there.
 func (m *Manager) rejectNodePrincipal(p auth.Principal) error {
 	if slices.Contains(m.nodePrincipals, p.String()) {
 		return fmt.Errorf("%v is in %s, and may use only the inter-broker and controller listeners", p, config.NodePrincipalsKey)

@@ -21,8 +21,8 @@ type Passwords struct {
 type Login struct {
 	Principal     auth.Principal
 	ByOldPassword bool // see [auth.Identity]
-	// IsValid reports whether the credential of the login is still in force. A session or a connection that remembers the
-	// login calls it at each use. It does not block, and any number of goroutines may call it.
+	// IsValid reports whether the credential of the login is still valid. A caller that keeps the Login, such as an HTTP session,
+	// calls IsValid before each use. It does not block, and any number of goroutines may call it.
 	IsValid func() bool
 }
 
@@ -52,12 +52,17 @@ var errTooManyLogins = errors.New("too many pending logins from this address")
 
 var errPasswordChanged = errors.New("the password was set during the login")
 
-// Check verifies a user name and password. The login is valid until one of the user's passwords is replaced or removed. A
-// password that is kept as the old one counts as replaced when it expires. If no mechanism accepts the password, err joins
-// the reasons of all mechanisms, for the log. If temporary is true, a mechanism could not check the password at the moment,
-// and a retry may succeed.
+// Check verifies a user name and password. It tries each mechanism in turn, until one accepts them.
+//
+// The Login stays valid until the user's password for any of the mechanisms is set, changed or removed. If a change keeps the old
+// password valid for a while, the Login stays valid until the old password expires.
+// For an account of the LDAP directory, the directory decides how long the Login stays valid.
+//
+// If no mechanism accepts the password, err joins the reasons of all mechanisms, for the log. If temporary is true, a mechanism
+// could not check the password at the moment, and a retry may succeed.
 func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password string) (_ Login, temporary bool, err error) {
-	// The credentials are noted before the check, so that a change during the check makes the login invalid.
+	// The password can change while we check it. So we record the stored credentials first, and isValid compares them with the
+	// current ones. If we recorded them after the check, a login with the old password could be bound to the new password.
 	noted := p.credentials(user)
 	isValid := func() bool { return p.areInForce(user, noted) }
 	peer.Admit = p.admit
@@ -89,7 +94,7 @@ func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password st
 	return Login{}, temporary, errors.Join(reasons...)
 }
 
-// credentials returns what each mechanism has stored for a user now, in the order of p.mechanisms.
+// credentials returns the stored form of the user's current password for each mechanism, in the order of p.mechanisms.
 func (p *Passwords) credentials(user string) []string {
 	stored := make([]string, len(p.mechanisms))
 	for i, m := range p.mechanisms {

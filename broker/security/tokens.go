@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// Tokens holds what this broker adds to the delegation tokens (KIP-48) of the metadata: the
-// secret that signs them, the settings, and an index of their HMACs.
+// Tokens holds the state that this broker needs for delegation tokens (KIP-48) besides the tokens themselves, which are in the
+// metadata: the secret key from which a token's HMAC is derived, the settings, and an index from HMAC to token id.
 type Tokens struct {
 	// Constant.
 	MaxLifetime   time.Duration // delegation.token.max.lifetime.ms
@@ -127,7 +127,9 @@ func (t *Tokens) apply(d *metadata.Delta, image *metadata.Image) (removed map[st
 // findTokenForScram finds a token for a SCRAM exchange that names it as its user.
 func (m *Manager) findTokenForScram(id string, h auth.ScramHash) (auth.DelegationTokenLogin, bool) {
 	t := m.opts.Store.Image().DelegationToken(id)
-	if t == nil || auth.ParsePrincipal(t.Owner).IsAccount() { // a node of Apache Kafka can create a token for any owner
+	// Barnabas does not accept a token whose owner is an account of the directory. Such a token can still be in the metadata,
+	// because a node that runs Apache Kafka can create a token for any owner.
+	if t == nil || auth.ParsePrincipal(t.Owner).IsAccount() {
 		return auth.DelegationTokenLogin{}, false
 	}
 	return auth.DelegationTokenLogin{Owner: auth.ParsePrincipal(t.Owner), ExpiresAt: time.UnixMilli(min(t.ExpiryTimestampMs, t.MaxTimestampMs)),
