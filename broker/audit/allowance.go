@@ -18,7 +18,7 @@ const (
 	eventBytes      = 1 << 10     // a large event costs one extra event per this many bytes of names
 )
 
-// ErrTooMany says that an event was not written because its client has used up its allowance.
+// ErrTooMany means that an event was not written, because its client has exceeded its rate limit.
 var ErrTooMany = errors.New("too many unauthorized requests from this client for the audit log")
 
 // allowanceKey is the key of an allowance. It identifies a client and a kind of event.
@@ -30,13 +30,16 @@ type allowanceKey struct {
 	kind     string // the Kind, and the API or the SASL mechanism; there are only a few values
 }
 
+// eventAllowance is the token bucket of one client for one kind of event. Instead of a number of tokens, it stores the time at
+// which the bucket will be full again. Each event that is written moves that time forward.
 type eventAllowance struct {
 	whole   time.Time // when the allowance will be fully refilled
 	leftOut int64     // number of events that were not written since the last summary
 	last    Event     // the last event that was not written, without its Changes
 }
 
-// isWithinAllowance reports whether an event is within the allowance of its client. Otherwise it counts the event.
+// isWithinAllowance reports whether the client's allowance has room for the event, and if so, charges the event to it. If not, it
+// counts the event as omitted, and schedules a call of Summarize.
 func (l *Log) isWithinAllowance(e *Event) bool {
 	size := len(e.ClientID) + len(e.Resource) + len(e.Grant) + len(e.Reason)
 	for _, group := range e.Groups {
@@ -52,7 +55,7 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 	defer l.mu.Unlock()
 	what := string(e.Kind) + " " + e.API + " " + e.Mechanism
 	if e.OldPassword {
-		what += " old" // many logins with the new password must not hide one with the old
+		what += " old" // a separate allowance, so that many logins with the new password do not hide a login with the old password
 	}
 	a := l.allowanceLocked(allowanceKey{client: client, previous: e.Previous, kind: what}, now)
 	used := max(a.whole.Sub(now), 0) + time.Duration(1+size/eventBytes)*allowanceRefill
@@ -69,8 +72,8 @@ func (l *Log) isWithinAllowance(e *Event) bool {
 	return false
 }
 
-// allowanceLocked finds or creates the allowance of a source. It also periodically deletes allowances that are fully
-// refilled.
+// allowanceLocked finds or creates the allowance for a key. At most once per Options.Every, it also deletes the allowances that
+// are full again and have no omitted events to report.
 func (l *Log) allowanceLocked(s allowanceKey, now time.Time) *eventAllowance {
 	if now.Sub(l.looked) >= l.opts.Every {
 		l.looked = now

@@ -1,14 +1,20 @@
-// Package audit records security events: authentications, denied requests, and changes that administrators or
-// the node itself make. An [Event] goes through a [Log], which writes it to one or more [Sink]s.
+// Package audit records security events: authentications, denied requests, accesses to audited topics, and changes that
+// administrators or the node itself make. A caller passes an [Event] to a [Log], which writes it to one or more [Sink]s, such as
+// a file or a topic.
 //
-// An event is one line of JSON. If a request names very many resources, the event is split into several lines, each with a
-// part of the changes. Repeated denials are written once and then counted, so that a client cannot fill the disk by being
-// denied. Logins, and requests to an API that the client may not use, are rate-limited per client; events over the limit
-// are only counted. Events for actual changes are always written. Events have no field for secrets.
+// An event is one line of JSON, and has no field for secrets. If a request names very many resources, its event is split into
+// several lines, each with a part of the changes.
 //
-// With a key, the lines in a node's file are numbered entries of a chain (chain.go), whose [Head] the node notes in the
-// metadata (chained_file.go). [Verify] checks the files against the key and the head, and [Read] lists their entries.
+// A client needs no permission to cause some events, so two limits keep such events from filling the disk. A denial or a failed
+// login that repeats is written once per interval, with a count of the repetitions. Successful logins, and requests to an API
+// that the client may not use, have a rate limit per client, and events over the limit are only counted. Events for actual
+// changes are always written.
 //
-// Any number of goroutines may use a Log. [Options.FailClosed] decides whether [Log.Record] waits until the event is stored,
-// and whether the caller may continue if storing it fails.
+// If barnabas.audit.key.file is set, later changes to a node's audit file can be detected. The lines then form a chain: each is
+// numbered, is signed with the key, and contains the signature of the line before it (chain.go). The node saves the range of
+// entries that its files must contain, the [Head], in the cluster's metadata (chained_file.go). [Verify] checks the files against
+// the key and the head, and [Read] lists their entries.
+//
+// Any number of goroutines may use a Log. With [Options.FailClosed], [Log.Record] waits until the event is stored, and the caller
+// must not perform the action if that fails.
 package audit

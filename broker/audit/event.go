@@ -29,7 +29,7 @@ const (
 	Allowed   Outcome = "allowed" // an access was authorized; it may still fail, or find no records
 )
 
-// Event is one entry. Empty fields are left out.
+// Event is one entry of the audit log. Empty fields are omitted from its JSON.
 type Event struct {
 	Time    time.Time `json:"time"`
 	Node    int32     `json:"node"`
@@ -46,13 +46,13 @@ type Event struct {
 	Mechanism  string `json:"mechanism,omitempty"`
 
 	// The credential.
-	OldPassword bool     `json:"oldPassword,omitempty"` // of a login: it used the password that a change has kept valid for a time
+	OldPassword bool     `json:"oldPassword,omitempty"` // the login used a previous password, which stays valid for a time after a change
 	Token       string   `json:"token,omitempty"`       // the id of the delegation token; Principal is its owner
-	Requester   string   `json:"requester,omitempty"`   // of a login: the principal that has created the token
-	Serial      string   `json:"serial,omitempty"`      // of the client's certificate
-	Issuer      string   `json:"issuer,omitempty"`      // of the same certificate
-	Groups      []string `json:"groups,omitempty"`      // of a login: those that GroupsFrom names
-	GroupsFrom  string   `json:"groupsFrom,omitempty"`  // see [Event.SetGroups]
+	Requester   string   `json:"requester,omitempty"`   // in a login by a token: the principal that created the token
+	Serial      string   `json:"serial,omitempty"`      // the serial number of the client's certificate
+	Issuer      string   `json:"issuer,omitempty"`      // the issuer of the client's certificate
+	Groups      []string `json:"groups,omitempty"`      // the groups that the client got at its login
+	GroupsFrom  string   `json:"groupsFrom,omitempty"`  // the source of Groups; see [Event.SetGroups]
 
 	// The request.
 	API           string `json:"api,omitempty"`
@@ -74,11 +74,13 @@ type Event struct {
 	// NoPermission is true if the client lacks every permission that a request of this API needs in order to change anything. The
 	// Log rate-limits such events.
 	NoPermission bool `json:"-"`
-	// HasNoEffect is true if the request was only validated, or rejected as a whole. The node's own log leaves it out.
+	// HasNoEffect is true if the request was only validated, or was rejected as a whole. Such an event goes to the sinks, but not
+	// to Options.Logger.
 	HasNoEffect bool `json:"-"`
 }
 
-// SetGroups adds the groups of a login and their source to an event that has its Mechanism.
+// SetGroups sets e.Groups to the groups of a login, and e.GroupsFrom to their source. The caller must have set e.Mechanism,
+// because the source depends on it.
 func (e *Event) SetGroups(who auth.Principal) {
 	e.Groups = who.GroupNames()
 	_, isLinked := who.LinkedAccount()

@@ -16,17 +16,19 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// Sink stores lines. Any number of goroutines may call it.
+// Sink is a destination of audit events, such as a file or a topic. Any number of goroutines may call it.
 type Sink interface {
-	// Write stores one line, which has no line end, and calls done once: before it returns, or later from any goroutine.
-	// It does not keep the line after it returns.
+	// Write stores one line, which is passed without a newline. It calls done exactly once with the result, either before it
+	// returns or later from any goroutine. It must not keep a reference to line after it returns.
 	Write(line []byte, done func(error))
 	Close() error
 }
 
 // Options of a Log. The zero value writes nowhere.
 type Options struct {
-	// DeletesOldest is true if new events push old ones out of a sink. Denials then have an allowance too.
+	// DeletesOldest is true if a sink has a size limit, and deletes old events to make room for new ones. Denials and failed
+	// logins then count against the client's rate limit too (see allowanceEvents), so that they do not quickly displace other
+	// events.
 	DeletesOldest bool
 	Sinks         []Sink
 	// FailClosed makes Record wait until the event is stored, and return an error if that fails. The caller must then not
@@ -57,7 +59,8 @@ type Log struct {
 	summary    *time.Timer                     // calls Summarize; nil while there are no omitted events to report
 }
 
-// maxClientIDBytes is the length at which a client id is cut. One request can cause thousands of events that repeat it.
+// maxClientIDBytes is the length to which a client id is truncated, because one request can cause thousands of events that each
+// repeat the id.
 const maxClientIDBytes = 256
 
 // mostLines is how many different denials of one client are tracked; see LogLimiter.Most.
@@ -75,7 +78,8 @@ func New(opts Options) *Log {
 		allowances:  map[allowanceKey]*eventAllowance{}, places: limit.FairShare[auth.Principal]{Max: mostLines}}
 }
 
-// Enabled reports whether there is a sink. Administrative events are recorded without one too, for Options.Logger.
+// Enabled reports whether the Log has a sink. Callers record administrative events even if it has none, because those events also
+// go to Options.Logger.
 func (l *Log) Enabled() bool { return l != nil && len(l.opts.Sinks) > 0 }
 
 // FailClosed reports whether an action must not be done if it cannot be recorded.
@@ -124,18 +128,23 @@ func (l *Log) writeRateLimited(e Event, stored func(error)) {
 	e.ClientID = e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
 	if (e.NoPermission || (e.Kind == Authentication && e.Outcome == Succeeded)) && !l.isWithinAllowance(&e) {
 		switch {
+		// With FailClosed, an administrative request is recorded before it is executed. This client lacks the permission now, but
+		// could gain it before the request is executed, and its change would then have no such record. So we return an error,
+		// which stops the request.
 		case e.Outcome == Begun:
-			stored(ErrTooMany) // stop the request: if the client gained a permission now, its change would go unrecorded
+			stored(ErrTooMany)
 		case l.broken.Load():
-			stored(errors.New("the last event could not be written")) // the summary of this event would probably be lost too
+			// This event is only counted, for a later summary. But the last write has failed, so the summary will probably be
+			// lost too, and we must not report the event as stored.
+			stored(errors.New("the last event could not be written"))
 		default:
 			stored(nil)
 		}
 		return
 	}
 	if e.Kind == Authorization || (e.Kind == Authentication && e.Outcome == Failed) {
-		// The reason of a failed authentication contains the user name that was tried. Passing it as the variant gets
-		// attempts with different user names written too.
+		// The reason of a failed authentication contains the user name that was tried. We pass the reason as the variant, so that
+		// an attempt with another user name is written too, instead of being counted as a repetition.
 		subject := e.Peer + " " + e.Token + " " + e.Serial + " " + e.Resource
 		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer),
 			fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), subject, e.Reason, e.Time)
@@ -148,7 +157,7 @@ func (l *Log) writeRateLimited(e Event, stored func(error)) {
 			*text = (*text)[:min(len(*text), eventBytes)]
 		}
 		if len(e.Grant) > 2*eventBytes {
-			e.Grant = "" // a part of a command would do something else
+			e.Grant = "" // drop the command, because a truncated command would do something else
 		}
 		if l.opts.DeletesOldest && !l.isWithinAllowance(&e) {
 			stored(nil)
@@ -186,7 +195,7 @@ func (l *Log) writeToSinks(e *Event, stored func(error)) {
 	}
 }
 
-// countResult counts an event, and logs an error.
+// countResult counts an event as written or as lost. It logs a failed write, at most once per Options.Every.
 func (l *Log) countResult(e *Event, err error) {
 	l.broken.Store(err != nil)
 	if err == nil {
@@ -203,8 +212,8 @@ func (l *Log) countResult(e *Event, err error) {
 // max.message.bytes, and all changes must be recorded, however many they are.
 const lineMaxBytes = 256 << 10
 
-// entryMaxBytes is the length above which even a single change is split, so that readers can bound their lines. Its names
-// and messages are then cut to lineMaxBytes.
+// entryMaxBytes is the length above which even an event with a single change is split, so that a reader of the log can limit the
+// length of a line. The names and messages of such an event are truncated to lineMaxBytes.
 const entryMaxBytes = 16 << 20
 
 // appendEventLines appends the event as one line, or as several lines with a part of its changes each.
