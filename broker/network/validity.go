@@ -8,13 +8,14 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// watchedCredentials are the credentials of one connection that are checked again every second.
+// watchedCredentials holds the checks of one connection's credentials. A certificate can be revoked, or a password changed, while
+// the connection is open, so closeInvalid runs these checks every second.
 type watchedCredentials struct {
 	certificate, password auth.Validity // guarded by Conn.mu; each may be nil
-	failedBefore          bool          // used by closeInvalid alone
+	failedBefore          bool          // the previous check failed; only closeInvalid uses this field
 }
 
-// watchCredential sets a field of c.credentials.
+// watchCredential stores the check v in field, which must point to a field of c.credentials.
 func (c *Conn) watchCredential(field *auth.Validity, v auth.Validity) {
 	c.mu.Lock()
 	*field = v
@@ -24,8 +25,10 @@ func (c *Conn) watchCredential(field *auth.Validity, v auth.Validity) {
 	}
 }
 
-// closeInvalid closes the connections whose certificate or password is no longer in force. It does so at the second check
-// that fails, so that a client that changes its own password still gets the response.
+// closeInvalid closes the connections whose certificate or password is no longer valid. sweepLoop calls it every second.
+//
+// A connection is closed only when its check fails twice in a row. A client that changes its own password makes its own
+// connection invalid, and the extra second lets it still receive the response to that request.
 func (s *Server) closeInvalid() {
 	if !s.watchesCredentials.Load() {
 		return
@@ -37,6 +40,7 @@ func (s *Server) closeInvalid() {
 		c.mu.Lock()
 		w := c.credentials
 		c.mu.Unlock()
+		// The checks run on a copy, without any lock of the server or the connection. w.failedBefore keeps the previous result.
 		err := cmp.Or(w.certificate.Err(), w.password.Err())
 		c.credentials.failedBefore = err != nil
 		if err == nil || !w.failedBefore {
