@@ -13,9 +13,10 @@ type Acknowledgement struct {
 	Offset      int64 // one past the last record
 	Replicated  bool  // the records must be on every in-sync replica, that is, below the high watermark
 	Synced      bool  // the records must be synced to this broker's disk, even if the topic's settings do not require it
-	// IsForLeaderAck is true for acks=1. Such a writer waits for replication only as long as a hand-over or a missing lease requires it.
+	// IsForLeaderAck is true for acks=1. Such a writer waits for replication only during a hand-over or while the broker has no
+	// lease. It can be released before the records are replicated; see releaseLeaderAcks.
 	IsForLeaderAck bool
-	// MinDurability is used instead of the topic's barnabas.durable if it is higher. It affects only the leader.
+	// MinDurability overrides the topic's barnabas.durable if it is stricter. It affects only the leader's sync.
 	MinDurability log.Durability
 	// GaveUp is optional. A writer that stops waiting sets it and then calls NoteGaveUp. After that, the writer's done
 	// callback may never be called.
@@ -43,7 +44,7 @@ func (p *Partition) When(a Acknowledgement, done func(error)) {
 	})
 }
 
-// NoteGaveUp is called after a writer has set GaveUp of its Acknowledgement.
+// NoteGaveUp must be called after a writer has set GaveUp in its Acknowledgement, so that the partition can forget the writer.
 func (p *Partition) NoteGaveUp() { p.committed.noteGaveUp() }
 
 // WaitingWriters returns how many writers wait for the high watermark.
@@ -73,12 +74,15 @@ func (p *Partition) LeadsIn(leaderEpoch int32) bool {
 	return role.Leader == p.brokerID && role.LeaderEpoch == leaderEpoch
 }
 
+// whenReplicated calls done when the high watermark reaches a.Offset, or with an error if the leadership ends first.
 func (p *Partition) whenReplicated(a Acknowledgement, done func(error)) {
 	if !p.committed.add(&a, done) {
 		done(protocol.ErrNotLeaderOrFollower)
 		return
 	}
-	if a.IsForLeaderAck && !p.LeadsIn(a.LeaderEpoch) { // the next epoch has begun since the append
+	// If the next leader epoch has begun since the append, beginEpoch may have released the writers with acks=1 before this
+	// writer was added. Release them again.
+	if a.IsForLeaderAck && !p.LeadsIn(a.LeaderEpoch) {
 		p.releaseLeaderAcks()
 	}
 	// The high watermark may have reached the offset before the writer was added. Load the log again, because it may have

@@ -8,27 +8,28 @@ import (
 // Limits of a [catchUpPacer].
 const (
 	smallestStep = 256 << 10            // bytes
-	shortestGoal = 2 * time.Millisecond // for the duration of a step
-	longestRest  = time.Second / 4      // a step that took longer than this was stalled rather than busy
-	paceWindow   = time.Second          // over which the gain on the leader is measured
+	shortestGoal = 2 * time.Millisecond // the lowest target for the duration of a step
+	longestRest  = time.Second / 4      // the most rest that one step earns; a very long step was stalled rather than busy
+	paceWindow   = time.Second          // the period over which copying is compared with the producers' writes
 )
 
 // catchUpPacer spreads the work of a catch-up fetcher, so that clients of both brokers hardly notice it. It does no I/O.
 //
-// A step is one fetch and the appends of its records. A response of 10 MiB occupies a CPU and the network for many
-// milliseconds, and the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each for
-// half of the time that it worked. The fastest step so far stands for the round-trip time, which is not work. Steps grow
-// until they take several round trips, so that a distant leader is not copied slowly.
+// A step is one fetch and the appends of its records. A response of 10 MiB occupies a CPU and the network for many milliseconds,
+// and the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each step for half of the
+// time that it worked. Waiting for the network is not work, so the duration of the fastest step so far is subtracted as an
+// estimate of the round-trip time. Steps grow until they take several round trips, because a distant leader would otherwise be
+// copied slowly.
 //
 // Producers may write so fast that a paced replica would never catch up. While they write more than a third of what the
 // fetcher copies, it runs at full speed.
 type catchUpPacer struct {
 	step    int64         // bytes to ask for; 0 means smallestStep
-	fastest time.Duration // of all steps
+	fastest time.Duration // duration of the fastest step so far
 	restDue time.Duration // rest that is due; negative after a timer that fired late
 
-	began           time.Time // of the window
-	copied, written int64     // offsets in this window: copied here, and committed at the leader
+	began           time.Time // start of the current paceWindow
+	copied, written int64     // offsets that this fetcher has copied, and that the leader has committed, in this window
 	isOutpaced      bool      // in the last window, producers were too fast
 }
 
@@ -38,8 +39,8 @@ func (p *catchUpPacer) maxBytes(limit int32) int32 {
 	return int32(p.step)
 }
 
-// addProgress adds the offsets that a response has brought for a partition, and those by which the leader's high watermark has
-// grown since the response before.
+// addProgress counts the progress of one partition in one response. copied is the number of offsets that the response has
+// brought. written is the number of offsets by which the leader's high watermark has grown since the previous response.
 func (p *catchUpPacer) addProgress(copied, written int64, now time.Time) {
 	p.copied, p.written = p.copied+copied, p.written+written
 	if now.Sub(p.began) >= paceWindow {
@@ -48,10 +49,11 @@ func (p *catchUpPacer) addProgress(copied, written int64, now time.Time) {
 	}
 }
 
-// noteStep notes a step, and returns how long to rest now. The caller reports the real length of that rest to rested.
+// noteStep adjusts the step size after a step, and returns how long to rest now. The caller passes the actual length of that rest
+// to noteRest.
 func (p *catchUpPacer) noteStep(bytes int64, took time.Duration) (rest time.Duration) {
 	if bytes == 0 {
-		return 0 // the fetch waited for records
+		return 0 // the fetch only waited for records, which is not work
 	}
 	if p.fastest == 0 || took < p.fastest {
 		p.fastest = took
@@ -73,8 +75,9 @@ func (p *catchUpPacer) noteRest(took time.Duration) {
 	p.restDue = max(p.restDue-took, -time.Millisecond)
 }
 
-// isPaced reports whether the fetcher's next step follows its pace. It does not while the fetcher copies a partition that
-// rejects producers with acks=all for lack of in-sync replicas.
+// isPaced reports whether the pacer limits the fetcher's next step. A catch-up fetcher runs at full speed if producers outpace
+// it, or if it has recently copied a partition whose ISR is below min.insync.replicas. Such a partition rejects producers with
+// acks=all until a replica has caught up.
 func (f *fetcher) isPaced(now time.Time) bool {
 	gently := f.manager.opts.CatchUpGently
 	return f.source.CatchUp && !f.pace.isOutpaced && !now.Before(f.urgentUntil) && gently != nil && gently()
@@ -98,7 +101,8 @@ func (f *fetcher) noteCatchUpProgress(p *followedPartition, bytes, copied, writt
 	if role := p.Role(); len(role.ISR) < role.MinISR {
 		f.urgentUntil = now.Add(paceWindow)
 	}
-	// The operating system would collect gigabytes and then write them at once, which stalls everything on that disk.
+	// Start writing the records to the disk now. Otherwise the operating system would collect gigabytes and then write them at
+	// once, which stalls everything on that disk.
 	if l, err := p.Log(); err == nil && f.paced {
 		l.StartWriteback(bytes)
 	}

@@ -46,7 +46,7 @@ type Command struct {
 
 	// TopicDeleted, for StopAndDelete, says that the whole topic is deleted.
 	TopicDeleted bool
-	// KeepsFiles, with TopicDeleted, says that the topic can come back.
+	// KeepsFiles, with TopicDeleted, says that the topic can be undeleted, so the files of its logs must be kept.
 	KeepsFiles bool
 }
 
@@ -88,7 +88,8 @@ func CommandsFor(asked []metadata.ReplicaCommand, brokerID int32) []Command {
 	return commands
 }
 
-// isOfSameTopic reports whether two commands can be applied together. A topic can be deleted and undeleted in one change.
+// isOfSameTopic reports whether applyToTopic can apply two commands together. Name and id are not enough: one metadata change can
+// delete a topic and undelete it again, and the deletion must be finished first.
 func (c *Command) isOfSameTopic(other *Command) bool {
 	return c.Topic == other.Topic && c.TopicID == other.TopicID && c.KeepsFiles == other.KeepsFiles
 }

@@ -8,9 +8,9 @@ import (
 
 // commitList holds the writers that wait, in one leadership, for the high watermark to reach an offset.
 type commitList struct {
-	count       atomic.Int32
+	count       atomic.Int32 // len(waiting), for readers that do not hold mu
 	mu          sync.Mutex
-	first, last int32 // the leader epochs of the leadership
+	first, last int32 // the first and the last leader epoch of the leadership
 	waiting     []commitWaiter
 	gaveUp      int // writers that have timed out since the list was last purged
 }
@@ -22,7 +22,7 @@ type commitWaiter struct {
 	done           func(error)
 }
 
-// beginEpoch starts a new leader epoch and returns the writers that were still waiting in the previous one.
+// beginEpoch starts a new leadership, and returns the writers that were still waiting in the previous leadership.
 func (c *commitList) beginEpoch(leaderEpoch int32) []commitWaiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +85,8 @@ func (c *commitList) completeUpTo(leaderEpoch int32, highWatermark int64) {
 	}
 }
 
-// take removes the writers that are done. It calls isDone with mu held.
+// take removes and returns the writers for which isDone returns true. It calls isDone with mu held. It removes nothing if
+// leaderEpoch does not belong to the current leadership.
 func (c *commitList) take(leaderEpoch int32, isDone func(commitWaiter) bool) (taken []commitWaiter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,11 +14,17 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// A replica removes an expired tombstone or transaction marker only when all assigned replicas have compacted their logs beyond
-// it. Its cleaner asks them when it meets such a record, on leaders and followers alike. recopy.go handles a follower that this
-// rule has not protected. docs/decisions/0011-compaction-and-replicas.md has the reasons.
+// Each replica compacts its own log. If one replica removed a tombstone or a transaction marker that another replica has not
+// applied yet, the other replica could keep the deleted or aborted records for good. So a replica removes an expired tombstone or
+// marker only when all assigned replicas have compacted their logs beyond it. The cleaner asks the other replicas when it meets
+// such a record, on leaders and followers alike.
+//
+// This rule cannot protect every follower, for example a follower of Apache Kafka; recopy.go handles those cases. See also
+// docs/decisions/0011-compaction-and-replicas.md.
 
-// DescribeCompaction responds to the request of another broker, with one entry for each partition in it.
+// DescribeCompaction tells another broker how far the replicas here are compacted, with one entry for each partition in the
+// request. The entry is zero if the replica is not hosted here or is offline. The request also makes each log due for compaction
+// up to the wanted offset.
 func (m *Manager) DescribeCompaction(r metadata.CompactionRequest) []metadata.ReplicaCompaction {
 	states := make([]metadata.ReplicaCompaction, len(r.Partitions))
 	for i, asked := range r.Partitions {
@@ -47,10 +53,11 @@ func (m *Manager) DescribeCompaction(r metadata.CompactionRequest) []metadata.Re
 type limitQuery struct {
 	partition *Partition
 	wanted    int64
-	limit     *log.RemovalLimit // the lowest so far
+	limit     *log.RemovalLimit // the lowest limit found so far; shared by the queries for one partition
 }
 
-// removalLimits is the function for [log.Manager.LimitRemovals]. The queries share one connection to each broker.
+// removalLimits returns, for each query, the offset below which the cleaner may remove expired tombstones and markers. It is the
+// callback of [log.Manager.LimitRemovals]. All queries for one broker share one connection.
 func (m *Manager) removalLimits(ctx context.Context, queries []log.RemovalQuery) []log.RemovalLimit {
 	limits := make([]log.RemovalLimit, len(queries))
 	byBroker := map[int32][]limitQuery{}
@@ -72,7 +79,8 @@ func (m *Manager) removalLimits(ctx context.Context, queries []log.RemovalQuery)
 	return limits
 }
 
-// localLimit returns the limit of a partition as far as this broker knows it, and the brokers that may lower it. p may be nil.
+// localLimit returns the removal limit that this broker's own replica allows, and the other brokers that must be asked, because
+// they may lower it. The limit is 0 if one of those brokers is offline or unreachable. p may be nil.
 func (m *Manager) localLimit(p *Partition) (limit log.RemovalLimit, others []int32) {
 	limit.Replica = m.opts.BrokerID
 	if p == nil {
@@ -89,7 +97,8 @@ func (m *Manager) localLimit(p *Partition) (limit log.RemovalLimit, others []int
 			return log.RemovalLimit{Replica: id}, nil
 		}
 	}
-	// This replica counts too. Otherwise one pass could remove a value and its tombstone while a new replica is between them.
+	// This replica must have compacted beyond the tombstone too. Otherwise one pass of the cleaner could remove both a value and
+	// its tombstone, after a new replica has copied the value but before it has copied the tombstone.
 	limit.Offset = min(l.CompactionBounds().CleanBelow, l.HighWatermark())
 	return limit, others
 }
@@ -97,8 +106,8 @@ func (m *Manager) localLimit(p *Partition) (limit log.RemovalLimit, others []int
 // compactionTimeout is how long a cleaner waits for another broker.
 const compactionTimeout = 5 * time.Second
 
-// compactedOffsetsOf returns for each query the offset below which the replica on another broker needs no tombstones and markers.
-// It is 0 if that broker does not respond.
+// compactedOffsetsOf returns, for each query, the offset below which the replica on another broker no longer needs tombstones and
+// markers. The offset is 0 if that broker does not respond.
 func (m *Manager) compactedOffsetsOf(ctx context.Context, broker int32, queries []limitQuery) []int64 {
 	offsets := make([]int64, len(queries))
 	if m.opts.Connect == nil {
@@ -111,7 +120,8 @@ func (m *Manager) compactedOffsetsOf(ctx context.Context, broker int32, queries 
 	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		// Apache Kafka does not say how far it has compacted. In the ISR it has the records at least.
+		// Apache Kafka does not report how far it has compacted. If its replica is in the ISR, it has at least received the
+		// tombstones and markers, so it sets no limit.
 		for i, q := range queries {
 			if q.partition.isInSync(broker) {
 				offsets[i] = math.MaxInt64
@@ -125,7 +135,8 @@ func (m *Manager) compactedOffsetsOf(ctx context.Context, broker int32, queries 
 	return offsets
 }
 
-// askReplicas sends queries to a broker. With an error it returns the responses to the first of them.
+// askReplicas sends queries to a broker, in several requests if needed. If a request fails, it returns the error together with
+// the results of the earlier requests.
 func (m *Manager) askReplicas(ctx context.Context, broker int32, queries []limitQuery) (states []metadata.ReplicaCompaction, _ error) {
 	connecting, cancel := context.WithTimeout(ctx, compactionTimeout)
 	defer cancel()
@@ -173,8 +184,9 @@ func (p *Partition) isInSync(broker int32) bool {
 	return slices.Contains(role.ISR, broker)
 }
 
-// unreachableBrokers has the brokers that cleaners do not ask for a while. The pause is ten times as long as the failed request,
-// so a broker that hangs takes little of their time, however many partitions it has.
+// unreachableBrokers holds the brokers that cleaners do not ask for a while, because a request to them has failed. The pause is
+// ten times as long as the failed request took. So a broker that hangs costs the cleaners little time, however many partitions it
+// has.
 type unreachableBrokers struct {
 	mu    sync.Mutex // a leaf lock
 	until map[int32]time.Time

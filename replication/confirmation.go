@@ -14,32 +14,42 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// This file decides whether a broker may still speak as a leader; see docs/decisions/0018-confirmed-leadership.md. It does no I/O.
+// A leader that was paused or cut off does not know that the controller has elected a successor. If it gave a client its old end
+// offset, the client would miss committed records. So the leader first proves that it still leads. This file has the logic of
+// that proof, without I/O. See also docs/decisions/0018-confirmed-leadership.md.
 //
-// A leadership is confirmed if all its witnesses, or the metadata store, know no later leader epoch.
-//
-// Invariant: only a response to a request that was made after the moment of a Confirmation counts for it.
+// Invariant: a response counts for a Confirmation only if its request was built after the moment of that Confirmation. An earlier
+// response could predate the election of a successor.
 
-// StoreWitness stands for the metadata store where the id of a witness is expected.
+// StoreWitness is the pseudo broker id of the metadata store, which is asked in the same way as a witness.
 const StoreWitness int32 = -1
 
-// ErrUnproven says that a leadership is neither confirmed nor refuted. Its code makes clients ask for the metadata, and try again.
+// ErrUnproven means that a leadership is neither confirmed nor known to have a successor. It wraps LEADER_NOT_AVAILABLE, which
+// makes clients refresh their metadata and retry.
 var ErrUnproven = fmt.Errorf("%w: neither the controller nor the in-sync replicas confirm that this broker leads", protocol.ErrLeaderNotAvailable)
 
-// Confirmation is one attempt to prove that leaderships of this broker had no successor at a moment, such as the arrival of a request.
-// It is safe for concurrent use.
+// Confirmation is one attempt to prove that this broker was still the leader of some partitions at a given moment, such as the
+// arrival of a request. It is safe for concurrent use.
+//
+// A witness of a partition is another replica that the controller could choose as leader in a clean election. A successor takes
+// its role before it commits anything. So if no witness knows a later leader epoch, no successor has committed a record.
+//
+// A proof is either a response from every witness that it knows no later epoch, or a response from the metadata store that the
+// leader epoch is still current. With a proof, the leadership is confirmed. If a witness reports a later epoch, or the store
+// reports another epoch, the leadership is refuted. A partition without witnesses is confirmed at once.
 type Confirmation struct {
 	manager *Manager
-	moment  time.Time
-	began   time.Time
-	claims  []*claim // those that have witnesses
-	byOwner map[*Partition]*claim
-	done    chan struct{} // closed when all claims are decided
+	moment  time.Time             // the time for which the leaderships are to be proven
+	began   time.Time             // when this attempt began
+	claims  []*claim              // the claims that needed a request to witnesses
+	byOwner map[*Partition]*claim // all claims, including those that were confirmed at once
+	done    chan struct{}         // closed when all claims are decided
 
 	undecided int // guarded by confirmations.mu
 }
 
-// claim is one leadership in a Confirmation.
+// claim is the statement that this broker leads one partition in one leader epoch. A claim is decided when it has been confirmed
+// or refuted.
 type claim struct {
 	confirmation *Confirmation
 	partition    *Partition
@@ -47,21 +57,21 @@ type claim struct {
 	isConfirmed  atomic.Bool
 
 	// Guarded by confirmations.mu.
-	missing   int // witnesses that have not confirmed
-	isAtStore bool
+	missing   int  // witnesses that have not confirmed
+	isAtStore bool // askStoreLocked must not queue the claim for the store again
 	isDecided bool
 }
 
-// confirmations has the claims that wait for the next request to each witness.
+// confirmations holds the state that all Confirmations of a Manager share. The maps are keyed by witness.
 type confirmations struct {
-	hasRefuted atomic.Bool // since the last call of TakeRefuted
+	hasRefuted atomic.Bool // a claim has been refuted since the last call of TakeRefuted
 
 	mu      sync.Mutex
-	pending map[int32][]*claim
-	wake    map[int32]chan struct{} // of the goroutine that asks a witness
-	// awaitedSince has the time of the first request to a witness since its last response.
+	pending map[int32][]*claim      // the claims that wait for the next request
+	wake    map[int32]chan struct{} // wakes the goroutine that sends the requests
+	// awaitedSince is the time of the oldest request since the witness last responded. There is no entry if no response is due.
 	awaitedSince map[int32]time.Time
-	roundTrips   map[int32]roundTrip // the last one to each witness
+	roundTrips   map[int32]roundTrip // the last successful request
 }
 
 type roundTrip struct {
@@ -69,11 +79,14 @@ type roundTrip struct {
 	length time.Duration
 }
 
-// witnesses returns the other replicas that the controller could choose in a clean election. Only a leader adds replicas to the ISR. But
-// one that has left an ISR below the minimum may be eligible (KIP-966), and the leader does not learn which are.
+// witnesses returns the other replicas that the controller could choose in a clean election. These are the members of the ISR and
+// of the proposed ISR: only the leader adds replicas to the ISR, so it knows them all. If the ISR is below min.insync.replicas, a
+// replica that has left it may still be an eligible leader replica (KIP-966). The leader does not learn which replicas are
+// eligible, so all followers are witnesses then.
 //
-// If the topic allows unclean elections, the controller can choose any replica. The others are still no witnesses, because the operator
-// has put availability first. Otherwise a broker that is down together with the controller would stop the last in-sync replica.
+// If the topic allows unclean elections, the controller can choose any replica. That adds no witnesses, because the operator has
+// put availability first. Otherwise a broker that is down together with the controller would stop the last in-sync replica from
+// serving clients.
 func (l *leader) witnesses(hasEligibleReplicas bool) (brokers []int32) {
 	mayAllBeEligible := hasEligibleReplicas && len(l.isr) < l.minInSync
 	for i := range l.followers {
@@ -99,17 +112,21 @@ func (p *Partition) witnesses() (brokers []int32, leaderEpoch int32, leads bool)
 	return p.leader.witnesses(hasEligibleReplicas), p.Role().LeaderEpoch, true
 }
 
-// BeginConfirmation begins to confirm those of the partitions that this broker leads. Entries may be nil, or repeated.
+// BeginConfirmation starts a confirmation for the present moment, and does not wait for it. It skips nil entries, duplicates, and
+// partitions that this broker does not lead or whose role is outdated.
 func (m *Manager) BeginConfirmation(partitions ...*Partition) *Confirmation {
 	return m.BeginConfirmationFor(m.opts.Now(), partitions...)
 }
 
-// BeginConfirmationFor is BeginConfirmation for a moment in the past. A partition that has been confirmed since needs no message.
+// BeginConfirmationFor is like BeginConfirmation, for a moment in the past. A partition needs no request if a confirmation that
+// began after that moment has already confirmed it.
 func (m *Manager) BeginConfirmationFor(moment time.Time, partitions ...*Partition) *Confirmation {
 	return m.beginConfirmation(moment, partitions, len(partitions) <= maxUrgentPartitions)
 }
 
-// beginConfirmation takes the nearer proof if isUrgent. Otherwise it spares the store while the witnesses respond.
+// beginConfirmation creates a claim for each partition, and queues the claims for their witnesses. If a witness has been silent
+// for a while, its claims go to the store too. If isUrgent is true, they also go to the store if the store responds faster than
+// the witness. Otherwise the store is spared that load.
 func (m *Manager) beginConfirmation(moment time.Time, partitions []*Partition, isUrgent bool) *Confirmation {
 	c := &Confirmation{manager: m, moment: moment, began: m.opts.Now(), byOwner: map[*Partition]*claim{}, done: make(chan struct{})}
 	asked := map[int32][]*claim{}
@@ -155,10 +172,12 @@ func (m *Manager) beginConfirmation(moment time.Time, partitions []*Partition, i
 	return c
 }
 
-// askForSuccessor asks the other replicas who leads a partition whose role here is outdated; see [Partition.Successor]. Their responses
-// cannot confirm it. It takes no lock of the partition, because its disk may hang.
+// askForSuccessor asks the other replicas which broker leads a partition whose role here is outdated, so that
+// [Partition.Successor] can name that broker. It takes no lock of the partition, because the holder of such a lock may be waiting
+// for a hanging disk.
 func (m *Manager) askForSuccessor(p *Partition, role *Role) {
 	c := &Confirmation{manager: m, began: m.opts.Now(), done: make(chan struct{}), undecided: 1}
+	// This claim must never be confirmed. So no number of responses is enough, and the claim is never passed to the store.
 	k := &claim{confirmation: c, partition: p, leaderEpoch: role.LeaderEpoch, missing: math.MaxInt, isAtStore: true}
 	m.confirmations.mu.Lock()
 	defer m.confirmations.mu.Unlock()
@@ -169,13 +188,16 @@ func (m *Manager) askForSuccessor(p *Partition, role *Role) {
 	}
 }
 
-// isStoreFasterLocked reports whether the store will probably respond before a witness, because that is silent or far.
+// isStoreFasterLocked reports whether the store should be asked at once, because it will probably respond before the witness.
+// That is so if the witness has been silent for slowWitness. For an urgent confirmation, it is also so if the last round trip to
+// the witness took longer than the store needs.
 func (m *Manager) isStoreFasterLocked(witness int32, now time.Time, isUrgent bool) bool {
 	if since, ok := m.confirmations.awaitedSince[witness]; ok && now.Sub(since) >= slowWitness {
 		return true
 	}
 	toStore := storeReadPause
-	if last := m.confirmations.roundTrips[StoreWitness]; now.Sub(last.sent) < roundTripLifetime { // else it is measured again
+	// An old measurement of the store is ignored. The store then looks fast, so it gets a request and is measured again.
+	if last := m.confirmations.roundTrips[StoreWitness]; now.Sub(last.sent) < roundTripLifetime {
 		toStore += last.length
 	}
 	return isUrgent && m.confirmations.roundTrips[witness].length > toStore && m.opts.IsStoreExact()
@@ -184,8 +206,9 @@ func (m *Manager) isStoreFasterLocked(witness int32, now time.Time, isUrgent boo
 // IsDone reports whether each leadership has been confirmed or refuted.
 func (c *Confirmation) IsDone() bool { return isSignaled(c.done) }
 
-// Check returns nil if what this broker has read as the leader in leaderEpoch, after the moment, was current at that moment. The
-// error is NOT_LEADER_OR_FOLLOWER if there is a sign of another leader, and else [ErrUnproven]. p may be nil.
+// Check returns nil if the caller may give a client what it has read from p as the leader in leaderEpoch. The caller must have
+// read that data after the confirmation's moment; nil then means that the data is no older than that moment. Otherwise Check
+// returns NOT_LEADER_OR_FOLLOWER if there is a sign of another leader, and [ErrUnproven] if there is none. p may be nil.
 func (c *Confirmation) Check(p *Partition, leaderEpoch int32) error {
 	k := c.byOwner[p]
 	if k == nil {
@@ -193,7 +216,9 @@ func (c *Confirmation) Check(p *Partition, leaderEpoch int32) error {
 	}
 	isConfirmed := k.isConfirmed.Load()
 	switch {
-	case isConfirmed && k.leaderEpoch <= leaderEpoch+1: // no other broker has led between two successive epochs
+	// The caller may have read in the epoch just before the confirmed epoch. This broker has led in both, and no other broker can
+	// have led between two consecutive epochs.
+	case isConfirmed && k.leaderEpoch <= leaderEpoch+1:
 		return nil
 	case isConfirmed, p.hasSuccessor():
 		return protocol.ErrNotLeaderOrFollower
@@ -201,7 +226,8 @@ func (c *Confirmation) Check(p *Partition, leaderEpoch int32) error {
 	return ErrUnproven
 }
 
-// IsSettled reports whether no leadership is unproven, so that a further attempt would change nothing.
+// IsSettled reports whether each leadership is either confirmed or known to have a successor, so that a further attempt would
+// change nothing.
 func (c *Confirmation) IsSettled() bool {
 	return c.IsDone() && !c.hasUnproven()
 }
@@ -210,8 +236,8 @@ func (c *Confirmation) hasUnproven() bool {
 	return slices.ContainsFunc(c.claims, func(k *claim) bool { return !k.isConfirmed.Load() && !k.partition.hasSuccessor() })
 }
 
-// CheckEnd returns nil if the high watermark of p from now on includes all that was committed before the moment. Its errors are
-// retriable. p may be nil.
+// CheckEnd returns nil if the caller may give a client the end offset of p. A high watermark that the caller reads after this
+// call then includes all records that were committed before the confirmation's moment. The errors are retriable. p may be nil.
 func (c *Confirmation) CheckEnd(p *Partition) error {
 	if p == nil || p.Role().Leader != p.brokerID {
 		return protocol.ErrNotLeaderOrFollower
@@ -225,7 +251,7 @@ func (c *Confirmation) CheckEnd(p *Partition) error {
 	return nil
 }
 
-// AskStore passes the undecided leaderships to the metadata store, because a witness is slow.
+// AskStore queues the undecided claims for the metadata store. It is called when the witnesses are slow to respond.
 func (c *Confirmation) AskStore() {
 	c.manager.confirmations.mu.Lock()
 	defer c.manager.confirmations.mu.Unlock()
@@ -248,13 +274,16 @@ func (m *Manager) enqueueClaimsLocked(witness int32, claims ...*claim) {
 	}
 }
 
-// noteEpochLocked counts the leader epoch that a witness has reported, which is metadata.NoLeaderEpoch if it has reported none.
+// noteEpochLocked applies the leader epoch that a witness or the store has reported for the claim's partition. leaderEpoch is
+// metadata.NoLeaderEpoch if the witness does not host the partition.
 func (k *claim) noteEpochLocked(witness, leaderEpoch int32) {
 	switch {
 	case k.isDecided:
 	case witness == StoreWitness:
 		k.decideLocked(leaderEpoch == k.leaderEpoch)
-	case leaderEpoch == metadata.NoLeaderEpoch: // its replica is new, or it has led and has been removed since
+	case leaderEpoch == metadata.NoLeaderEpoch:
+		// The witness has no replica. It may not have created the replica yet, or it may have led the partition and have been
+		// removed since. Only the store can tell.
 		k.askStoreLocked()
 	case leaderEpoch > k.leaderEpoch:
 		k.decideLocked(false)
@@ -276,6 +305,8 @@ func (k *claim) decideLocked(isConfirmed bool) {
 	}
 }
 
+// recordOutcome stores the result in the claim. It also stores it as the partition's last outcome, unless a confirmation that
+// began later has already been decided.
 func (k *claim) recordOutcome(isConfirmed bool) {
 	k.isConfirmed.Store(isConfirmed)
 	p, began := k.partition, k.confirmation.began
@@ -298,7 +329,7 @@ type WitnessRequest struct {
 	manager *Manager
 	witness int32
 	sent    time.Time
-	claims  [][]*claim // for each of Leaderships
+	claims  [][]*claim // for each element of Leaderships, the claims that wait for it
 }
 
 // AwaitedWitnesses returns the witnesses for which NextWitnessRequest may have a request, in ascending order.
@@ -308,8 +339,8 @@ func (m *Manager) AwaitedWitnesses() []int32 {
 	return slices.Sorted(maps.Keys(m.confirmations.pending))
 }
 
-// NextWitnessRequest returns the request that all waiting confirmations share, or nil. The caller sends it, and then calls
-// [WitnessRequest.HandleResponse].
+// NextWitnessRequest returns one request for all undecided claims that are queued for a witness, or nil if there are none. The
+// caller sends it, and then calls [WitnessRequest.HandleResponse].
 func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 	m.confirmations.mu.Lock()
 	defer m.confirmations.mu.Unlock()
@@ -338,7 +369,9 @@ func (m *Manager) NextWitnessRequest(witness int32) *WitnessRequest {
 	return r
 }
 
-// HandleResponse takes the leader epoch that the witness has for each of Leaderships, or the error of the request.
+// HandleResponse processes the leader epochs that the witness has reported, one for each element of Leaderships, or the error of
+// the request. If a witness has failed, its claims go to the store. If the store has failed, recent claims are queued for it
+// again.
 func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 	r.manager.confirmations.mu.Lock()
 	defer r.manager.confirmations.mu.Unlock()
@@ -354,14 +387,15 @@ func (r *WitnessRequest) HandleResponse(leaderEpochs []int32, err error) {
 				k.noteEpochLocked(r.witness, leaderEpochs[i])
 			case r.witness != StoreWitness:
 				k.askStoreLocked()
-			case now.Sub(k.confirmation.began) < attemptTimeout: // the next controller may respond
+			case now.Sub(k.confirmation.began) < attemptTimeout: // a newly elected controller may respond
 				r.manager.enqueueClaimsLocked(StoreWitness, k)
 			}
 		}
 	}
 }
 
-// noteLeaders takes the leader that a witness has for each of Leaderships. It comes before HandleResponse.
+// noteLeaders remembers the later leaders that a witness has reported, for [Partition.Successor]. leaders has one entry for each
+// element of Leaderships. It must be called before HandleResponse, which wakes the requests that look for the successor.
 func (r *WitnessRequest) noteLeaders(leaders []protocol.LeaderIDAndEpoch) {
 	for i, leader := range leaders {
 		p := r.claims[i][0].partition
@@ -372,8 +406,8 @@ func (r *WitnessRequest) noteLeaders(leaders []protocol.LeaderIDAndEpoch) {
 	}
 }
 
-// WitnessedEpoch returns the leader epoch of this broker's replica of a partition, or metadata.NoLeaderEpoch. It takes no lock, so a
-// broker with a hanging disk is a witness too.
+// WitnessedEpoch returns the leader epoch that this broker reports as a witness: the epoch of its replica of the partition, or
+// metadata.NoLeaderEpoch if it has no replica. It takes no lock, so a broker with a hanging disk can still respond.
 func (m *Manager) WitnessedEpoch(l metadata.Leadership) int32 {
 	return m.witnessedLeader(l).LeaderEpoch
 }

@@ -8,14 +8,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Fetch and acks=1 cannot wait for a Confirmation. They rely on the broker's lease, and on the outcome of the last one.
+// A Confirmation costs a round trip, which is too slow for each Fetch and for each Produce with acks=1. These requests rely on
+// the broker's lease (see [Manager.HasLease]), and on the outcome of the partition's last confirmation.
 
-// claimOutcome is how a confirmation has ended for a partition.
+// claimOutcome is the result of a confirmation for one partition.
 type claimOutcome struct {
 	leaderEpoch  int32
-	began        time.Time
+	began        time.Time // when that confirmation began
 	isConfirmed  bool
-	refutedSince time.Time // when the first of the refutations in a row has arrived; zero if isConfirmed
+	refutedSince time.Time // when the first of the consecutive refutations arrived; zero if isConfirmed
 }
 
 // outcomeOf returns the last outcome for a leader epoch, or the zero value.
@@ -26,10 +27,14 @@ func (p *Partition) outcomeOf(leaderEpoch int32) claimOutcome {
 	return claimOutcome{}
 }
 
-// HasLease reports whether the cluster has recently counted this broker as alive.
+// HasLease reports whether this broker has a lease, which means that the cluster has recently counted it as alive. A lease begins
+// when the broker sends a heartbeat that the controller accepts, and ends before the controller would fence the broker for
+// silence. On ZooKeeper, the lease is the session.
+//
+// A lease is weaker than a proof (see [Confirmation]), because the controller can also replace a leader that is alive.
 func (m *Manager) HasLease() bool { return m.opts.HasLease() }
 
-// HasLease reports whether the broker has a lease, and has not learned of a later leader epoch.
+// HasLease reports whether the broker has a lease, and the last confirmation has not refuted its leadership in leaderEpoch.
 func (p *Partition) HasLease(leaderEpoch int32) bool {
 	return p.outcomeOf(leaderEpoch).refutedSince.IsZero() && p.manager.HasLease()
 }
@@ -48,8 +53,9 @@ func (p *Partition) Successor(leaderEpoch int32) *protocol.LeaderIDAndEpoch {
 	return reported
 }
 
-// hasSuccessor reports whether there is a reason to believe in another leader. A later epoch alone is none at first: the
-// controller also begins epochs in which the leader stays.
+// hasSuccessor reports whether there is a sign that another broker leads the partition. A refutation alone is no such sign at
+// first. The controller also begins epochs in which the leader stays the same, and a witness may learn of such an epoch before
+// this broker does. So a refutation counts only if no new role has arrived within metadataDelay.
 func (p *Partition) hasSuccessor() bool {
 	role, opts := p.Role(), &p.manager.opts
 	if role.Leader != p.brokerID || p.Successor(role.LeaderEpoch) != nil || p.isOutdated() || opts.IsFenced() {
@@ -59,8 +65,8 @@ func (p *Partition) hasSuccessor() bool {
 	return !since.IsZero() && opts.Now().Sub(since) >= metadataDelay
 }
 
-// CheckRecentProof returns nil if a leader has its lease or a recent confirmation, and for a follower. The errors are those of
-// [Confirmation.Check].
+// CheckRecentProof returns nil if a leader has a lease or a recent confirmation. It also returns nil for a follower, and for the
+// only replica of a partition. It returns the same errors as [Confirmation.Check].
 func (p *Partition) CheckRecentProof(role *Role) error {
 	switch {
 	case role.Leader != p.brokerID, len(role.Replicas) == 1, p.HasLease(role.LeaderEpoch), p.isRecentlyConfirmed(role.LeaderEpoch):
@@ -71,8 +77,9 @@ func (p *Partition) CheckRecentProof(role *Role) error {
 	return ErrUnproven
 }
 
-// CheckFetchedEnd returns nil if a Fetch response may say that the partition has no further records. role and highWatermark are
-// those of the read. A follower always may: its consumers accept that it is behind. The errors are those of [Confirmation.CheckEnd].
+// CheckFetchedEnd returns nil if a Fetch response may tell a consumer that the partition has no further records. role and
+// highWatermark are the values with which the caller has read the partition. A follower may always do so, because its consumers
+// accept that it can be behind. CheckFetchedEnd returns the same errors as [Confirmation.CheckEnd].
 func (p *Partition) CheckFetchedEnd(role *Role, highWatermark int64) error {
 	if !p.hasConsumers.Load() {
 		p.hasConsumers.Store(true)
@@ -86,8 +93,12 @@ func (p *Partition) CheckFetchedEnd(role *Role, highWatermark int64) error {
 	return nil
 }
 
-// MayAcknowledgeAlone reports whether records that were appended in leaderEpoch with acks=1 need not wait for replication. A
-// confirmation does not replace the lease, because the broker may be fenced next. The exception is an ISR that commits nothing.
+// MayAcknowledgeAlone reports whether records that were appended in leaderEpoch with acks=1 may be acknowledged before they are
+// replicated. If the partition has other replicas, that requires a lease. A recent confirmation is not enough, because a broker
+// without a lease can be fenced in the next moment, and the records could be lost.
+//
+// The exception is an ISR below min.insync.replicas. It commits nothing, so the writer would wait in vain. A recent confirmation
+// is enough then.
 func (p *Partition) MayAcknowledgeAlone(leaderEpoch int32) bool {
 	role := p.Role()
 	if len(role.Replicas) == 1 || p.HasLease(leaderEpoch) {
@@ -96,21 +107,23 @@ func (p *Partition) MayAcknowledgeAlone(leaderEpoch int32) bool {
 	return len(role.ISR) < role.MinISR && p.isRecentlyConfirmed(leaderEpoch)
 }
 
-// TakeRefuted reports whether a leadership has been refuted since the last call. Others may then have ended too.
+// TakeRefuted reports whether a leadership has been refuted since the last call. If so, this broker may have lost other
+// leaderships too.
 func (m *Manager) TakeRefuted() bool { return m.confirmations.hasRefuted.Swap(false) }
 
-// RenewConfirmations begins a confirmation of all leaderships. It also wakes the fetch sessions of those without a recent proof,
-// which would not read a quiet partition again.
+// RenewConfirmations starts a confirmation for all partitions that this broker leads and that have other replicas. It also wakes
+// the fetches of the partitions that fail [Partition.CheckRecentProof]. A fetch session would otherwise not read a quiet
+// partition again, and would not notice that the proof is missing.
 func (m *Manager) RenewConfirmations() *Confirmation {
 	return m.beginConfirmation(m.opts.Now(), m.prepareRenewal(), false)
 }
 
-// maxWitnessesOfUnused is the number of other brokers up to which RenewUsedConfirmations leaves nothing out.
+// maxWitnessesOfUnused is the largest number of other brokers for which RenewUsedConfirmations still confirms unused partitions.
 const maxWitnessesOfUnused = 8
 
-// RenewUsedConfirmations is RenewConfirmations for a lease in doubt, which all brokers have at once when the quorum is slow. In a large
-// cluster it leaves out the partitions that no client has used here. The first consumer of one gets its records, and learns of the
-// end after the next renewal.
+// RenewUsedConfirmations is a cheaper RenewConfirmations, for a broker whose lease is in doubt. If the controller quorum is slow,
+// that happens to all brokers at once. So in a large cluster it skips the partitions that no client has used on this broker. The
+// first consumer of such a partition still gets its records, but learns of the end offset only after the next renewal.
 func (m *Manager) RenewUsedConfirmations() *Confirmation {
 	led := m.prepareRenewal()
 	brokers := map[int32]bool{}
@@ -130,7 +143,8 @@ func (p *Partition) isUnused() bool {
 	return !hasProducers && !p.hasConsumers.Load() && !strings.HasPrefix(p.Topic, "__")
 }
 
-// prepareRenewal returns the partitions that this broker leads, and that have other replicas.
+// prepareRenewal returns the partitions that this broker leads and that have other replicas. It wakes the fetches of the
+// partitions without a recent proof, and asks for the successor wherever the role is outdated.
 func (m *Manager) prepareRenewal() (led []*Partition) {
 	for p := range m.All() {
 		role := p.Role()

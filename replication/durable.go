@@ -16,11 +16,11 @@ import (
 //  3. A replica starts a sync when a new role or new settings make the first rule apply to it, because its earlier records
 //     were acknowledged without a sync. A power cut during this sync can still lose them.
 //
-// The second rule also holds, with any setting, while a mirror is being made writable. Its source may be shut down afterwards.
-// The third also holds, with any setting, when the ISR falls below min.insync.replicas. Nothing more is committed then, so one
-// sync puts all committed records on the disk.
+// Two further cases apply with any value of barnabas.durable. Rule 2 applies while a mirror topic is being made writable, because
+// the source cluster may be shut down afterwards. Rule 3 applies when the ISR falls below min.insync.replicas. Nothing more is
+// committed then, so one sync puts all committed records on the disk.
 
-// mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its response.
+// mustSyncBeforeAck reports whether the leader's log l must be synced up to a.Offset before the writer gets its response.
 func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 	c := l.Config()
 	if a.Synced || c.FlushMessages <= 1 {
@@ -35,8 +35,9 @@ func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 	return p.mustSyncBeforeReport(l, p.lacksCommitted)
 }
 
-// mustSyncBeforeReport reports whether the follower's log l has unsynced records of which the leader must not learn yet.
-// lacksCommitted says that the report cannot let the follower join the ISR.
+// mustSyncBeforeReport reports whether the follower must sync its log l before it reports its log end offset to the leader, in a
+// fetch or on a stream. lacksCommitted is true if the follower still lacks committed records, so that the report cannot let it
+// join the ISR.
 //
 // Apache Kafka's controller on ZooKeeper does not notify a follower that it has joined the ISR. With "auto", such a follower
 // goes on syncing until its next command.

@@ -8,32 +8,33 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// Feed collects the partitions of a fetch session that have changed since the last Take: they have more records to read,
-// other offsets or another role. The cost of a fetch then depends on how many partitions have changed, and not on the size of
-// the session. A client often reads thousands of partitions, and most of them are quiet.
+// Feed collects the partitions of a fetch session that have changed since the last Take: they have more records to read, other
+// offsets or another role. A client often reads thousands of partitions, and most of them are quiet. With a feed, the cost of a
+// fetch depends on how many partitions have changed, and not on the size of the session.
 //
-// An entry is in one of these states:
+// Each [FeedEntry] is in one of these states:
 //
-//   - Watching: it is in its partition's list, and has not changed since the last Take.
-//   - Changed: it is in the partition's list and in the feed's list of changes.
-//   - Detached: it has changed twice while no fetch waited, and has left the partition's list until the next Take. So the
-//     session of a client that is gone adds no cost to appends.
-//   - Removed: it has left the partition's list for good.
+//   - Watching: it is in its partition's waiterList, and the partition has not changed since the last Take.
+//   - Changed: it is in the partition's waiterList and in the feed's list of changes.
+//   - Detached: the partition has changed twice while no fetch waited, so the entry has left the waiterList until the next Take.
+//     The session of a client that is gone thus adds no cost to appends. A new entry starts in this state too.
+//   - Removed: it has left the waiterList for good.
 //
 // The methods are safe for concurrent use. Lock order: waiterList.mu, then Feed.mu. A waiter is woken with no lock held.
 type Feed struct {
 	Follower int32 // the broker id of the follower that has the session, or -1 for a consumer; never changes
-	// WakesForHighWatermark is true for a follower that serves consumers. Other followers get a new high watermark with their
-	// next response, unless [Partition.IsAtMinISR]. That saves them half of their requests. It never changes.
+	// WakesForHighWatermark makes a new high watermark wake the waiting fetch, even without new records. It is true for a
+	// follower that serves consumers. Other followers get a new high watermark with their next response, which saves them half of
+	// their requests; [Partition.IsAtMinISR] is the exception. The field never changes.
 	WakesForHighWatermark bool
-	ShareGroup            string // of a share session, or ""; never changes
+	ShareGroup            string // the group of a share session, or ""; never changes
 
 	mu      sync.Mutex
 	closed  bool
-	entries map[*FeedEntry]struct{} // all that have not been removed
+	entries map[*FeedEntry]struct{} // all entries that have not been removed
 	changed []*FeedEntry
-	growth  readableGrowth // of all partitions since the last Take, while there was no waiter
-	waiter  *Waiter        // of the fetch that waits, or nil
+	growth  readableGrowth // bytes that became readable since the last Take, while there was no waiter
+	waiter  *Waiter        // the fetch that is waiting, or nil
 }
 
 // FeedEntry is a partition in a feed.
@@ -50,7 +51,8 @@ type FeedEntry struct {
 	isRemoved  bool
 }
 
-// Add adds a partition to the feed. It counts as changed, because the feed has missed what happened since the caller read it.
+// Add adds a partition to the feed. The new entry counts as changed, because the partition may have changed between the caller's
+// read and this call.
 func (f *Feed) Add(p *Partition, owner any) *FeedEntry {
 	e := &FeedEntry{Owner: owner, feed: f, partition: p, isChanged: true, isDetached: true}
 	f.mu.Lock()
@@ -80,7 +82,7 @@ func (e *FeedEntry) Remove() {
 }
 
 // noteGrowth records a change of the entry's partition. It returns the waiter that now has enough bytes, if any, and whether the
-// entry stays in the partition's list. The caller holds the lock of that list.
+// entry stays in the partition's waiterList. The caller holds waiterList.mu.
 func (e *FeedEntry) noteGrowth(g *readableGrowth) (ready *Waiter, stays bool) {
 	f := e.feed
 	if g[log.UpToHighWatermark] == 0 && g[log.UpToLastStable] == 0 && (f.Follower < 0 || g[log.UpToLogEnd] == 0) {
@@ -100,7 +102,7 @@ func (e *FeedEntry) noteGrowth(g *readableGrowth) (ready *Waiter, stays bool) {
 		}
 	} else if e.isChanged {
 		e.isDetached = true
-		f.growth = anyChange // further growth is not counted
+		f.growth = anyChange // a detached entry cannot count further growth, so the next waiter must not wait
 	} else {
 		for i, size := range g {
 			f.growth[i] = min(f.growth[i]+size, wakeAll)
@@ -117,7 +119,7 @@ func (e *FeedEntry) noteGrowth(g *readableGrowth) (ready *Waiter, stays bool) {
 func (f *Feed) Take(dst []*FeedEntry) []*FeedEntry {
 	f.mu.Lock()
 	first := len(dst)
-	detached := 0 // so many of the new elements come first, and return to their partitions
+	detached := 0 // the number of detached entries; they are moved to the front of the appended elements
 	for _, e := range f.changed {
 		e.isChanged = false
 		if e.isRemoved {
@@ -135,13 +137,16 @@ func (f *Feed) Take(dst []*FeedEntry) []*FeedEntry {
 	f.growth = readableGrowth{}
 	f.waiter = nil
 	f.mu.Unlock()
+	// Register the detached entries with their partitions again. The lock order forbids that while f.mu is held. A change in
+	// between is not lost, because the caller reads these partitions after Take returns.
 	for _, e := range dst[first : first+detached] {
 		e.partition.waiters.addFeed(e)
 	}
 	return dst
 }
 
-// Notify makes the feed report the growth of its partitions to w, from the last Take until the next. A closed feed wakes w.
+// Notify makes w the feed's waiter until the next Take. The growth since the last Take counts for w at once. If the feed is
+// closed, w is woken.
 func (f *Feed) Notify(w *Waiter) {
 	f.mu.Lock()
 	size := f.growth[w.upTo]
@@ -153,7 +158,8 @@ func (f *Feed) Notify(w *Waiter) {
 	w.AddAvailable(size)
 }
 
-// Interrupt wakes the waiting fetch although no partition has changed. A fetch that is about to wait is woken too.
+// Interrupt wakes the waiting fetch although no partition has changed. If a fetch has called Take but not yet Notify, its Notify
+// wakes it.
 func (f *Feed) Interrupt() {
 	f.mu.Lock()
 	w := f.waiter
@@ -207,8 +213,8 @@ func (l *waiterList) removeFeed(e *FeedEntry) {
 	}
 }
 
-// notifyFeedsLocked reports a growth to the feeds that selects accepts, or to all if it is nil. It appends the waiters that have
-// enough bytes to ready.
+// notifyFeedsLocked reports a growth to the feeds for which selects returns true, or to all feeds if selects is nil. It appends
+// the waiters that now have enough bytes to ready.
 func (l *waiterList) notifyFeedsLocked(ready []*Waiter, g *readableGrowth, selects func(*Feed) bool) []*Waiter {
 	before := len(l.feeds)
 	l.feeds = slices.DeleteFunc(l.feeds, func(e *FeedEntry) bool {
@@ -227,7 +233,7 @@ func (l *waiterList) notifyFeedsLocked(ready []*Waiter, g *readableGrowth, selec
 	return ready
 }
 
-// markFeeds marks the partition as changed in the feeds that selects accepts, and wakes their fetches.
+// markFeeds marks the partition as changed in the feeds for which selects returns true, and wakes their fetches.
 func (l *waiterList) markFeeds(selects func(*Feed) bool) {
 	l.mu.Lock()
 	ready := l.notifyFeedsLocked(nil, &anyChange, selects)
@@ -237,13 +243,15 @@ func (l *waiterList) markFeeds(selects func(*Feed) bool) {
 	}
 }
 
-// WakeShareGroup marks the partition as changed in the sessions of a share group, whose state of it has changed.
+// WakeShareGroup marks the partition as changed in the sessions of a share group. It is called when the group's state for this
+// partition has changed.
 func (p *Partition) WakeShareGroup(group string) {
 	p.waiters.markFeeds(func(f *Feed) bool { return f.ShareGroup == group })
 }
 
-// IsAtMinISR reports whether the ISR would be too small without the leader. Followers must then learn of each high watermark at
-// once: the next leader could not raise its own, so acknowledged records would be unreadable until another replica has joined.
+// IsAtMinISR reports whether the ISR would fall below min.insync.replicas without the leader. Followers must then learn of each
+// new high watermark at once. If the leader failed, its successor could not raise the high watermark with such a small ISR.
+// Acknowledged records above the high watermark that the successor knows would be unreadable until another replica has joined.
 func (p *Partition) IsAtMinISR() bool {
 	role := p.role.Load()
 	return len(role.ISR) <= role.MinISR

@@ -10,8 +10,9 @@ import (
 // FetchSession is the client's side of an incremental fetch session (KIP-227): a request names only the partitions
 // whose state has changed since the last one. Followers and mirrors use it. It does no I/O, and is not safe for concurrent use.
 //
-// Call [FetchSession.Restart] first. Each round is then BeginRequest, Set for the partitions that may have changed, and
-// HandleResponse. While IsNew reports true, the round begins with Restart, and sets all partitions.
+// Call [FetchSession.Restart] before the first request. For each request, call BeginRequest, then Set for each partition that may
+// have changed, and finally HandleResponse. If IsNew reports true, call Restart before BeginRequest, and call Set for all
+// partitions.
 type FetchSession struct {
 	id    int32
 	epoch int32 // session epoch of the next request; 0 starts a new session
@@ -20,7 +21,7 @@ type FetchSession struct {
 	usesIDs bool
 	known   map[FetchKey]FetchState // the state last sent to the leader for each partition in the session
 
-	request *kmsg.FetchRequest // the last one; its memory is reused
+	request *kmsg.FetchRequest // the last request; its memory is reused
 }
 
 // FetchKey identifies a partition in a session: by topic id, or by topic name if the session does not use ids.
@@ -46,7 +47,7 @@ type FetchState struct {
 	MaxBytes       int32
 	Topic          string
 	TopicID        protocol.UUID
-	IsNotFetched   bool // the partition is to leave the session
+	IsNotFetched   bool // the partition must be removed from the session, or stay out of it
 }
 
 // The Fetch versions that followers send. Version 12 is the last that identifies topics by name. The replica state field
@@ -87,7 +88,7 @@ func (s *FetchSession) BeginRequest() *kmsg.FetchRequest {
 }
 
 // Set adds the state of a partition to the request, if it differs from what the leader knows. The request is smallest if the
-// partitions of a topic come in a row.
+// partitions of one topic are set consecutively.
 func (s *FetchSession) Set(key FetchKey, state FetchState) {
 	known, inSession := s.known[key]
 	switch {
@@ -106,7 +107,8 @@ func (s *FetchSession) Set(key FetchKey, state FetchState) {
 	}
 }
 
-// fetchedTopic returns the entry of the request to which a partition is added.
+// fetchedTopic returns the topic entry of the request to which a partition is added: the last entry if it has the same topic, and
+// otherwise a new entry.
 func (s *FetchSession) fetchedTopic(state FetchState) *kmsg.FetchRequestTopic {
 	topics := s.request.Topics
 	if n := len(topics); n > 0 && topics[n-1].TopicID == state.TopicID && topics[n-1].Topic == state.Topic {
@@ -118,7 +120,7 @@ func (s *FetchSession) fetchedTopic(state FetchState) *kmsg.FetchRequestTopic {
 	return topic
 }
 
-// forgottenTopic is fetchedTopic for a partition that leaves the session.
+// forgottenTopic is like fetchedTopic, for a partition that leaves the session.
 func (s *FetchSession) forgottenTopic(state FetchState) *kmsg.FetchRequestForgottenTopic {
 	topics := s.request.ForgottenTopics
 	if n := len(topics); n == 0 || topics[n-1].TopicID != state.TopicID || topics[n-1].Topic != state.Topic {
@@ -137,8 +139,9 @@ func (s *FetchSession) resendPartition(key FetchKey) {
 	}
 }
 
-// HandleResponse takes the session id of a response. It reports false if the response has an error instead of partitions; the
-// next request then begins another session. It returns that error, unless it only says that the leader has ended the session.
+// HandleResponse updates the session id and epoch from a response. isServed is false if the response has a top-level error
+// instead of partitions; the next request then begins a new session. err is that error, or nil if the error only means that the
+// leader has ended the session.
 func (s *FetchSession) HandleResponse(r *kmsg.FetchResponse) (isServed bool, err error) {
 	switch code := protocol.ErrorCode(r.ErrorCode); code {
 	case protocol.None:

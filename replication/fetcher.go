@@ -17,11 +17,11 @@ import (
 // Each partition of a fetcher is in one of these states:
 //
 //   - Fetching: it is in the fetch session.
-//   - Delayed: it is left out until its notBefore time, after an error, for a throttle, or during a slow sync.
+//   - Delayed: it is left out until its notBefore time, because of an error, a throttle, or a slow sync.
 //   - Fenced: it is left out until a command gives it another leader epoch.
 //
-// Invariant: if the state that the leader should have of a partition may have changed, the partition is in the set dirty.
-// A request is built from that set alone, so its cost does not depend on the number of quiet partitions.
+// Invariant: every partition whose FetchState may have changed since the last request is in the list dirty. A request is built
+// from that list alone, so its cost does not depend on the number of quiet partitions.
 type fetcher struct {
 	manager *Manager
 	source  Source
@@ -32,8 +32,8 @@ type fetcher struct {
 	session    FetchSession
 	partitions map[*Partition]*followedPartition
 	byKey      map[FetchKey]*followedPartition
-	// dirty has the partitions whose state may have changed since the last request, each once. It is no map, because ranging
-	// over a map costs as much as the largest size that it ever had.
+	// dirty lists the partitions whose state may have changed since the last request, each once. It is not a map, because ranging
+	// over a map costs as much as the largest size that the map ever had.
 	dirty      []*followedPartition
 	delayed    map[*followedPartition]struct{} // partitions that are left out of fetches until their notBefore time
 	startsSeen time.Time                       // when detectLogStartChanges last checked all partitions
@@ -42,14 +42,14 @@ type fetcher struct {
 	byNames    bool                            // the leader does not support topic ids in Fetch
 
 	// Only a main fetcher uses these; see passOnPartitions.
-	passedOnAt   time.Time
-	fetchers     int  // Options.Fetchers at that time
-	maySkipFetch bool // see triesStreamFirst
+	passedOnAt   time.Time // when passOnPartitions last ran
+	fetchers     int       // Options.Fetchers at that time
+	maySkipFetch bool      // see triesStreamFirst
 
 	// Only a catch-up fetcher uses these.
 	pace        catchUpPacer
-	paced       bool      // the request under way follows the pace
-	stepBytes   int64     // of records in the last response
+	paced       bool      // the pacer limits the current request
+	stepBytes   int64     // size of the records in the last response
 	urgentUntil time.Time // see isPaced
 }
 
@@ -107,7 +107,7 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		if f.conn == nil {
-			// The request is built again, so that it has the partitions that arrive during the login.
+			// Build the request again after connecting, so that it includes the partitions that are assigned during the login.
 			if err := f.connect(ctx); err != nil && ctx.Err() == nil {
 				f.pause(ctx, f.disconnectAndBackOff(err))
 			}
@@ -126,8 +126,8 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// nextRequest returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
-// to wait for the next change.
+// nextRequest returns the request to send now. If there is none, until is the time at which to call nextRequest again. A zero
+// time means to wait for the next change.
 //
 // Changes come first, so that no request is sent for a leader epoch that has ended. Syncs come before the request is built,
 // because its fetch offsets show the leader which records this replica has.
@@ -136,7 +136,7 @@ func (f *fetcher) nextRequest(now time.Time) (r *kmsg.FetchRequest, until time.T
 	f.awaitSynced()
 	r, until = f.buildRequest(now)
 	if r == nil && len(f.partitions) == 0 && f.manager.opts.UsesStreams() {
-		f.disconnect() // it may be needed again only in days, and the leader closes idle connections
+		f.disconnect() // with streams, it may stay unused for days, and the leader closes idle connections
 	}
 	return r, until
 }
@@ -144,8 +144,8 @@ func (f *fetcher) nextRequest(now time.Time) (r *kmsg.FetchRequest, until time.T
 // syncTimeout is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
 const syncTimeout = 500 * time.Millisecond
 
-// awaitSynced syncs the records that the next fetch may report only when they are on the disk; see durable.go. All
-// partitions are started before the first wait, so that they share one sync.
+// awaitSynced syncs the logs whose records must be on the disk before the next fetch reports them; see durable.go. It waits for
+// at most syncTimeout. It requests all syncs before it waits for the first, so that the logs can share one sync.
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
@@ -190,8 +190,8 @@ func (f *fetcher) backoff(failures int) time.Duration {
 	return pace.Backoff{First: 10 * time.Millisecond, Max: f.manager.opts.FetchBackoff}.After(failures)
 }
 
-// shouldLogFailure reports whether to log a failure, given the number of consecutive failures. The eighth, the sixteenth and so
-// on are logged. Fewer are normal: a leader that stops has handed over its partitions before this broker learns of it.
+// shouldLogFailure reports whether to log a failure, given the number of consecutive failures. It logs the 8th, the 16th, the
+// 32nd and so on. A few failures are normal: a leader that stops has handed over its partitions before this broker learns of it.
 func shouldLogFailure(failures int) bool { return failures >= 8 && failures&(failures-1) == 0 }
 
 // pause blocks until the given time or until a change arrives. A zero time means no timeout.
@@ -297,7 +297,8 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 		return nil, until
 	}
 	if f.session.IsNew() {
-		// A leader without room for a session fills each response in the order of the request. No topic may always come last.
+		// A leader without room for a session fills each response in the order of the request. With a fixed order, the last
+		// topics might never get records.
 		rand.Shuffle(len(r.Topics), func(i, j int) { r.Topics[i], r.Topics[j] = r.Topics[j], r.Topics[i] })
 	}
 	opts := &f.manager.opts
@@ -352,6 +353,8 @@ func (f *fetcher) detectFailedLogs() {
 	}
 }
 
+// stateOf returns what the next request must say about a partition. It delays a partition that cannot be fetched now, because its
+// log has failed, needs a sync, or is throttled.
 func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
 	s := FetchState{Topic: p.Topic, TopicID: p.TopicID}
 	l, err := p.Log()
@@ -361,7 +364,8 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
 	}
 	// Delay the partition instead of dropping it. Even a failed log may be replaced, by a move to another directory.
 	if l.Err() != nil || p.mustSyncBeforeFetch(l) {
-		startSync(l) // awaitSynced has not seen a partition that was delayed, or whose role has just changed
+		// awaitSynced has not started a sync if the partition was delayed, or if its role has just changed.
+		startSync(l)
 		f.delay(p, now.Add(f.manager.opts.FetchBackoff))
 		s.IsNotFetched = true
 		return s
@@ -380,6 +384,8 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
 	if p.noEpochs {
 		s.LastEpoch = -1
 	}
+	// During a comparison (see compare.go), fetch from the offset that the comparison has reached, and not from the log end
+	// offset.
 	if p.compared >= 0 {
 		if p.compared = max(p.compared, s.LogStartOffset); p.compared < s.Offset {
 			s.Offset = p.compared

@@ -38,6 +38,8 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 			received += len(topic.Partitions[j].RecordBatches)
 			if p := f.byKey[key]; p != nil {
 				f.markDirty(p)
+				// These records must not be appended before a source check (see recopy.go). checkSources does the checks of all
+				// partitions together, and the next request fetches the records again.
 				if fetched := &topic.Partitions[j]; p.isContinuedBy(fetched) && p.needsSourceCheck(fetched, f.manager.opts.Now) {
 					unchecked = append(unchecked, fetchedPartition{followedPartition: p, response: fetched})
 					continue
@@ -55,7 +57,9 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 		return err
 	}
 	if f.source.CatchUp && len(misplaced) > 0 {
-		f.awaitSynced() // the sync of a large copy would hold up the in-sync replicas of the main fetcher
+		// These partitions return to the main fetcher. Sync them here, because the sync of a large copy would otherwise hold up
+		// the in-sync replicas of the main fetcher.
+		f.awaitSynced()
 	}
 	for _, p := range misplaced {
 		f.manager.fetchers.transfer(f, p.Partition, p.leaderEpoch)
@@ -64,7 +68,8 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 	return nil
 }
 
-// raiseLogStarts follows the log start offsets of all partitions in a response.
+// raiseLogStarts raises the local start offsets of all partitions in a response to follow the leader's, with one write to the
+// disk.
 func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 	var changes logStartChanges
 	for i := range response.Topics {
@@ -86,12 +91,14 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 	changes.apply()
 }
 
-// isContinuedBy reports whether the leader has accepted the log end offset, so that the records of its response follow the log.
+// isContinuedBy reports whether the leader has accepted the follower's log end offset, so that the records in the response can be
+// appended without a truncation or a comparison.
 func (p *followedPartition) isContinuedBy(response *kmsg.FetchResponseTopicPartition) bool {
 	return p.compared < 0 && response.ErrorCode == 0 && response.DivergingEpoch.EndOffset < 0 && !p.cannotBeCompared(response)
 }
 
-// handlePartition processes the response for one partition. After an error the connection must be closed.
+// handlePartition processes the response for one partition. An error of the partition only delays its next fetch. handlePartition
+// returns an error only if the connection has failed, and the caller must then close the connection.
 func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) error {
 	var err error
 	switch code := protocol.ErrorCode(fetched.ErrorCode); {
@@ -113,7 +120,9 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, fet
 	case fetched.DivergingEpoch.EndOffset >= 0:
 		err = p.truncateDiverging(p.leaderEpoch, fetched.DivergingEpoch.Epoch, fetched.DivergingEpoch.EndOffset)
 	case p.compared < 0 && beginsAfterEpoch(fetched.RecordBatches, p.leaderEpoch):
-		err = errLaterEpoch // the log would take nothing, and the next fetch would bring the same
+		// The log would accept none of these batches, and the next fetch would bring the same batches again. The error makes the
+		// partition back off.
+		err = errLaterEpoch
 	case p.cannotBeCompared(fetched):
 		err = p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(fetched.LogStartOffset, p.leaderEpoch) })
 	default:
@@ -170,10 +179,12 @@ func beginsAfterEpoch(batches []byte, leaderEpoch int32) bool {
 	return err == nil && first.LeaderEpoch > leaderEpoch
 }
 
-// cannotBeCompared reports whether the log ends exactly where the log of a new leader starts. The leader accepts that offset,
-// but it has deleted the epochs that would show whether the records below it are its own. If they are not, their producers
-// would stay in this replica, and their open transactions would hold back its last stable offset for ever. So the follower
-// begins again at that offset. It loses only records that the leader has deleted.
+// cannotBeCompared reports whether the follower's log ends exactly where the log of a new leader starts. The leader accepts that
+// fetch offset, but it has deleted the leader epochs that would show whether the follower's records diverge from its own. If they
+// do diverge, their producers would stay in this replica, and their open transactions would hold back its last stable offset for
+// ever. So the follower restarts its log at that offset. It loses only records below the leader's log start offset.
+//
+// The result is also true if the log may have missed a failback; see mayHaveMissedFailback.
 func (p *followedPartition) cannotBeCompared(fetched *kmsg.FetchResponseTopicPartition) bool {
 	if p.accepted || p.compared >= 0 {
 		return false
@@ -183,7 +194,9 @@ func (p *followedPartition) cannotBeCompared(fetched *kmsg.FetchResponseTopicPar
 		return true
 	}
 	if err != nil || l.IsRemote(fetched.LogStartOffset-1) {
-		return false // the leader has compared the epochs of the remote log, and this replica may have the last copy of its records
+		// If the earlier records are in remote segments, the leader still has their epochs and has compared them. The follower
+		// must keep its log, which may be the last copy of those records.
+		return false
 	}
 	return l.LogEndOffset() == fetched.LogStartOffset && l.LocalStartOffset() < fetched.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
 }
@@ -241,6 +254,8 @@ func (f *fetcher) listOffset(ctx context.Context, p *followedPartition, timestam
 	return found.Offset, nil, nil
 }
 
+// askForOffset sends a ListOffsets request for one partition to the leader. err is an error of the partition. connErr is an error
+// of the connection, which must then be closed.
 func (f *fetcher) askForOffset(ctx context.Context, p *followedPartition, timestamp int64) (_ *kmsg.ListOffsetsResponseTopicPartition, err, connErr error) {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version, r.ReplicaID = 7, f.manager.opts.BrokerID

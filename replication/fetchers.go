@@ -22,24 +22,25 @@ type LeaderConnection interface {
 	Close() error
 }
 
-// Source identifies a fetcher. That of a main fetcher also identifies the stream beside it.
+// Source identifies a fetcher. The Source of a main fetcher also identifies the replica stream that belongs to that fetcher.
 type Source struct {
 	Broker  int32 // the leader
 	Index   int   // from 0 to num.replica.fetchers - 1
-	CatchUp bool  // it is the fetcher for replicas that lack committed records
+	CatchUp bool  // true for the catch-up fetcher, false for the main fetcher
 }
 
 // fetcherSet replicates the partitions that this broker follows. Each fetcher is a goroutine with a connection.
 //
-// A leader broker has num.replica.fetchers main fetchers, which get its partitions in turn. Each may have two neighbors:
+// For each leader broker there are num.replica.fetchers main fetchers, and the leader's partitions are assigned to them
+// round-robin. A main fetcher can pass partitions on to a catch-up fetcher and to a stream of its own:
 //
-//   - A catch-up fetcher takes the partitions that still lack committed records after a response, until they have them all.
-//     Producers with acks=all wait for in-sync replicas, and those then do not wait behind large copies.
-//   - A stream takes the partitions whose replicas are in sync, if the leader is a Barnabas; see streams.go.
+//   - The catch-up fetcher takes the partitions that still lack committed records after a response, until they have them all.
+//     Otherwise the in-sync replicas would wait behind large copies, and so would producers with acks=all.
+//   - The stream takes the partitions whose replicas are in sync, if the leader is a Barnabas node; see streams.go.
 //
-// Invariant: within a leader epoch, only the copier that has a partition gives it away, and only while it has no request or append
-// under way for it. So two copiers never work on a partition in the same epoch. The log rejects what a copier of an earlier epoch
-// appends or truncates.
+// Invariant: within a leader epoch, a partition is moved only by the [copier] to which it is assigned, and only while that copier
+// has no request or append in progress for it. So two copiers never work on a partition in the same epoch. A copier of an earlier
+// epoch may still be running, but the log rejects its appends and truncations.
 type fetcherSet struct {
 	manager *Manager
 	ctx     context.Context // cancelling it stops all fetchers and streams
@@ -49,16 +50,16 @@ type fetcherSet struct {
 	bySource  map[Source]*fetcher
 	streams   map[Source]*streamSlot
 	following map[*Partition]assignment
-	placed    map[int32]int // by leader: how many partitions have been given a place
+	placed    map[int32]int // by leader broker: the next value for assignment.place
 }
 
-// copier is a fetcher or a streamReceiver.
+// copier copies partitions from a leader. It is a fetcher or a streamReceiver.
 type copier interface {
 	// setFollowed starts following a partition in a leader epoch, or stops it if the epoch is noLeader.
 	setFollowed(p *Partition, leaderEpoch int32)
 }
 
-// changeQueue has the changes that a copier's goroutine has yet to apply. It implements [copier].
+// changeQueue holds the changes of assignments that a copier's goroutine has yet to apply. It implements [copier].
 type changeQueue struct {
 	wake chan struct{} // signaled when the map changes gets an entry
 
@@ -94,16 +95,17 @@ func signal(wake chan<- struct{}) {
 	}
 }
 
-// assignment says which copier has a partition.
+// assignment says which copier copies a partition, from which leader and in which leader epoch.
 type assignment struct {
 	copier      copier
 	leader      int32
 	leaderEpoch int32
-	place       int // among the partitions of that leader; it selects the main fetcher
-	// returned is true if the partition has come back from the catch-up fetcher in this epoch. It then stays in the main
-	// one. That one may be waiting for a response, and a busy partition could fall behind in that time again and again.
+	place       int // sequence number among the partitions of that leader; it selects the main fetcher
+	// returned is true if the partition has come back from the catch-up fetcher in this epoch. It then stays with the main
+	// fetcher. The main fetcher may be waiting for a response when the partition arrives, and a busy partition falls behind in
+	// that time. Without this flag, it could move back and forth for ever.
 	returned   bool
-	streamFrom time.Time // it does not go to a stream before this time
+	streamFrom time.Time // the partition does not move to a stream before this time
 }
 
 func newFetchers(ctx context.Context, m *Manager) *fetcherSet {
@@ -153,12 +155,13 @@ func (fs *fetcherSet) follow(p *Partition) {
 	}
 }
 
-// mainSource returns the main fetcher for a place among the partitions of a leader.
+// mainSource returns the main fetcher for the partition with the given assignment.place.
 func (fs *fetcherSet) mainSource(leader int32, place int) Source {
 	return Source{Broker: leader, Index: place % fs.manager.opts.Fetchers()}
 }
 
-// assignLocked gives a partition to a copier. The assignment a still names the one that has had it, if any.
+// assignLocked assigns a partition to the copier to. On entry, a.copier is the previous copier or nil; that copier is told to
+// stop.
 func (fs *fetcherSet) assignLocked(p *Partition, a assignment, to copier) {
 	if a.copier != nil && a.copier != to {
 		a.copier.setFollowed(p, noLeader)
@@ -168,8 +171,9 @@ func (fs *fetcherSet) assignLocked(p *Partition, a assignment, to copier) {
 	to.setFollowed(p, a.leaderEpoch)
 }
 
-// transfer moves a partition between a main fetcher and its catch-up fetcher. Only the goroutine of from calls it, after it has processed a
-// response and before it takes its changes for the next request. It does nothing if a command has overtaken that response.
+// transfer moves a partition from a main fetcher to its catch-up fetcher, or back. Only the goroutine of from calls it, after it
+// has processed a response and before it applies its queued changes for the next request. It does nothing if a command has
+// changed the partition's copier or leader epoch since that request was sent.
 func (fs *fetcherSet) transfer(from *fetcher, p *Partition, leaderEpoch int32) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -197,9 +201,11 @@ func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 	return f
 }
 
-// belongsInOtherFetcher reports whether a partition belongs in the other fetcher of its leader, given the response that it has just
-// processed without an error. A partition stays while the fetcher has state about its missing epochs, and after
-// OFFSET_OUT_OF_RANGE, which comes without a high watermark.
+// belongsInOtherFetcher reports whether a partition should move from the main fetcher to the catch-up fetcher, or back. fetched
+// is the response that the fetcher has just processed without an error.
+//
+// A partition without leader epochs stays while a move would lose the fetcher's state for it (compared and noEpochs). A partition
+// also stays after OFFSET_OUT_OF_RANGE, because that response has no high watermark.
 func (f *fetcher) belongsInOtherFetcher(p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
 	if err != nil || fetched.ErrorCode != 0 || p.compared >= 0 || (p.noEpochs && !f.source.CatchUp) {

@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// appendFetched is appendFromLeader for a partition of a fetch response. It also follows the leader's log start offset.
+// appendFetched appends the records of one partition in a fetch response, like appendFromLeader. It then raises the log start
+// offset to follow the leader's.
 func (p *Partition) appendFetched(leaderEpoch int32, fetched *kmsg.FetchResponseTopicPartition) error {
 	_, err := p.appendFromLeader(leaderEpoch, fetched.RecordBatches, fetched.HighWatermark, fetched.LogStartOffset)
 	if err != nil {
@@ -42,7 +43,8 @@ func (p *Partition) appendFromLeader(leaderEpoch int32, batches []byte, leaderHi
 			return info, err
 		}
 		p.Traffic.ReplicationBytesIn.Add(int64(info.Size))
-		// The high watermark waits for every replica that is in sync. If it has passed these batches, this replica is catching up.
+		// The leader's high watermark waits for every in-sync replica. If it has already passed these batches, this replica is
+		// catching up, and the log may drop the expired producers of the batches.
 		if info.Size > 0 && info.FirstOffset < leaderHighWatermark {
 			l.NoteCopied(leaderHighWatermark)
 		}
@@ -60,8 +62,9 @@ func (m *Manager) maxAppendBytes(l *log.Log) int32 {
 	return int32(min(int64(m.opts.FetchPartitionMaxBytes), l.Config().SegmentSize))
 }
 
-// logStartChanges follows the log start offsets of a leader's partitions with one write to the disk. It ignores errors: a
-// partition whose offset is still lower tries again with the leader's next response.
+// logStartChanges collects the partitions whose leader has raised its log start offset, and raises their local start offsets
+// together, with one write to the disk. It ignores errors: a partition whose offset is still lower tries again with the leader's
+// next response.
 type logStartChanges struct {
 	changes    []log.StartChange
 	partitions []*Partition
@@ -98,12 +101,12 @@ func (p *Partition) Lag() int64 {
 	return max(0, p.leaderHighWatermark.Load()-l.LogEndOffset())
 }
 
-// joinTimeout is how long after it has had all committed records a follower counts as joining the ISR.
+// joinTimeout is how long a follower counts as joining the ISR after it last had all committed records.
 const joinTimeout = 5 * time.Second
 
-// isJoining reports whether this follower had all committed records a moment ago. The leader's high watermark may then wait
-// for it (see leader.holdsHighWatermark), although it is not in the ISR and lacks the records that were committed since. Producers with
-// acks=all would wait too, so such a follower is neither throttled nor passed to the catch-up fetcher.
+// isJoining reports whether this follower had all committed records within the last joinTimeout. The leader's high watermark may
+// then wait for it, although it is not in the ISR yet (see leader.holdsHighWatermark). Slowing such a follower down would delay
+// producers with acks=all, so it is neither throttled nor moved to the catch-up fetcher.
 func (p *Partition) isJoining(now time.Time) bool { return now.UnixNano() < p.joinsUntil.Load() }
 
 // wakeFollowerConsumers wakes consumers that read from this follower, after its high watermark has moved.
@@ -137,11 +140,12 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 	})
 }
 
-// truncateFollowerLog removes the records from an offset on, which the leader in leaderEpoch does not have. If this replica knows
-// some of them to be committed, or has acknowledged them, it may have their last copy. It then saves all of them first, and removes
-// nothing if that fails.
+// truncateFollowerLog removes the records at and above the offset to, because the leader in leaderEpoch does not have them. If
+// some of them are committed, or if this broker has acknowledged them as a former leader, this log may be their last copy. In
+// that case it first saves all of the records to a file, and removes nothing if that fails.
 //
-// The follower of a mirror saves nothing. Its leader removes committed records only on an operator's command, which saves them.
+// The follower of a read-only mirror saves nothing. Its leader removes committed records only on an operator's command, and that
+// command saves them.
 func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32) error {
 	highWatermark, acknowledgedEnd := l.HighWatermark(), p.acknowledgedEnd.Load()
 	if to < max(highWatermark, acknowledgedEnd) && !p.Role().Mirror.IsReadOnly() {

@@ -6,10 +6,11 @@ import (
 	"sync"
 )
 
-// FollowerDelay says how long records have waited for an in-sync follower, from their append until it confirmed them. It also
-// has the round trip, and the pauses of the leader. So it is for operators, and no verdict on a node depends on it.
+// FollowerDelay says how long records have waited for an in-sync follower, from their append until the follower reported them.
+// That time includes the network round trip and any pauses of the leader, so a long delay need not be the follower's fault. It is
+// only shown to operators, and no decision about a node depends on it.
 type FollowerDelay struct {
-	Records int64   // that were appended
+	Records int64   // the number of records appended while the follower was in sync
 	Seconds float64 // the sum of their waits so far
 }
 
@@ -35,13 +36,14 @@ func (l *leader) measureDelays(e *event) {
 	}
 }
 
-// followerDelays has the sums of all partitions. They are collected at each tick, so that appends share no counter.
+// followerDelays holds the delays of each follower, summed over all partitions. Each partition adds its delays at a tick, so that
+// appends to different partitions do not share a counter.
 type followerDelays struct {
 	mu       sync.Mutex
 	byBroker map[int32]FollowerDelay
 }
 
-// collect takes the delays out of a leader.
+// collect adds the delays of a leader's followers to the sums, and resets them. The caller holds the partition's leaderMu.
 func (d *followerDelays) collect(l *leader) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -56,7 +58,8 @@ func (d *followerDelays) collect(l *leader) {
 	}
 }
 
-// FollowerDelays returns the sums since the start, by the follower's broker id. They are up to a second old.
+// FollowerDelays returns the delays summed since the manager was created, by the follower's broker id. They are up to a second
+// old.
 func (m *Manager) FollowerDelays() map[int32]FollowerDelay {
 	m.delays.mu.Lock()
 	defer m.delays.mu.Unlock()

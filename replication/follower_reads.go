@@ -6,10 +6,13 @@ import "slices"
 // offset and that isNear accepts, it picks the one with the longest log. It returns -1 if there is none.
 func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool) int32 {
 	opts := &p.manager.opts
-	if !opts.HasLease() { // its view of the followers may be old, or they have no lease either
+	// Without a lease, this leader's view of the followers may be out of date, or the followers have no lease either.
+	if !opts.HasLease() {
 		return -1
 	}
-	if !p.IsCaughtUp() { // a follower would signal an end that may be too early
+	// This new leader does not yet know how much is committed. A follower would give the consumer an end offset that may be too
+	// low.
+	if !p.IsCaughtUp() {
 		return -1
 	}
 	p.leaderMu.Lock()
@@ -33,12 +36,14 @@ func (p *Partition) NearestReplica(offset int64, isNear func(broker int32) bool)
 	return best.broker
 }
 
-// SendHighWatermark makes the leader send its high watermark to a follower now, if that does not know it yet.
+// SendHighWatermark makes the leader send its high watermark to a follower now, if the follower does not know it yet.
 func (p *Partition) SendHighWatermark(follower int32) {
 	p.waiters.markFeeds(func(f *Feed) bool { return f.Follower == follower })
 }
 
-// SendsConsumersBack reports whether this replica is a follower at which consumers may wait in vain for committed records.
+// SendsConsumersBack reports whether this replica is a follower that should send its consumers back to the leader, because they
+// might wait here in vain for committed records. That is so if the broker has no lease or should not serve consumers
+// (Options.TakesConsumers), or if the replica is out of sync or lags.
 func (p *Partition) SendsConsumersBack() bool {
 	opts := &p.manager.opts
 	if opts.TakesConsumers == nil || p.Role().Leader == p.brokerID {
@@ -52,7 +57,8 @@ func (p *Partition) isHealthy(broker int32) bool {
 	return takes == nil || takes(broker)
 }
 
-// wakeStrandedConsumers makes fetches read the partition again if they have to leave. A session would not read a quiet one.
+// wakeStrandedConsumers wakes the fetches that wait at this follower if they must return to the leader. A fetch session would
+// otherwise not read a quiet partition again, and its consumer would stay here.
 func (p *Partition) wakeStrandedConsumers() {
 	if p.waiters.count.Load() > 0 && p.SendsConsumersBack() {
 		p.Wake()

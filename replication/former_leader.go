@@ -7,19 +7,21 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A write that waits for its followers when the leader changes has often reached the successor. An error would make a producer that is
-// not idempotent store it twice. So the former leader, which follows now, waits for the fate of the records.
+// If the leader changes while a write waits for replication, the records have often reached the new leader already. An error
+// would make the producer retry, and a producer that is not idempotent would then store the records twice. So the former leader,
+// which is now a follower, waits to see whether the new leader commits the records.
 //
-// Invariant: a leader epoch and an offset name one record, and a follower raises its high watermark only over records of its leader.
+// Invariant: a leader epoch and an offset identify one record, and a follower raises its high watermark only over records that
+// its leader has. So the former leader's own log shows whether the records were committed.
 
-// successorWait limits that wait. The former leader may not reach its successor.
+// successorWait limits the wait in WhenKept, because the former leader may be unable to reach the new leader.
 const successorWait = 3 * time.Second
 
-// successorChecks are the pauses between two looks at the log. They add up to successorWait after a dozen.
+// successorChecks sets the pauses between two checks of the log. About a dozen pauses add up to successorWait.
 var successorChecks = pace.Backoff{First: 10 * time.Millisecond, Max: 400 * time.Millisecond}
 
-// WhenKept is for a writer to which [Partition.When] has reported the end of the leadership. It calls done with nil if a later leader
-// commits the records soon, and else with NOT_LEADER_OR_FOLLOWER. It does not block.
+// WhenKept is called for a writer after [Partition.When] has reported that the leadership has ended. It calls done with nil if a
+// later leader commits the records within successorWait, and otherwise with NOT_LEADER_OR_FOLLOWER. It does not block.
 func (p *Partition) WhenKept(a Acknowledgement, done func(error)) {
 	deadline, checks := time.Now().Add(successorWait), 0
 	var check func()
@@ -37,14 +39,16 @@ func (p *Partition) WhenKept(a Acknowledgement, done func(error)) {
 	go check()
 }
 
-// fateOf reports whether the log still has the records, and whether they are committed. A record that needs a sync counts as gone,
-// because this broker does not learn of its successor's syncs.
+// fateOf reports whether the log still has the writer's records, and whether they are committed. Records that require a sync are
+// reported as not kept, because this broker does not learn whether the new leader has synced them.
 func (p *Partition) fateOf(a Acknowledgement) (isKept, isCommitted bool) {
 	l, role, err := p.Replica(-1)
 	if err != nil || role.Mirror.IsReadOnly() || p.manager.ctx.Err() != nil || p.mustSyncBeforeAck(l, a) {
 		return false, false
 	}
-	isCommitted = l.HighWatermark() >= a.Offset // first: the record at a committed offset no longer changes
+	// Read the high watermark first, because a record below it no longer changes. In the opposite order, the records could be
+	// truncated and replaced between the two reads, and we would report the commit of other records.
+	isCommitted = l.HighWatermark() >= a.Offset
 	isKept = l.LogEndOffset() >= a.Offset && l.EpochForOffset(a.Offset-1) == a.LeaderEpoch
 	return isKept, isKept && isCommitted
 }

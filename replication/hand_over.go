@@ -9,18 +9,27 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// AcknowledgeUnreplicated reports whether appended records may be acknowledged before the followers have them. If so, a hand-over
-// waits for them, and a truncation saves them. Otherwise the writer must wait for replication.
+// AcknowledgeUnreplicated reports whether the leader may acknowledge appended records before the followers have them (acks=1). If
+// it returns false, the writer must wait for replication. That happens during a hand-over, in which the controller moves the
+// leadership away from a running leader (see [Manager.BeginHandOvers]), and after the leader epoch has ended.
+//
+// It also records the offset in acknowledgedEnd. A later hand-over uses that offset to find the followers that lack acknowledged
+// records, and truncateFollowerLog saves such records to a file before it removes them.
 func (p *Partition) AcknowledgeUnreplicated(a Acknowledgement) bool {
 	if p.isHandedOver(a.LeaderEpoch) {
 		return false
 	}
-	// A hand-over or a new role that the second check misses finds the new offset.
+	// A hand-over or a new role can begin at any moment, and we hold no lock here. So we publish the offset first, and then check
+	// again. If the hand-over began before that check, we see it, and the writer waits for replication. If it begins later, it
+	// sees our offset, and reports the followers that lack these records. In the opposite order, both sides could miss each
+	// other, and the next leader could lack records that we have acknowledged.
 	raise(&p.acknowledgedEnd, a.Offset)
 	return !p.isHandedOver(a.LeaderEpoch) && p.LeadsIn(a.LeaderEpoch)
 }
 
-// releaseLeaderAcks acknowledges the writes with acks=1 that wait for a hand-over which the controller has given up.
+// releaseLeaderAcks completes the writers with acks=1 that no longer need to wait for replication. The controller cancels a
+// hand-over by beginning a new leader epoch with the same leader. The writers that waited because of the hand-over would
+// otherwise go on waiting for the followers.
 func (p *Partition) releaseLeaderAcks() {
 	epoch := p.Role().LeaderEpoch
 	if p.WaitingWriters() == 0 || !p.MayAcknowledgeAlone(epoch) {
@@ -34,8 +43,8 @@ func (p *Partition) releaseLeaderAcks() {
 	}
 }
 
-// HasSoleCopy reports whether this broker leads, and has acknowledged records that none of its followers is known to have. It is false
-// while the partition's lock is taken, because the holder may wait for a disk.
+// HasSoleCopy reports whether this broker leads, and has acknowledged records that none of its followers is known to have. It
+// returns false without waiting if leaderMu is locked, because the holder of the lock may be waiting for a hanging disk.
 func (p *Partition) HasSoleCopy() bool {
 	if !p.leaderMu.TryLock() {
 		return false
@@ -50,6 +59,7 @@ func (p *Partition) HasSoleCopy() bool {
 	return !isCommitted && !slices.ContainsFunc(l.followers, func(f follower) bool { return max(f.provenOffset, 0) >= end })
 }
 
+// isHandedOver reports whether a hand-over has begun for the given leader epoch, or for a later epoch.
 func (p *Partition) isHandedOver(leaderEpoch int32) bool {
 	return int64(leaderEpoch) < p.handedOverBelow.Load()
 }
@@ -63,8 +73,9 @@ func raise(value *atomic.Int64, to int64) {
 	}
 }
 
-// BeginHandOvers makes the promise of a [metadata.HandOver] for each leadership. Appends go on, so a hand-over that no controller
-// completes stops no writer.
+// BeginHandOvers begins the hand-overs that the controller has requested. For the rest of the named leader epoch, each partition
+// acknowledges only replicated records, even with acks=1 (see [metadata.HandOver]). A follower can then take over without losing
+// acknowledged records. Appends continue, so writers are not stopped if the controller never completes the hand-over.
 func (m *Manager) BeginHandOvers(leaderships []metadata.HandOverID) {
 	for _, l := range leaderships {
 		if p := m.GetByID(l.TopicID, l.Partition); p != nil {
@@ -73,8 +84,10 @@ func (m *Manager) BeginHandOvers(leaderships []metadata.HandOverID) {
 	}
 }
 
-// HandOvers returns the hand-overs that have begun. With isStopping, it includes those of [Manager.PrepareHandOver]. It leaves out
-// a partition whose lock is taken, because the holder may wait for a disk.
+// HandOvers returns the hand-overs that have begun, each with the followers that still lack acknowledged records. The broker
+// sends them to the controller in its heartbeat. If isStopping is true, the result includes the partitions that
+// [Manager.PrepareHandOver] has stopped. A partition is left out while its leaderMu is locked, because the holder of the lock may
+// be waiting for a hanging disk.
 func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 	for id, t := range m.byID.All() {
 		for _, p := range t.partitions {
@@ -88,7 +101,8 @@ func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 			}
 			if p.leader != nil && p.LeadsIn(epoch) {
 				l := metadata.HandOverID{PartitionID: metadata.PartitionID{TopicID: id, Partition: p.Partition}, LeaderEpoch: epoch}
-				end := max(p.acknowledgedEnd.Load(), p.epochStart.Load()) // an earlier leader may have acknowledged what this one began with
+				// The records from before this leadership count too, because an earlier leader may have acknowledged them.
+				end := max(p.acknowledgedEnd.Load(), p.epochStart.Load())
 				all = append(all, metadata.HandOver{HandOverID: l, Behind: p.leader.followersBehind(end)})
 			}
 			p.leaderMu.Unlock()
@@ -97,7 +111,7 @@ func (m *Manager) HandOvers(isStopping bool) (all []metadata.HandOver) {
 	return all
 }
 
-// followersBehind returns the followers that lack uncommitted records below an offset.
+// followersBehind returns the followers that lack records between the high watermark and acknowledgedEnd.
 func (l *leader) followersBehind(acknowledgedEnd int64) (behind []metadata.FollowerLag) {
 	goal := min(acknowledgedEnd, l.logEnd)
 	for i := range l.followers {
@@ -144,19 +158,21 @@ func (m *Manager) PrepareHandOver(ctx context.Context) (behind []protocol.TopicP
 	return nil
 }
 
-// CancelHandOver lets the partitions accept records again that are still in the leader epoch of [Manager.PrepareHandOver].
+// CancelHandOver undoes [Manager.PrepareHandOver]: the partitions that this broker still leads accept records again.
 func (m *Manager) CancelHandOver() {
 	for p := range m.All() {
 		p.handsOver.Store(false)
 	}
 }
 
-// stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole
-// log. It does not block: an append that is under way may wait for a hanging disk.
+// stopAppends rejects appends until the next leader epoch begins. It calls done when every in-sync replica has the whole log. It
+// does not block, because an append that is in progress may be waiting for a hanging disk.
 func (p *Partition) stopAppends(done func(error)) {
 	p.handsOver.Store(true)
+	// An append may have checked the flag just before we set it. Taking the gate for writing waits for all such appends, so the
+	// log end offset that awaitFollowers reads is final. awaitFollowers is called with the gate held.
 	awaitFollowers := func() {
-		p.gate.Unlock() // no append that has missed the flag is under way any more
+		p.gate.Unlock()
 		l, role, err := p.Leader(-1)
 		if err != nil {
 			done(err)

@@ -105,11 +105,15 @@ type ISRRequest struct {
 // nextRequest returns the request to send now, or nil if there is none. The result waits reports whether a proposal was
 // postponed.
 //
-// The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
-// because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
-// there is a new leader, and the leader makes no other proposal until this one has a response. Also, the controller may already
-// have accepted it even though no response arrived. The proposal for an outdated replica is postponed too, and so is
-// a smaller ISR while a disk stalls.
+// A proposal is postponed in three cases:
+//
+//   - The leader's log has failed. Its followers cannot fetch, but they must stay in the ISR, because one of them has to take
+//     over.
+//   - The proposal shrinks the ISR while a disk of this broker stalls, so that a follower may soon have to take over.
+//   - The replica is outdated (see Options.IsOutdated).
+//
+// Such a proposal is not discarded, for two reasons. The leader may return to service, and it makes no other proposal until this
+// proposal has a response. Also, the controller may already have accepted the proposal even though no response arrived.
 func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
@@ -119,7 +123,7 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	needsSuccessors := u.manager.opts.NeedsSuccessors != nil && u.manager.opts.NeedsSuccessors()
 	for p, update := range pending {
 		switch {
-		case !p.isOutdated() && !p.awaitsResponseTo(update):
+		case !p.isOutdated() && !p.awaitsResponseTo(update): // obsolete, so it is dropped
 		case p.isOutdated(), p.Err() != nil, needsSuccessors && !update.proposal.isExpansion:
 			u.requeue(pending, p)
 			waits = true
@@ -246,7 +250,9 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 func (p *Partition) adoptISR(state *metadata.Partition) {
 	isDirected := p.manager.opts.IsDirected != nil && p.manager.opts.IsDirected()
 	if p.isOutdated() && !isDirected {
-		return // a leader must not see a state that is newer than its settings; a command will bring both
+		// The response may come from newer metadata than the topic's settings here, such as min.insync.replicas. The leader must
+		// not combine the new ISR with the old settings. A command will bring both.
+		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,14 +9,16 @@ import (
 // records are committed and which replicas should be in sync. It does no I/O: the caller passes each event to the step
 // method and acts on the result.
 //
-// A fetch at an offset proves that the replica has all records below it, so we call that the replica's proven offset. The
-// high watermark is the smallest proven offset over the in-sync replicas. While a change of the ISR is on its way to the
+// A fetch at an offset proves that the replica has all records below that offset, so we call it the replica's proven offset. The
+// high watermark is the smallest proven offset of the in-sync replicas. While a change of the ISR is on its way to the
 // controller, the high watermark waits for the members of both the old and the proposed ISR.
 //
-// An in-sync follower may subscribe on a replica stream instead. Its acknowledgements then prove what its fetches would.
+// An in-sync follower may stop fetching, and subscribe to the partition on a replica stream (see [StreamSender]). The offsets
+// that it acknowledges on the stream then count as proven offsets.
 //
-// Invariant: a follower has at most one subscription, and only that one's acknowledgements count. A fetch ends it, and so does
-// leaving the ISR. So a late acknowledgement changes nothing, and no acknowledgement lets a follower join.
+// Invariant: a follower has at most one subscription, and acknowledgements of any other subscription are ignored. The
+// subscription ends when the follower fetches or leaves the ISR. So a late acknowledgement from an old connection changes
+// nothing, and an acknowledgement never lets a follower join the ISR.
 //
 // A follower joins the ISR only by a fetch, never because time passes: only a fetch proves that its log still works and
 // has all its records. A follower that has left the ISR is ignored until it fetches again. The leader does not know why
@@ -25,15 +27,15 @@ import (
 // A follower goes through these states:
 //
 //  1. Behind: it is outside the ISR, and the high watermark ignores it.
-//  2. Keeping up: it has recently had the whole log. The high watermark waits for it, so that it can reach it.
+//  2. Keeping up: it has recently had the whole log. The high watermark waits for it, so that it has a chance to join.
 //  3. Proposed: it has reached the high watermark, and the controller has been asked to add it.
-//  4. In sync. It stays so until the controller has confirmed its removal, and is then behind again.
+//  4. In sync: it stays in this state until the controller has confirmed its removal, and is then behind again.
 //
 // Invariant: the high watermark never falls, and never rises above the proven offset of a replica that the controller may have in
 // the ISR. The controller may elect any such replica, so each must have all committed records.
 //
-// Invariant: at most one proposal is pending. It names the partition epoch on which it is based, so the controller rejects a
-// late copy of it after any other change.
+// Invariant: at most one proposal is pending. A proposal names the partition epoch on which it is based. If a delayed request
+// reaches the controller after any other change of the partition, the controller rejects it.
 type leader struct {
 	self       int32
 	epochStart int64 // log end offset at which the leader epoch began
@@ -52,13 +54,15 @@ type leader struct {
 	followers     []follower
 	measuredAt    time.Time // see measureDelays
 
-	hasEndedSubscription bool // the caller must let the streams look at the partition, and then resets this
+	// hasEndedSubscription is set when a subscription ends. Partition.stepLeader resets it and wakes the streams, so that the
+	// stream with that subscription notices the end and notifies its follower.
+	hasEndedSubscription bool
 }
 
-// subscriptionID names a subscription among all streams of this broker. The zero value stands for none.
+// subscriptionID identifies a subscription among all streams of this broker. The zero value means no subscription.
 type subscriptionID struct {
-	stream int64
-	serial int64 // given by the leader, because a follower may use its own numbers again
+	stream int64 // StreamSender.id
+	serial int64 // counted by the leader, because a follower may reuse its own subscription numbers
 }
 
 // follower is what the leader knows of another replica.
@@ -73,7 +77,7 @@ type follower struct {
 	disconnectedAt time.Time // when it closed its connection; zero if it has fetched since
 	leftISRAt      time.Time // when it left the ISR; fetch requests that arrived before then are ignored
 	subscription   subscriptionID
-	delay          FollowerDelay // since the last tick
+	delay          FollowerDelay // accumulated since the last tick
 }
 
 // event is something that happened to a partition. The kind field determines which other fields are used: the comment on
@@ -134,6 +138,7 @@ func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Dur
 
 // step processes an event. It returns the high watermark and, if the ISR should change, a proposal for the controller.
 func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
+	// measureDelays and the loop below compare the event with the previous log end offset, so they run before l.logEnd changes.
 	l.measureDelays(&e)
 	for i := range l.followers {
 		if f := &l.followers[i]; e.logEnd > l.logEnd && f.provenOffset == l.logEnd {
@@ -144,6 +149,8 @@ func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 	switch e.kind {
 	case fetched:
 		f := l.follower(e.broker)
+		// A fetch that arrived before the follower left the ISR says nothing about its log now: the follower may have restarted
+		// and lost records since.
 		if f == nil || e.asked.Before(f.leftISRAt) {
 			return l.highWatermark, nil
 		}
@@ -165,7 +172,7 @@ func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 			f.noteAcknowledgement(&e)
 		}
 	case disconnected:
-		// The end of a connection says nothing about a partition that is copied on another stream.
+		// A follower has several connections. If it copies this partition on a stream, only the end of that stream counts.
 		if f := l.follower(e.broker); f != nil && (f.subscription.stream == 0 || f.subscription.stream == e.subscription.stream) {
 			f.disconnectedAt = e.now
 		}
@@ -232,7 +239,8 @@ func (l *leader) hasReturned(f *follower, e *event) bool {
 		!slices.Contains(l.isr, f.broker) && !slices.Contains(l.proposed, f.broker)
 }
 
-// noteFetch notes that a follower has everything below the offset that it asks for, and when it last had the whole log.
+// noteFetch records that the follower has all records below its fetch offset, and updates the time at which it last had the whole
+// log.
 func (f *follower) noteFetch(e *event) {
 	switch {
 	case e.offset >= e.logEnd:
@@ -244,8 +252,9 @@ func (f *follower) noteFetch(e *event) {
 	f.fetchedAt, f.logEndAtFetch, f.disconnectedAt = e.now, e.logEnd, time.Time{}
 }
 
-// maySubscribe reports whether a stream may serve the follower. A subscription never lowers the proven offset: it may be a late
-// one from a connection that the follower has given up. If the follower has really lost records, its next fetch shows that.
+// maySubscribe reports whether a stream may serve the follower: the follower must be in the ISR, be eligible, and have all
+// committed records. A subscription below the proven offset is rejected, because it may have arrived late on a connection that
+// the follower has given up. If the follower has really lost records, its next fetch shows that.
 func (l *leader) maySubscribe(f *follower, e *event) bool {
 	return slices.Contains(l.isr, f.broker) && l.eligible(f.broker, e.brokerEpoch) && e.offset >= max(f.provenOffset, l.highWatermark)
 }
@@ -257,8 +266,11 @@ func (l *leader) setSubscription(f *follower, id subscriptionID) {
 	f.subscription = id
 }
 
-// noteAcknowledgement is noteFetch for a stream. Many records are under way there, so under a steady load no acknowledgement
-// reaches the log end offset at the one before. The follower therefore keeps its goal until it has reached it.
+// noteAcknowledgement records an offset that the follower has acknowledged on a stream.
+//
+// A fetching follower counts as caught up if each fetch reaches the log end offset that the leader had at the previous fetch.
+// That rule would remove every follower of a busy stream from the ISR, because more records are always in flight than the next
+// acknowledgement covers. So logEndAtFetch stays fixed as a goal, and moves only when an acknowledgement has reached it.
 func (f *follower) noteAcknowledgement(e *event) {
 	switch {
 	case e.offset < f.provenOffset:
@@ -313,8 +325,9 @@ func (l *leader) advanceHighWatermark(now time.Time) {
 	l.highWatermark = max(l.highWatermark, to)
 }
 
-// expandISR proposes to add a follower to the ISR, if it has kept up. It must have everything below the high watermark, and
-// everything from before this leader epoch.
+// expandISR proposes to add a follower to the ISR, if it has kept up. The follower must have all records below the high
+// watermark. It must also have all records from before this leader epoch, because the previous leader may have committed more of
+// them than this leader's high watermark shows.
 func (l *leader) expandISR(f *follower, now time.Time) *isrProposal {
 	if l.proposed != nil || slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) || !l.hasKeptUp(f, now) ||
 		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart || !l.eligible(f.broker, f.epoch) {
@@ -340,6 +353,8 @@ func (l *leader) shrinkISR(now time.Time) *isrProposal {
 		return nil
 	}
 	isr := slices.Clone(l.isr)
+	// drop removes late followers, as long as the ISR has more than least members. A follower that exceeds maxLag is always
+	// removed. A follower that only seems dead is not removed if the ISR would fall below min.insync.replicas.
 	drop := func(isLate func(*follower) bool, least int) {
 		for _, broker := range l.isr {
 			if f := l.follower(broker); f != nil && len(isr) > least && f.provenOffset != l.logEnd && isLate(f) {
@@ -377,12 +392,13 @@ func (l *leader) applyControllerState(e *event) {
 	}
 	for i := range l.followers {
 		if f := &l.followers[i]; slices.Contains(l.isr, f.broker) && !slices.Contains(e.isr, f.broker) {
+			// The follower has left the ISR. It must prove by a new fetch which records it has.
 			f.provenOffset, f.leftISRAt = -1, e.now
 			l.setSubscription(f, subscriptionID{})
 		}
 	}
 	l.partitionEpoch, l.isr, l.proposed = e.partitionEpoch, e.isr, nil
-	defer l.setMinInSync(e.minInSync)
+	defer l.setMinInSync(e.minInSync) // deferred, because it needs the new number of followers
 	followers := make([]follower, 0, len(e.replicas))
 	for _, broker := range e.replicas {
 		if broker == l.self {

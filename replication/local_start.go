@@ -8,15 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AttachProducers adds the producers that have no batch at or above the offset of a response.
+// AttachProducers adds a producer snapshot to a ListOffsets response. The snapshot has the producers whose last batch lies below
+// the offset in the response. A follower that starts its log at that offset could not learn of them from the batches.
 func AttachProducers(l *log.Log, response *kmsg.ListOffsetsResponseTopicPartition) error {
 	snapshot, err := l.ProducersBelow(response.Offset)
 	response.UnknownTags.Set(protocol.TagProducers, snapshot)
 	return err
 }
 
-// restartAtLocalStart begins the log of a tiered partition again where the leader's local part begins. It takes over the
-// producers of the earlier batches, so that their retries stay duplicates if this replica becomes the leader.
+// restartAtLocalStart restarts the follower's log of a tiered partition at the leader's local start offset, because the leader
+// has the earlier records only in the object store. It takes over the leader's state of the producers of those records, so that
+// it recognizes their retries as duplicates if it becomes the leader.
 func (f *fetcher) restartAtLocalStart(ctx context.Context, p *followedPartition) (err, connErr error) {
 	found, err, connErr := f.askForOffset(ctx, p, log.TimestampEarliestLocal)
 	if err != nil || connErr != nil {
@@ -39,8 +41,9 @@ func (f *fetcher) restartAtLocalStart(ctx context.Context, p *followedPartition)
 	}), nil
 }
 
-// mayHaveMissedFailback reports whether the log of a tiered partition is empty, and starts above the leader's local part. It
-// has no leader epoch that would show a truncation of the remote log, so the records before its start may not be uploaded.
+// mayHaveMissedFailback reports whether the log of a tiered mirror partition is empty and starts above leaderStart. A failback of
+// the mirror may have truncated the remote log while this replica was offline, and an empty log has no leader epoch that would
+// show it. The replica therefore cannot assume that the records below its start are in the object store.
 func (p *Partition) mayHaveMissedFailback(l *log.Log, leaderStart int64) bool {
 	isEmpty := l.LocalStartOffset() == l.LogEndOffset() && l.LatestEpoch() < 0
 	return p.Role().Mirror.State != "" && l.Config().RemoteStorage && isEmpty && leaderStart < l.LocalStartOffset()

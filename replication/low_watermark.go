@@ -15,7 +15,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 	}
 	low := l.LogStartOffset()
 	if l.Config().RemoteStorage {
-		return low, nil // it is in the metadata, and so holds for each replica
+		return low, nil // a tiered partition has its log start offset in the metadata, so all replicas share it
 	}
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()

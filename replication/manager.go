@@ -33,40 +33,45 @@ type Options struct {
 	// IsEligible reports whether a broker may be in an ISR: its present registration has this epoch, and it is neither
 	// fenced nor shutting down. By default every broker is eligible.
 	IsEligible func(broker int32, epoch int64) bool
-	// IsDemoted reports whether writers should not wait for a broker, so that it joins only an ISR that is below
-	// min.insync.replicas. It may be nil.
+	// IsDemoted reports whether the controller has demoted a broker, so that writers should not wait for it. Such a broker joins
+	// an ISR only if the ISR is below min.insync.replicas. IsDemoted may be nil.
 	IsDemoted func(broker int32) bool
-	// TakesConsumers reports whether consumers should read from the followers on a broker. It is nil if leaders redirect none.
+	// TakesConsumers reports whether leaders may redirect consumers to the followers on a broker. It is nil if leaders never
+	// redirect consumers.
 	TakesConsumers func(broker int32) bool
 	// IsAlive reports whether a broker is registered and not fenced. By default every broker is.
 	IsAlive func(broker int32) bool
-	// IsInSync reports whether the metadata has a broker in the ISR of a partition. Followers use it, because on ZooKeeper they
-	// get no command when a leader changes the ISR. If it is nil, the last command counts.
+	// IsInSync reports whether the metadata lists a broker in the ISR of a partition. Followers use it, because on ZooKeeper they
+	// get no command when a leader changes the ISR. If it is nil, the ISR of the last command is used.
 	IsInSync func(p protocol.TopicPartition, broker int32) bool
-	// IsOutdated reports whether the metadata may have changed a topic in a way that its replicas here do not know yet, because
-	// the change is held up. They then serve no request and change no ISR. It is called for each request, and may be nil.
+	// IsOutdated reports whether a metadata change may affect a topic, but is held up and has not reached the replicas here.
+	// These replicas then serve no request and change no ISR. It is called for each request, and may be nil.
 	IsOutdated func(topic string) bool
-	// IsDirected reports whether the controller may send no command after it has accepted an ISR, as on ZooKeeper. It may be nil.
+	// IsDirected reports whether the controller directs this broker by requests, as on ZooKeeper. No command may then follow an
+	// accepted ISR change, so the leader must take the new ISR from the response. It may be nil.
 	IsDirected func() bool
-	// NeedsSuccessors reports whether a disk stalls, so that followers may soon have to take over. No ISR shrinks then. It may be nil.
+	// NeedsSuccessors reports whether a disk of this broker stalls, so that followers may soon have to take over its leaderships.
+	// Leaders then remove no follower from an ISR. It may be nil.
 	NeedsSuccessors func() bool
 	// ReplicaLagMax is how long a follower may lag before it is removed from the ISR (replica.lag.time.max.ms). The
 	// default is 30 s.
 	ReplicaLagMax time.Duration
 
-	// ConnectWitness and ReadLeaderEpochs reach those who confirm leaderships: another broker, and the metadata store (see
-	// [metadata.LeaderEpochReader]). Without them, only a partition without witnesses is confirmed.
+	// ConnectWitness opens a connection to a witness, and ReadLeaderEpochs asks the metadata store (see [Confirmation] and
+	// [metadata.LeaderEpochReader]). If either is nil, only partitions without witnesses can be confirmed.
 	ConnectWitness   func(ctx context.Context, broker int32) (WitnessConnection, error)
 	ReadLeaderEpochs func(ctx context.Context, partitions []metadata.Leadership) ([]int32, error)
 	// HasEligibleReplicas reports whether the controller elects eligible leader replicas (KIP-966). By default it does.
 	HasEligibleReplicas func() bool
-	// IsStoreExact reports whether ReadLeaderEpochs is as good a proof as all witnesses. By default it is not.
+	// IsStoreExact reports whether a response from ReadLeaderEpochs is as good a proof as the responses of all witnesses. Only
+	// then is the store asked merely because it is faster. The default returns false.
 	IsStoreExact func() bool
-	// IsFenced reports whether the cluster is known to go on without this broker. By default it does not.
+	// IsFenced reports whether this broker knows that the cluster has fenced it. The default returns false.
 	IsFenced func() bool
-	// HasLease reports whether the cluster has recently counted this broker as alive. It is called for each request. By default it has.
+	// HasLease reports whether the cluster has recently counted this broker as alive; see [Manager.HasLease]. It is called for
+	// each request. The default returns true.
 	HasLease func() bool
-	// LeaseDuration is how long a confirmation counts as recent.
+	// LeaseDuration is the length of a lease. A confirmation counts as recent for the same time.
 	LeaseDuration time.Duration
 
 	// Connect opens a connection to another broker. If it is nil, this broker does not fetch from any leader.
@@ -77,15 +82,17 @@ type Options struct {
 	UsesStreams func() bool
 	// OpenStream opens a replica stream to a leader. It is required if UsesStreams can report true.
 	OpenStream func(ctx context.Context, source Source, brokerEpoch int64) (StreamConnection, error)
-	// Compression is nil if streams compress nothing.
+	// Compression decides what replica streams compress. If it is nil, they compress nothing.
 	Compression StreamCompression
-	// Buffers counts the buffers in which streams receive records. They never wait for memory. It may be nil.
+	// Buffers accounts for the memory in which streams receive frames. Streams never wait for this memory. It may be nil.
 	Buffers *mempool.Account
-	// Scheduler lets waiting requests in between the steps of busy work. It may be nil.
+	// Scheduler lets waiting requests run between the steps of long work, such as the partitions of a response. It may be nil.
 	Scheduler *timeslice.Scheduler
-	// IsLargeCluster reports whether there are so many brokers that their logins to each other matter. It may be nil.
+	// IsLargeCluster reports whether the cluster has so many brokers that the logins between them are a significant cost; see
+	// fetcher.triesStreamFirst. It may be nil.
 	IsLargeCluster func() bool
-	// StreamTimeout is the silence after which such a connection fails: replica.socket.timeout.ms, 30 s.
+	// StreamTimeout is how long a replica stream may be silent before the follower gives it up (replica.socket.timeout.ms). The
+	// default is 30 s.
 	StreamTimeout time.Duration
 	// The limits of a follower's fetch, in field order, with their defaults: replica.fetch.response.max.bytes (10 MiB),
 	// replica.fetch.max.bytes (1 MiB), replica.fetch.min.bytes (1) and replica.fetch.wait.max.ms (500 ms).
@@ -160,14 +167,15 @@ func (o *Options) setDefaults() {
 // Manager holds the partitions that this broker hosts, and executes the controller's commands for them. Its lookup methods
 // may be called from any goroutine.
 type Manager struct {
-	// ReplicationBytesIn is the size of the records that followers here have received. It only grows, once for a response or frame.
+	// ReplicationBytesIn is the total size of the records that followers here have received. It is updated once for each fetch
+	// response or stream frame.
 	ReplicationBytesIn atomic.Int64
 
 	opts     Options
 	isrs     *isrUpdates
 	fetchers *fetcherSet
 	senders  streamSenders
-	pieces   compress.Pieces // for both ends of streams
+	pieces   compress.Pieces // compresses and decompresses the stream sections that have no history
 	delays   followerDelays
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
@@ -176,7 +184,7 @@ type Manager struct {
 	applying        sync.Mutex // serializes Apply and Configure
 	controllerEpoch int32      // from the newest command; this field and the next two are guarded by m.applying
 	settingsOf      func(topic string) TopicSettings
-	unready         map[*Partition]bool // partitions for retryUnreadyPartitions to retry; true if the replica was in sync before
+	unready         map[*Partition]bool // partitions for retryUnreadyPartitions to retry; the value is true if the replica was in sync before
 
 	unreachable   unreachableBrokers
 	confirmations confirmations
@@ -256,7 +264,8 @@ func (m *Manager) RunTick() {
 // FollowerDisconnected notes that a follower has closed the connection on which it fetches.
 func (m *Manager) FollowerDisconnected(broker int32) { m.noteDisconnected(broker, 0) }
 
-// noteDisconnected notes that a follower has closed a connection. stream is its StreamSender.id, or 0 if it was no stream.
+// noteDisconnected notes that a follower has closed a connection. stream is the StreamSender.id of the connection, or 0 if the
+// connection was not a stream.
 func (m *Manager) noteDisconnected(broker int32, stream int64) {
 	now := m.opts.Now()
 	for p := range m.All() {
@@ -264,6 +273,8 @@ func (m *Manager) noteDisconnected(broker int32, stream int64) {
 			p.stepLeader(role.LeaderEpoch, event{kind: disconnected, now: now, broker: broker, subscription: subscriptionID{stream: stream}}, 0)
 		}
 	}
+	// Tick as soon as the follower can count as dead (see leader.seemsDead), so that writers do not wait for the next regular
+	// tick.
 	if !m.opts.NoBackground {
 		time.AfterFunc(reconnectTimeout, m.RunTick)
 	}
@@ -325,8 +336,9 @@ func (m *Manager) Configure(settingsOf func(topic string) TopicSettings, names .
 	m.configureLocked(names)
 }
 
-// Reconfigure asks the function of the last Apply or Configure for the settings of all topics again. It is for a change
-// that does not come with the metadata: a caller that passed its own function could undo a newer change of a topic.
+// Reconfigure reloads the settings of all topics, with the settingsOf function of the last Apply or Configure. It is for changes
+// that do not come from the metadata. If such a caller passed its own function, that function could be based on older metadata,
+// and undo a newer change of a topic.
 func (m *Manager) Reconfigure() {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -352,7 +364,8 @@ func (m *Manager) configureLocked(names []string) {
 			if p == nil {
 				continue
 			}
-			p.gate.RLock() // a log that replaces this one would keep the old settings and keys
+			// Hold the gate, so that the log is not being replaced now. The replacement would keep the old settings and keys.
+			p.gate.RLock()
 			if l, err := p.Log(); err == nil {
 				l.SetConfig(settings.Log)
 			}
@@ -368,7 +381,9 @@ func (m *Manager) configureLocked(names []string) {
 
 // Close closes every partition and waits for the manager's goroutines. It does not close the logs.
 func (m *Manager) Close() {
-	m.confirmations.mu.Lock() // no confirmation starts a goroutine afterwards
+	// Confirmations start their goroutines with this lock held, and only while m.ctx has not ended. So none starts after the
+	// unlock, when m.wg.Wait may be running.
+	m.confirmations.mu.Lock()
 	m.cancel()
 	m.confirmations.mu.Unlock()
 	m.wg.Wait()

@@ -18,8 +18,10 @@ func (m *Manager) Apply(commands []Command, settingsOf func(topic string) TopicS
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	m.settingsOf = settingsOf
+	// Create the new logs of all topics together, so that they share their syncs. Skip that if a command undeletes a topic:
+	// applyToTopic must first restore its kept logs, or empty logs would take their place.
 	if !slices.ContainsFunc(commands, func(c Command) bool { return c.UndeletedEpoch > 0 && m.Get(c.Topic, c.Partition) == nil }) {
-		m.createLogs(commands) // otherwise a kept log must come first
+		m.createLogs(commands)
 	}
 	var errs []error
 	for first := 0; first < len(commands); {
@@ -51,7 +53,8 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 		errs[i] = err
 	}
 	m.undeleteLogs(commands)
-	m.createLogs(commands) // an earlier command may have deleted a topic of the same name
+	// Apply could not create a log whose name was taken by a topic that an earlier command has deleted since.
+	m.createLogs(commands)
 	topic := m.hostedTopicFor(&commands[0])
 	var settings *TopicSettings
 	partitions := append([]*Partition(nil), topic.partitions...)
@@ -110,6 +113,8 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 			fail(i, err)
 		}
 	}
+	// Publish first, so that new requests no longer find the stopped partitions. Then close those partitions, and delete their
+	// logs last.
 	before := topic.partitions
 	m.publish(topic, partitions)
 	var deleted []protocol.TopicPartition
@@ -128,7 +133,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 }
 
 // createLogs creates the missing logs of new replicas together, so that they share their syncs. It ignores errors:
-// [Manager.openLog] tries each log again that is still missing, and reports why.
+// [Manager.openLog] tries again to create each log that is still missing, and reports the error.
 func (m *Manager) createLogs(commands []Command) {
 	var logs []log.NewLog
 	var cfg *log.Config
@@ -177,7 +182,7 @@ func (m *Manager) hostedTopicFor(c *Command) *hostedTopic {
 	return &hostedTopic{name: c.Topic, id: c.TopicID, traffic: new(topicTraffic)}
 }
 
-// mayAdoptID reports whether the topic has no id, and none of its logs has another one.
+// mayAdoptID reports whether the topic can be given the id: the topic has no id yet, and none of its logs has a different id.
 func (t *hostedTopic) mayAdoptID(id protocol.UUID) bool {
 	return t.id.IsZero() && !slices.ContainsFunc(t.logs(), func(l *log.Log) bool { return !l.TopicID().IsZero() && l.TopicID() != id })
 }
@@ -194,8 +199,8 @@ func (t *hostedTopic) logs() (logs []*log.Log) {
 	return logs
 }
 
-// adoptID gives a topic and its logs their first id. Its partitions stay open, because the controller does not repeat their roles.
-// Their field TopicID stays zero until the next start.
+// adoptID gives an id to a topic that had none, and to its logs. The partitions stay open, because the controller would not send
+// their roles again. Their field TopicID stays zero until the broker restarts.
 func (m *Manager) adoptID(t hostedTopic, id protocol.UUID) *hostedTopic {
 	for _, l := range t.logs() {
 		if !l.TopicID().IsZero() {
@@ -352,7 +357,8 @@ func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log,
 	return m.opts.Logs.Create(p.TopicPartition, p.TopicID, cfg, "")
 }
 
-// setAside renames a log that is in the place of another. It is not deleted, because no command has requested that.
+// setAside renames a log whose name is needed for the topic with the expected id. The log is not deleted, because no command has
+// requested that.
 func (m *Manager) setAside(l *log.Log, expected protocol.UUID) error {
 	m.opts.Logger.Warn("setting aside an existing log whose topic id is different or unreadable", "topic", l.Partition().Topic,
 		"partition", l.Partition().Partition, "found", l.TopicID().String(), "expected", expected.String(), "dir", l.Dir())

@@ -10,10 +10,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The leader of a mirror partition leads its followers as usual, but its log has the role of a follower. So the log takes batches
-// unchanged, rejects clients, and has only the source's leader epochs.
+// A mirror topic gets its records from a topic in another cluster, called the source. The leader of a read-only mirror partition
+// leads its followers as usual, but its log behaves like a follower's log: it takes the source's batches unchanged, rejects the
+// appends of clients, and has only the source's leader epochs.
 
-// beginLogEpoch gives the log its role, and returns its end offset.
+// beginLogEpoch gives the log its role for a new leader epoch: leader, leader of a mirror, or follower. It returns the log end
+// offset.
 func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
 	if leads {
 		if err := l.EndPartialCopy(); err != nil {
@@ -29,7 +31,9 @@ func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
 	}
 	err := become(role.LeaderEpoch)
 	if err == nil && role.Mirror.IsReadOnly() && start() < l.LogEndOffset() {
-		_, err = l.TruncateTo(math.MaxInt64, role.LeaderEpoch) // removes an own epoch without batches, from before a reversal
+		// If the topic was writable before it became a mirror, the log may end with a leader epoch of this cluster that has no
+		// batches. Such an epoch would make followers truncate wrongly. This call removes the epoch, and no record.
+		_, err = l.TruncateTo(math.MaxInt64, role.LeaderEpoch)
 	}
 	return l.LogEndOffset(), err
 }
@@ -40,7 +44,7 @@ func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	case r.Mirror.IsReadOnly():
 		return metadata.ErrMirrorTopic
 	case r.Mirror.State == metadata.MirrorDraining && origin == log.OriginClient:
-		return metadata.ErrMirrorTopic // markers pass, so that each open transaction ends as its coordinator has decided
+		return metadata.ErrMirrorTopic // only clients are rejected: coordinators must still end the open transactions
 	case r.Mirror.State == metadata.MirrorSwitching && origin == log.OriginClient:
 		return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The topic is a mirror that is being made writable.") // producers retry
 	}
@@ -65,7 +69,7 @@ func (p *Partition) withMirrorLog(leaderEpoch int32, change func(*log.Log) error
 	return change(l)
 }
 
-// AppendMirrored appends whole batches of the source, which hold the given number of records.
+// AppendMirrored appends whole batches from the source cluster, unchanged. records is the number of records in them.
 func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records int64) error {
 	var before, after int64
 	err := p.withMirrorLog(leaderEpoch, func(l *log.Log) error {
@@ -83,8 +87,8 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records in
 	return err
 }
 
-// TruncateMirror makes the log of a mirror end at offset, even below the high watermark. If empty is true, the log also starts there.
-// Followers find the difference with their next fetch.
+// TruncateMirror truncates the log of a mirror so that it ends at offset, even below the high watermark. If empty is true, it
+// removes all records, and the log also starts at offset. Followers notice the truncation with their next fetch.
 func (p *Partition) TruncateMirror(leaderEpoch int32, offset int64, empty bool) error {
 	defer p.Wake()
 	return p.withMirrorLog(leaderEpoch, func(l *log.Log) (err error) {
@@ -107,8 +111,9 @@ func (p *Partition) TruncateMirror(leaderEpoch int32, offset int64, empty bool) 
 	})
 }
 
-// FollowersHaveFetched reports whether each follower that may be in the ISR has fetched offset, or a later one, in leaderEpoch.
-// While a mirror stops, this proves that their disks have the records below it; see durable.go.
+// FollowersHaveFetched reports whether each follower in the ISR or the proposed ISR has reported all records below offset in
+// leaderEpoch. While a mirror is being made writable, followers sync before they report (see durable.go), so the records are then
+// on their disks.
 func (p *Partition) FollowersHaveFetched(leaderEpoch int32, offset int64) bool {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
@@ -118,7 +123,8 @@ func (p *Partition) FollowersHaveFetched(leaderEpoch int32, offset int64) bool {
 	})
 }
 
-// restartAt forgets what the followers have proven, because the log of a mirror was truncated.
+// restartAt resets the proven offsets and ends the subscriptions, because the log of a mirror was truncated. The followers may
+// now have records that the leader lacks.
 func (l *leader) restartAt(logEnd, highWatermark int64, now time.Time) {
 	for i := range l.followers {
 		f := &l.followers[i]

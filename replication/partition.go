@@ -20,11 +20,15 @@ import (
 //     start as soon as it gets a log; see Manager.retryUnreadyPartitions.
 //   - Closed: the replica was stopped. This state is final; if the partition returns, it gets a new Partition.
 //
-// Invariant: a writer is acknowledged as replicated only by a high watermark of the leader epoch in which it waits. In a later
-// epoch the log may have been truncated, and the same offset may hold another record. Partition.WhenKept checks for that.
+// A leadership is the time during which this broker leads the partition without interruption. It is usually one leader epoch, but
+// can span several: see continuesLeadershipLocked.
 //
-// Lock order: Partition.mu, then gate, leaderMu, then the log's own locks. waiters.mu, committed.mu and lowWatermark.mu are
-// leaf locks: no other lock is taken while one of them is held.
+// Invariant: the high watermark completes a waiting writer only within the leadership in which the writer appended. After that
+// leadership, the log may have been truncated, and the same offset may hold another record. [Partition.WhenKept] checks whether
+// the writer's records have survived.
+//
+// Lock order: Partition.mu, then gate, then leaderMu, then the log's own locks. No other lock is taken while committed.mu or
+// lowWatermark.mu is held, and only Feed.mu is taken while waiters.mu is held.
 type Partition struct {
 	// Constant after open.
 	protocol.TopicPartition
@@ -32,7 +36,7 @@ type Partition struct {
 	brokerID int32
 	manager  *Manager
 
-	role atomic.Pointer[Role] // swapped whole, with mu held
+	role atomic.Pointer[Role] // replaced as a whole, with mu held
 	log  atomic.Pointer[log.Log]
 	// openErr is the reason why there is no log. It is read only when the log field is nil.
 	openErr atomic.Pointer[error]
@@ -41,20 +45,23 @@ type Partition struct {
 	leaderHighWatermark atomic.Int64
 	joinsUntil          atomic.Int64 // Unix time in ns; see isJoining
 
-	checkedSource atomic.Pointer[sourceCheck] // see recopy.go; may be nil
+	checkedSource atomic.Pointer[sourceCheck] // the last comparison of compaction bounds with a leader (recopy.go); may be nil
 
 	waiters   waiterList
 	committed commitList // requests that wait for the high watermark
 
 	lowWatermark lowWatermarkWatchers
 
-	// Traffic holds the counters of this partition. They outlive it; see topicTraffic.
+	// Traffic holds the counters of this partition. The counters outlive the Partition; see topicTraffic.
 	Traffic *Traffic
 
 	mu sync.Mutex // serializes role changes
 
-	gate      sync.RWMutex // read-locked by appends, write-locked while the log is being replaced
-	handsOver atomic.Bool  // appends are rejected until another leader epoch begins
+	// gate is read-locked by appends and truncations. It is write-locked to exclude them, for example while the log is replaced.
+	gate sync.RWMutex
+	// handsOver is set by Manager.PrepareHandOver. Appends are then rejected until another leader epoch begins or
+	// Manager.CancelHandOver is called.
+	handsOver atomic.Bool
 
 	acknowledgedEnd atomic.Int64 // one past the last record that this process has acknowledged without replication
 	handedOverBelow atomic.Int64 // in leader epochs below this one, only replicated records are acknowledged
@@ -62,11 +69,12 @@ type Partition struct {
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
 	isSettled atomic.Bool // ticks may be skipped, see leader.isSettled; set with leaderMu held
-	// epochStart is leader.epochStart of the first epoch of this leadership. It is set before the role that it belongs to.
+	// epochStart is the log end offset at which the current leadership began; see IsCaughtUp. It is stored before the new role,
+	// so a reader that sees the new role never sees the value of an earlier leadership.
 	epochStart atomic.Int64
 
-	lastOutcome    atomic.Pointer[claimOutcome]              // of the newest confirmation that was decided; may be nil
-	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the last later one that a witness has reported; may be nil
+	lastOutcome    atomic.Pointer[claimOutcome]              // the result of the newest confirmation that was decided; may be nil
+	reportedLeader atomic.Pointer[protocol.LeaderIDAndEpoch] // the leader of the latest epoch that a witness has reported; may be nil
 	hasConsumers   atomic.Bool                               // a consumer has fetched to the end here at least once
 }
 
@@ -204,8 +212,9 @@ func (r *Role) checkEpoch(currentLeaderEpoch int32) error {
 	return nil
 }
 
-// IsCaughtUp reports whether the high watermark has reached the start of the leadership. Until then a new leader does
-// not know how much is committed, so it cannot give consumers the partition's end offset. The caller reads that offset afterwards.
+// IsCaughtUp reports whether the high watermark has reached the offset at which this leadership began. Until then, the previous
+// leader may have committed more than the high watermark shows, so the new leader must not give consumers an end offset. The
+// caller must read the high watermark after this call, because a value that was read earlier may still be too low.
 func (p *Partition) IsCaughtUp() bool {
 	l := p.log.Load()
 	return l == nil || l.HighWatermark() >= p.epochStart.Load()
@@ -222,7 +231,9 @@ func (p *Partition) Append(records []byte, requiredAcks int16, opts log.AppendOp
 }
 
 func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOptions) (log.AppendInfo, error) {
-	if p.handsOver.Load() { // the gate may be closed for as long as a disk hangs
+	// Check for a hand-over before taking the gate. If a disk hangs, stopAppends may be waiting for the write lock, and new
+	// readers would block behind it. mayAppend checks again with the gate held.
+	if p.handsOver.Load() {
 		return log.AppendInfo{}, protocol.ErrNotLeaderOrFollower
 	}
 	p.gate.RLock()
@@ -241,8 +252,8 @@ func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOp
 	return l.Append(records, opts)
 }
 
-// AppendGroup has the same effect as calling Append for each element of group, but is cheaper. See [log.Log.AppendGroup].
-// It sets the leader epoch in each element's options.
+// AppendGroup appends several writes of clients, like a call of Append for each element of group, but is cheaper. See
+// [log.Log.AppendGroup]. It overwrites the leader epoch in each element's options with the current epoch.
 func (p *Partition) AppendGroup(group []log.GroupAppend, requiredAcks int16) {
 	if err := p.appendGroup(group, requiredAcks); err != nil {
 		for i := range group {
@@ -285,9 +296,12 @@ func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) err
 	return nil
 }
 
+// mayAppend returns the reason why the leader must reject an append, or nil. The caller holds the gate for reading.
 func (p *Partition) mayAppend(role *Role, requiredAcks int16, origin log.AppendOrigin) error {
 	if err := role.checkWritable(origin); err != nil {
-		if !p.HasLease(role.LeaderEpoch) { // the topic may be writable at a successor, and the mirror's error is final
+		// The topic is a mirror that rejects writes. Without a lease, this role may be out of date, and the topic may already be
+		// writable at a new leader. Producers do not retry ErrMirrorTopic, so return an error that they do retry.
+		if !p.HasLease(role.LeaderEpoch) {
 			return protocol.ErrNotLeaderOrFollower
 		}
 		return err
@@ -310,8 +324,8 @@ func (p *Partition) onAppended(leaderEpoch int32, firstOffset, size, records int
 	p.stepLeader(leaderEpoch, event{kind: appended, offset: firstOffset}, size)
 }
 
-// DivergingEpoch returns where a follower's log diverges from the leader's log l, nil if it does not (KIP-595). The other
-// arguments are the leader epoch of the follower's last record and the follower's fetch offset.
+// DivergingEpoch returns where a follower's log diverges from the leader's log l, or nil if it does not diverge (KIP-595).
+// lastFetchedEpoch is the leader epoch of the follower's last record, and offset is the follower's fetch offset.
 func DivergingEpoch(l *log.Log, lastFetchedEpoch int32, offset int64) (*protocol.EpochEndOffset, error) {
 	if lastFetchedEpoch < 0 {
 		return nil, nil
@@ -358,6 +372,7 @@ func (p *Partition) NoteFetch(leaderEpoch int32, f FollowerFetch) error {
 func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	p.leaderMu.Lock()
 	l := p.log.Load()
+	// The role may have changed since the caller checked it. An event of an earlier epoch must not move the high watermark.
 	if p.leader == nil || l == nil || p.role.Load().LeaderEpoch != leaderEpoch {
 		p.leaderMu.Unlock()
 		return
@@ -366,6 +381,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 		e.now = p.manager.opts.Now()
 	}
 	e.logEnd = l.LogEndOffset()
+	// Remember the readers' limits before the step, to compute below how many bytes have become readable.
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()
 	reached, isrChange := p.leader.step(e)
 	var readyToJoin []int32
@@ -384,7 +400,8 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	}
 	p.leaderMu.Unlock()
 
-	// The log has its new high watermark before any writer is notified, so a producer can read what was acknowledged to it.
+	// The rest runs without leaderMu, because callbacks may call the partition. The log already has its new high watermark, so a
+	// producer that gets its acknowledgement here can read its records at once.
 	if moved {
 		p.committed.completeUpTo(leaderEpoch, reached)
 	}
@@ -397,13 +414,19 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if p.waiters.count.Load() == 0 {
 		return
 	}
-	if len(readyToJoin) > 0 { // their fetches read the partition again, which shows how far they have replicated
+	// A follower joins the ISR only by a fetch, but its fetch session skips partitions that have not changed. Mark the partition
+	// as changed in the sessions of the followers that could join now.
+	if len(readyToJoin) > 0 {
 		p.waiters.markFeeds(func(f *Feed) bool { return slices.Contains(readyToJoin, f.Follower) })
 	}
+	// Followers usually learn of a new high watermark with their next response. Wake them now if the ISR has no replica to spare
+	// (see IsAtMinISR), or if a stream must notice that its subscription has ended.
 	isHighWatermarkUrgent := moved && len(p.role.Load().ISR) > 1 && p.IsAtMinISR()
 	if isHighWatermarkUrgent || hasEndedSubscription {
 		p.waiters.markFeeds(func(f *Feed) bool { return f.Follower >= 0 })
 	}
+	// Report to each kind of reader how many more bytes it can read: followers read up to the log end offset, and consumers up to
+	// the high watermark or the last stable offset.
 	var g readableGrowth
 	g[log.UpToLogEnd] = written
 	readable := func(before, now int64, upTo log.UpTo) int64 {

@@ -10,7 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// applyRole applies the role that a command gives. A command that is older than the present role changes nothing.
+// applyRole applies the role in a command. It ignores a command with an older partition epoch in the same leader epoch: the
+// response to an ISR proposal may have delivered a newer state first. The caller has rejected commands with an older leader
+// epoch.
 func (p *Partition) applyRole(c *Command, minInSyncReplicas int) error {
 	role := &Role{
 		Leader: c.Leader, LeaderEpoch: c.LeaderEpoch, PartitionEpoch: c.PartitionEpoch, Mirror: c.Mirror, DeletionMarkers: c.DeletionMarkers,
@@ -46,7 +48,9 @@ func (p *Partition) setRole(role *Role) error {
 	p.role.Store(role)
 	p.stepLeader(role.LeaderEpoch, role.event(p.manager.opts.Now()), 0)
 	if !slices.Contains(role.ISR, p.brokerID) {
-		p.Wake() // its consumers may have to leave, and a broker that shuts down has no further tick
+		// Consumers that wait at a follower outside the ISR may have to return to the leader. The next tick would wake them too,
+		// but a broker that is shutting down may not reach that tick.
+		p.Wake()
 	}
 	return nil
 }
@@ -56,8 +60,10 @@ func (r *Role) event(now time.Time) event {
 	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, now: now}
 }
 
-// continuesLeadershipLocked reports whether no other broker can have led between the present role and the next. Coordinators,
-// mirrors and hand-overs begin anew in each epoch.
+// continuesLeadershipLocked reports whether the next role continues this broker's leadership, so that waiting writers can keep
+// waiting. That requires that this broker leads in both roles and that the epochs are consecutive, because then no other broker
+// can have led in between. Internal topics (which belong to coordinators), mirrors, and partitions that have stopped appends for
+// a hand-over begin a new leadership in each epoch. The caller holds leaderMu.
 func (p *Partition) continuesLeadershipLocked(next *Role) bool {
 	if p.leader == nil || next.Leader != p.brokerID {
 		return false
@@ -76,11 +82,15 @@ func (p *Partition) continuesLeadershipLocked(next *Role) bool {
 func (p *Partition) beginEpoch(role *Role) error {
 	leads := role.Leader == p.brokerID
 	writesMarkers := leads && len(role.DeletionMarkers) > 0 && !role.Mirror.IsReadOnly()
+	// After an undelete, the markers of ended transactions must precede any new record (see writeDeletionMarkers). So block
+	// appends before the new role becomes visible.
 	if writesMarkers {
 		p.gate.Lock()
 	}
 	p.leaderMu.Lock()
 	continues, earlierStart := p.continuesLeadershipLocked(role), p.epochStart.Load()
+	// IsCaughtUp takes no lock. Store a provisional start before the role, so that a reader of the new role does not use the
+	// start of an earlier leadership. The final value is stored below.
 	if l := p.log.Load(); l != nil && leads {
 		p.epochStart.Store(l.LogEndOffset())
 	}
@@ -96,11 +106,15 @@ func (p *Partition) beginEpoch(role *Role) error {
 		var start int64
 		logStart := l.LocalStartOffset()
 		start, err = beginLogEpoch(l, role, true)
-		continues = continues && l.LocalStartOffset() == logStart // else the log may have begun again after its remote segments
+		// If the local start offset has moved, a tiered log may have been restarted after its remote segments. The offsets of the
+		// waiting writers would then no longer identify their records.
+		continues = continues && l.LocalStartOffset() == logStart
 		if err == nil && writesMarkers {
 			err = writeDeletionMarkers(l, p.Partition, role, p.manager.opts.Now())
 			if err != nil {
-				_ = l.BecomeFollower(role.LeaderEpoch) // the log rejects all appends; the epoch is its own
+				// Without the markers, the log must accept no record, so put it in the follower's role. The call repeats the
+				// epoch that the log already has, so it is not rejected as stale.
+				_ = l.BecomeFollower(role.LeaderEpoch)
 			}
 		}
 		if err == nil {
@@ -136,7 +150,8 @@ func (p *Partition) beginEpoch(role *Role) error {
 	return nil
 }
 
-// isEligible reports whether a broker with the given epoch may be in the partition's ISR.
+// isEligible reports whether a broker with the given broker epoch may be in the partition's ISR. A demoted broker (see
+// Options.IsDemoted) is eligible only if it is already in the ISR, or if the ISR is below min.insync.replicas.
 func (p *Partition) isEligible(broker int32, epoch int64) bool {
 	opts := &p.manager.opts
 	if !opts.IsEligible(broker, epoch) {
@@ -176,8 +191,9 @@ func (p *Partition) close(reason error) {
 	p.Wake()
 }
 
-// Replace replaces the partition's log, for a move or a new copy. It calls swap while role changes and appends
-// are blocked. To install a new log, swap passes it to the callback named taken. Replace reports whether that happened.
+// Replace replaces the partition's log, for a move to another data directory or for a recopy (see recopy.go). It calls swap while
+// role changes and appends are blocked. To install a new log, swap passes that log to the callback named taken. Replace reports
+// whether swap has done so.
 func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -187,7 +203,9 @@ func (p *Partition) Replace(swap func(taken func(*log.Log)) error) (replaced boo
 		p.leaderMu.Lock()
 		defer p.leaderMu.Unlock()
 		if before := p.log.Swap(l); before != nil {
-			l.RaiseHighWatermark(before.HighWatermark(), l.LeaderEpoch()) // a follower's fetch may have raised it since the copy
+			// The gate does not block the fetches of followers. Such a fetch may have raised the old log's high watermark after
+			// the new log was prepared.
+			l.RaiseHighWatermark(before.HighWatermark(), l.LeaderEpoch())
 		}
 		replaced = true
 	})

@@ -13,23 +13,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A follower can miss a tombstone or a transaction marker only where the leader's log has a gap. Before it appends across the
-// first gap in a leader epoch, it compares its [log.CompactionBounds] with the leader's. It also does so before it begins or
-// continues a new copy, whose bounds are those of its sources. It then fetches the records again, because the bounds hold only for
-// what the leader reads after it has reported them.
-
-// sourceCheck is the result of such a comparison. It is immutable.
+// A follower that was offline may hold a record whose tombstone or abort marker the leader has since removed by compaction. If
+// the follower simply continued its log, it would keep that record for good. This file detects that case. The follower then
+// truncates its log, or copies the whole partition again, which we call a recopy. See also
+// docs/decisions/0011-compaction-and-replicas.md.
 //
-// A Barnabas leader removes nothing further without asking this replica, so the check holds for the whole leader epoch. Apache Kafka
-// promises only delete.retention.ms from the start of a copy.
+// A follower can miss a tombstone or a marker only where the offsets in the leader's log have a gap. Before it appends across the
+// first gap in a leader epoch, it does a source check: it compares its [log.CompactionBounds] with the leader's. It also checks
+// before it begins or continues a copy from an empty log, because a copy inherits the bounds of the logs from which it is made.
+// After the check it fetches the records again, because the bounds hold only for records that the leader reads after it has
+// reported the bounds.
+
+// sourceCheck records that a follower has done the source check in a leader epoch. It is immutable.
+//
+// A Barnabas leader removes no further tombstone or marker without asking this replica, so the check holds for the whole leader
+// epoch. A foreign leader, which means Apache Kafka, only keeps them for delete.retention.ms, so the check expires after that
+// time.
 type sourceCheck struct {
 	leaderEpoch int32
 	isForeign   bool      // the leader does not report its bounds
 	began       time.Time // when the copy from a foreign leader began, or caught up
-	// isLastAttempt says that the copy before this one took longer than delete.retention.ms. This one does not expire, because
-	// otherwise the replica might never get in sync.
+	// isLastAttempt is true if the previous copy expired, because it took longer than delete.retention.ms. This check then does
+	// not expire, because otherwise the replica might never get in sync.
 	isLastAttempt bool
-	hasCaughtUp   bool // the copy has succeeded, so the next one is a first attempt
+	hasCaughtUp   bool // the copy has succeeded, so the next copy is a first attempt again
 }
 
 func (c *sourceCheck) hasExpired(l *log.Log, now time.Time) bool {
@@ -46,29 +53,31 @@ func (p *followedPartition) currentCheck() *sourceCheck {
 
 func isEmpty(l *log.Log) bool { return l.LogEndOffset() == l.LocalStartOffset() }
 
-// copyState is what decides whether a follower's log can be continued from a leader.
+// copyState holds the offsets that decide whether a follower can continue its log from a leader, or must give up records.
 //
-// An interrupted copy begins again in each leader epoch while it ends below the leader's "removed below", unless its
-// source was clean up to there. Apache Kafka never counts as clean.
+// For example, a copy that was interrupted below the leader's removedBelow starts over in each new leader epoch, unless the log
+// from which it was copied was clean up to removedBelow. A log of Apache Kafka never counts as clean.
 type copyState struct {
-	start, end   int64 // of the follower's log
-	cleanBelow   int64 // of the follower's log
-	firstOpenTxn int64 // first offset of the oldest transaction that has no marker in that log, or -1
-	removedBelow int64 // of the leader's log
+	start, end   int64 // local start offset and log end offset of the follower's log
+	cleanBelow   int64 // the follower's log.CompactionBounds.CleanBelow
+	firstOpenTxn int64 // first offset of the oldest transaction without a marker in the follower's log, or -1
+	removedBelow int64 // the leader's log.CompactionBounds.RemovedBelow
 }
 
-// keepBelow returns the offset below which the follower may keep its records. If that is not its end, it must ask again after the
-// truncation, which can reopen other transactions. mustRecopy says that it may keep none.
+// keepBelow returns the offset below which the follower may keep its records. If that offset is below s.end, the caller truncates
+// the log and calls keepBelow again, because removing markers can reopen other transactions. mustRecopy is true if the follower
+// may keep no record.
 func (s copyState) keepBelow() (offset int64, mustRecopy bool) {
 	switch {
-	case s.end == s.start, s.end >= s.removedBelow:
+	case s.end == s.start, s.end >= s.removedBelow: // the log is empty, or the leader has removed nothing that it still needs
 		return s.end, false
-	case s.cleanBelow < s.removedBelow:
+	case s.cleanBelow < s.removedBelow: // any record may lack a tombstone that the leader has removed
 		return s.start, true
 	case s.firstOpenTxn < 0:
 		return s.end, false
 	}
-	// The leader may have compacted further than the earlier source, and removed the transaction with its marker.
+	// The follower has an open transaction. This leader may have compacted further than the leader from which the follower copied
+	// it, and may have removed the transaction together with its marker. The transaction would then never end here.
 	return max(s.firstOpenTxn, s.start), s.firstOpenTxn <= s.start
 }
 
@@ -78,7 +87,8 @@ type fetchedPartition struct {
 	response *kmsg.FetchResponseTopicPartition
 }
 
-// needsSourceCheck reports whether a response that continues the log must not be appended without a check.
+// needsSourceCheck reports whether the follower must do a source check before it appends the records of a response. The caller
+// has checked that the records continue the log.
 func (p *followedPartition) needsSourceCheck(response *kmsg.FetchResponseTopicPartition, now func() time.Time) bool {
 	l, err := p.Log()
 	if err != nil || (!l.Config().Compact && !l.IsPartialCopy()) {
@@ -96,13 +106,16 @@ func (p *followedPartition) needsSourceCheck(response *kmsg.FetchResponseTopicPa
 	case gapEnd < 0:
 		return false
 	case end >= response.HighWatermark && p.isInSync(p.brokerID):
-		return false // the leader has not compacted these records; a mirror gets them with gaps
+		// These records are not committed yet, so the leader has not compacted them. The gap has another cause: a mirror receives
+		// records with gaps from its source.
+		return false
 	}
 	return check == nil || check.hasExpired(l, now()) || gapEnd > l.CompactionBounds().RemovedBelow
 }
 
-// endOfLastGap returns an offset above all that are missing from batches, which were fetched at next. It is -1 if none is missing.
-// The append rejects batches that cannot be read.
+// endOfLastGap looks for missing offsets in batches, which were fetched from the offset next. It returns the offset after the
+// last batch that has a gap before it or inside it, or -1 if there is no gap. It stops at a batch that it cannot parse, because
+// the append rejects such a batch anyway.
 func endOfLastGap(batches []byte, next int64) int64 {
 	end := int64(-1)
 	for len(batches) > 0 {
@@ -126,7 +139,8 @@ func endOfLastGap(batches []byte, next int64) int64 {
 	return end
 }
 
-// countLegacyRecords counts the records of a message of magic 0 or 1, whose header does not say. It is 0 if they cannot be read.
+// countLegacyRecords counts the records in a message of magic 0 or 1, whose header has no record count. It returns 0 if the
+// records cannot be read.
 func countLegacyRecords(batch []byte, h protocol.RecordBatch) (count int64) {
 	err := protocol.WalkRecords(batch, &h, new(protocol.RecordsBuffer), func(*protocol.Record) error {
 		count++
@@ -138,11 +152,12 @@ func countLegacyRecords(batch []byte, h protocol.RecordBatch) (count int64) {
 	return count
 }
 
-// checksPerRequest keeps a request with the longest topic names below the size limit of BarnabasAdmin.
+// checksPerRequest is the most partitions in one DescribeCompaction request. It keeps the request below the size limit of
+// BarnabasAdmin, even with the longest topic names.
 const checksPerRequest = 500
 
-// checkSources checks the partitions for which needsSourceCheck was true. They share their requests and their writes to the
-// disk. After an error the connection must be closed.
+// checkSources does the source check for the partitions for which needsSourceCheck was true. The partitions share their requests
+// and their writes to the disk. Their records are not appended, but fetched again. After an error the connection must be closed.
 func (f *fetcher) checkSources(ctx context.Context, unchecked []fetchedPartition) error {
 	for group := range slices.Chunk(unchecked, checksPerRequest) {
 		r := metadata.CompactionRequest{IsForCopy: true}
@@ -162,6 +177,8 @@ func (f *fetcher) checkSources(ctx context.Context, unchecked []fetchedPartition
 				checks[i], errs[i] = &sourceCheck{leaderEpoch: p.leaderEpoch}, p.checkSource(states[i])
 			}
 		}
+		// The inherited bounds must be on the disk before any record is appended. This is a second loop, so that the first
+		// SyncBounds writes the bounds of all logs in its data directory.
 		for i, p := range group {
 			if errs[i] == nil {
 				errs[i] = p.withFollowerLog((*log.Log).SyncBounds)
@@ -190,7 +207,8 @@ func (p fetchedPartition) checkSource(leader metadata.ReplicaCompaction) error {
 	return p.inheritBounds(log.CompactionBounds{CleanBelow: leader.CleanBelow, RemovedBelow: leader.RemovedBelow})
 }
 
-// checkForeignSource prepares the log for the records of a leader that may have removed any tombstone or marker.
+// checkForeignSource prepares the log for the records of a leader that does not report its bounds. Such a leader may have removed
+// any tombstone or marker.
 func (p fetchedPartition) checkForeignSource() (*sourceCheck, error) {
 	l, err := p.Log()
 	if err != nil {
@@ -214,11 +232,12 @@ func (p *followedPartition) inheritBounds(source log.CompactionBounds) error {
 	return p.withFollowerLog(func(l *log.Log) error { return l.InheritBounds(source, p.leaderEpoch) })
 }
 
-// maxRewinds is how often a follower goes back to the start of an open transaction before it copies everything again. Transactions
-// can overlap through the whole log.
+// maxRewinds is how often a follower truncates to the start of an open transaction before it gives up and copies everything
+// again. Each truncation can reopen an earlier transaction, and transactions can overlap through the whole log.
 const maxRewinds = 8
 
-// dropUnsafeRecords gives up the records whose tombstones or markers the leader may have removed.
+// dropUnsafeRecords removes the records whose tombstones or markers the leader may have removed. It truncates the log if that is
+// enough, and otherwise begins a recopy.
 func (p *followedPartition) dropUnsafeRecords(removedBelow int64) error {
 	for range maxRewinds {
 		l, err := p.Log()
@@ -243,10 +262,10 @@ func (p *followedPartition) dropUnsafeRecords(removedBelow int64) error {
 	return p.manager.beginRecopy(p.Partition, p.leaderEpoch)
 }
 
-// rewind truncates a partial copy. It cancels a move to another data directory, whose log could keep the removed batches: their
-// leader epochs do not differ from the leader's.
+// rewind truncates the log to offset. It also cancels a move to another data directory. The move would not notice the truncation,
+// because the leader epochs of the removed batches match the leader's, and its log could keep those batches.
 func (p *followedPartition) rewind(l *log.Log, offset int64) error {
-	_, truncateErr := l.TruncateTo(offset, p.leaderEpoch) // it may take effect despite an error
+	_, truncateErr := l.TruncateTo(offset, p.leaderEpoch) // the truncation may take effect despite an error
 	if err := p.manager.opts.Logs.DeleteFuture(p.TopicPartition); err != nil && !errors.Is(err, log.ErrUnknownLog) {
 		return err
 	}
@@ -255,7 +274,8 @@ func (p *followedPartition) rewind(l *log.Log, offset int64) error {
 
 // beginRecopy gives a follower an empty log, and keeps the old one as a [log.StaleLog].
 func (m *Manager) beginRecopy(p *Partition, leaderEpoch int32) error {
-	m.applying.Lock() // no command makes the replica the leader, or deletes it, in between
+	// Hold m.applying, so that no command makes the replica the leader or deletes it while its log is replaced.
+	m.applying.Lock()
 	defer m.applying.Unlock()
 	defer p.Wake()
 	_, err := p.Replace(func(taken func(*log.Log)) error {
@@ -274,6 +294,8 @@ func (m *Manager) beginRecopy(p *Partition, leaderEpoch int32) error {
 			empty, err = m.opts.Logs.Create(p.TopicPartition, old.TopicID(), old.Config(), old.DataDir())
 		}
 		if err != nil {
+			// If the old log is already closed, the partition is left without a log. retryUnreadyPartitions tries again to create
+			// it.
 			if errors.Is(old.Err(), log.ErrClosed) {
 				p.openErr.Store(&err)
 				p.log.Store(nil)
@@ -287,13 +309,16 @@ func (m *Manager) beginRecopy(p *Partition, leaderEpoch int32) error {
 	return err
 }
 
-// noteCaughtUp is called when the log has reached the leader's high watermark, before the fetch that can let it join the ISR.
+// noteCaughtUp records on the disk that the log has reached the leader's high watermark, so that an old log from before a recopy
+// never returns to service. It must be called before the fetch that can let the replica join the ISR.
 func (p *followedPartition) noteCaughtUp(now time.Time) error {
 	if p.hasCaughtUp {
 		return nil
 	}
 	l, err := p.Log()
-	if err != nil || l.LogEndOffset() < p.leaderHighWatermark.Load() { // Lag is also 0 if the leader has just gone
+	// The caller has seen a Lag of 0, but Lag also returns 0 if the partition has just lost its leader. So compare the offsets
+	// again.
+	if err != nil || l.LogEndOffset() < p.leaderHighWatermark.Load() {
 		return err
 	}
 	if err := p.manager.opts.Logs.MarkCaughtUp(l); err != nil {
@@ -306,8 +331,8 @@ func (p *followedPartition) noteCaughtUp(now time.Time) error {
 	return nil
 }
 
-// endRecopy gives a replica that is about to lead the result of [log.Manager.LogForLeader]. After an error the partition is
-// offline. The caller holds m.applying.
+// endRecopy is called before a replica becomes the leader. If a recopy is incomplete, it puts the old log back in service; see
+// [log.Manager.LogForLeader]. After an error the partition is offline. The caller holds m.applying.
 func (m *Manager) endRecopy(p *Partition) {
 	if l, err := p.Log(); err != nil || len(m.opts.Logs.StaleLogsOf(l)) == 0 {
 		return
@@ -333,8 +358,9 @@ func (m *Manager) endRecopy(p *Partition) {
 	}
 }
 
-// finishRecopies deletes the old logs of replicas that have caught up and are in sync again. If the new log may lack records of the
-// old one, which takes an unclean election, the old one is saved for the operator. The next tick repeats what fails.
+// finishRecopies deletes the old logs of replicas that have finished a recopy and are in sync again. After an unclean election,
+// the new log may lack records of the old log. The old log is then saved for the operator instead. If a step fails, the next tick
+// repeats it.
 func (m *Manager) finishRecopies() {
 	if !m.applying.TryLock() {
 		return
@@ -354,7 +380,7 @@ func (m *Manager) finishRecopies() {
 		}
 		switch {
 		case !stale.IsReplaced(), slices.ContainsFunc(m.opts.Logs.StaleLogsOf(l), func(s log.StaleLog) bool { return !s.IsReplaced() }):
-			// The ISR may be out of date.
+			// The copy has not caught up yet. The ISR that lists this replica may be out of date.
 		case !stale.IsCoveredBy(l):
 			_ = m.opts.Logs.SaveStale(stale) // the error is logged, and the next call tries again
 		case !stale.IsDurableIn(l):

@@ -20,7 +20,8 @@ func (m *Manager) NextISRRequest() *ISRRequest {
 	return r
 }
 
-// Sources returns the fetchers that this broker has started, by ascending broker and index, and each main fetcher first.
+// Sources returns the fetchers that this broker has started, sorted by broker and index. A main fetcher comes before its catch-up
+// fetcher.
 func (m *Manager) Sources() []Source {
 	m.fetchers.mu.Lock()
 	defer m.fetchers.mu.Unlock()
@@ -50,12 +51,13 @@ func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Tim
 	if err := f.connect(context.Background()); err != nil {
 		return nil, f.disconnectAndBackOff(err), err
 	}
-	f.session.request = nil // the caller may keep it, so its memory is not reused
+	f.session.request = nil // the caller may keep the request, so its memory must not be reused
 	return r, until, nil
 }
 
-// HandleFetchResponse processes the response to the request, or its error. It returns when to call NextFetch. Other sources
-// with the same broker may have a request afterwards, and a stream may have been opened.
+// HandleFetchResponse processes the response to the request from NextFetch, or the error of that request. It returns when to call
+// NextFetch again. It can move partitions to other fetchers of the same leader, which then have a request to send, and it can
+// open a stream.
 func (m *Manager) HandleFetchResponse(source Source, response *kmsg.FetchResponse, err error) (at time.Time) {
 	f := m.fetcherOf(source)
 	if err == nil {
@@ -73,8 +75,8 @@ func (m *Manager) fetcherOf(source Source) *fetcher {
 	return m.fetchers.bySource[source]
 }
 
-// The methods below step the stream beside a source. Afterwards it may have been closed or replaced, and the fetchers may
-// have requests.
+// The methods below run one step of the stream that belongs to the main fetcher source. A step can close or replace the stream.
+// It can also return partitions to the fetchers, which then have a request to send.
 
 // StreamReceived processes a frame from the leader, or the error of the connection.
 func (m *Manager) StreamReceived(source Source, frame []byte, err error) {
@@ -86,7 +88,7 @@ func (m *Manager) StreamReceived(source Source, frame []byte, err error) {
 	})
 }
 
-// RunStreamChanges lets the stream send what commands, fetchers and syncs have queued for it.
+// RunStreamChanges lets the stream process and send what commands, fetchers and completed syncs have queued for it.
 func (m *Manager) RunStreamChanges(source Source) {
 	m.stepStream(source, func(r *streamReceiver) error {
 		if isSignaled(r.startsWake) {
@@ -101,7 +103,7 @@ func (m *Manager) RunStreamChanges(source Source) {
 	})
 }
 
-// RunStreamTick is due once in each StreamTickPeriod.
+// RunStreamTick runs the stream's periodic checks. The caller calls it once in each [Manager.StreamTickPeriod].
 func (m *Manager) RunStreamTick(source Source) {
 	m.stepStream(source, (*streamReceiver).tick)
 }
@@ -125,9 +127,10 @@ func (m *Manager) stepStream(source Source, step func(*streamReceiver) error) {
 	m.fetchers.replaceStream(source, next, err)
 }
 
-// IsWoken reports whether NextFrame may have something to send. It reports that once for each reason.
+// IsWoken reports whether the sender has been signaled that NextFrame may have something to send. It consumes the signal.
 func (s *StreamSender) IsWoken() bool { return isSignaled(s.wake) }
 
+// isSignaled reports whether the channel has a signal or is closed. It consumes the signal, and does not block.
 func isSignaled(wake <-chan struct{}) bool {
 	select {
 	case <-wake:

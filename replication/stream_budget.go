@@ -3,25 +3,28 @@ package replication
 import "time"
 
 const (
-	// A stream compresses for at most one part in usualDivisor of its time. Under a shortage, all streams of a broker together get one
-	// part in shortageDivisor.
+	// A stream spends at most 1/usualDivisor of its time on compression. If CPU time is short, all streams of a broker together
+	// spend at most 1/shortageDivisor.
 	usualDivisor    = 3
 	shortageDivisor = 10
-	// maxCompressionBurst bounds what a stream saves up. It also bounds its debt, which a pause of the process would make large.
+	// maxCompressionBurst limits the unused time that a stream can save up. It also limits the time that a stream can owe, which
+	// would be large after a pause of the process during a compression.
 	maxCompressionBurst = 50 * time.Millisecond
-	// behindAfter is for how long records must be left over after each frame until a stream counts as behind.
+	// behindAfter is how long every frame must have been too small for the waiting records before a stream counts as behind.
 	behindAfter = 100 * time.Millisecond
 )
 
-// compressionBudget is the time that a stream may spend on compression. Without any, it sends uncompressed. The time is that of the
-// clock, so it includes waits for a processor. A stream that is behind counts as short of CPU, because its follower may be.
+// compressionBudget is the time that a stream may still spend on compression. While the budget is negative, the stream sends
+// uncompressed. The budget is in wall-clock time, so it includes waits for a CPU. A stream that is behind gets the same small
+// budget as under a shortage of CPU, because its follower may be short of CPU.
 type compressionBudget struct {
 	left         time.Duration
 	earnedAt     time.Time
-	backlogSince time.Time // the start of the first frame of those in a row that have left records over
+	backlogSince time.Time // start of the last frame that began without a backlog of records
 }
 
-// earn adds the stream's part of the time since the last frame. streams is the number of all that this broker sends.
+// earn adds the stream's share of the time since the last frame to the budget. streams is the number of streams on which this
+// broker sends.
 func (b *compressionBudget) earn(now time.Time, hasBacklog, isShortOfCPU bool, streams int64) {
 	if !hasBacklog {
 		b.backlogSince = now

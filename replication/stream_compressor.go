@@ -13,69 +13,80 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// StreamCompression says what replica streams compress. Any goroutine may call it, and each result may change.
+// StreamCompression decides what replica streams compress. Any goroutine may call its methods, and their results may change over
+// time.
+//
+// The messages of one topic in a frame are compressed together, as a section. A small section compresses badly alone, so leader
+// and follower can both keep a history: the recent bytes of that topic, to which the next section can refer. Histories take
+// memory, so their number is limited, and the busiest topics get them.
 type StreamCompression interface {
 	// IsOn reports whether this broker compresses what it sends to a follower.
 	IsOn(follower int32) bool
 	// Allows reports whether the records of a topic may be compressed.
 	Allows(topic protocol.UUID) bool
-	// Histories returns for how many histories this broker has memory in each direction: on one stream with another broker, and on
-	// all streams.
+	// Histories returns how many histories this broker has memory for, in each direction. ofStream is the limit for one stream
+	// with the given broker, and ofAll is the limit for all streams together.
 	Histories(broker int32) (ofStream, ofAll int)
 	// IsShortOfCPU reports whether the processors that this broker can use are nearly all busy.
 	IsShortOfCPU() bool
 }
 
 const (
-	// maxCompressedRecords is the largest turn of a partition that is compressed. It leaves room for the rest of a frame.
+	// maxCompressedRecords is the largest size of one partition's records in a frame that is compressed. It leaves room in
+	// protocol.MaxSectionBytes for the rest of the frame.
 	maxCompressedRecords = protocol.MaxSectionBytes - 2*streamFrameBytes
-	// bulkBytes is the size from which a turn goes by sendfile under a shortage of CPU. Its partition may be at its highest rate.
+	// bulkBytes is the size from which a partition's records in a frame are sent uncompressed, by sendfile, if CPU time is short.
+	// Such a partition may be running at its highest rate.
 	bulkBytes = streamFrameBytes / 4
-	// sampleBytes is how much of a topic is compressed before the result is judged.
+	// sampleBytes is the size of a sample: after compressing this much of a topic, the stream checks whether it has shrunk.
 	sampleBytes = 32 << 10
-	// maxSkipFactor bounds the bytes that go uncompressed after a sample that has not shrunk, as a multiple of that sample.
+	// maxSkipFactor limits how many bytes are sent uncompressed after a sample that has not shrunk, as a multiple of the sample's
+	// size.
 	maxSkipFactor = 256
-	// trafficHalfLife is the time after which the bytes of a topic count half in the competition for histories.
+	// trafficHalfLife is how often the traffic counters of the topics are halved. These counters decide which topics get a
+	// history.
 	trafficHalfLife = 10 * time.Second
 )
 
-// streamCompressor turns the messages of a frame into one section for each topic. The calls for a frame are begin, any number of
-// choose and add, and finish. Only the goroutine that sends uses it.
+// streamCompressor compresses the messages of a frame into one section for each topic. For each frame, the sender calls begin,
+// then choose and add for each message, and then finish. Only the sending goroutine uses it.
 //
-// Invariant: a section, and the history to which it refers, have the bytes of only one topic. Otherwise the sizes of a client's own
-// records would show what other topics contain.
+// Invariant: a section and its history contain the bytes of only one topic. Otherwise a client could learn what other topics
+// contain, by observing how well its own records compress.
 type streamCompressor struct {
 	all      *streamSenders
 	rules    StreamCompression // nil if nothing is ever compressed
 	pieces   *compress.Pieces
 	follower int32
-	granted  atomic.Uint32 // the histories that the follower keeps; StreamSender.Receive sets it
+	granted  atomic.Uint32 // how many histories the follower has memory for; StreamSender.Receive sets it
 
-	isShortOfCPU bool // as of the last records that might have shrunk, because the measurement takes time too
+	// isShortOfCPU is the last result of rules.IsShortOfCPU. That call takes time too, so choose makes it only for records that
+	// it would otherwise compress.
+	isShortOfCPU bool
 
 	budget    compressionBudget
-	topics    map[protocol.UUID]*compressedTopic // those with recent records
-	halvedAt  time.Time
-	histories []*streamHistory // they count in streamSenders.histories
+	topics    map[protocol.UUID]*compressedTopic // the topics with recent records
+	halvedAt  time.Time                          // when the traffic counters were last halved
+	histories []*streamHistory                   // also counted in streamSenders.histories
 
 	// The frame that is being built.
 	isOn    bool
-	waiting []*compressedTopic // those that have messages
-	size    int64              // of those messages
+	waiting []*compressedTopic // the topics that have messages in this frame
+	size    int64              // uncompressed size of those messages
 }
 
 // compressedTopic is the state of a topic on one stream.
 type compressedTopic struct {
 	messages *[]byte        // from sectionBuffers; nil between frames
 	history  *streamHistory // nil if it has none
-	traffic  int64          // its recent bytes
+	traffic  int64          // recent bytes; see trafficHalfLife
 
-	plain, compressed int   // the sizes of the present sample
-	skip              int64 // so many more bytes go uncompressed
-	skipFactor        int64 // grows with each sample in a row that has not shrunk
+	plain, compressed int   // size of the current sample, before and after compression
+	skip              int64 // bytes still to send uncompressed before the next sample
+	skipFactor        int64 // grows with each consecutive sample that has not shrunk
 }
 
-// streamHistory is the leader's half of a history.
+// streamHistory is the leader's copy of a history. The follower's copy is in streamDecoder.histories.
 type streamHistory struct {
 	compress.HistoryWriter
 	number  uint32
@@ -112,7 +123,7 @@ func (c *streamCompressor) begin(now time.Time, hasBacklog bool) {
 	}
 }
 
-// choose returns the topic in whose section some records belong, or nil if they go as they are.
+// choose returns the topic whose section should take the records, or nil if they are to be sent uncompressed.
 func (c *streamCompressor) choose(id protocol.UUID, records *log.Region) *compressedTopic {
 	size := records.Size()
 	canShrink := 0 < size && size <= maxCompressedRecords && !records.IsEncrypted()
@@ -136,7 +147,7 @@ func (c *streamCompressor) choose(id protocol.UUID, records *log.Region) *compre
 	return t
 }
 
-// add is [StreamFrame.add] for a message in the section of a topic.
+// add is like [StreamFrame.add], but puts the message into the section of topic t. It releases the region.
 func (c *streamCompressor) add(f *StreamFrame, t *compressedTopic, m protocol.LeaderMessage, p *Partition, region log.Region) error {
 	defer region.Release()
 	buffer := t.messages
@@ -167,7 +178,8 @@ func (c *streamCompressor) finish(f *StreamFrame, now func() time.Time) {
 		}
 		f.Bytes = t.appendSection(f.Bytes, c.pieces)
 		t.judge(len(*t.messages), len(f.Bytes)-before)
-		// A frame can have hundreds of topics. If each kept a large buffer in use, they would add up.
+		// Do not reuse a buffer that is much larger than its content. A frame can have hundreds of topics, and if each of them
+		// got a large buffer from the pool, the memory would add up.
 		if cap(*t.messages) <= max(sampleBytes, 8*len(*t.messages)) {
 			sectionBuffers.Put(t.messages)
 		}
@@ -179,7 +191,8 @@ func (c *streamCompressor) finish(f *StreamFrame, now func() time.Time) {
 	c.budget.spend(now().Sub(began))
 }
 
-// findHistory gives a topic a free history, a new one, or that of a topic with much less traffic, if there is any of these.
+// findHistory tries to give a topic a history. It prefers a free history, then a new history, and last takes the history of a
+// topic with much less traffic.
 func (c *streamCompressor) findHistory(t *compressedTopic) {
 	var h *streamHistory
 	if len(c.histories) > 0 {
@@ -201,7 +214,7 @@ func (c *streamCompressor) findHistory(t *compressedTopic) {
 	h.owner, h.isEmpty, t.history = t, true, h
 }
 
-// newHistory returns nil if this broker or the follower has no memory for another one.
+// newHistory adds a history to the stream. It returns nil if this broker or the follower has no memory for it.
 func (c *streamCompressor) newHistory() *streamHistory {
 	count := len(c.histories)
 	if uint32(count) >= c.granted.Load() {
@@ -248,8 +261,9 @@ func (t *compressedTopic) releaseHistory() {
 	}
 }
 
-// appendSection appends the topic's messages to a frame: as a section, or as they are if that fails or is shorter. What a history has
-// taken goes as a section at any size, because the follower's half needs it too.
+// appendSection appends the topic's messages to a frame as a compressed section. It appends them uncompressed if compression
+// fails or does not make them shorter. With a history, it sends the section even if that is longer: the leader's copy of the
+// history now contains these bytes, so the follower's copy must get them too.
 func (t *compressedTopic) appendSection(frame []byte, pieces *compress.Pieces) []byte {
 	content := *t.messages
 	section := protocol.StreamSection{Size: uint32(len(content)), Checksum: sectionChecksum(content)}
@@ -274,7 +288,8 @@ func (t *compressedTopic) appendSection(frame []byte, pieces *compress.Pieces) [
 	return longer
 }
 
-// judge adds a section to the sample. After a sample that has not shrunk, the topic goes uncompressed for some multiple of it.
+// judge adds the sizes of a section to the current sample. If the sample is complete and has not shrunk, the topic loses its
+// history, and its next records are sent uncompressed, up to a multiple of the sample's size.
 func (t *compressedTopic) judge(plain, compressed int) {
 	t.plain += plain
 	t.compressed += compressed

@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// streamDecoder reads the frames of a leader. Whatever they contain, it takes no more memory than its histories and
-// [protocol.MaxSectionBytes].
+// streamDecoder decodes the frames from a leader. Even for a malformed frame, it uses no more memory than its histories and
+// [protocol.MaxSectionBytes]. See [StreamCompression] for sections and histories.
 type streamDecoder struct {
 	pieces    *compress.Pieces
-	histories []compress.HistoryReader // as many as the follower has granted; each takes its memory at its first use
+	histories []compress.HistoryReader // as many as the follower has granted; each allocates its memory at its first use
 }
 
 var (
@@ -21,13 +21,14 @@ var (
 	errSectionChecksum  = errors.New("the checksum is wrong")
 )
 
-// decode calls use for each message of a frame, also for those in sections. The batches are valid only during that call. After an
-// error the decoder is of no use.
+// decode calls use for each message of a frame, including the messages in compressed sections. A message's batches are valid only
+// during that call. After an error, the decoder must not be used again.
 func (d *streamDecoder) decode(frame []byte, use func(protocol.LeaderMessage)) error {
 	return d.decodeWithin(frame, protocol.MaxSectionBytes, use)
 }
 
-// decodeWithin decodes messages whose sections may have room bytes of content.
+// decodeWithin decodes messages. room limits the total uncompressed size of the sections among them. A room of 0 forbids
+// sections, which is how decodeSection rejects nested sections.
 func (d *streamDecoder) decodeWithin(messages []byte, room uint32, use func(protocol.LeaderMessage)) error {
 	for r := protocol.NewReader(messages); r.Remaining() > 0; {
 		m, err := protocol.ReadLeaderMessage(&r)

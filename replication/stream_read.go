@@ -14,7 +14,9 @@ var (
 	errNotSubscribed     = errors.New("the follower is not in sync, or has begun to copy the partition in another way")
 )
 
-// activate lets the partition accept a subscription, whose offset then counts as that of a fetch.
+// activate asks the partition's [leader] state machine to accept a subscription. The subscription's offset then counts as the
+// follower's proven offset. If the state machine does not accept it, activate still succeeds, and addMessage ends the
+// subscription.
 func (s *StreamSender) activate(sub *subscription) error {
 	asked := &sub.asked
 	p := s.manager.GetByID(asked.TopicID, asked.Partition)
@@ -35,7 +37,8 @@ func (s *StreamSender) activate(sub *subscription) error {
 		s.endAndNotify(earlier, errNotSubscribed)
 	}
 	p.stepLeader(asked.LeaderEpoch, s.eventOf(subscribed, sub, asked, s.manager.opts.Now()), 0)
-	// The log of a mirror may have been truncated since the check. A later truncation ends the subscription.
+	// Check again, because the log of a mirror may have been truncated since the first check. A truncation from now on ends the
+	// subscription in the state machine.
 	if !continuesLog(l, asked) {
 		return errMayDiverge
 	}
@@ -46,7 +49,8 @@ func (s *StreamSender) activate(sub *subscription) error {
 	return nil
 }
 
-// continuesLog reports whether the leader's log l is known to have all that the follower has, and all that it needs next.
+// continuesLog reports whether the follower can continue its log from the leader's log l: the logs are known not to diverge, and
+// the leader has the follower's next offset on its disk.
 func continuesLog(l *log.Log, asked *protocol.FollowerMessage) bool {
 	start := l.LocalStartOffset()
 	if asked.Offset < start || asked.Offset > l.LogEndOffset() {
@@ -71,7 +75,8 @@ func (s *StreamSender) addMessage(sub *subscription) error {
 	if err != nil {
 		return err
 	}
-	// This check follows the read, so that the records are from the log against which the follower's was checked.
+	// Check the subscription after the read. A truncation or a new epoch ends the subscription. So if it still exists, the
+	// records are from the same log that activate compared with the follower's log.
 	if !p.hasSubscription(s.follower, sub.id) {
 		data.Region.Release()
 		return errNotSubscribed
@@ -100,7 +105,8 @@ func (s *StreamSender) addMessage(sub *subscription) error {
 	return nil
 }
 
-// add adds a message with the records of a region, which it takes over. After an error the frame is as before.
+// add adds a message with the records of a region, and takes ownership of the region. Small regions are copied into the frame.
+// After an error the frame is unchanged.
 func (f *StreamFrame) add(m protocol.LeaderMessage, p *Partition, region log.Region) error {
 	bytesBefore, sizeBefore := len(f.Bytes), f.size
 	records := StreamRecords{Partition: p, Size: region.Size()}
@@ -124,7 +130,7 @@ func (f *StreamFrame) add(m protocol.LeaderMessage, p *Partition, region log.Reg
 	return nil
 }
 
-// hasSubscription reports whether this broker leads the partition, and takes the follower's acknowledgements of a subscription.
+// hasSubscription reports whether this broker leads the partition, and id is the follower's current subscription.
 func (p *Partition) hasSubscription(broker int32, id subscriptionID) bool {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()

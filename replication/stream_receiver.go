@@ -31,11 +31,13 @@ type StreamConnection interface {
 const followerFrameBytes = 8 << 10
 
 // streamReceiver is the follower's end of a replica stream. It subscribes to partitions whose replicas here are in sync, appends
-// what arrives, and acknowledges it. It handles no trouble: it gives the partition back to a fetcher, which truncates, catches
-// up, obeys throttles and joins the ISR. When the connection ends, it gives back all partitions, and is not used again.
+// the records that arrive, and acknowledges them. If anything goes wrong with a partition, the receiver gives it back to a
+// fetcher: only fetchers truncate, catch up, obey throttles and join the ISR. When the connection ends, all partitions are given
+// back, and the receiver is not used again.
 //
-// One goroutine reads frames. A second one sends what does not follow from a frame: subscriptions, acknowledgements after a
-// sync, and pings. A third raises log start offsets, because that takes a write to the disk.
+// It runs three goroutines. The first reads frames, appends their records and acknowledges them. The second sends all other
+// messages: subscriptions, acknowledgements after a sync, and pings. The third raises log start offsets, because that needs a
+// write to the disk, which must not delay the frames.
 //
 // Lock order: mu, then fetcherSet.mu and the locks of partitions. changeQueue.mu and syncedMu are leaves.
 type streamReceiver struct {
@@ -49,36 +51,36 @@ type streamReceiver struct {
 	changeQueue
 
 	syncedMu sync.Mutex
-	synced   []syncResult
+	synced   []syncResult // completed syncs that sendChanges has yet to report
 
-	// mu gives the goroutines their turns, and is held while they append and send. So a partition that has been given back
-	// gets no further append, and messages go out in the order in which they were made.
+	// mu serializes the three goroutines, and is held while they append and send. So a partition that has been given back gets no
+	// further append, and messages are sent in the order in which they were created.
 	mu         sync.Mutex
 	partitions map[*Partition]*streamedPartition
 	byNumber   map[uint32]*streamedPartition
 	lastNumber uint32
 	decoder    streamDecoder                   // the number of its histories is constant
-	startsDue  map[*streamedPartition]struct{} // those whose log start offsets have yet to follow the leader's
+	startsDue  map[*streamedPartition]struct{} // partitions whose log start offsets must be raised to the leader's
 	out        []byte                          // frames to send
-	frameStart int                             // of the last frame in out
+	frameStart int                             // position of the last frame in out
 	hasHeard   bool                            // a frame has arrived since the last tick
 }
 
 // streamedPartition is the receiver's state for one partition in one leader epoch.
 //
-// Invariant: an acknowledgement is never above the field end, which only this receiver's appends raise. The end of the log itself
-// would not do: after a new command it may come from another leader's records.
+// Invariant: the receiver never acknowledges an offset above the field end, which only its own appends raise. It must not
+// acknowledge the log end offset instead: after a new command, the log may end with records from another leader.
 type streamedPartition struct {
 	*Partition
 	leaderEpoch int32
-	number      uint32 // of its subscription; 0 while it waits for a sync before it subscribes
+	number      uint32 // the number of its subscription; 0 while it waits for a sync before it subscribes
 	isAccepted  bool   // the leader has sent a message for it
-	hasConsumer bool   // one has waited for it here since the last tick
+	hasConsumer bool   // a consumer has waited for it on this broker since the last tick
 
-	end             int64 // the log end offset
-	syncing, synced int64 // the offsets up to which a sync has been requested, and has ended
-	acknowledged    int64
-	logStart        int64 // as last sent
+	end             int64 // the log end offset after this receiver's last append
+	syncing, synced int64 // the offsets up to which a sync has been requested, and has completed
+	acknowledged    int64 // the offset last reported to the leader
+	logStart        int64 // the log start offset last reported to the leader
 	leaderStart     int64 // the log start offset in the leader's last message
 	isRaisingStart  bool  // the log has a start offset that is not on the disk yet, and must not be reported
 }
@@ -89,8 +91,8 @@ type syncResult struct {
 	err       error
 }
 
-// run copies until the connection fails or ctx ends. If the stream is outdated, run goes on until its successor is open, and
-// returns that.
+// run copies records until the connection fails or ctx ends. If the stream becomes outdated (see isOutdated), run opens a new
+// stream, keeps copying until that is open, and returns it as successor.
 func (r *streamReceiver) run(ctx context.Context) (successor *streamReceiver, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
@@ -157,20 +159,22 @@ func (r *streamReceiver) run(ctx context.Context) (successor *streamReceiver, er
 	return successor, context.Cause(ctx)
 }
 
-// StreamTickPeriod returns how often a follower checks each of its streams. A quiet stream has a ping in every second period.
+// StreamTickPeriod returns how often a follower checks each of its streams. On a quiet stream, it sends a ping in every second
+// period.
 func (m *Manager) StreamTickPeriod() time.Duration {
 	return min(logStartsPeriod, m.opts.StreamTimeout/4)
 }
 
-// isOutdated reports whether the stream must be replaced: its login expires, or the broker epoch, num.replica.fetchers or its
-// share of the histories has changed.
+// isOutdated reports whether the stream must be replaced. That is so if its login is about to expire, or if the broker epoch,
+// num.replica.fetchers or the number of histories for this leader has changed.
 func (r *streamReceiver) isOutdated() bool {
 	opts := &r.manager.opts
 	hasOtherShare := r.fetchers != opts.Fetchers() || len(r.decoder.histories) != r.manager.historiesFor(r.source.Broker)
 	return r.conn.IsExpiring() || r.brokerEpoch != opts.BrokerEpoch() || hasOtherShare
 }
 
-// tick reports log start offsets that retention has raised, and makes a silent leader show that the connection works.
+// tick reports log start offsets that retention has raised, and gives back partitions whose logs have failed. If no frame has
+// arrived since the last tick, it sends a ping, to which the leader responds with a frame.
 func (r *streamReceiver) tick() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,7 +185,7 @@ func (r *streamReceiver) tick() error {
 		if err != nil || l.Err() != nil || l.LocalStartOffset() != p.logStart {
 			changed = append(changed, p)
 		} else if p.isAccepted && l.LeaderEpoch() == p.leaderEpoch {
-			r.noteLeaderStart(p, l) // a raise may have failed, or tiering may have ended
+			r.noteLeaderStart(p, l) // an earlier attempt may have failed, or tiering may have ended
 		}
 	}
 	slices.SortFunc(changed, compareStreamed)
@@ -202,7 +206,7 @@ func compareNames(a, b *Partition) int {
 
 func compareStreamed(a, b *streamedPartition) int { return compareNames(a.Partition, b.Partition) }
 
-// noteLeaderStart queues a partition for followLogStarts if it has records that it may delete.
+// noteLeaderStart queues a partition for followLogStarts if the leader's log start offset allows it to delete records.
 func (r *streamReceiver) noteLeaderStart(p *streamedPartition, l *log.Log) {
 	if _, isHigher := l.NoteLeaderStart(p.leaderStart); isHigher {
 		r.startsDue[p] = struct{}{}
@@ -210,8 +214,9 @@ func (r *streamReceiver) noteLeaderStart(p *streamedPartition, l *log.Log) {
 	}
 }
 
-// followLogStarts raises the log start offsets that are due. Frames go on during its write to the disk, and all changes that they
-// bring share the next one. The leader learns of an offset only after that write, because it then responds to DeleteRecords.
+// followLogStarts raises the log start offsets of the partitions in startsDue. It does not hold mu while it writes them to the
+// disk, so frames are still processed, and the changes in those frames share the next write. It reports an offset to the leader
+// only after the write, because that report lets the leader respond to DeleteRecords.
 func (r *streamReceiver) followLogStarts() error {
 	var starts logStartChanges
 	r.mu.Lock()
@@ -238,7 +243,7 @@ func (r *streamReceiver) followLogStarts() error {
 	return r.flush()
 }
 
-// sendChanges applies the queued changes and the syncs that have ended, and reports them to the leader.
+// sendChanges applies the queued changes of assignments and the completed syncs, and sends the resulting messages to the leader.
 func (r *streamReceiver) sendChanges() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -264,7 +269,7 @@ func (r *streamReceiver) sendChanges() error {
 	return r.flush()
 }
 
-// setEpoch follows a partition in a leader epoch, or stops if that is noLeader.
+// setEpoch starts following a partition in a leader epoch, or stops following it if leaderEpoch is noLeader.
 func (r *streamReceiver) setEpoch(partition *Partition, leaderEpoch int32) {
 	if before := r.partitions[partition]; before != nil {
 		if before.leaderEpoch == leaderEpoch {
@@ -283,7 +288,7 @@ func (r *streamReceiver) setEpoch(partition *Partition, leaderEpoch int32) {
 	r.report(p)
 }
 
-// drop forgets a partition. What is still under way for its subscription is ignored.
+// drop forgets a partition and cancels its subscription. Messages that are still in flight for the subscription are ignored.
 func (r *streamReceiver) drop(p *streamedPartition) {
 	delete(r.partitions, p.Partition)
 	delete(r.startsDue, p)
@@ -298,8 +303,9 @@ func (r *streamReceiver) giveBack(p *streamedPartition) {
 	r.manager.fetchers.giveBack(r, p.Partition, p.leaderEpoch)
 }
 
-// report subscribes to a partition, or acknowledges what its log has gained. Records that must be on the disk first are
-// reported when their sync has ended. Other partitions do not wait for that.
+// report subscribes to a partition if it has no subscription yet, and otherwise acknowledges its new records and log start
+// offset. If the records must be on the disk first (see durable.go), report starts a sync, and sendChanges calls it again when
+// the sync has completed. Other partitions do not wait for that sync.
 func (r *streamReceiver) report(p *streamedPartition) {
 	l, err := p.Log()
 	if err != nil || l.Err() != nil {
@@ -351,7 +357,8 @@ func (r *streamReceiver) subscribe(p *streamedPartition, l *log.Log) {
 		Kind: protocol.StreamSubscribe, TopicID: p.TopicID, Partition: p.Partition.Partition, LeaderEpoch: p.leaderEpoch,
 		LastEpoch: l.LatestEpoch(), Offset: p.end, LogStartOffset: l.LocalStartOffset(), MaxBytes: r.manager.maxAppendBytes(l),
 	}
-	// This check follows the reads above, so that all of them are from the log as it was in that epoch.
+	// A new command may have changed the log during the reads above. Check after them, so that all values in the message describe
+	// the log as it was in p.leaderEpoch.
 	if l.LogEndOffset() != p.end || l.LeaderEpoch() != p.leaderEpoch {
 		r.giveBack(p)
 		return
@@ -397,8 +404,9 @@ var (
 	errLogChanged        = errors.New("the log does not end where the stream has left it")
 )
 
-// append applies a message to its partition. A log takes gaps between offsets, so it would not notice records that are left out.
-// Hence the log must take each message whole, or no later one.
+// append applies a message to its partition. It returns an error unless the log has taken the whole message, and the caller then
+// ends the subscription. Continuing would lose records silently: a log accepts gaps between offsets, so it would take the next
+// message although records before it are missing.
 func (r *streamReceiver) append(p *streamedPartition, m *protocol.LeaderMessage) error {
 	if m.IsEnd {
 		return errSubscriptionEnded
@@ -410,7 +418,8 @@ func (r *streamReceiver) append(p *streamedPartition, m *protocol.LeaderMessage)
 	if l.LogEndOffset() != p.end {
 		return errLogChanged
 	}
-	p.hasConsumer = p.hasConsumer || p.waiters.count.Load() > 0 // before the append, which may end its wait
+	// Check for consumers before the append, because the append may wake them and remove them from the list.
+	p.hasConsumer = p.hasConsumer || p.waiters.count.Load() > 0
 	info, err := p.appendFromLeader(p.leaderEpoch, m.Batches, m.HighWatermark, m.LogStartOffset)
 	if err != nil {
 		return err

@@ -17,25 +17,29 @@ import (
 )
 
 const (
-	// streamFrameBytes is the size at which a frame is complete. It is also the most that a partition sends in its turn,
-	// unless one batch is larger.
+	// streamFrameBytes is the size at which a frame is complete. It is also the most that one partition adds to a frame, unless a
+	// single batch is larger.
 	streamFrameBytes = 256 << 10
-	// streamInlineBytes is the size below which records are copied into a frame. For so few, one write is cheaper than sendfile.
+	// streamInlineBytes is the size below which records are copied into the frame. For so few bytes, one write is cheaper than
+	// sendfile.
 	streamInlineBytes = 8 << 10
-	// highWatermarkDelay is how long a high watermark waits for a frame in which it can ride along.
+	// highWatermarkDelay is how long a new high watermark waits for a frame with records, before it is sent in a frame of its
+	// own.
 	highWatermarkDelay = 100 * time.Millisecond
 	// maxSubscriptions bounds the subscriptions of all streams of a leader. Each takes about 250 bytes.
 	maxSubscriptions = 1 << 20
 )
 
-// StreamSender is the leader's end of a replica stream (docs/decisions/0010-replica-stream.md). It sends the records of the
-// partitions to which one follower has subscribed as soon as they are appended, and passes the acknowledgements on to
-// the partitions. It has no window of its own: it builds the next frame when the connection has taken the last.
+// StreamSender is the leader's end of a replica stream (docs/decisions/0010-replica-stream.md). One follower subscribes to
+// partitions on the stream. The sender pushes their records as soon as they are appended, and passes the follower's
+// acknowledgements on to the partitions. It relies on TCP for flow control: it builds the next frame when the connection has
+// taken the previous frame.
 //
-// A stream serves only followers that are in sync. Whatever else happens to a partition ends its subscription, and the follower
-// goes on with Fetch.
+// A stream serves only followers that are in sync. If the follower leaves the ISR, the logs diverge, the leader epoch ends or a
+// read fails, the subscription ends, and the follower continues with Fetch.
 //
-// One goroutine calls Receive. Another calls Run, or NextFrame and HighWatermarkDue. Close comes after both.
+// One goroutine calls Receive. Another goroutine, the sending goroutine, calls either Run, or NextFrame and HighWatermarkDue.
+// Close must be called after both have finished.
 type StreamSender struct {
 	// Constant after NewStreamSender.
 	manager     *Manager
@@ -46,24 +50,26 @@ type StreamSender struct {
 	signal      func()        // signals wake; made once, so that a wait allocates no function
 	feed        Feed
 
-	unreleased atomic.Int64 // subscriptions
+	unreleased atomic.Int64 // the number of subscriptions that have not been released
 
 	// Used only by Receive.
 	byNumber   map[uint32]*subscription
 	lastSerial int64
-	peak       int64 // of the field unreleased; it counts in streamSenders.subscriptions, because maps do not shrink
+	// peak is the highest value of unreleased so far. The peak is what counts against maxSubscriptions, because maps do not
+	// shrink.
+	peak int64
 
 	mu        sync.Mutex      // a leaf
-	requested []*subscription // made or cancelled since the last frame
+	requested []*subscription // subscriptions that were made or cancelled since the last frame
 	isPinged  bool
 
 	// Used only by the goroutine that sends.
-	queue       []*subscription              // those to look at, in turn
-	early       map[*subscription]struct{}   // those that wait for a command
-	active      map[*Partition]*subscription // a stream has at most one for a partition
-	applied     int64                        // streamSenders.applied when the early ones were last queued
-	uncommitted int                          // the subscriptions for which isUncommitted is true
-	sentAt      time.Time                    // of the last frame, or of the last look for high watermarks
+	queue       []*subscription              // subscriptions that may have something to send, in the order of service
+	early       map[*subscription]struct{}   // subscriptions that wait for this broker to get a command
+	active      map[*Partition]*subscription // at most one subscription for each partition
+	applied     int64                        // streamSenders.applied when the early subscriptions were last queued
+	uncommitted int                          // the number of subscriptions for which isUncommitted is true
+	sentAt      time.Time                    // when NextFrame last ran, even if it had nothing to send
 	frame       StreamFrame
 	compressor  streamCompressor
 	taken       []*FeedEntry // memory for Feed.Take
@@ -71,8 +77,8 @@ type StreamSender struct {
 
 // subscription is a follower's request for the records of one partition in one leader epoch. It goes through these states:
 //
-//  1. Early: this broker has not got the command for that epoch yet. The field partition is nil.
-//  2. Active: the [leader] state machine has accepted it. It stays so while that machine names it for the follower.
+//  1. Early: this broker has not received the command for that epoch yet. The field partition is nil.
+//  2. Active: the [leader] state machine has accepted it. It stays active while it is the follower's current subscription there.
 //  3. Ended: nothing more is sent.
 //  4. Released: the follower has cancelled it, and the sender has forgotten it.
 type subscription struct {
@@ -85,7 +91,7 @@ type subscription struct {
 
 	// Used only by the goroutine that sends.
 	highWatermark, logStart int64 // as last sent; -1 before the first message
-	isUncommitted           bool  // the follower has records above the high watermark that it knows
+	isUncommitted           bool  // the follower has been sent records above the last high watermark that it was sent
 	isQueued                bool  // Invariant: true while it is in StreamSender.queue
 	isEnded, isReleased     bool
 }
@@ -105,11 +111,11 @@ type StreamRecords struct {
 	At        int        // the position in StreamFrame.Bytes at which the region belongs
 }
 
-// streamSenders has the open streams of a leader.
+// streamSenders holds the open streams on which this broker sends as a leader.
 type streamSenders struct {
 	subscriptions atomic.Int64 // the sum of the peaks of all streams
 	applied       atomic.Int64 // counts the calls of Manager.Apply that have ended
-	histories     atomic.Int64 // of all compressors
+	histories     atomic.Int64 // the number of histories in all compressors
 	count         atomic.Int64 // the length of open
 
 	mu     sync.Mutex // a leaf
@@ -117,7 +123,7 @@ type streamSenders struct {
 	open   map[*StreamSender]struct{}
 }
 
-// retryEarly makes all streams look at their early subscriptions again.
+// retryEarly makes all streams try again to activate their early subscriptions. Manager.Apply calls it after new commands.
 func (all *streamSenders) retryEarly() {
 	all.applied.Add(1)
 	all.mu.Lock()
@@ -174,6 +180,7 @@ func (s *StreamSender) Receive(frame []byte) error {
 			s.request(nil)
 		case m.Kind == protocol.StreamGrant:
 			s.compressor.granted.Store(m.Histories)
+		// A subscription must have an unused number, and an acknowledgement or a cancellation must have a known number.
 		case (m.Kind == protocol.StreamSubscribe) != (sub == nil):
 			err = fmt.Errorf("a message of kind %d does not fit subscription %d", m.Kind, m.Subscription)
 		case m.Kind == protocol.StreamSubscribe:
@@ -241,7 +248,8 @@ func (s *StreamSender) eventOf(kind eventKind, sub *subscription, m *protocol.Fo
 
 // Run passes frames to send until ctx ends or send fails. The function send blocks while the connection is full.
 func (s *StreamSender) Run(ctx context.Context, send func(*StreamFrame) error) error {
-	// The timer is not reset for each frame. When it fires too early, it is set again.
+	// The timer fires when a delayed high watermark is due. Each frame postpones that time, but the timer is not reset for each
+	// frame. If it fires too early, it is set again.
 	var isTimerSet atomic.Bool
 	expired := make(chan struct{}, 1)
 	timer := time.AfterFunc(time.Hour, func() {
@@ -275,8 +283,8 @@ func (s *StreamSender) Run(ctx context.Context, send func(*StreamFrame) error) e
 	}
 }
 
-// HighWatermarkDue returns when NextFrame must be called at the latest, so that the follower learns what is committed. A
-// zero time means that the follower knows all its records to be committed.
+// HighWatermarkDue returns the latest time at which NextFrame must be called, so that the follower learns of new high watermarks.
+// It returns the zero time if the follower already knows that all its records are committed.
 func (s *StreamSender) HighWatermarkDue() time.Time {
 	if s.uncommitted == 0 {
 		return time.Time{}
@@ -284,8 +292,8 @@ func (s *StreamSender) HighWatermarkDue() time.Time {
 	return s.sentAt.Add(highWatermarkDelay)
 }
 
-// NextFrame returns the next frame, or nil if there is nothing to send. A frame has all that has changed, as far as it fits. So
-// a new high watermark rides along with the records of any partition.
+// NextFrame returns the next frame, or nil if there is nothing to send. A frame has the changes of all partitions, as far as they
+// fit. So the new high watermark of one partition is sent together with the records of any other partition.
 func (s *StreamSender) NextFrame() *StreamFrame {
 	hasBacklog := len(s.queue) > 0
 	isPinged := s.queueChanges()
@@ -293,7 +301,9 @@ func (s *StreamSender) NextFrame() *StreamFrame {
 	s.compressor.begin(s.sentAt, hasBacklog)
 	f := &s.frame
 	clear(f.Records)
-	if cap(f.Bytes) > 2*streamFrameBytes { // only a section makes it so large, and no pool has that memory for each stream
+	// Only a large compressed section makes the buffer this large. Drop it, because no memory pool accounts for such a buffer in
+	// each stream.
+	if cap(f.Bytes) > 2*streamFrameBytes {
 		f.Bytes = nil
 	}
 	*f = StreamFrame{Bytes: append(f.Bytes[:0], 0, 0, 0, 0), Records: f.Records[:0]}
@@ -309,6 +319,7 @@ func (s *StreamSender) NextFrame() *StreamFrame {
 	if len(s.queue) > 0 {
 		s.signal()
 	}
+	// Wake the sending goroutine as soon as any subscribed partition has grown since queueChanges.
 	s.feed.Notify(Wait(nil, log.UpToLogEnd, 1, s.signal))
 
 	if s.compressor.size > 0 {
@@ -329,7 +340,8 @@ func (s *StreamSender) queueChanges() (isPinged bool) {
 	s.requested, s.isPinged = nil, false
 	s.mu.Unlock()
 
-	// The counter is read before any partition is looked up, so a command that a look-up misses changes it again.
+	// If commands have been applied, try the early subscriptions again. The counter is read before any partition is looked up. So
+	// if a lookup just misses a command, the counter changes afterwards, and the next frame tries again.
 	if applied := s.manager.senders.applied.Load(); applied != s.applied {
 		s.applied = applied
 		bySerial := func(a, b *subscription) int { return cmp.Compare(a.id.serial, b.id.serial) }
@@ -353,7 +365,8 @@ func (s *StreamSender) enqueue(sub *subscription) {
 	}
 }
 
-// look adds to the frame what the follower lacks of one subscription.
+// look advances one subscription: it releases, activates or ends the subscription as needed, and adds its new records and offsets
+// to the frame.
 func (s *StreamSender) look(sub *subscription) {
 	if sub.isCancelled.Load() {
 		s.release(sub)
@@ -414,7 +427,7 @@ func (s *StreamSender) setUncommitted(sub *subscription, isUncommitted bool) {
 	sub.isUncommitted = isUncommitted
 }
 
-// addHeader adds a message whose batches have the given size. The caller adds those.
+// addHeader adds the header of a message whose batches have the given size. The caller adds the batches.
 func (f *StreamFrame) addHeader(m protocol.LeaderMessage, size int64) {
 	before := len(f.Bytes)
 	f.Bytes = m.AppendHeader(f.Bytes, int32(size))

@@ -11,34 +11,37 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// This file opens and closes the streams of a follower, and moves partitions between them and the main fetchers. A partition
-// only ever goes to a stream that is open. So Fetch goes on by itself if a leader rejects streams, or the connection fails.
+// This file opens and closes a follower's replica streams, and moves partitions between the streams and the main fetchers. Each
+// main fetcher has at most one stream. A partition moves only to a stream that is already open. So if a leader rejects streams,
+// or the connection cannot be opened, replication simply continues by Fetch.
 
 const (
 	// streamRetry is how long a partition stays with its fetcher after a stream has given it back.
 	streamRetry = time.Second
-	// passOnPeriod is how often a busy fetcher looks for partitions that belong elsewhere.
+	// passOnPeriod is how often a busy fetcher looks for partitions that belong in a stream or in another fetcher.
 	passOnPeriod = 100 * time.Millisecond
-	// steadyStreamAge is the age from which the end of a stream no longer lengthens the wait for the next.
+	// steadyStreamAge is how long a stream must have lasted for its end to reset the backoff before the next attempt.
 	steadyStreamAge = 10 * time.Second
 )
 
-// streamSlot has the stream beside one main fetcher. Guarded by fetcherSet.mu.
+// streamSlot holds the stream of one main fetcher, and the state of the attempts to open it. Guarded by fetcherSet.mu.
 type streamSlot struct {
 	receiver *streamReceiver // nil while no stream is open
 	isInUse  bool            // a stream is open or being opened
 	triedAt  time.Time       // when the last attempt began
-	retryAt  time.Time
-	failures int // streams in a row that could not be opened, or ended young
+	retryAt  time.Time       // no attempt begins before this time
+	failures int             // consecutive streams that could not be opened, or ended before steadyStreamAge
 }
 
-// mayStream reports whether the replica of a follower is one that a stream can serve.
+// mayStream reports whether a stream can serve this follower: the topic has an id, the replica is in the ISR, and its log needs
+// no comparison with the leader's (see compare.go).
 func (p *Partition) mayStream() bool {
 	return !p.TopicID.IsZero() && slices.Contains(p.Role().ISR, p.brokerID) && p.comparisonStartOffset() < 0
 }
 
-// passOnPartitions gives the partitions of a main fetcher to the stream beside it, as far as they are in sync. After a change of
-// num.replica.fetchers it gives the others to their new fetchers. It is called after a response has been processed.
+// passOnPartitions moves the in-sync partitions of a main fetcher to its stream, and starts to open the stream if there is none.
+// After a change of num.replica.fetchers, it moves the other partitions to their new main fetchers. It is called after a response
+// has been processed.
 func (f *fetcher) passOnPartitions() {
 	opts := &f.manager.opts
 	now := opts.Now()
@@ -54,15 +57,16 @@ func (f *fetcher) passOnPartitions() {
 	f.fetchers = fetchers
 	for _, p := range f.partitions {
 		if p.compared >= 0 || p.noEpochs {
-			continue // only this fetcher has the state of its missing epochs
+			continue // the partition has no leader epochs, and a move would lose this fetcher's state for it
 		}
 		isHealthy := p.accepted && !p.fenced && p.failures == 0
 		f.manager.fetchers.passOn(f, p.Partition, p.leaderEpoch, isHealthy && !p.lacksCommitted, now)
 	}
 }
 
-// triesStreamFirst lets a new fetcher of a large cluster wait for its stream, if all its partitions are empty and in sync. A new topic
-// then costs one login for each pair of brokers, and not two. It reports whether the fetcher must build its request again.
+// triesStreamFirst makes a new fetcher in a large cluster wait for its stream before it connects, if all its partitions are empty
+// and in sync. The partitions then go directly to the stream. A new topic thus costs one login for each pair of brokers instead
+// of two. triesStreamFirst reports whether the fetcher must build its request again.
 func (f *fetcher) triesStreamFirst(ctx context.Context) bool {
 	if !f.maySkipFetch {
 		return false
@@ -94,7 +98,8 @@ func (fs *fetcherSet) isOpeningStream(source Source) bool {
 	return slot != nil && slot.isInUse && slot.receiver == nil && slot.failures == 0
 }
 
-// passOn gives a partition of a main fetcher to the stream or the main fetcher in which it belongs now.
+// passOn moves a partition from the main fetcher from to the stream, if it has caught up, or to another main fetcher, if
+// num.replica.fetchers has changed. It does nothing if a command has changed the partition's copier or leader epoch.
 func (fs *fetcherSet) passOn(from *fetcher, p *Partition, leaderEpoch int32, isCaughtUp bool, now time.Time) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -121,11 +126,11 @@ func (fs *fetcherSet) giveBack(from *streamReceiver, p *Partition, leaderEpoch i
 }
 
 func (fs *fetcherSet) giveBackLocked(p *Partition, a assignment) {
-	a.returned = false // it may have to catch up
+	a.returned = false // the partition may need the catch-up fetcher again
 	fs.assignLocked(p, a, fs.fetcherLocked(fs.mainSource(a.leader, a.place)))
 }
 
-// streamLocked returns the open stream beside a main fetcher, or nil.
+// streamLocked returns the open stream of a main fetcher, or nil.
 func (fs *fetcherSet) streamLocked(source Source) *streamReceiver {
 	if slot := fs.streams[source]; slot != nil {
 		return slot.receiver
@@ -133,7 +138,8 @@ func (fs *fetcherSet) streamLocked(source Source) *streamReceiver {
 	return nil
 }
 
-// ensureStream reports whether a stream is open beside a main fetcher. If not, it begins to open one when that is due.
+// ensureStream reports whether a main fetcher has an open stream. If it has none, ensureStream starts to open one in the
+// background, unless an attempt is in progress or the backoff after a failure has not passed.
 func (fs *fetcherSet) ensureStream(source Source, now time.Time) (isOpen bool) {
 	opts := &fs.manager.opts
 	if !opts.UsesStreams() {
@@ -164,7 +170,8 @@ func (fs *fetcherSet) ensureStream(source Source, now time.Time) (isOpen bool) {
 	return isOpen
 }
 
-// runStream opens the stream beside a main fetcher, and runs it and its successors.
+// runStream opens the stream of a main fetcher and runs it. If the stream is replaced, runStream runs the replacement. It returns
+// when a stream fails or cannot be opened.
 func (fs *fetcherSet) runStream(source Source) {
 	r, err := fs.dialStream(fs.ctx, source)
 	for fs.ctx.Err() == nil {
@@ -194,7 +201,7 @@ func (fs *fetcherSet) dialStream(ctx context.Context, source Source) (*streamRec
 	}
 	if count := fs.manager.historiesFor(source.Broker); count > 0 {
 		r.decoder.histories = make([]compress.HistoryReader, count)
-		r.put(protocol.FollowerMessage{Kind: protocol.StreamGrant, Histories: uint32(count)}) // it goes with the first subscription
+		r.put(protocol.FollowerMessage{Kind: protocol.StreamGrant, Histories: uint32(count)}) // sent with the first subscription
 	}
 	var err error
 	if r.conn, err = opts.OpenStream(ctx, source, r.brokerEpoch); err != nil {
@@ -203,8 +210,8 @@ func (fs *fetcherSet) dialStream(ctx context.Context, source Source) (*streamRec
 	return r, nil
 }
 
-// replaceStream makes next the stream beside a main fetcher. If next is nil, reason says why there is none. Nothing appends for
-// the stream before any more. Its partitions go to next, or else to their main fetchers.
+// replaceStream makes next the stream of a main fetcher. If next is nil, reason says why there is no stream. The partitions of
+// the previous stream move to next, or else to their main fetchers. The previous stream must have stopped appending.
 func (fs *fetcherSet) replaceStream(source Source, next *streamReceiver, reason error) {
 	opts := &fs.manager.opts
 	now := opts.Now()
@@ -234,7 +241,8 @@ func (fs *fetcherSet) replaceStream(source Source, next *streamReceiver, reason 
 	}
 	slot.failures++
 	slot.retryAt = now.Add(pace.Backoff{First: passOnPeriod, Max: time.Minute}.After(slot.failures))
-	// The fetcher reports a leader that cannot be reached. An attempt follows only a fetch that has succeeded.
+	// This is no warning, because the fetcher itself reports a leader that cannot be reached. A stream is tried again only after
+	// a successful fetch, so repeated failures mean that the leader is reachable but serves no stream.
 	if shouldLogFailure(slot.failures) {
 		opts.Logger.Info("replicating by Fetch: the leader serves no replica stream", "broker", source.Broker,
 			"failures", slot.failures, "err", reason)

@@ -5,14 +5,15 @@ import (
 	"sync"
 )
 
-// topicTraffic has the counters of one topic: a [Traffic] for each partition, so that the partitions of a busy topic write
-// no common memory. The counters of a partition stay when it leaves the broker. Otherwise the topic's sums would decrease.
+// topicTraffic holds the counters of one topic. Each partition has its own [Traffic], so that the partitions of a busy topic do
+// not contend for the same memory. The counters of a partition stay when it leaves the broker, because the topic's sums would
+// otherwise decrease.
 type topicTraffic struct {
 	mu         sync.Mutex // a leaf; requests do not take it
 	partitions []*Traffic // by partition number; nil for those never hosted here
 }
 
-// of returns the counters of a partition, whose number is not negative.
+// of returns the counters of a partition. The partition number must not be negative.
 func (t *topicTraffic) of(partition int32) *Traffic {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// newestProduceVersion is the version with which this package appends.
+// newestProduceVersion is the Produce version under whose rules writeDeletionMarkers appends.
 const newestProduceVersion = 13
 
-// undeleteLogs puts the kept logs of a topic that has come back in service. It ignores errors: a log that has failed cannot be
-// created either, so [Manager.openLog] reports why.
+// undeleteLogs restores the logs that were kept when a topic was deleted, if the commands undelete that topic. It ignores errors:
+// a log that cannot be restored cannot be created either, so [Manager.openLog] reports the error.
 func (m *Manager) undeleteLogs(commands []Command) {
 	var logs []log.NewLog
 	var cfg *log.Config
@@ -36,10 +36,14 @@ func (m *Manager) undeleteLogs(commands []Command) {
 	}
 }
 
-// writeDeletionMarkers ends the transactions that their coordinators have ended while the topic was deleted. The markers must come
-// before any new record: the next marker of the same producer would cover the old records too. The other transactions stay open.
+// writeDeletionMarkers writes the missing transaction markers after an undelete. If a coordinator ended a transaction while the
+// topic was deleted, it could not write the marker, and the outcome was stored in the metadata instead. Transactions without such
+// an outcome stay open.
 //
-// Each leader checks, because the markers of the one before may not have been replicated.
+// The markers must precede any new record. Otherwise the producer's next marker would commit or abort the old records together
+// with the new records.
+//
+// Each new leader calls this function, because the markers of the previous leader may not have been replicated.
 func writeDeletionMarkers(l *log.Log, partition int32, role *Role, now time.Time) error {
 	if first, err := l.FirstOpenTransaction(); err != nil || first < 0 {
 		return err

@@ -39,7 +39,9 @@ func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *W
 	for i, p := range partitions {
 		w.registrations[i] = waiterEntry{waiter: w, partition: p}
 	}
-	for i, p := range partitions { // the waiter can be woken as soon as the first one is added
+	// Another goroutine can wake the waiter as soon as the first entry is added, and then reads all entries. That is why the loop
+	// above fills them all first.
+	for i, p := range partitions {
 		p.waiters.add(&w.registrations[i])
 	}
 	if w.fired.Load() {
@@ -78,7 +80,7 @@ func (w *Waiter) unregister() {
 	}
 }
 
-// waiterList is the waiters of one partition.
+// waiterList holds the waiters and the feed entries that are registered with one partition.
 type waiterList struct {
 	count atomic.Int32 // number of registered waiters and feed entries; read without mu, because most appends find none
 	mu    sync.Mutex
@@ -121,7 +123,8 @@ type readableGrowth [3]int64
 // wakeAll is a growth that wakes every waiter.
 const wakeAll = math.MaxInt64 / 2
 
-// anyChange is the growth that stands for a change of another kind, such as a new role. It is never modified.
+// anyChange is reported in place of a growth when something else has changed, such as the role. It wakes every waiter. It is
+// never modified.
 var anyChange = readableGrowth{wakeAll, wakeAll, wakeAll}
 
 // notifyGrowth reports to the waiters how many more bytes can be read, and wakes the waiters that now have enough.
@@ -138,6 +141,7 @@ func (l *waiterList) notifyGrowth(g readableGrowth) {
 	}
 	ready = l.notifyFeedsLocked(ready, &g, nil)
 	l.mu.Unlock()
+	// Fire removes the waiter from this list, which takes l.mu, so it must run after the unlock.
 	for _, w := range ready {
 		w.Fire()
 	}
