@@ -70,8 +70,9 @@ func (c *EpochCache) WasVerified() bool { return c.verified }
 // epochChecksumBase is added to the checksum of the epochs, which makes it an offset above the end of any log.
 const epochChecksumBase = 9_000_000_000_000_000_000
 
-// withEpochChecksum returns the entries of the file. The last one repeats the newest epoch, and has a checksum in the place of
-// the offset. Apache Kafka ignores it, as it ignores each later offset of the newest epoch.
+// withEpochChecksum returns the entries to write to the file: the given ones, and an extra entry with their checksum. The extra
+// entry repeats the newest epoch, and has the checksum in place of the offset. Apache Kafka ignores it, as it ignores any entry
+// that repeats the newest epoch with a higher offset.
 func withEpochChecksum(entries []EpochEntry) []EpochEntry {
 	if len(entries) == 0 {
 		return nil
@@ -80,7 +81,8 @@ func withEpochChecksum(entries []EpochEntry) []EpochEntry {
 	return append(slices.Clip(entries), EpochEntry{Epoch: entries[len(entries)-1].Epoch, StartOffset: epochChecksumBase + checksum})
 }
 
-// cutEpochChecksum verifies the entries of a file, and returns them without the checksum. Apache Kafka writes none.
+// cutEpochChecksum verifies the entries of a file, and returns them without the checksum entry. A file that Apache Kafka wrote
+// has no such entry, so isVerified is false.
 func cutEpochChecksum(entries []EpochEntry) (_ []EpochEntry, isVerified bool, err error) {
 	last := len(entries) - 1
 	if last < 1 || (entries[last].Epoch != entries[last-1].Epoch && entries[last].StartOffset < epochChecksumBase) {
@@ -125,8 +127,8 @@ func AppendEpochs(dst []byte, entries []EpochEntry) []byte {
 // Flush writes the file in dir if it is not up to date, and waits for the disk.
 func (c *EpochCache) Flush(fsys vfs.FS, dir string) error { return c.Write(fsys, dir, true) }
 
-// Write is Flush with a choice. If sync is false, it does not sync the file. A power cut can then leave an empty file, until the
-// caller syncs the whole file system.
+// Write is like Flush, but syncs the file only if sync is true. Without the sync, a power cut can leave an empty file until the
+// caller has synced the whole file system.
 func (c *EpochCache) Write(fsys vfs.FS, dir string, sync bool) error {
 	c.flushMu.Lock()
 	defer c.flushMu.Unlock()

@@ -63,7 +63,8 @@ type Sparse struct {
 	path      atomic.Pointer[string] // changes only when a log's directory is renamed
 	entrySize int
 
-	// before, if not nil, is the segment's other index. It is written first, so that its file is never behind this one.
+	// before, if not nil, is the segment's other index. Write writes that index first, so that after a crash of the process its
+	// file covers at least the batches that this index's file covers.
 	before *Sparse
 
 	cache   Cache
@@ -91,7 +92,7 @@ func newSparseIndex(fsys vfs.FS, path string, entrySize int) *Sparse {
 	return x
 }
 
-// WriteAfter makes each write of x write other first, so that the file of other is never behind that of x.
+// WriteAfter makes each later write of x write the index other first. The file of other is then never behind the file of x.
 func (x *Sparse) WriteAfter(other *Sparse) { x.before = other }
 
 // ResetCache forgets what lookups have read from the file.
@@ -155,7 +156,8 @@ func indexFileCount(f vfs.File, entrySize int) (int, error) {
 		}
 		return b == [TimeEntrySize]byte{}
 	}
-	// Only the first entry can be zero.
+	// Only the first entry of an index can really be all zeros. Any later zero entry is padding, so search for the first of
+	// those.
 	if count <= 1 || !isZero(count-1) {
 		return count, err
 	}
@@ -189,8 +191,7 @@ func readIndexEntries(f vfs.File, entrySize, from, to int) ([]Entry, error) {
 	return entries, nil
 }
 
-// Count is the number of entries. It and the methods that change the index are called
-// with the log's lock held.
+// Count returns the number of entries. The caller must hold the log's lock, as for the methods that change the index.
 func (x *Sparse) Count() int {
 	t := x.tail.Load()
 	return t.base + int(t.n.Load())
@@ -217,9 +218,9 @@ func (x *Sparse) Append(e Entry) {
 	t.n.Store(int32(n + 1))
 }
 
-// makeRoom doubles the tail. A tail of the largest size is written to the file instead, and only its newer half is
-// kept. If that write fails the tail grows further. The next call of Write tries again and returns the error if it
-// fails too.
+// makeRoom replaces a full tail, and returns the new one. Normally the new tail is twice as large. Once the tail has TailMax
+// entries, makeRoom writes it to the file instead, and keeps only its newer half. If that write fails, the tail grows beyond
+// TailMax, so that no entry is lost. The next call of Write tries again, and returns the error if it fails too.
 func (x *Sparse) makeRoom(t *indexTail, n int) *indexTail {
 	var next *indexTail
 	switch {
@@ -323,9 +324,9 @@ func (c *Cache) Reset() {
 	}
 }
 
-// indexPiece is a run of entries of an index file. The result of a lookup lies in this piece if the target is not
-// below the first entry and is below the last one. The last entry is a copy of the next piece's first entry or, if the
-// file is complete, a sentinel. The first piece also serves lookups below its first entry.
+// indexPiece is a run of consecutive entries of an index file. The piece can serve a lookup if the target is not below its first
+// entry and is below its last entry. For that purpose the last entry is a copy of the next piece's first entry or, at the end of
+// a complete file, a sentinel above all targets. The first piece of a file also serves targets below its first entry.
 type indexPiece struct {
 	base    int
 	entries []Entry
@@ -435,9 +436,10 @@ func LastEntry(fsys vfs.FS, path string, entrySize int) (e Entry, count int, err
 	return entries[0], count, nil
 }
 
-// ValidPrefix reads an index file that a crash may have left and returns the entries that can be right: keys ascend
-// strictly, values do not descend (strictly ascend, in an offset index), and both fit the segment. It stops at the zeros
-// with which Apache Kafka pads its index files. hasMore says that another entry follows them.
+// ValidPrefix reads an index file that a crash may have damaged, and returns its entries up to the first implausible one. Keys
+// must ascend strictly, values must not descend (in an offset index they must ascend strictly), and fits must accept the entry.
+// So it also stops at the zeros with which Apache Kafka pads its index files. hasMore reports that it has stopped at an entry
+// that is not such padding.
 func ValidPrefix(fsys vfs.FS, path string, entrySize int, fits func(Entry) bool) (entries []Entry, hasMore bool, err error) {
 	b, err := vfs.ReadFile(fsys, path, 1<<30)
 	if errors.Is(err, os.ErrNotExist) {

@@ -1,8 +1,10 @@
 // Package producer keeps the state of the idempotent and transactional producers of one partition.
 //
-// A [StateManager] checks the epoch and the sequence numbers of each batch, recognizes retries, and knows the open
-// transactions. It saves this state in snapshot files, in the format of Apache Kafka.
+// Such a producer sends its producer id, its epoch and a sequence number with each batch. A [StateManager] remembers these for
+// the last batches of each producer. So it can recognize a retry of a batch that is already stored, and reject a batch that is
+// out of order or has an old epoch. It also knows the open transactions, which determine the last stable offset. It saves this
+// state in snapshot files, in the format of Apache Kafka.
 //
-// The package reads no segments and takes no lock. Package log passes it each batch, replays the batches after a snapshot,
-// and guards it with the lock of the log.
+// The package reads no segments and takes no lock. Package log passes it each appended batch, and guards it with the lock of the
+// log. To restore the state, package log loads a snapshot and replays the batches that follow it.
 package producer

@@ -10,10 +10,11 @@ import (
 // and librdkafka are 2 and 5 minutes.
 const RetryWindow = 15 * time.Minute
 
-// Owner identifies the share of memory in which a producer counts. It is not stored. 0 means none.
+// Owner identifies the principal's share of memory against which a producer counts. It is not saved in snapshots. 0 means that
+// the producer counts against no share.
 type Owner uint64
 
-// Risk says what is at stake if a producer is forgotten.
+// Risk classifies a producer by the harm that forgetting it could do. history.go explains the word history.
 type Risk int
 
 // The risks, in ascending order.
@@ -27,7 +28,7 @@ const (
 	riskCount
 )
 
-// Census is the number of producers with each risk.
+// Census holds the number of a partition's producers for each [Risk].
 type Census [riskCount]int
 
 // Time is the moment of a census.
@@ -53,7 +54,8 @@ func (t *producerTable) risk(p *producer, now Time) Risk {
 	return MayRetry
 }
 
-// NeedsOwner reports whether a known producer has neither an owner nor an open transaction.
+// NeedsOwner reports whether a producer counts against no share of memory, and has no open transaction. The producer must be
+// known.
 func (m *StateManager) NeedsOwner(producerID int64) bool {
 	p := m.table.producers[producerID]
 	return p.owner == 0 && p.txnFirstOffset < 0
@@ -64,10 +66,11 @@ func (m *StateManager) SetOwner(producerID int64, owner Owner) {
 	m.pendingFor(producerID).next.owner = owner
 }
 
-// TakeCensus counts the producers by risk, and adds them to byOwner.
+// TakeCensus counts the producers by risk, and adds the number for each owner to byOwner.
 //
-// A producer's age counts from the first census after its last write or after its load. So the age is never too high, an append
-// reads no clock, and the timestamps of records, which clients choose, never make a producer Idle.
+// The census also measures how long a producer has been idle: from the first census after its last write, or after it was loaded.
+// So the idle time is never overestimated, and an append need not read a clock. Record timestamps, which clients choose, never
+// make a producer Idle.
 func (m *StateManager) TakeCensus(now Time, byOwner map[Owner]int) (census Census) {
 	if m.table == nil {
 		return census
@@ -105,7 +108,8 @@ func (t *producerTable) sortedOffsets(matches func(*producer) bool) (offsets []i
 	return offsets
 }
 
-// forgetUpTo forgets the producers of a prefix of the result of sortedOffsets. byOwner may be nil.
+// forgetUpTo forgets up to len(offsets) matching producers whose last offset is not above the last element of offsets. offsets is
+// a prefix of a result of sortedOffsets. byOwner may be nil.
 func (m *StateManager) forgetUpTo(offsets []int64, matches func(*producer) bool, byOwner map[Owner]int) (forgotten int) {
 	if len(offsets) == 0 {
 		return 0
@@ -123,7 +127,8 @@ func (m *StateManager) forgetUpTo(offsets []int64, matches func(*producer) bool,
 	return forgotten
 }
 
-// shrink frees memory after producers have been removed. A map keeps the slots of deleted entries.
+// shrink is called after producers have been removed. A Go map keeps the memory of deleted entries, so after many removals shrink
+// copies the remaining producers to a new map.
 func (m *StateManager) shrink(removed int) {
 	t := m.table
 	t.removed += removed

@@ -2,21 +2,24 @@ package producer
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// MirroredRange describes the part of a log that a mirror has copied from another cluster. The zero value means none.
+// MirroredRange describes the part of a log that a mirror has copied from another cluster, the source. When producers switch from
+// the source to this cluster, their first batches here are checked against copied batches, which needs special rules. The zero
+// value means that nothing was copied.
 type MirroredRange struct {
 	End   int64 // the offset after the last copied batch
 	Lossy bool  // the source may have had later batches
 }
 
-// mayBeOtherProducer reports whether a batch with the producer id and the sequences of the copied batch b may be no retry of it.
-// This cluster may have handed out the same id before it had a mirror. Only an equal timestamp of the client shows a retry.
+// mayBeOtherProducer reports whether the new batch h may come from a different producer than the copied batch b, although both
+// have the same producer id and sequences. That can happen if this cluster gave out the same id before it had a mirror. So h
+// counts as a retry of a copied batch only if both have the same timestamp, and the client has set it.
 func (c MirroredRange) mayBeOtherProducer(b batchMetadata, h *protocol.RecordBatch) bool {
 	return b.lastOffset < c.End && (h.TimestampType() == protocol.LogAppendTime || b.timestamp != h.MaxTimestamp)
 }
 
-// allowsRepeat reports whether a producer's first batch after a switch is stored although it has the sequences of a copied batch.
-// With LogAppendTime it may be a retry or another producer's batch. A duplicate is better than a lost record, and better than
-// OUT_OF_ORDER_SEQUENCE_NUMBER, which stops some clients.
+// allowsRepeat reports whether a producer's first batch in this cluster is stored although it repeats the sequences of a copied
+// batch. With LogAppendTime, the timestamps cannot show whether it is a retry or the batch of another producer. Storing it risks
+// a duplicate. That is better than losing its records, and better than OUT_OF_ORDER_SEQUENCE_NUMBER, which stops some clients.
 func (c MirroredRange) allowsRepeat(h *protocol.RecordBatch, p *pendingProducer) bool {
 	if h.TimestampType() != protocol.LogAppendTime || p.known == nil || h.ProducerEpoch != p.knownEpoch || p.next.batchCount > 0 {
 		return false
@@ -32,7 +35,8 @@ func (c MirroredRange) allowsRepeat(h *protocol.RecordBatch, p *pendingProducer)
 	return false
 }
 
-// allowsGap reports whether a producer's first batch after a failover skips only sequences that the source may have had.
+// allowsGap reports whether a producer's first batch in this cluster may skip sequences. After a failover, the source may have
+// acknowledged batches that the mirror never copied. The producer then continues after those batches.
 func (c MirroredRange) allowsGap(h *protocol.RecordBatch, p *pendingProducer) bool {
 	if !c.Lossy || p.known == nil || h.IsTransactional() || p.next.batchCount > 0 {
 		return false

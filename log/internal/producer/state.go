@@ -15,22 +15,22 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// producerBatchesKept is the number of batches remembered of each producer: as many as an
-// idempotent producer may have in flight, so that every retry is recognised.
+// producerBatchesKept is how many batches are remembered for each producer. An idempotent producer may have that many batches in
+// flight, and may retry any of them.
 const producerBatchesKept = 5
 
-// Config holds what the producer states of all partitions of a broker share.
-// The values change while the broker runs.
+// Config is shared by the state managers of all partitions of a broker. Its values change while the broker runs.
 type Config struct {
 	ExpirationMs atomic.Int64 // producer.id.expiration.ms
 
 	added atomic.Int64
 }
 
-// Added returns how many producers all partitions have added since the last census.
+// Added returns how many producers all partitions have added since the last census. A census is the periodic count of the
+// producers in all logs, see [StateManager.TakeCensus].
 func (c *Config) Added() int { return int(c.added.Load()) }
 
-// NoteCounted subtracts producers from Added that a census has included.
+// NoteCounted lowers [Config.Added] by count, because a census has now counted these producers.
 func (c *Config) NoteCounted(count int) { c.added.Add(-int64(count)) }
 
 // completedTxn is a transaction whose marker has been appended.
@@ -72,15 +72,15 @@ type AbortedTxnAppender interface {
 	AppendAbortedTxn(index.AbortedTxn) error
 }
 
-// StateManager remembers the idempotent and transactional producers of one
-// partition: their epochs, their last batches, their open transactions.
+// StateManager remembers the idempotent and transactional producers of one partition: their epochs, their last batches, and their
+// open transactions.
 //
-// A batch is checked before it is written and takes effect after: call
-// [StateManager.Prepare] for each batch of an append, write, then call
-// [StateManager.Commit], or [StateManager.Discard] if the write failed.
+// An append changes the state in two steps, so that a rejected or failed append leaves no trace. The caller first passes each
+// batch to [StateManager.Prepare], which checks it. Then it calls [StateManager.Commit] to apply the changes, or
+// [StateManager.Discard] to drop them.
 //
-// A manager is not safe for concurrent use; the lock of its log guards it. A partition
-// that never saw a producer costs this struct and no more.
+// A manager is not safe for concurrent use; the lock of its log guards it. A partition that has never seen a producer needs no
+// memory beyond this struct.
 type StateManager struct {
 	partition protocol.TopicPartition
 	dir       string
@@ -98,10 +98,10 @@ type StateManager struct {
 // producerTable is separate from the manager, so that partitions without producers need no memory for it.
 type producerTable struct {
 	producers map[int64]*producer
-	removed   int // from that map, since it was made
+	removed   int // how many entries were deleted from that map since it was allocated; see shrink
 
-	historyEnd     int64 // the batches below it are history; see history.go
-	countAfterDrop int   // the lowest number of producers since NoteHistory has last searched them
+	historyEnd     int64 // the batches below this offset were loaded or copied, not seen being written; see history.go
+	countAfterDrop int   // the lowest number of producers since NoteHistory last searched for old ones
 
 	// Both lists are sorted by first offset.
 	ongoing      []openTxn
@@ -142,7 +142,8 @@ func decrementSequence(sequence, by int32) int32 {
 	return sequence - by
 }
 
-// IsLaterSequence reports whether a sequence comes after another one, although sequences wrap around.
+// IsLaterSequence reports whether sequence comes after other. Sequences wrap around to 0, so "after" means ahead by less than
+// 2^30.
 func IsLaterSequence(sequence, other int32) bool {
 	ahead := decrementSequence(sequence, other)
 	return ahead > 0 && ahead < 1<<30
@@ -151,7 +152,7 @@ func IsLaterSequence(sequence, other int32) bool {
 // producer is the state of one producer id: 160 bytes, one allocation.
 type producer struct {
 	owner            Owner
-	quietSince       time.Duration // see StateManager.TakeCensus; 0 after a write
+	quietSince       time.Duration // time of the first census after its last write; 0 until that census
 	lastTimestamp    int64
 	txnFirstOffset   int64 // first offset of the producer's open transaction, or -1
 	coordinatorEpoch int32 // -1 if no marker was seen
@@ -229,9 +230,8 @@ type pendingProducer struct {
 	next         producer
 }
 
-// NewStateManager returns the manager of a partition whose directory is dir. It
-// reads nothing; [StateManager.SetSnapshots] or
-// [StateManager.ListSnapshots] finds out which snapshots there are.
+// NewStateManager returns the manager of a partition whose directory is dir. It reads no files. The manager learns which
+// snapshots exist from [StateManager.SetSnapshots] or [StateManager.ListSnapshots].
 func NewStateManager(partition protocol.TopicPartition, dir string, fsys vfs.FS, config *Config, logger *slog.Logger) *StateManager {
 	return &StateManager{partition: partition, dir: dir, fs: fsys, config: config, logger: logger}
 }
@@ -262,10 +262,11 @@ func (b batchMetadata) hasSequencesOf(h *protocol.RecordBatch) bool {
 	return b.lastSequence == h.LastSequence() && b.firstSequence() == h.BaseSequence
 }
 
-// FindDuplicate looks for a remembered batch of the same producer, epoch and sequences.
+// FindDuplicate looks for a remembered batch with the same producer id, epoch and sequences as h.
 //
-// Unlike in Apache Kafka, a batch of a finished transaction does not count. librdkafka 2.16 can give the sequences of an aborted batch
-// to other records. They would be acknowledged, and be missing from their committed transaction.
+// Unlike in Apache Kafka, a transactional batch is never a duplicate of a batch whose transaction has ended. After an abort,
+// librdkafka 2.16 can reuse the sequences of an aborted batch for different records. If these counted as a duplicate, they would
+// be acknowledged without being written, and would be missing from their committed transaction.
 func (m *StateManager) FindDuplicate(h *protocol.RecordBatch) (DuplicateBatch, bool) {
 	if m.table == nil {
 		return DuplicateBatch{}, false
@@ -325,6 +326,7 @@ func (m *StateManager) prepare(origin Origin, h *protocol.RecordBatch, batch []b
 	return m.prepareMarker(origin, h, marker, m.pendingFor(h.ProducerID))
 }
 
+// pendingFor returns the prepared state of a producer. At the first call in an append, it creates that from the current state.
 func (m *StateManager) pendingFor(producerID int64) *pendingProducer {
 	if m.table == nil {
 		m.table = &producerTable{producers: make(map[int64]*producer, 1)}
@@ -370,6 +372,7 @@ func (t *producerTable) pendingIndex(producerID int64) int {
 	return -1
 }
 
+// prepareData checks a batch that is not a control batch, and adds it to the producer's prepared state p.
 func (m *StateManager) prepareData(origin Origin, h *protocol.RecordBatch, p *pendingProducer) error {
 	if err := m.checkEpoch(origin, h, p); err != nil {
 		return err
@@ -408,9 +411,9 @@ func (m *StateManager) checkEpoch(origin Origin, h *protocol.RecordBatch, p *pen
 		p.producerID, h.BaseOffset, m.partition, h.ProducerEpoch, p.next.epoch)
 }
 
-// checkSequence accepts the sequence that follows the last one, sequence 0 in a new epoch, and any sequence from an
-// unknown producer, whose records may have been deleted since it wrote them. Log.checkFirstBatchLocked keeps the
-// batches of an unknown producer in order.
+// checkSequence accepts the sequence that follows the producer's last one, and sequence 0 in a new epoch. It accepts any sequence
+// from an unknown producer, because the partition may have forgotten that producer's earlier batches. For such a producer,
+// Log.checkFirstBatchLocked keeps the batches in order.
 func (m *StateManager) checkSequence(h *protocol.RecordBatch, p *pendingProducer) error {
 	if h.ProducerEpoch != p.next.epoch {
 		if h.BaseSequence != 0 && p.next.epoch != -1 {
@@ -420,6 +423,8 @@ func (m *StateManager) checkSequence(h *protocol.RecordBatch, p *pendingProducer
 		}
 		return nil
 	}
+	// Find the producer's last sequence in this epoch. A batch that was prepared in the same append is newer than the current
+	// state.
 	last := int32(-1)
 	if p.next.batchCount > 0 {
 		last = p.next.lastSequence()
@@ -434,6 +439,7 @@ func (m *StateManager) checkSequence(h *protocol.RecordBatch, p *pendingProducer
 		p.producerID, h.BaseOffset, m.partition, h.BaseSequence, last)
 }
 
+// prepareMarker checks a commit or abort marker, and ends the open transaction in the producer's prepared state p.
 func (m *StateManager) prepareMarker(origin Origin, h *protocol.RecordBatch, marker endTxnMarker, p *pendingProducer) error {
 	if err := m.checkEpoch(origin, h, p); err != nil {
 		return err
@@ -535,7 +541,8 @@ func (t *producerTable) lastStableOffset(txn completedTxn) int64 {
 	return txn.LastOffset + 1
 }
 
-// markTxnUnreplicated moves the transaction to those whose marker is not yet below the high watermark.
+// markTxnUnreplicated moves a completed transaction from the list ongoing to the list unreplicated. There it keeps holding back
+// the last stable offset until its marker is below the high watermark.
 func (t *producerTable) markTxnUnreplicated(txn completedTxn) {
 	for i, o := range t.ongoing {
 		if o.firstOffset == txn.FirstOffset && o.producerID == txn.ProducerID {
@@ -576,7 +583,8 @@ func (m *StateManager) OnHighWatermark(highWatermark int64) {
 		return
 	}
 	m.table.unreplicated = slices.DeleteFunc(m.table.unreplicated, func(txn openTxn) bool { return txn.lastOffset < highWatermark })
-	// A replay lists every transaction since the last snapshot. Without a copy, the log would keep that memory.
+	// A replay of the log adds every transaction since the last snapshot to this list, so its array can be very large. Copy the
+	// few remaining entries, so that the array can be freed.
 	if left := m.table.unreplicated; cap(left) > 64 && len(left) < cap(left)/4 {
 		m.table.unreplicated = append([]openTxn(nil), left...)
 	}

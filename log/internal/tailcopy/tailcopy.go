@@ -12,22 +12,23 @@ const (
 	maxTailCopies = 2048 // of all logs together, which makes 16 MiB
 )
 
-// Buffer has the last bytes that were appended to a file, so that a reader at the tail needs no system call. A file gets one when
-// a small range at its end is read, and keeps it until it is closed. A truncation closes the file.
+// Buffer holds a copy of the last bytes that were appended to a file, so that a reader at the end of the log needs no system
+// call. A Buffer has no memory at first. It allocates some when a reader asks for a small range at the end of the file, and keeps
+// it until the file is closed. A truncation closes the file, so the copy never outlives the bytes.
 //
-// Invariant: buf is what the file has at the position start.
+// Invariant: buf equals the bytes of the file that begin at the position start.
 type Buffer struct {
-	count *atomic.Int32 // of the copies of all logs
+	count *atomic.Int32 // how many buffers of the broker have allocated memory
 
 	mu    sync.Mutex
 	start int64
 	buf   []byte // nil until a reader has asked for it
 }
 
-// New returns an empty buffer. All buffers of a broker share count, the number of those that hold memory.
+// New returns an empty buffer. All buffers of a broker must share count, which counts the buffers that have allocated memory.
 func New(count *atomic.Int32) Buffer { return Buffer{count: count} }
 
-// Add notes that b has been written at pos.
+// Add records that b has been written to the file at pos. If the buffer is full, it drops its older bytes.
 func (t *Buffer) Add(pos int64, b []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -45,14 +46,17 @@ func (t *Buffer) Add(pos int64, b []byte) {
 	t.buf = append(t.buf, b...)
 }
 
-// AppendRange appends a range of the file to dst, and reports whether the copy had it.
+// AppendRange appends the size bytes at pos to dst and returns true, if the buffer contains them. Otherwise it returns dst
+// unchanged and false, and the caller reads the file.
 func (t *Buffer) AppendRange(dst []byte, pos, size int64) ([]byte, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if from := pos - t.start; from >= 0 && from+size <= int64(len(t.buf)) {
 		return append(dst, t.buf[from:from+size]...), true
 	}
-	// All logs share the count. At the limit it is only read, or each read of each log without a copy would write it.
+	// A reader that asks for the end of the file will probably ask for the next append too, so begin to keep a copy. All logs
+	// share the count, so load it before adding to it. Otherwise, at the limit, every read without a copy would write to the same
+	// memory.
 	wantsCopy := t.buf == nil && pos+size == t.start && size <= tailCopyBytes
 	if wantsCopy && t.count.Load() < maxTailCopies {
 		if t.count.Add(1) <= maxTailCopies {

@@ -30,7 +30,7 @@ func SyncFile(f File) error {
 	return nil
 }
 
-// ReadFile reads a whole file through fsys, at most maxSize bytes of it.
+// ReadFile reads a whole file through fsys. It fails with EFBIG if the file is larger than maxSize bytes.
 func ReadFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
