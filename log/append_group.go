@@ -21,7 +21,8 @@ type GroupAppend struct {
 	appending bool // the records passed validation and there are batches to append
 }
 
-// validators is a pool of *protocol.Validator. A validator has no buffers after its Release.
+// validators is a pool of *protocol.Validator. Each validator is released before it is put back, so the pool keeps no large
+// buffers.
 var validators = sync.Pool{New: func() any { return new(protocol.Validator) }}
 
 // maxGroupBytes limits the total size of the batches that are combined into one write.
@@ -43,8 +44,9 @@ func (l *Log) AppendGroup(group []GroupAppend) {
 	}
 }
 
-// validateAppendGroup validates appends from the start of the group and returns how many it has validated. It stops after
-// the first one whose records v has rewritten: they are in v's own memory, which the next call overwrites.
+// validateAppendGroup validates appends from the start of the group and returns how many it has validated. It stops early after
+// an append whose records v has rewritten, for example with another codec. The rewritten batch is in a buffer of v that the next
+// validation releases, so the caller must write that batch first.
 func (l *Log) validateAppendGroup(v *protocol.Validator, group []GroupAppend, cfg *Config, nowMs int64) int {
 	for i := range group {
 		a := &group[i]
@@ -60,7 +62,10 @@ func (l *Log) validateAppendGroup(v *protocol.Validator, group []GroupAppend, cf
 	return len(group)
 }
 
+// appendValidated takes the log's lock, appends the elements of group that have passed validation, and sets their Info and Err.
 func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
+	// If the disk seems to hang, an append may block in a system call that cannot be interrupted. Only a few appends per data
+	// directory may take that risk. The others fail at once, so that their clients can look for another leader.
 	if probe := &l.location.Load().dir.probe; probe.isOverdue.Load() {
 		defer probe.appends.Add(-1)
 		if probe.appends.Add(1) > maxBlockedPerDir {
@@ -78,7 +83,8 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		return
 	}
 	if cfg.Cipher != nil {
-		// Any number of appends can wait for the lock, so only its holder takes a buffer.
+		// Encryption needs a buffer. Any number of appends can wait for the lock, so the buffer is taken only now. Otherwise each
+		// waiting append would keep a buffer.
 		w.sealed = freelist.GetBytes(sealedSize(group))
 		defer func() { freelist.PutBytes(w.sealed) }()
 	}
@@ -87,19 +93,22 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		if a.appending && w.writeErr == nil {
 			a.Err = w.append(a)
 		}
-		if a.Err != nil && a.Options.Origin == OriginClient { // the producer's next batch may be in this group
+		if a.Err != nil && a.Options.Origin == OriginClient { // the producer's next batch in this group must not overtake this one
 			l.manager.NoteRejected(l.partition, l.TopicID(), a.Records, a.Err)
 		}
 	}
 	w.at = len(group)
 	_ = w.write() // the error is in w.writeErr
 	if w.writeErr != nil {
-		// The producers' state includes batches that were not written, so it must be loaded again.
+		// The producer state already includes the gathered batches, but they are not in the log. If the state stayed, their
+		// retries would be acknowledged as duplicates. So drop the state; its next use loads it again from the disk.
 		l.producers, l.producersLost = nil, true
 		w.writeErr = l.fail("append", w.writeErr)
 	}
 	mustSync := w.appended && w.writeErr == nil && l.mustSyncLocked(cfg)
 	l.mu.Unlock()
+	// Complete the results. If a combined write has failed, all appends from w.from on fail too: they were part of that write, or
+	// were skipped after it.
 	for i := range group {
 		a := &group[i]
 		if w.writeErr != nil && i >= w.from && a.appending && a.Err == nil {
@@ -116,7 +125,7 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 	}
 }
 
-// sealedSize returns the size of the batches of a group when they are sealed.
+// sealedSize returns the total size that the batches of a group will have when they are encrypted.
 func sealedSize(group []GroupAppend) (size int) {
 	for i := range group {
 		size += len(group[i].result.Batches) + protocol.SealOverhead
@@ -124,9 +133,11 @@ func sealedSize(group []GroupAppend) (size int) {
 	return size
 }
 
-// groupWriter gathers batches that follow each other in the active segment. Gathered batches already have their
-// offsets, and the producers' state already includes them. If they cannot be written, that state is discarded and
-// loaded again.
+// groupWriter appends the batches of one group while the log's lock is held. To save system calls, it gathers batches that follow
+// each other in the active segment, and writes them together. The gathered batches are called the pending write.
+//
+// A gathered batch already has its offsets and is already part of the producer state, because the producer's next batch is
+// checked against that state. If the pending write fails, appendValidated discards the state.
 type groupWriter struct {
 	log      *Log
 	cfg      *Config
@@ -135,16 +146,18 @@ type groupWriter struct {
 	at       int // index in the group of the current append
 	from     int // index in the group; the results of all appends before it are final
 	segment  *segment
-	bytes    []byte  // the gathered batches: a single batch in place, or several copied to scratch
+	bytes    []byte  // the gathered batches: the caller's slice for a single batch, or scratch for several
 	end      int64   // log end offset after the gathered batches
 	gathered int     // number of gathered batches
-	scratch  *[]byte // nil in a group of one
-	sealed   []byte  // the sealed batches of the group; nil unless the topic is encrypted
+	scratch  *[]byte // nil if the group has only one append
+	sealed   []byte  // the encrypted batches of the group; nil unless the topic is encrypted
 	appended bool
 	writeErr error
 }
 
-// append adds a batch to the pending write, or writes it immediately if it must be written alone or is the only one left.
+// append checks one batch against the state of the log, and adds it to the pending write. It writes the batch directly if the
+// batch must be written alone, or if it is the last of the group and nothing is pending. A duplicate is not written: a.Info gets
+// the offsets of the original batch.
 func (w *groupWriter) append(a *GroupAppend) error {
 	l, r := w.log, &a.result
 	if err := l.checkRoleLocked(true, a.Options.LeaderEpoch); err != nil {
@@ -157,6 +170,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if err != nil {
 		return err
 	}
+	// Assign the offsets before encrypting, because the encryption authenticates the batch header.
 	w.assignOffsets(r, a.Options.LeaderEpoch)
 	if w.sealed != nil {
 		w.seal(r)
@@ -170,6 +184,8 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if err := l.noteEpochLocked(r.Header.LeaderEpoch, first); err != nil {
 		return err
 	}
+	// The first batch of a write chooses the segment, and may roll a new one. For later batches, fitsPendingWrite has checked
+	// that no roll is needed.
 	if w.gathered == 0 {
 		if w.segment, err = l.segmentForAppendLocked(w.cfg, int64(len(r.Batches)), first, r.LastOffset, r.MaxTimestamp, w.nowMs); err != nil {
 			return err
@@ -182,6 +198,8 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if w.gathered == 0 && w.segment.size.Load() == 0 {
 		a.Info.Overhead = newSegmentFootprint(producers)
 	}
+	// Check the producer's epoch and sequence. Prepare only collects the changes to the producer state, so from here on each path
+	// must commit or discard them. After an error or a duplicate, Prepare has discarded them itself.
 	producers.SetMirrored(a.Options.Mirrored)
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
 	if err != nil {
@@ -214,11 +232,13 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		w.appended, w.from = true, w.at+1
 		return l.commitProducerStateLocked(producers, r.LastOffset+1)
 	}
+	// Commit before the batch is written, so that the producer's next batch in this group continues its sequence.
 	w.appended = true
 	w.gather(r)
 	return l.commitProducerStateLocked(producers, r.LastOffset+1)
 }
 
+// assignOffsets gives a batch the offsets that follow the pending write, or the end of the log if nothing is pending.
 func (w *groupWriter) assignOffsets(r *protocol.ValidateResult, leaderEpoch int32) {
 	first := w.log.logEndOffset.Load()
 	if w.gathered > 0 {
@@ -227,7 +247,7 @@ func (w *groupWriter) assignOffsets(r *protocol.ValidateResult, leaderEpoch int3
 	r.Assign(first, leaderEpoch)
 }
 
-// seal replaces a batch with its sealed form.
+// seal encrypts the batch of r into w.sealed, and makes r refer to the encrypted batch.
 func (w *groupWriter) seal(r *protocol.ValidateResult) {
 	start := len(w.sealed)
 	w.sealed = protocol.AppendSealed(w.sealed, r.Batches, w.log.partition.Partition, w.cfg.Cipher)
@@ -235,19 +255,21 @@ func (w *groupWriter) seal(r *protocol.ValidateResult) {
 	r.Header, _ = protocol.ParseRecordBatch(r.Batches) // cannot fail: the batch is valid
 }
 
-// mustWriteAlone reports whether a batch must be written alone, and before the producers' state includes it. A transactional or
-// control batch can also change the last stable offset and the transaction index, and readers must not see those changes
-// before the batch is in the log.
+// mustWriteAlone reports whether a batch needs a write of its own, before the producer state includes it. That is true for
+// transactional and control batches. Adding them to the producer state can change the last stable offset and the transaction
+// index, and readers must not see those changes before the batch is in the log.
 func (w *groupWriter) mustWriteAlone(r *protocol.ValidateResult) bool {
 	return r.Header.IsTransactional() || r.Header.IsControl()
 }
 
-// fitsPendingWrite reports whether a batch can go into the same write as the batches gathered so far. If in doubt, it returns false.
+// fitsPendingWrite reports whether a batch can go into the same write as the batches gathered so far. It returns false if the
+// write would become too large, or if the segment may have to be rolled first. A needless false only costs a system call.
 func (w *groupWriter) fitsPendingWrite(r *protocol.ValidateResult) bool {
 	s, size := w.segment, int64(len(w.bytes)+len(r.Batches))
 	if size > maxGroupBytes || w.mustWriteAlone(r) || s.size.Load() == 0 {
 		return false
 	}
+	// The gathered batches have no index entries yet. Assume that each of them, and this batch, will add an entry.
 	_, x, err := w.log.openForAppendLocked(s)
 	if err != nil || int64(max(x.offsets.Count(), x.times.Count())+w.gathered+1) >= w.cfg.MaxIndexSize/index.TimeEntrySize-1 {
 		return false
@@ -256,6 +278,7 @@ func (w *groupWriter) fitsPendingWrite(r *protocol.ValidateResult) bool {
 	return err == nil && !roll
 }
 
+// gather adds a batch to the pending write. It copies nothing until there is a second batch.
 func (w *groupWriter) gather(r *protocol.ValidateResult) {
 	switch w.gathered {
 	case 0:
@@ -271,7 +294,7 @@ func (w *groupWriter) gather(r *protocol.ValidateResult) {
 	w.end = r.LastOffset + 1
 }
 
-// write writes the gathered batches to the segment.
+// write writes the gathered batches to the segment. After a failure it writes nothing more, and keeps returning the same error.
 func (w *groupWriter) write() error {
 	if w.gathered == 0 || w.writeErr != nil {
 		return w.writeErr
@@ -284,7 +307,7 @@ func (w *groupWriter) write() error {
 	return w.writeErr
 }
 
-// setDuplicate fills in the offsets of a batch that the log has already.
+// setDuplicate makes i describe a retry of a batch that is already in the log. The client gets the original batch's offsets.
 func (i *AppendInfo) setDuplicate(d producer.DuplicateBatch) {
 	i.Duplicate, i.Size, i.RecordCount = true, 0, 0
 	i.FirstOffset, i.LastOffset, i.LogAppendTime = d.FirstOffset, d.LastOffset, d.Timestamp

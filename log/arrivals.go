@@ -8,25 +8,26 @@ import (
 )
 
 const (
-	// lateAfterMs is how old a record must be at its append to count as late.
+	// lateAfterMs defines late records: their timestamp is at least this old when they are appended.
 	lateAfterMs = 10_000
 	// A log keeps at most maxArrivalMarks, which lie at least arrivalStepMs apart. They take 1 KiB.
 	maxArrivalMarks = 64
 	arrivalStepMs   = 1000
 )
 
-// arrivals remembers when late records were appended. A backfill writes records with their original timestamps, and a stream
-// processor copies those of its input. By its timestamps alone, a consumer that keeps up with such a topic would seem days behind.
+// arrivals remembers when late records were appended, so that the lag of a consumer can be measured in seconds. Records can have
+// old timestamps: a backfill writes the original ones, and a stream processor copies the timestamps of its input. Judged by
+// timestamps alone, a consumer that keeps up with such a topic would seem to be days behind.
 //
-// Only the leader notes its appends, because a follower may copy a record long after it has arrived. Nothing here is stored, so the
-// times are not known after a restart, or at the next leader. A log without late records has no arrivals.
+// Only the leader records its appends, because a follower may copy a record long after it has arrived. The times are only in
+// memory, so they are lost at a restart, and the next leader does not know them. A log without late records has no arrivals.
 type arrivals struct {
 	mu      sync.Mutex    // a leaf
 	marks   []arrivalMark // by rising offset
 	expired ExpiredRun
 }
 
-// arrivalMark says that the records from an offset on count as appended no earlier than a time.
+// arrivalMark says that the records from offset on count as appended at timeMs or later.
 type arrivalMark struct{ offset, timeMs int64 }
 
 // ExpiredRun is a range of offsets whose records were all older than retention.ms when they were appended.
@@ -35,7 +36,7 @@ type ExpiredRun struct {
 	TimestampMs int64 // the largest timestamp of the last batch
 }
 
-// noteArrivalLocked notes a batch that the leader is about to write.
+// noteArrivalLocked records the arrival time of a batch that the leader is about to write, if the batch has late records.
 func (l *Log) noteArrivalLocked(r *protocol.ValidateResult, cfg *Config, nowMs int64) {
 	if r.LogAppendTimeMs >= 0 || min(r.Header.BaseTimestamp, r.MaxTimestamp) > nowMs-lateAfterMs {
 		return
@@ -58,16 +59,18 @@ func (l *Log) noteArrivalLocked(r *protocol.ValidateResult, cfg *Config, nowMs i
 	}
 }
 
+// addMarkLocked adds a mark, unless the previous mark is less than arrivalStepMs older.
 func (a *arrivals) addMarkLocked(m arrivalMark) {
-	// After a truncation or a failed write, the offsets of the last marks are used again.
+	// After a truncation or a failed write, offsets are assigned again. Drop the marks of the records that had these offsets
+	// before.
 	a.marks = a.marks[:a.countBelowLocked(m.offset)]
 	if n := len(a.marks); n > 0 && m.timeMs >= a.marks[n-1].timeMs && m.timeMs < a.marks[n-1].timeMs+arrivalStepMs {
 		return
 	}
 	if len(a.marks) == maxArrivalMarks {
-		// There is no room, so two neighbours become one mark. It takes the later time, because the age of a record must not
-		// exceed the time since its append. We choose the pair that changes an age by the smallest part. Recent marks then stay
-		// close together, and a consumer that is seconds behind is not taken for one that is hours behind, or the reverse.
+		// There is no room, so merge two neighbouring marks. The merged mark takes the later time, so that a record never seems
+		// older than it is. Choose the pair whose error is smallest relative to its age. Recent marks then stay close together,
+		// and a lag of seconds is not mistaken for a lag of hours, or the reverse.
 		best, bestError := 1, 0.0
 		for i := 1; i+1 < len(a.marks); i++ {
 			next := a.marks[i+1].timeMs
@@ -91,8 +94,8 @@ func (a *arrivals) countBelowLocked(offset int64) int {
 	return n
 }
 
-// ArrivalMs returns when the record at offset was appended, if it was late. For another record, it returns the time of an earlier
-// append, so the caller takes the later of this time and the record's timestamp. It returns 0 if it knows no time.
+// ArrivalMs returns when the record at offset was appended, if the record was late. If it was not, the result is the time of an
+// earlier append. So the caller must use the later of the result and the record's timestamp. The result is 0 if no time is known.
 func (l *Log) ArrivalMs(offset int64) int64 {
 	a := l.arrivals.Load()
 	if a == nil {
@@ -106,7 +109,7 @@ func (l *Log) ArrivalMs(offset int64) int64 {
 	return 0
 }
 
-// LastExpiredRun returns the last such run that this replica has appended as the leader, or the zero value.
+// LastExpiredRun returns the last [ExpiredRun] that this replica has appended as the leader, or the zero value.
 func (l *Log) LastExpiredRun() ExpiredRun {
 	a := l.arrivals.Load()
 	if a == nil {

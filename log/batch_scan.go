@@ -23,7 +23,7 @@ type batchHeader struct {
 
 func (h *batchHeader) end() int64 { return h.pos + h.size }
 
-// openedSize returns the size of the batch as a client gets it.
+// openedSize returns the size of the batch as a client gets it, that is, after decryption.
 func (h *batchHeader) openedSize() int64 {
 	if h.isSealed {
 		return h.size - protocol.SealOverhead
@@ -60,7 +60,7 @@ func parseBatchHeader(b []byte, pos int64) (batchHeader, error) {
 	return h, err
 }
 
-// parseFullHeader is parseBatchHeader; it also returns all of a magic 2 header.
+// parseFullHeader is like parseBatchHeader, but for a magic 2 batch it also returns all header fields in full.
 func parseFullHeader(b []byte, pos int64) (h batchHeader, full protocol.RecordBatch, err error) {
 	base, magic, size, err := protocol.PeekBatch(b)
 	if err != nil {
@@ -104,7 +104,7 @@ type batchScanner struct {
 	header batchHeader
 	batch  protocol.RecordBatch // the whole header, if header.magic is 2
 
-	passedPos, passedSize int64 // of the last batch that advanceToOffset has passed; the size is 0 if there is none
+	passedPos, passedSize int64 // position and size of the last batch that advanceToOffset has skipped; size 0 if none
 }
 
 // reset starts a new scan from pos to end. A batch must begin at pos.

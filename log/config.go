@@ -45,19 +45,20 @@ type Config struct {
 
 	RemoteStorage      bool          // remote.storage.enable, even if this broker has no object store
 	RemoteCopyDisabled bool          // remote.log.copy.disable: remote records stay readable, and no more are copied
-	BackupDisabled     bool          // barnabas.remote.backup is false: the object store gets nothing of a compacted topic
-	LocalRetentionAge  time.Duration // local.retention.ms; RetentionAge for -2 and with RemoteCopyDisabled; -1 keeps for ever
-	LocalRetentionSize int64         // local.retention.bytes; likewise
-	// Records may be copied when either lag is reached: their age, or the size of the log after them. So 0 in one field means
-	// at once. The setting -1 stands for the local retention. If that is unlimited, the field is -1 and does not apply.
+	BackupDisabled     bool          // barnabas.remote.backup is false: a compacted topic is not backed up to the object store
+	LocalRetentionAge  time.Duration // local.retention.ms, or retention.ms if that is -2 or RemoteCopyDisabled is set; -1 is no limit
+	LocalRetentionSize int64         // local.retention.bytes, or retention.bytes in the same cases; -1 is no limit
+	// These two settings delay uploads to the object store. Records may be uploaded once they are older than RemoteCopyLag, or
+	// once RemoteCopyLagSize bytes follow them in the log. Either is enough, so 0 in one field means no delay. If a setting is
+	// -1, its field holds the local retention instead. A field that is -1 (unlimited local retention) never triggers an upload.
 	RemoteCopyLag     time.Duration // remote.copy.lag.ms
 	RemoteCopyLagSize int64         // remote.copy.lag.bytes
 
-	Cipher     *keys.Cipher // seals new batches and opens stored ones; nil unless the topic is encrypted
-	SealedOnly bool         // the topic has been encrypted since its creation, so a batch in clear is a forgery
+	Cipher     *keys.Cipher // encrypts new batches and decrypts stored ones; nil unless the topic is encrypted
+	SealedOnly bool         // the topic has been encrypted since its creation, so an unencrypted batch is a forgery
 	LacksKey   bool         // the topic must be encrypted and has no Cipher yet, so a leader appends no records
 
-	Mirror bool // the batches come from another cluster, with its leader epochs
+	Mirror bool // the batches are copied from another cluster, and keep that cluster's leader epochs
 }
 
 // Forever is a duration that never passes: Kafka's 9223372036854775807 ms.

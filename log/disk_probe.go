@@ -16,17 +16,19 @@ import (
 )
 
 const (
-	// probeName is the file that the probe of a data directory writes. Its content means nothing, and a clean stop removes it.
+	// probeName is the file that the probe of a data directory writes. Its content means nothing, and a clean shutdown removes
+	// it.
 	probeName = ".barnabas-probe"
-	// probeInterval is the time from the beginning of one probe to that of the next.
+	// probeInterval is about how long a probe waits after the end of the previous one.
 	probeInterval = time.Second
 
-	// A system call on a hanging disk cannot be interrupted, and neither can the wait for a mutex. So few appends get that far:
-	// maxBlockedPerLog wait for the lock of a log, and maxBlockedPerDir begin while their directory is overdue. A disk that is only
-	// busy takes appends into the page cache at once, so that these bounds reject nothing.
+	// If a disk hangs, an append blocks in a system call or on the log's mutex, and neither wait can be interrupted. So only a
+	// few appends may get that far. At most maxBlockedPerLog appends wait on the mutex of one log; further ones wait in a way
+	// that can be given up. While the probe of a directory is overdue, at most maxBlockedPerDir new appends run in it. If the
+	// disk is only busy, appends still go into the page cache at once, so these limits reject nothing.
 	maxBlockedPerLog = 4
 	maxBlockedPerDir = 16
-	// overdueCheckInterval is how often the further appends of a log check whether they wait for a hanging disk.
+	// overdueCheckInterval is how often an append that waits in awaitTurnToBlock checks whether the disk hangs.
 	overdueCheckInterval = 250 * time.Millisecond
 )
 
@@ -34,17 +36,17 @@ const (
 // partition's leader again.
 var ErrStalled = fmt.Errorf("%w: the disk does not finish its writes", protocol.ErrKafkaStorageError)
 
-// diskProbe times a small synced write to a data directory, once a second.
+// diskProbe detects a slow or hanging disk. About once a second it times a small write and a sync in a data directory.
 //
-// The writes of records would say less. An append ends in the page cache, also while the disk hangs. The sync of a segment can take
-// many seconds on a healthy disk. And an idle directory has neither.
+// Timing the writes of records would not be enough. An append only reaches the page cache, so it can succeed while the disk
+// hangs. The sync of a segment can take many seconds on a healthy disk. And an idle directory has neither appends nor syncs.
 type diskProbe struct {
 	writes    stall.Operations
 	delays    stall.Delays
 	isOverdue atomic.Bool
-	appends   atomic.Int32 // those under way that began while isOverdue was set
+	appends   atomic.Int32 // running appends that began while the probe was overdue (see ManagerOptions.Overdue)
 
-	count, nanos atomic.Int64 // of the writes that have ended
+	count, nanos atomic.Int64 // number and total duration of the finished probes
 }
 
 // DiskProgress describes how the disks of the data directories keep up.
@@ -52,7 +54,8 @@ type DiskProgress struct {
 	// Stall is the age of the oldest probe that has not ended, and StalledDir is its directory.
 	Stall      time.Duration
 	StalledDir string
-	// Delay is the highest share of ManagerOptions.DelayWindow, in percent, that slow probes have taken. SlowDir has them.
+	// Delay is the percentage of ManagerOptions.DelayWindow that slow probes have taken in SlowDir, the directory for which this
+	// percentage is highest.
 	Delay   int32
 	SlowDir string
 }
@@ -73,9 +76,9 @@ func (m *Manager) DiskProgress() (p DiskProgress) {
 
 // ProbeTimes are the times of the probes of one data directory.
 type ProbeTimes struct {
-	Count   int64         // of those that have ended since the start
-	Sum     time.Duration // of their times
-	Pending time.Duration // the age of the one that has not ended, or 0
+	Count   int64         // probes that have finished since the broker started
+	Sum     time.Duration // their total duration
+	Pending time.Duration // how long the current probe has been running, or 0
 }
 
 // ProbeTimes returns the times of the online directories that have been probed, by path. It does no I/O, and waits for none.
@@ -90,8 +93,8 @@ func (m *Manager) ProbeTimes() map[string]ProbeTimes {
 	return all
 }
 
-// runProbe probes the directory until ctx ends or the directory goes offline. A probe that fails has not hung. Its error is left
-// to the operations on logs, which know what it means.
+// runProbe probes the directory until ctx ends or the directory goes offline. It ignores errors, because it only looks for a disk
+// that hangs. If the disk fails, the operations on logs get errors too, and decide what they mean.
 func (d *dataDir) runProbe(ctx context.Context) {
 	fsys, path := d.manager.opts.FS, filepath.Join(d.path, probeName)
 	var file vfs.File
@@ -124,8 +127,9 @@ func (d *dataDir) runProbe(ctx context.Context) {
 	}
 }
 
-// probeSpace finds out whether a disk has room again after a write has failed. Its free bytes prove nothing, for example under a quota,
-// and the next record for this disk may be far away.
+// probeSpace makes a trial write if appends are being rejected because a write has failed for lack of space. If the trial
+// succeeds, appends can be accepted again. The number of free bytes cannot show that, because writes can fail in spite of it, for
+// example under a quota. An append could show it, but the next append to this disk may not come for a long time.
 func (d *dataDir) probeSpace(file vfs.File) {
 	const stampBytes, trialBytes = 8, 64 << 10
 	if full := d.space.fullErr.Load(); full == nil || full.Err == nil {
@@ -141,7 +145,7 @@ func (d *dataDir) probeSpace(file vfs.File) {
 	}
 }
 
-// time runs one write, and notes how long it takes.
+// time runs one write and records how long it takes. If the write takes longer than overdue, isOverdue is set until it ends.
 func (p *diskProbe) time(overdue time.Duration, write func()) {
 	began, end := time.Now(), p.writes.Begin()
 	marked := make(chan struct{})
@@ -151,6 +155,7 @@ func (p *diskProbe) time(overdue time.Duration, write func()) {
 	})
 	write()
 	if !timer.Stop() {
+		// The timer has fired. Wait until it has set the flag; otherwise it could set the flag after we have cleared it.
 		<-marked
 		p.isOverdue.Store(false)
 	}
@@ -160,11 +165,13 @@ func (p *diskProbe) time(overdue time.Duration, write func()) {
 	p.count.Add(1)
 }
 
-// lockForAppend locks mu and returns true, unless the append would join a long queue behind a hanging disk.
+// lockForAppend locks mu and returns true. It returns false without the lock if maxBlockedPerLog appends are already waiting for
+// mu and the disk seems to hang.
 func (l *Log) lockForAppend() bool {
 	if l.mu.TryLock() {
 		return true
 	}
+	// A wait for a mutex cannot be given up, so an append needs a place in l.appenders before it may wait.
 	select {
 	case l.appenders <- struct{}{}:
 	default:
@@ -177,7 +184,8 @@ func (l *Log) lockForAppend() bool {
 	return true
 }
 
-// awaitTurnToBlock waits for a token of Log.appenders. It reports false once the directory is overdue.
+// awaitTurnToBlock waits for a place in Log.appenders and returns true. It gives up and returns false if the probe of the data
+// directory is overdue.
 func (l *Log) awaitTurnToBlock() bool {
 	ticker := time.NewTicker(overdueCheckInterval)
 	defer ticker.Stop()
@@ -191,7 +199,7 @@ func (l *Log) awaitTurnToBlock() bool {
 	return false
 }
 
-// rejectAsStalled fails the appends of a group that were valid.
+// rejectAsStalled fails with [ErrStalled] all appends of a group that have passed validation.
 func (l *Log) rejectAsStalled(group []GroupAppend) {
 	for i := range group {
 		a := &group[i]

@@ -15,7 +15,8 @@ type DiskFullError struct {
 	Needed int64 // bytes that must be free for appends to be accepted
 	Err    error // the error of the failed write; nil if no write failed but too little is free
 
-	// The inodes that are free, and that must be. NeededInodes is 0 unless only inodes are short.
+	// FreeInodes inodes are free, and NeededInodes must be free for appends to be accepted. Both are 0 unless the disk has enough
+	// free bytes but too few inodes.
 	FreeInodes, NeededInodes int64
 }
 
@@ -50,8 +51,9 @@ type diskSpace struct {
 
 const fullRetryMs = 1000
 
-// checkRoomForAppend returns an error if an append must be rejected now. The batches of coordinators are small, so they are
-// accepted as long as there is any room.
+// checkRoomForAppend returns an error if an append must be rejected because the disk is full. There are two cases. If free space
+// is merely below the reserve, only the batches of coordinators are accepted, because they are small. If a write has failed for
+// lack of space, one append per second is let through, to find out whether there is space again.
 func (d *dataDir) checkRoomForAppend(origin AppendOrigin) error {
 	r := d.space.fullErr.Load()
 	switch {
@@ -110,8 +112,8 @@ func (d *dataDir) updateSpace(before *DiskFullError) {
 	}
 }
 
-// findShortage returns an error if too few bytes or inodes are free, and otherwise nil. After a shortage a quarter
-// more must be free, so that the state does not flap.
+// findShortage returns an error if too few bytes or inodes are free, and otherwise nil. If they were short at the last check, the
+// thresholds are a quarter higher. Otherwise a disk near a threshold would keep switching between full and not full.
 func (d *dataDir) findShortage(wasShort bool) *DiskFullError {
 	total, usable := d.totalAndFreeBytes()
 	inodes, freeInodes := d.totalAndFreeInodes()
@@ -132,9 +134,9 @@ func (d *dataDir) findShortage(wasShort bool) *DiskFullError {
 // minCredibleInodes is the least number of inodes that a real file system has.
 const minCredibleInodes = 1024
 
-// totalAndFreeInodes returns how many inodes the directory's file system has and how many are free, or -1 for both if
-// that is unknown. File systems without a fixed number report 0, and some that are shared over a network or with a
-// virtual machine report constants. Those must not stop the broker.
+// totalAndFreeInodes returns how many inodes the directory's file system has and how many are free, or -1 for both if that is
+// unknown. A file system without a fixed number of inodes reports 0, and some network or virtual machine file systems report
+// made-up constants. Such numbers count as unknown, because otherwise the broker would reject all records.
 func (d *dataDir) totalAndFreeInodes() (total, free int64) {
 	s, ok := d.manager.opts.FS.(interface {
 		Inodes(string) (int64, int64, error)
@@ -168,7 +170,8 @@ func (d *dataDir) totalAndFreeBytes() (total, usable int64) {
 	return -1, -1
 }
 
-// RunSpaceCheck checks the free bytes and inodes of the data directories, and evicts kept logs. The background loop calls it every second.
+// RunSpaceCheck checks the free bytes and inodes of the data directories. Before that, it calls [Manager.EvictKept] if logs of
+// deleted topics are being kept. The background loop calls it every second.
 func (m *Manager) RunSpaceCheck() {
 	if m.hasKeptLogs() {
 		m.EvictKept()

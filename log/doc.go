@@ -1,41 +1,56 @@
-// Package log stores one partition replica as an ordered run of record batches, and all the replicas of a broker in its
-// data directories.
+// Package log stores the records of a broker on its disks. Each partition replica is a [Log]: an ordered sequence of record
+// batches.
 //
-// A [Log] is a directory of segments, each a group of files named after its base offset: batches (.log), sparse offset
-// index (.index), sparse time index (.timeindex), aborted transactions (.txnindex, only if there are any) and a snapshot
-// of the producer state at its start (.snapshot). The bytes are those that Apache Kafka 3.9 writes; its tools and its
-// broker read our directories, and we read theirs. A [Manager] owns the data directories: their locks, identity files and
-// checkpoints, the logs in them, and all background work. A [Config] is the effective settings of one topic, immutable.
+// A Log is a directory of segments. A segment is a group of files that are named after its base offset: the batches (.log), a
+// sparse offset index (.index), a sparse time index (.timeindex), the aborted transactions (.txnindex, only if there are any),
+// and a snapshot of the producer state at the base offset (.snapshot). Appends go to the last segment, the active one. To roll
+// means to begin a new active segment. The files have the formats of Apache Kafka 3.9, so each of the two brokers can read the
+// directories of the other.
 //
-// One goroutine at a time appends to a log; any number read, without a lock. A read does not copy bytes. It returns a
-// [Region]: a range of a file that stays readable until it is released, whatever happens to the segment.
+// A [Manager] owns the data directories: their locks, identity files and checkpoints, the logs in them, and all background work.
+// A [Config] holds the effective settings of one topic, and is immutable.
+//
+// # Appends and reads
+//
+// One goroutine at a time appends to a log. [Log.AppendGroup] validates the batches of a Produce request without the log's lock.
+// Under the lock it assigns offsets, checks the producer's epoch and sequence, and writes the batches (append_group.go).
+//
+// Any number of goroutines read at the same time, and normally do not take that lock (read.go). A read does not copy the records.
+// It returns a [Region], which is a range of a file that the caller can pass to sendfile. The region keeps the file open until it
+// is released, so retention or compaction can delete the segment while a response is being sent.
+//
+// The batches of an encrypted topic are stored encrypted. To seal a batch means to encrypt it, and to open a batch means to
+// decrypt it (encryption.go).
 //
 // # Durability
 //
-// Only an append may be lazy. It returns when the batches are in the page cache; [Log.WaitDurable] waits for the disk. What
-// follows from appends is as lazy: index entries, a roll, producer snapshots, leader epochs, and the rise of the recovery
-// point and the high watermark. Recovery rebuilds all of these from the batches.
+// An append is the only operation that returns before its changes are on the disk. It returns when the batches are in the page
+// cache, and [Log.WaitDurable] waits for the disk. The side effects of an append do not wait for the disk either: index entries,
+// a roll, producer snapshots, leader epochs, and the rise of the recovery point and the high watermark. After a crash, recovery
+// rebuilds all of these from the batches.
 //
-// Every other operation returns when all that it has changed or relies on is on the disk: a start, a creation, a flush, a
-// truncation, a new log start offset, retention, compaction, a move, a deletion and a shutdown. No operation therefore has to
-// ask what an earlier one has left unsynced. Two kinds of files are never synced: progress notes, which only describe the page
-// cache, and the removal of files whose names already mark them as deleted.
+// Every other operation returns only when all that it has changed or relies on is on the disk: a start, a creation, a flush, a
+// truncation, a new log start offset, retention, compaction, a move, a deletion and a shutdown. So no operation has to find out
+// what an earlier operation has left unsynced. Two things are never synced. Progress notes record how far each log has been
+// written into the page cache, and are of no use after a reboot (progress.go). And the removal of a file is not synced if its
+// name already marks it as deleted.
 //
-// The package assumes that changes of names within one directory reach the disk in their order.
+// The package assumes that creations, renames and removals within one directory reach the disk in the order in which they were
+// made.
 //
-// A [WAL] has the same segments and no manager. It holds the metadata log, and syncs each append.
+// A [WAL] is a log with the same segment files, but without a manager. It holds the metadata log, and syncs each append.
 //
 // # Parts
 //
 // The packages below log/internal know neither a Log nor a Manager: vfs (the file system), index (the three indexes of a
-// segment), producer (producer state and its snapshots), checkpoint (offsets, leader epochs and other small files),
-// offsetmap (the keys that compaction has seen) and tailcopy (the end of a file in memory).
+// segment), producer (producer state and its snapshots), checkpoint (offsets, leader epochs and other small files), offsetmap
+// (the keys that compaction has seen) and tailcopy (a copy of the end of a file in memory).
 //
 // # Resources
 //
-// An idle log uses a few hundred bytes of memory: no descriptor, goroutine, timer or buffer is kept for it. Files are
-// opened when needed and closed again when too many are open.
+// An idle log uses a few hundred bytes of memory: no descriptor, goroutine, timer or buffer is kept for it. Files are opened when
+// needed and closed again when too many are open.
 //
-// The package knows nothing about other replicas beyond the offsets that its caller passes, and nothing about
-// clients or the network. It accesses the clock and the file system only through [ManagerOptions].
+// The package knows nothing about other replicas beyond the offsets that its caller passes, and nothing about the network.
+// [ManagerOptions] supplies the file system, and the clock by which records and producers expire.
 package log

@@ -8,25 +8,27 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A log with a [Config.Cipher] stores its batches sealed, see [protocol.CodecSealed]. The leader seals them once they have
-// their offsets. Recovery, indexes, the journal, followers and moves between directories handle the sealed bytes.
+// A log with a [Config.Cipher] stores its batches encrypted. To seal a batch means to encrypt and authenticate it, and to open a
+// batch means to verify and decrypt it. [protocol.CodecSealed] describes the format. The leader seals a batch after it has
+// assigned the offsets. Recovery, indexes, the journal, followers and moves between directories work on the sealed bytes.
 //
-// Invariant: a batch enters a log only after the log's Config has its key. So a reader that loads the Config after it has
-// found the batch has the key.
+// Invariant: a sealed batch enters a log only after the log's Config has the key for it. So a reader that first finds the batch
+// and then loads the Config always gets the key.
 
 var errNotSealed = errors.New("it is in clear, and the topic has always been encrypted")
 
-// errLacksKey is an error after which clients try again, because the key may be about to come.
+// errLacksKey rejects records for a topic that must be encrypted while there is no key. Clients retry its code, so their records
+// are stored if the key arrives soon.
 var errLacksKey = protocol.Errorf(protocol.ErrKafkaStorageError, "The topic must be encrypted, and the cluster has no key yet.")
 
-// isMarker reports whether a batch ends a transaction. A marker has no data of a client, so it needs no key.
+// isMarker reports whether a batch ends a transaction. A marker contains no client data, so it may be written without a key.
 func isMarker(batch []byte) bool {
 	h, err := protocol.ParseRecordBatch(batch)
 	return err == nil && h.IsControl()
 }
 
-// appendOpened appends one stored batch to dst as its producer has written it. It overwrites the stored batch, which may lie in
-// the free capacity of dst.
+// appendOpened checks one stored batch, decrypts it if it is sealed, and appends it to dst. It may overwrite the bytes of stored.
+// These bytes may lie in the free capacity of dst, so that a caller can decrypt in place.
 func (c *Config) appendOpened(dst, stored []byte, partition int32) ([]byte, error) {
 	offset, _, _, err := protocol.PeekBatch(stored)
 	if err == nil {
@@ -49,7 +51,7 @@ func (c *Config) appendOpened(dst, stored []byte, partition int32) ([]byte, erro
 	return dst, nil
 }
 
-// batchOpener opens batches whose stored form is still needed.
+// batchOpener decrypts a copy of a batch, for callers that still need the stored bytes afterwards.
 type batchOpener struct {
 	buf    []byte
 	header protocol.RecordBatch
@@ -70,7 +72,8 @@ func (o *batchOpener) open(c *Config, partition int32, h *protocol.RecordBatch, 
 }
 
 // checkHasKey returns an error if a batch from the leader is sealed with a key that this broker has not yet learned from the
-// metadata. The follower then fetches it again. A future log copies only batches that the current log has taken.
+// metadata. The follower then fetches the batch again. A future log needs no check, because it copies only batches that the
+// current log has accepted.
 func (l *Log) checkHasKey(batch []byte) error {
 	if !protocol.IsSealed(batch) || l.IsFuture() {
 		return nil
@@ -85,12 +88,13 @@ func (l *Log) checkHasKey(batch []byte) error {
 	return fmt.Errorf("%w, which this broker does not have yet", &keys.UnknownKeyError{ID: id})
 }
 
-// IsEncrypted reports whether the region may hold sealed batches. Only replicas may then get its bytes as they are.
+// IsEncrypted reports whether the region may contain sealed batches. If so, only replicas may get the stored bytes, and clients
+// must get the result of [Region.AppendOpened].
 func (r *Region) IsEncrypted() bool { return r.encrypted != nil }
 
-// AppendOpened appends the batches of the region to dst as clients get them. It needs no more capacity than AppendStored. If the
-// region is encrypted, it stops before the first batch that is not authentic or not whole, and returns the earlier ones together
-// with a [CorruptBatchError].
+// AppendOpened appends the batches of the region to dst as clients get them, that is, decrypted. It decrypts in place, so dst
+// needs no more capacity than for [Region.AppendStored]. In an encrypted region it stops at the first batch that is incomplete or
+// fails authentication, and returns the earlier batches together with a [CorruptBatchError].
 func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 	stored, err := r.AppendStored(dst)
 	if err != nil || r.encrypted == nil {
@@ -114,8 +118,10 @@ func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// checkGapIsAuthentic opens the batch that a search has passed last. It is called if no batch holds the wanted offset. Compaction
-// leaves such gaps, but so does a changed offset or length, and consumers would then skip records without an error.
+// checkGapIsAuthentic is called if no batch of an encrypted segment contains the offset that a read asks for. Compaction leaves
+// such gaps. But a gap also appears if the offset or length in a batch header was altered on the disk, and consumers would then
+// skip records without an error. So checkGapIsAuthentic authenticates the batch before the gap, which the scanner has skipped
+// last.
 func (o *openSegment) checkGapIsAuthentic(scan *batchScanner) error {
 	passed := Region{file: o.file, pos: scan.passedPos, size: scan.passedSize, encrypted: o}
 	_, err := passed.AppendOpened(nil)

@@ -79,7 +79,7 @@ type unfinishedError struct{ err error }
 
 func (e *unfinishedError) Error() string { return "operation abandoned partway: " + e.err.Error() }
 
-// Unwrap returns the last try's error.
+// Unwrap returns the error of the last attempt.
 func (e *unfinishedError) Unwrap() error { return e.err }
 
 // retryOnShortage retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or

@@ -44,7 +44,8 @@ func (l *Log) sideFileBytes(s *segment, size int64) (total int64) {
 	return total
 }
 
-// newSegmentFootprint returns what a segment adds to [Log.Footprint] with its first batch, beside that batch.
+// newSegmentFootprint returns how much [Log.Footprint] grows when a segment gets its first batch, not counting that batch: the
+// segment's overhead and its producer snapshot.
 func newSegmentFootprint(producers *producer.StateManager) int {
 	return SegmentOverhead + producers.ProducerCount()*producer.SnapshotEntrySize
 }

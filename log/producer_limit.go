@@ -15,45 +15,56 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The state of a producer stays in the memory of all replicas for producer.id.expiration.ms (a day by default). A client that uses
-// a new id for each batch could use up the memory of every broker, as it can with Apache Kafka. So the producers in all logs
-// together are limited. A forgotten producer can continue, but a retry of its last batches would be stored twice. Therefore:
+// Every replica keeps the state of a producer in memory for producer.id.expiration.ms (a day by default). A client that uses a
+// new producer id for each batch could use up the memory of every broker, as it can with Apache Kafka. So the number of producers
+// in all logs together is limited. A periodic census counts them, and makes the logs forget some if necessary.
+//
+// Forgetting has a price: the producer can continue, but a retry of its last batches would be stored twice. So the broker takes
+// these steps, the most harmless first:
 //
 //  1. Above three quarters of the limit, the logs forget producers that have not written for producer.RetryWindow.
-//  2. A new producer waits if its principal has used up its share. The logs then forget producers whose transaction has ended.
-//  3. Replication and transactions may exceed the limit. If they do, the logs forget producers whose transaction has ended.
-//     Then followers forget producers that may retry. A leader never does.
-//  4. Open transactions cannot be forgotten. Far above the limit, a principal that has many cannot begin one in a further partition.
+//  2. Each principal has a share of the limit (see limit.Share). If it has used that up, its new producers get a retriable error.
+//     The logs then also forget producers whose transaction has ended.
+//  3. Replicated and transactional batches may add producers beyond the limit. If they do, the logs forget producers whose
+//     transaction has ended. If that is not enough, followers forget producers that may still retry. A leader never does that.
+//  4. A producer with an open transaction cannot be forgotten. So far above the limit, a principal with many transactional
+//     producers cannot begin a transaction in a further partition.
 //
-// Producers that come from replication, a transaction or a load are in no share. So that they cannot lock out every principal, a
-// part of the limit is a reserve in which they do not count.
+// Producers that come from replication, from a transaction or from the disk at a start count in no principal's share. They could
+// still fill the limit, and leave no share for any principal. So a part of the limit is a reserve for new producers, in which
+// they do not count.
 //
-// The broker does not know when a producer of a log's history last wrote (see producer_history.go). If all of them counted as
-// active, a start or a new replica would make new producers wait for producer.RetryWindow. So in steps 1 and 2 the timestamps
-// decide for these producers, except for the latest of each log. A leader does that only in step 2.
+// If a log has loaded or copied old batches, the broker does not know when their producers last wrote. Such batches are called
+// history (see producer_history.go). If all their producers counted as active, new producers would wait for producer.RetryWindow
+// after a start, or after a new replica is added. So steps 1 and 2 judge these producers by the timestamps of their records,
+// except for the latest producers of each log. A leader does that only in step 2.
 
 const (
 	// producerSize is the memory that one producer takes, including its map entry.
 	producerSize = 196
-	// producerReserveDivisor gives the part of the limit that is the reserve.
+	// producerReserveDivisor sets the size of the reserve: the limit divided by this number.
 	producerReserveDivisor = 16
-	// producerCeilingPercent is the part of the node's memory limit from which transactions wait. The pool is always smaller.
+	// producerCeilingPercent is the ceiling of step 4 above, in percent of the node's memory limit. The memory pool for producers
+	// is always smaller than that.
 	producerCeilingPercent = 40
 
 	// A census visits every producer, so it is frequent only near the limit.
 	censusInterval        = time.Minute
 	crowdedCensusInterval = 10 * time.Second
 
-	// Each principal has three owners, which differ in their lowest bits.
+	// A producer is counted under an owner: a hash of its principal, with one of these values in the two lowest bits. So each
+	// principal has separate counts for its transactions, its share, and its part of the reserve.
 	inTxns    producer.Owner = 0
 	inShare   producer.Owner = 1
 	inReserve producer.Owner = 2
 )
 
-// ProducerRetryWindow is how long after its last write a leader keeps a producer, however short the memory is.
+// ProducerRetryWindow is how long after its last write a producer is assumed to retry. Even if memory is short, a leader keeps
+// the producer for that long, unless its transaction has ended or it is known only from old batches.
 const ProducerRetryWindow = producer.RetryWindow
 
-// errProducerMustWait has a code that all clients retry, and that says that nothing was written.
+// errProducerMustWait rejects a new producer for lack of memory. It uses NOT_ENOUGH_REPLICAS because all clients retry that code,
+// and because the code means that nothing was written.
 var errProducerMustWait = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The broker has no memory for another producer id of this principal.")
 
 // ProducerUsage describes the memory for producers. A producer counts once for each partition. Times are those of
@@ -63,10 +74,10 @@ type ProducerUsage struct {
 	ForgetFrom int                     // the count above which idle producers are forgotten
 	Largest    protocol.TopicPartition // the partition with the most producers
 
-	Waited           time.Time // a new producer was last rejected
+	Waited           time.Time // when a new producer was last rejected
 	WaitingPrincipal limit.Principal
-	Forgot           time.Time // producers were last forgotten before their expiry
-	ForgotActive     time.Time // a follower last forgot producers that may retry
+	Forgot           time.Time // when producers were last forgotten before their expiry
+	ForgotActive     time.Time // when a follower last forgot producers that may still retry
 
 	Now time.Time
 }
@@ -75,14 +86,14 @@ type ProducerUsage struct {
 type producerLimit struct {
 	// Constant after init.
 	seed   maphash.Seed
-	origin time.Time // lies before every census
+	origin time.Time // the reference for the times of censuses; it is earlier than all of them
 
 	lastCensus time.Duration // since origin; used by RunProducerLimit alone
 	logCount   atomic.Int64  // at the start, or at the last census
 
 	mu       sync.Mutex // a leaf lock
 	usage    ProducerUsage
-	byOwner  map[producer.Owner]int // at the last census, plus those admitted since
+	byOwner  map[producer.Owner]int // producers per owner at the last census, plus those admitted since
 	reserved int                    // Invariant: the sum of byOwner for the owners in the reserve
 }
 
@@ -90,7 +101,7 @@ func (p *producerLimit) init(now time.Time) {
 	p.seed, p.origin, p.byOwner = maphash.MakeSeed(), now.Add(-censusInterval), map[producer.Owner]int{}
 }
 
-// maxProducers returns the present limit.
+// maxProducers returns how many producers all logs together may have now. The number changes with the node's free memory.
 func (m *Manager) maxProducers() int {
 	if m.opts.MaxProducers > 0 {
 		return m.opts.MaxProducers
@@ -107,7 +118,9 @@ func (m *Manager) ProducerUsage() ProducerUsage {
 	return usage
 }
 
-// admitProducer counts the producer of a prepared batch, which has no owner in its log, or returns errProducerMustWait.
+// admitProducer decides whether there is memory for the producer of a prepared batch, which is not yet counted for any principal
+// in this log. If so, it counts the producer for principal. Otherwise it returns errProducerMustWait. principal is nil if the
+// broker itself appends, which is always allowed.
 func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.RecordBatch, principal *limit.Principal) error {
 	if principal == nil {
 		return nil
@@ -121,6 +134,8 @@ func (m *Manager) admitProducer(producers *producer.StateManager, h *protocol.Re
 	hasRoom := func(own, all, size int, priority limit.Priority) bool {
 		return int64(own) < limit.Share(int64(size), int64(max(0, all-own)), priority)
 	}
+	// A transactional producer is admitted below the ceiling, or if its principal has only a few. Any other producer needs room
+	// in its principal's share. If that is used up, a producer without a transaction may still use the reserve.
 	switch count := p.usage.Count + m.opts.ProducerState.Added(); {
 	case h.IsTransactional() && (int64(count) < ceiling || p.byOwner[owner|inTxns] < reserve):
 		owner |= inTxns
@@ -169,6 +184,8 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 	c, most := takeProducerCensus(m.currentAndFutureLogs(), at), m.maxProducers()
 	c.isShareUsedUp = isShareUsedUp
 	p.logCount.Store(int64(len(c.logs)))
+	// Forget producers in the order of the steps at the top of this file. The targets are a sixteenth of the limit below the
+	// thresholds.
 	c.forget(producer.Expired, 0, m.maxExpiredProducers())
 	var forgotten, active int
 	if c.count > most*3/4 {
@@ -190,6 +207,7 @@ func (m *Manager) enforceProducerLimit(now time.Duration) int {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// admitProducer has kept counting during the census. Add the producers that it has admitted since the census began.
 	for owner, count := range p.byOwner {
 		c.byOwner[owner] += count - before[owner]
 	}
@@ -241,8 +259,9 @@ func takeProducerCensus(logs []*Log, now producer.Time) *producerCensus {
 	return c
 }
 
-// forget forgets producers with this risk until all logs together have target producers, or only keep with this risk are left.
-// The logs with the most lose them first. It returns how many it has forgotten.
+// forget makes the logs forget producers that have the given risk. It stops when all logs together have target producers, or when
+// only keep producers with this risk are left. The logs with the most such producers lose them first. It returns how many
+// producers were forgotten.
 func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten int) {
 	counts, candidates := make([]int, len(c.logs)), 0
 	for i, l := range c.logs {
@@ -264,7 +283,7 @@ func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten
 			n := l.producers.ForgetOldest(counts[i]-most, risk, c.now, c.byOwner)
 			forgotten += n
 			c.byLog[i][risk] -= n
-			if risk != producer.Expired { // a start drops these by itself
+			if risk != producer.Expired { // the next start drops expired producers anyway
 				l.noteForgottenLocked(n)
 			}
 		}
@@ -274,14 +293,16 @@ func (c *producerCensus) forget(risk producer.Risk, target, keep int) (forgotten
 	return forgotten
 }
 
-// forgetOldHistory is forget for the producers of the history that have old timestamps. It returns how many had not expired.
+// forgetOldHistory is like forget, for producers that are known only from history and whose last timestamps are old. It forgets
+// the expired producers first, and does not count them in its result.
 func (c *producerCensus) forgetOldHistory(target, keep int) (forgotten int) {
 	c.forget(producer.Expired, target, keep)
 	return c.forget(producer.LooksIdle, target, keep)
 }
 
-// mayForget reports whether the log may forget producers with this risk. A log without a role may be about to lead, and a future
-// log may replace a leader's.
+// mayForget reports whether the log may forget producers that have the given risk. Only a follower may forget producers that can
+// still retry. A log without a role does not count as a follower, because it may be about to lead. Neither does a future log,
+// because it may replace the log of a leader.
 func (c *producerCensus) mayForget(l *Log, risk producer.Risk) bool {
 	isFollower := !l.leading.Load() && l.LeaderEpoch() != noLeaderEpoch && !l.IsFuture()
 	switch risk {

@@ -18,14 +18,17 @@ func (l *Log) ReadLocal(offset int64, maxBytes int, upTo UpTo, minOneBatch bool)
 	return l.readLocal(offset, maxBytes, storedSizes, upTo, minOneBatch)
 }
 
-// sizeRule says which size of a sealed batch counts towards the limit of a read.
+// sizeRule says which size of an encrypted batch counts towards the maxBytes of a read. Encryption makes a batch larger by
+// [protocol.SealOverhead].
 type sizeRule bool
 
 const (
-	storedSizes sizeRule = false // as it is on the disk, and as a follower gets it
-	openedSizes sizeRule = true  // as a client gets it
+	storedSizes sizeRule = false // the encrypted size, which is on the disk and which a follower gets
+	openedSizes sizeRule = true  // the decrypted size, which a client gets
 )
 
+// readLocal implements [Log.ReadLocal]. A read takes no lock, so retention, compaction or a truncation can change the files while
+// it runs. readLocal repeats a read that such a change may have disturbed.
 func (l *Log) readLocal(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	for {
 		seen := l.captureReaderView()
@@ -50,8 +53,8 @@ func (l *Log) readLocal(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, m
 type readerView struct {
 	segments    *segmentList
 	truncations uint32
-	// truncating is set if a truncation was in progress. It may still shorten files without changing the two fields above
-	// again.
+	// truncating is set if a truncation was in progress. A truncation changes the two fields above first and shortens the files
+	// afterwards, so those fields alone would not reveal it.
 	truncating bool
 }
 
@@ -75,10 +78,11 @@ func (l *Log) changedSince(v readerView, err error) bool {
 	return l.captureReaderView() != v && l.Err() == nil
 }
 
+// read makes one attempt to read. The result comes from a single segment, even if maxBytes would allow more.
 func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	data := FetchData{FirstOffset: offset, NextOffset: offset, HighWatermark: l.highWatermark.Load(), LastStableOffset: l.LastStableOffset()}
-	// Load the segments after the last stable offset. That order guarantees that the segments contain the markers of all
-	// transactions below that offset.
+	// Load the segments after the last stable offset, so that they contain the markers of all transactions below that offset. An
+	// older list could lack the segment with an abort marker, and the aborted records would appear to be committed.
 	segments, end, activeSize := l.segmentsAndEnd()
 	// Load this after the segments. Deletion raises the log start offset before it removes segments, so this value is
 	// never older than the list.
@@ -100,6 +104,8 @@ func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOne
 	if offset >= limit || (maxBytes <= 0 && !minOneBatch) {
 		return data, nil
 	}
+	// Find the first segment that has a batch at or after offset. That is usually segment i, but compaction may have removed the
+	// last batches of that segment.
 	limitSegment := len(segments) - 1
 	if limit < end {
 		limitSegment = segments.floor(limit)
@@ -149,7 +155,7 @@ type segmentRead struct {
 	maxBytes    int64
 	sizes       sizeRule
 	minOneBatch bool
-	end         int64 // size of the segment
+	end         int64 // file position at which the readable batches end; at first the size of the segment
 	limited     bool  // the read ends at limit, inside this segment or at its end
 	limit       int64
 	limitSlot   int
@@ -161,13 +167,14 @@ type segmentRead struct {
 	firstTooBig bool
 }
 
-// run reports whether the segment holds something to read.
+// run looks for batches at or after r.offset in the segment. If it finds any, it sets r.region and returns true.
 func (r *segmentRead) run() (found bool, err error) {
 	l := r.log
 	o, err := l.acquireSegment(r.segment, false)
 	if err != nil {
 		return false, err
 	}
+	// A region takes over the reference to the file. Without a region, the reference must be released here.
 	defer func() {
 		if r.region.file == nil {
 			o.file.release()
@@ -184,6 +191,8 @@ func (r *segmentRead) run() (found bool, err error) {
 	if l.Config().Cipher != nil {
 		encrypted = o
 	}
+	// Fast path: a consumer that keeps up asks for an offset at which a recent append has ended. If all later batches fit into
+	// maxBytes, the region is known without reading the index or the file.
 	if pos, ok := o.tail.positionOf(r.offset); ok && pos < r.end && r.end-pos <= r.maxBytes {
 		r.region = Region{file: o.file, pos: pos, size: r.end - pos, encrypted: encrypted}
 		return true, nil
@@ -253,8 +262,9 @@ func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first
 	return pos - first.pos, nil
 }
 
-// openedBatchesSize returns the stored size of the batches that fit into maxBytes once they are opened. The scanner is at the
-// first one, which fits. The index cannot help, because it does not know how many batches lie between two positions.
+// openedBatchesSize returns the stored size of the batches whose decrypted sizes fit into maxBytes. The scanner must be at the
+// first batch, and that batch must fit. The function scans every header: the decrypted size of a range depends on the number of
+// batches in it, which the index does not record.
 func (r *segmentRead) openedBatchesSize(scan *batchScanner) (size int64) {
 	for left := r.maxBytes; scan.header.openedSize() <= left; {
 		last := scan.header
@@ -272,8 +282,9 @@ func (r *segmentRead) openedBatchesSize(scan *batchScanner) (size int64) {
 	return size
 }
 
-// cachedLimitPosition returns the file position at which a segment's batches below the offset given as limit end. Many reads
-// have the same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
+// cachedLimitPosition returns the file position of the first batch whose last offset is at or above limit, or end if there is no
+// such batch. Many reads have the same limit, so the last result is cached in o.limits[slot]. Slot 0 is for the high watermark,
+// and slot 1 for the last stable offset. A negative slot bypasses that cache.
 func cachedLimitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
 	if pos, ok := o.tail.positionOf(limit); ok && pos <= end {
 		return pos, nil
@@ -314,6 +325,8 @@ func (l *Log) abortedBetween(segments segmentList, place int, first, end int64) 
 	return aborted, nil
 }
 
+// collectAborted searches the transaction indexes of segments for aborted transactions that overlap the offsets [first, end). A
+// transaction is listed in the segment of its abort marker, so the search can continue in segments after end.
 func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedTxn, error) {
 	var txns []AbortedTxn
 	for _, s := range segments {

@@ -10,9 +10,11 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/tailcopy"
 )
 
-// Region is a range of a segment's file. It holds the file open, so it stays readable until [Region.Release], even if
-// the segment is deleted or the log truncated before that. The zero Region is empty. A Region is used by one goroutine
-// and released once.
+// Region is a range of a segment's file, as a read returns it. It keeps the file open until [Region.Release], so it stays
+// readable if the segment is deleted or replaced before that. A truncation is different, because it shortens the file in place.
+// Reading the removed part then fails, or returns the bytes that were appended there since.
+//
+// The zero Region is empty. A Region is used by one goroutine and released once.
 type Region struct {
 	file *openFile // nil if empty
 	pos  int64
@@ -86,7 +88,8 @@ func (o *openFile) tryAcquire() bool {
 	}
 }
 
-// release drops a reference, and ignores a failure to close the file: durability rests on the syncs, which report their errors.
+// release drops a reference, and ignores a failure to close the file. That is safe because data counts as durable only after a
+// sync, and a sync reports its own errors.
 func (o *openFile) release() { _ = o.releaseChecked() }
 
 // releaseChecked drops a reference. If that was the last one, it closes the file and returns the error of doing so.
@@ -102,6 +105,7 @@ func (o *openFile) releaseChecked() error {
 
 var errShortRegion = errors.New("the file is shorter than the region read from it")
 
+// readRange implements io.ReaderAt for the size bytes of the file that begin at pos. off is relative to pos.
 func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {
 	if off >= size {
 		return 0, io.EOF
@@ -122,6 +126,8 @@ func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {
 	return n, err
 }
 
+// appendRange appends the size bytes at pos to dst. It needs no system call if the in-memory copy of the file's end contains
+// them.
 func (o *openFile) appendRange(dst []byte, pos, size int64) ([]byte, error) {
 	if size == 0 {
 		return dst, nil

@@ -9,32 +9,34 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A log accepts any sequence from a producer that it does not know, because the producer's earlier records may have been
-// deleted. But a producer has several batches in flight. If the first is rejected with a retriable error and the second is
-// appended, every retry of the first is out of order, and its records are lost (KAFKA-15591).
+// A log accepts any sequence from a producer that it does not know, because the producer's earlier records may have been deleted.
+// But a producer has several batches in flight. Suppose that the batch with sequence 0 is rejected with a retriable error, and
+// the batch with sequence 10 is then appended. Every retry of the first batch is now out of order, and its records are lost
+// (KAFKA-15591).
 //
-// So the broker remembers the batch that it has rejected last, and rejects the unknown producer's next batch too if that has a
-// later sequence. A producer begins its retries with its oldest unacknowledged batch. The first batch that is not later than the
-// one before it is therefore safe to append. An entry that is out of date costs the producer one retry, so none has to expire.
+// So the broker remembers the sequence of each producer's last rejected batch. If an unknown producer then sends a later
+// sequence, that batch is rejected too, and is remembered instead. A producer begins its retries with its oldest unacknowledged
+// batch. So as soon as a sequence is not later than the remembered one, the retries have begun, and the batch is safe to append.
+// An outdated entry only costs the producer one more retry, so entries need not expire.
 
 // rejectedBatches holds the base sequence of the last rejected batch of each producer and partition. It belongs to the manager,
 // because the partition may have no log yet.
 type rejectedBatches struct {
 	mu sync.Mutex // a leaf lock
-	// The keys are hashes of rejectedKey, so that an entry's size does not depend on the client. When recent is full, it
-	// replaces older.
+	// The keys are hashes of rejectedKey, so that an entry's size does not depend on the topic name that a client sends. When
+	// recent is full, it replaces older, whose entries are dropped.
 	recent, older map[uint64]int32
 	seed          maphash.Seed // set with the first entry
 }
 
-// maxRecentRejections is the largest size of rejectedBatches.recent.
-//
-// A second batch can overtake the first if so many other batches are rejected between the two.
+// maxRecentRejections is the largest size of rejectedBatches.recent. The protection has a limit: if at least this many rejections
+// of other producers come between two batches of a producer, its entry may be dropped, and the second batch can overtake the
+// first.
 const maxRecentRejections = 50_000
 
 type rejectedKey struct {
 	partition  protocol.TopicPartition
-	topicID    protocol.UUID // zero if the partition has a topic name
+	topicID    protocol.UUID // set only if partition.Topic is empty
 	producerID int64
 	epoch      int16
 }
@@ -71,9 +73,10 @@ func (r *rejectedBatches) take(keys ...rejectedKey) (sequences []int32) {
 	return sequences
 }
 
-// NoteRejected records that a client's records for a partition were rejected with cause. If the producer will retry them, its next
-// batches cannot overtake them. The calls for a producer must have the order of its batches. topicID is used only if the partition
-// has no topic name, because the request has an id that this broker does not know.
+// NoteRejected records that a client's records for a partition were rejected with the error cause. If the producer will retry
+// them, the log then keeps its later batches from being stored first. The calls for one producer must come in the order of its
+// batches. topicID is used only if partition has no topic name, because the request has a topic id that this broker does not
+// know.
 func (m *Manager) NoteRejected(partition protocol.TopicPartition, topicID protocol.UUID, records []byte, cause error) {
 	var code protocol.ErrorCode
 	if errors.As(cause, &code) && !code.Retriable() { // an error without a code comes from the disk, and is retriable
@@ -90,27 +93,32 @@ func (m *Manager) NoteRejected(partition protocol.TopicPartition, topicID protoc
 	m.rejected.put(key, h.BaseSequence)
 }
 
-// errEarlierBatchMissing has a code that all clients retry. OUT_OF_ORDER_SEQUENCE_NUMBER is fatal for some if no earlier batch is
-// outstanding, as when the topic was deleted and created again.
+// errEarlierBatchMissing rejects a batch that would overtake an earlier one. It uses NOT_ENOUGH_REPLICAS, which all clients
+// retry. OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal for some clients if they have no earlier batch outstanding, for example
+// after the topic was deleted and created again.
 var errEarlierBatchMissing = protocol.Errorf(protocol.ErrNotEnoughReplicas, "An earlier batch of this producer may have to be retried first.")
 
-// checkFirstBatchLocked rejects the batch of an unknown producer if it may overtake an earlier one, or must wait for memory.
-// The caller must pass an error to [Manager.NoteRejected], so that the retry is accepted.
+// checkFirstBatchLocked checks a client's batch if the log does not know its producer yet. It rejects the batch if it may
+// overtake an earlier batch, or if there is no memory for another producer. The caller must pass the error to
+// [Manager.NoteRejected]. Otherwise the retry of the batch may be rejected again, or a later batch may overtake it.
 func (l *Log) checkFirstBatchLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
 	if opts.Origin != OriginClient || !h.HasProducerID() {
 		return nil
 	}
 	if producers.HasProducer(h.ProducerID) {
-		if h.IsTransactional() && producers.NeedsOwner(h.ProducerID) { // a marker alone makes a producer known
+		if h.IsTransactional() && producers.NeedsOwner(h.ProducerID) { // for example, a producer known only from a marker
 			return l.manager.admitProducer(producers, h, opts.Principal)
 		}
 		return nil
 	}
+	// An earlier batch may have been rejected before this broker knew the topic's name, so look under the topic id too.
 	byName := rejectedKey{partition: l.partition, producerID: h.ProducerID, epoch: h.ProducerEpoch}
 	byID := byName
 	byID.partition.Topic, byID.topicID = "", l.TopicID()
 	rejected := l.manager.rejected.take(byName, byID)
-	// A log that has never had a record cannot have forgotten the producer. Another broker may have rejected the first batch.
+	// If the log has never had a record, it cannot have forgotten the producer, so the sequence should be 0. If it is not,
+	// another broker may have rejected the producer's first batch. Reject this batch once, so that the producer begins its
+	// retries.
 	if len(rejected) == 0 && h.BaseOffset == 0 && h.BaseSequence != 0 {
 		return errEarlierBatchMissing
 	}

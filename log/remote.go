@@ -95,8 +95,8 @@ func (l *Log) WakeReaders() {
 	}
 }
 
-// remotePart returns zero offsets, and maybe no Remote, if the partition has never had a remote segment or a deletion as a
-// tiered one.
+// remotePart returns the object store, and the range of this log's offsets that is stored there. The Remote is nil if the broker
+// has no object store. The offsets are zero if the partition has never had a remote segment or a deletion while it was tiered.
 func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	if r := l.manager.remote.Load(); r != nil {
 		return *r, (*r).Offsets(l)
@@ -107,7 +107,7 @@ func (l *Log) remotePart() (Remote, RemoteOffsets) {
 // LogStartOffset is the first offset that clients can read, as in Apache Kafka. It differs from [Log.LocalStartOffset] only for a
 // tiered partition.
 func (l *Log) LogStartOffset() int64 {
-	local := l.LocalStartOffset() // first: records are in a remote segment before they leave the log
+	local := l.LocalStartOffset() // load this first: records reach the object store before they are deleted locally
 	_, remote := l.remotePart()
 	return remote.earliest(local)
 }
@@ -156,7 +156,8 @@ func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
 	return unneeded, min(unneeded, remote.earliest(unneeded))
 }
 
-// ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it returns OFFSET_MOVED_TO_TIERED_STORAGE.
+// ReadForFollower is [Log.ReadLocal] up to the log end offset. If the records at offset are only in the object store, it returns
+// OFFSET_MOVED_TO_TIERED_STORAGE.
 func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (FetchData, error) {
 	data, err := l.ReadLocal(offset, maxBytes, UpToLogEnd, minOneBatch)
 	if err != nil && offset < data.LogStartOffset && offset >= l.LogStartOffset() {
@@ -165,15 +166,18 @@ func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (Fet
 	return data, err
 }
 
-// ReadForClient is [Log.ReadLocal] for all offsets from [Log.LogStartOffset] on. With a [PendingError], the offsets of the
-// result are valid. The argument reader names the principal.
+// ReadForClient is like [Log.ReadLocal], but also serves the offsets that are only in the object store, from [Log.LogStartOffset]
+// on. If their download has not finished, the error is a [PendingError], and the offsets in the result are still valid. reader is
+// the principal for which the memory of a download is counted.
 //
-// maxBytes limits what [Region.AppendOpened] returns, so the region of an encrypted topic can be larger.
+// maxBytes limits the size of the decrypted batches, as [Region.AppendOpened] returns them. So the region of an encrypted topic
+// can be larger than maxBytes.
 func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch bool, reader string) (FetchData, error) {
 	data, err := l.readLocal(offset, maxBytes, openedSizes, upTo, minOneBatch)
 	localStart := data.LogStartOffset
 	store, remote := l.remotePart()
 	data.LogStartOffset = remote.earliest(localStart)
+	// Read from the object store only if the offset lies between the log start offset and the local start offset.
 	switch {
 	case err != nil && !errors.Is(err, protocol.ErrOffsetOutOfRange):
 		return data, err
@@ -183,7 +187,7 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 	case offset >= localStart:
 		return data, err
 	case offset >= remote.End && !l.isOfLeader() && (remote.End > 0 || l.Config().RemoteStorage):
-		return data, protocol.ErrNotLeaderOrFollower // the leader has made a remote segment of which this broker has yet to learn
+		return data, protocol.ErrNotLeaderOrFollower // the leader has uploaded these records, but this broker's metadata does not show that yet
 	case offset < data.LogStartOffset:
 		return data, err
 	case maxBytes <= 0 && !minOneBatch:
@@ -193,7 +197,7 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 	if err != nil {
 		return data, err
 	}
-	if block == nil { // an operator has given up the records from offset to the local part
+	if block == nil { // the records up to the local start offset are lost, and an operator has accepted that
 		return l.ReadForClient(localStart, maxBytes, upTo, minOneBatch, reader)
 	}
 	err = l.readBlock(block, &data, int64(maxBytes), upTo, minOneBatch)

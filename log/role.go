@@ -10,8 +10,8 @@ import (
 // client gets NOT_LEADER_OR_FOLLOWER.
 var ErrStaleLeaderEpoch = fmt.Errorf("%w: the replica's role has changed", protocol.ErrNotLeaderOrFollower)
 
-// noLeaderEpoch is the leader epoch of a log without a role: a log that has just been opened, or a copy that is being
-// made in another data directory. Such a log accepts what a follower's log accepts, from callers that pass this epoch.
+// noLeaderEpoch is the leader epoch of a log without a role: a log that has just been opened, or a copy that is being made in
+// another data directory. Such a log accepts the same calls as a follower's log, if the caller passes this epoch.
 const noLeaderEpoch int32 = -1
 
 // BecomeLeader gives the log the role of the leader in leaderEpoch. The epoch begins at the log end offset, which is
@@ -46,8 +46,8 @@ func (l *Log) BecomeLeader(leaderEpoch int32) (startOffset int64, err error) {
 // [ErrStaleLeaderEpoch].
 func (l *Log) BecomeFollower(leaderEpoch int32) error { return l.becomeFollower(leaderEpoch, false) }
 
-// BecomeMirrorLeader is [Log.BecomeFollower] for the leader of a partition that copies another cluster. For tiered storage,
-// the log is that of a leader.
+// BecomeMirrorLeader is [Log.BecomeFollower] for the leader of a mirror partition. Such a leader copies its batches from another
+// cluster as a follower would, and accepts no appends of clients. For tiered storage it still counts as the leader.
 func (l *Log) BecomeMirrorLeader(leaderEpoch int32) error {
 	if err := l.continueRemote(leaderEpoch); err != nil {
 		return err
@@ -81,8 +81,8 @@ func (l *Log) LeadsIn(leaderEpoch int32) bool {
 	return l.isOfLeader() && l.leaderEpoch.Load() == leaderEpoch
 }
 
-// checkRoleLocked rejects a call that does not fit the log's current role and epoch, and every call while the log is out
-// of service or another log is replacing it.
+// checkRoleLocked returns an error unless the log has the role (leader or follower) and the leader epoch that the caller expects.
+// It also returns an error while the log is out of service, or while another log is replacing it.
 func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	if err := l.Err(); err != nil {
 		return err
@@ -93,8 +93,9 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	return nil
 }
 
-// copyLeaderEpochFrom adds the current leader epoch of another log, which has the same batches, to this log's epoch cache if
-// that log is the leader. Copying the batches does not transfer an epoch in which nothing has been written yet.
+// copyLeaderEpochFrom adds the current leader epoch of the log from to this log's epoch cache, if from is the leader. Both logs
+// must have the same batches. This log has learned its epochs from the copied batches, so it would otherwise miss an epoch in
+// which nothing has been written yet.
 func (l *Log) copyLeaderEpochFrom(from *Log) error {
 	if !from.leading.Load() {
 		return nil

@@ -8,9 +8,10 @@ import (
 	"github.com/barnabas-broker/barnabas/log/internal/index"
 )
 
-// segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
-// That is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its
-// offsets too far apart. In those cases a new segment is rolled, within the limit of [Manager.RunSegmentLimit].
+// segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset. That
+// is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its offsets too far
+// apart. In those cases a new segment is rolled. If the broker has too many segments, small ones are not rolled (see
+// segment_limit.go).
 func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
 	s := l.segments.Load().active()
 	roll, err := l.shouldRollLocked(s, cfg, size, lastOffset, maxTimestamp, nowMs)
@@ -20,6 +21,7 @@ func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset,
 	return l.rollLocked(cfg, firstOffset, lastOffset, nowMs)
 }
 
+// shouldRollLocked reports whether an append of size bytes needs a new segment instead of the active segment s.
 func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTimestamp, nowMs int64) (bool, error) {
 	have := s.size.Load()
 	if !s.canHoldOffset(lastOffset) {
@@ -47,14 +49,16 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 	if err != nil {
 		return false, err
 	}
-	// The last slot of a time index is for the entry made when the segment is closed.
+	// One slot of the time index stays free for the entry that sealSegmentLocked adds.
 	return int64(x.offsets.Count()) >= cfg.MaxIndexSize/index.OffsetEntrySize ||
 		int64(x.times.Count()) >= cfg.MaxIndexSize/index.TimeEntrySize-1, nil
 }
 
-// RollIfOverdue implements [CleanableLog]. Without it, only an append would let the cleaner reach the last records of a log.
+// RollIfOverdue implements [CleanableLog]. It rolls the active segment if that is older than max.compaction.lag.ms. The cleaner
+// never compacts the active segment, so otherwise the last records of an idle log would stay uncompacted until the next append.
 //
-// It rolls at most once in each max.compaction.lag.ms. Otherwise a producer with old timestamps would keep the cleaner busy.
+// It rolls at most once in each max.compaction.lag.ms. If a producer writes old timestamps, each new segment is overdue at once,
+// and would otherwise keep the cleaner busy.
 func (l *Log) RollIfOverdue(nowMs int64) {
 	cfg := l.config.Load()
 	if cfg.MaxCompactLag <= 0 || cfg.MaxCompactLag == Forever || cfg.MinCompactLag == Forever {
@@ -195,9 +199,8 @@ func (l *Log) setSegmentsLocked(segments segmentList) {
 	l.endVersion.Add(1)
 }
 
-// sealSegmentLocked completes the files of a segment that will not be appended to again:
-// its largest timestamp gets an entry, and its indexes are written and dropped from
-// memory.
+// sealSegmentLocked completes the indexes of a segment that will not be appended to again. It adds the segment's largest
+// timestamp to the time index, writes both indexes, and drops them from memory. It has nothing to do with encryption.
 func (l *Log) sealSegmentLocked(s *segment) error {
 	_, x, err := l.openForAppendLocked(s)
 	if err != nil {

@@ -28,8 +28,8 @@ const (
 	timestampUnknown = -2 // must be looked up in a file first
 )
 
-// segment is a run of batches in a file, with its indexes. While a segment is not in use, only this struct is in
-// memory.
+// segment is one .log file with consecutive batches, and its indexes. While a segment is not in use, only this struct is in
+// memory. The open file and the index entries are in an [openSegment].
 type segment struct {
 	baseOffset int64
 
@@ -44,7 +44,8 @@ type segment struct {
 	open     atomic.Pointer[openSegment]
 	txnIndex atomic.Pointer[index.Txn] // nil if the segment has no aborted transactions
 
-	// sideBytes is the size of the segment's other files when it had sideBytesAt bytes of batches; see Log.sideFileBytes.
+	// sideBytes is the total size of the segment's indexes and producer snapshot. It was measured when the .log file had
+	// sideBytesAt bytes. See Log.sideFileBytes.
 	sideBytes, sideBytesAt atomic.Int64
 
 	syncMu     sync.Mutex  // held while the file is synced; no other lock is taken under it
@@ -71,8 +72,9 @@ func newSegment(baseOffset, nowMs int64) *segment {
 
 var errEarlierSync = errors.New("an earlier sync of the segment has failed")
 
-// sync syncs f, the segment's file of batches. Linux reports a write error to one sync only, and other syncs succeed even
-// though the batches are not on the disk. So syncs of a segment run one at a time, and all fail after one has failed.
+// sync syncs f, the segment's .log file. Linux reports a write error to only one sync. Other syncs succeed, although the batches
+// are not on the disk. So the syncs of a segment run one at a time, and after a failure all later syncs fail too. Otherwise a
+// concurrent or later sync could declare lost batches durable.
 func (s *segment) sync(f File) error {
 	s.syncMu.Lock()
 	defer s.syncMu.Unlock()
@@ -117,8 +119,8 @@ func parseSegmentName(name string) (baseOffset int64, suffix string, ok bool) {
 	return 0, "", false
 }
 
-// segmentList is the segments of a log, oldest first, never empty; the last is the
-// active one. It is never changed in place.
+// segmentList holds the segments of a log, oldest first. It is never empty, and its last element is the active segment. A list is
+// never changed in place, so readers can use it without a lock.
 type segmentList []*segment
 
 func (l segmentList) active() *segment { return l[len(l)-1] }
@@ -159,7 +161,7 @@ type openSegment struct {
 	file    *openFile
 	path    string      // path of the .log file when it was opened, for messages
 	used    atomic.Bool // used since the segment cache last cleared this flag
-	doubted atomic.Bool // the index was found to be wrong
+	doubted atomic.Bool // the offset index was found to be wrong, and a warning has been logged
 
 	// indexes is set only for the active segment, once something has been appended. It is nil if the index files are
 	// complete.
@@ -173,8 +175,9 @@ type openSegment struct {
 	tail   recentEnds
 }
 
-// recentEnds has the end offset and the size of the segment after each of its last appends. A reader at the tail asks for such
-// an offset, so its read needs no index and no scan. Only appends store; readers need no lock.
+// recentEnds remembers the log end offset and the segment's size after each of the last appends. A reader that keeps up with the
+// log asks for exactly such an offset, so its file position is found without the index and without a scan. Only appends add
+// entries. Readers need no lock.
 type recentEnds struct {
 	next int // the oldest element; guarded by Log.mu
 	ends [8]offsetPosition
@@ -195,6 +198,7 @@ func (r *recentEnds) positionOf(offset int64) (pos int64, ok bool) {
 	return 0, false
 }
 
+// activeIndexes holds the offset index and the time index of the active segment, whose newest entries may be only in memory.
 type activeIndexes struct {
 	// The time index file is always written before the offset index file. So recovery can rely on the time index for the
 	// largest timestamp up to the last entry of the offset index.
@@ -202,8 +206,9 @@ type activeIndexes struct {
 	lastTime       index.Entry // the newest time entry; key noTimestamp if there is none
 }
 
-// offsetPosition caches the position in a file at which an offset begins. Readers load and store it without a lock:
-// version is odd while a store is under way, and changes with each store.
+// offsetPosition caches the file position at which an offset begins. Any goroutine may load and store the pair without a lock,
+// because version works as a sequence lock: it is odd during a store, and changes with each store. A load that overlaps a store
+// reports a cache miss. A store that overlaps another store is skipped.
 type offsetPosition struct {
 	version     atomic.Uint32
 	offset, pos atomic.Int64
@@ -261,6 +266,8 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 	if e.Value == 0 {
 		return nil
 	}
+	// Check the index entry: it must point to a valid batch that does not begin after offset. If so, step back, so that the
+	// caller's scan begins with that batch.
 	ok, err := scan.scan()
 	if ok && scan.header.baseOffset <= offset {
 		scan.next = scan.header.pos
@@ -305,6 +312,7 @@ func (l *Log) acquireSegment(s *segment, create bool) (*openSegment, error) {
 				}
 				return o, nil
 			}
+			// Another goroutine has just closed the file. Forget it, and try to open the segment again.
 			s.open.CompareAndSwap(o, nil)
 		}
 		o, err := l.openSegment(s, create)
@@ -347,8 +355,8 @@ func (l *Log) openSegment(s *segment, create bool) (*openSegment, error) {
 	return o, nil
 }
 
-// closeSegmentLocked writes what the segment's index files lack, and releases its file and indexes. It is called with
-// mu held. Readers keep the file as long as they need it.
+// closeSegmentLocked writes the index entries that are only in memory, and releases the segment's file and indexes. If a [Region]
+// still refers to the file, the file stays open until that region is released.
 func (l *Log) closeSegmentLocked(s *segment) error {
 	o := s.open.Load()
 	if o == nil {
@@ -372,7 +380,7 @@ func (l *Log) markSegmentGone(s *segment) {
 	s.gone.Store(true)
 }
 
-// writeIndexes brings the index files up to date. The log's lock is held.
+// writeIndexes writes the index entries that are only in memory to their files. The caller must hold the log's lock.
 func (o *openSegment) writeIndexes() error {
 	x := o.indexes.Load()
 	if x == nil {

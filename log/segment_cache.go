@@ -4,10 +4,10 @@ import (
 	"sync"
 )
 
-// segmentCache bounds the number of open segments, over all logs of a manager. It uses the clock algorithm: each use
-// marks a segment. When there is one open segment too many, the hand goes around the open segments, clears the marks,
-// and closes the first segment without one. A segment whose log is locked at that moment, for example by an append, is
-// skipped, so the bound can be exceeded by the number of such segments.
+// segmentCache limits the number of open segments in all logs of a manager. It chooses the segment to close with the clock
+// algorithm. Each use marks a segment. When too many are open, a cursor (the hand) moves around the open segments and clears
+// their marks. It closes the first segment that has no mark. A segment whose log is locked at that moment, for example by an
+// append, is skipped, so the limit can be exceeded by the number of such segments.
 type segmentCache struct {
 	max int
 
@@ -56,8 +56,8 @@ func (c *segmentCache) remove(o *openSegment) {
 	delete(c.at, o)
 }
 
-// pickToEvict returns a segment to close if too many are open, else nil. It never returns the segment passed as its argument. n
-// is the number of segments examined.
+// pickToEvict returns a segment to close if too many are open, and otherwise nil. It never returns the segment named by the
+// argument. n is the number of segments examined.
 func (c *segmentCache) pickToEvict(but *openSegment) (o *openSegment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,10 +7,11 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
-// Each segment takes memory and inodes, and the settings of a topic can make each batch a segment. So the segments of
-// all logs together are limited. Beyond the limit, the logs with the most segments roll only those that have reached
-// minCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes say. No record is rejected or
-// deleted for that, and a log follows its settings again when retention or compaction has left it few enough segments.
+// Each segment takes memory and inodes, and the settings of a topic can make every batch a segment of its own. So the number of
+// segments in all logs together is limited. Beyond the limit, the logs with the most segments are called crowded. A crowded log
+// does not roll a segment that is smaller than minCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes
+// say. The limit never rejects or deletes a record. A log follows its settings again when retention or compaction has removed
+// enough segments.
 
 const (
 	// segmentMemory is the memory that a segment takes while it is not open, with its entries in lists.
@@ -28,7 +29,7 @@ func (m *Manager) RunSegmentLimit() {
 	maxSegments := cmp.Or(m.opts.MaxSegments, int(memory.Limit()/segmentMemory))
 	defer func() { memory.Set(int64(m.segmentCount) * segmentMemory) }()
 	m.segmentCount += int(m.rolls.Swap(0))
-	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 { // above that, an incident needs the exact number
+	if m.hasCountedSegments && m.segmentCount < maxSegments/4*3 { // near the limit, count exactly: an incident depends on it
 		return
 	}
 	logs := m.currentAndFutureLogs()
@@ -53,7 +54,7 @@ func (m *Manager) RunSegmentLimit() {
 	}
 }
 
-// isCrowded reports whether the log has more segments than its share of the limit.
+// isCrowded reports whether the broker has too many segments, and this log has reached its share of them.
 func (l *Log) isCrowded() bool {
 	most := l.manager.segmentsPerLog.Load()
 	return most > 0 && l.SegmentCount() >= int(most)

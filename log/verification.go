@@ -8,10 +8,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Verification covers the append of a transactional batch. It begins before the broker asks the transaction's
-// coordinator whether the partition is part of the transaction, and ends when the batch is in the log. If a marker
-// ends the producer's transaction in between, the verification becomes void and the append is rejected. Otherwise the
-// batch would open a new transaction that is never ended (KIP-890).
+// Verification protects the append of a transactional batch from a race with the end of the transaction (KIP-890).
+//
+// Before the append, the broker asks the transaction's coordinator whether the partition is part of the transaction. The
+// transaction can end, for example by a timeout, after the coordinator has said yes and before the batch is written. The batch
+// would then follow the marker, and open a new transaction that no coordinator ever ends. So a Verification begins before the
+// broker asks, and lasts until the batch is in the log. A marker of the producer in that time makes it void, and the append is
+// rejected.
 type Verification struct {
 	log        *Log
 	producerID int64
@@ -66,9 +69,9 @@ func (l *Log) voidAllVerificationsLocked() {
 	}
 }
 
-// checkTransactionLocked rejects batches that would leave a transaction open for ever or end the wrong one. The first
-// kind is a batch whose verification is void. The second is a late marker (KIP-1228): the producer has already begun
-// its next transaction, with the epoch that the marker has.
+// checkTransactionLocked rejects two kinds of batches. A batch whose [Verification] is void would open a transaction that never
+// ends. A late marker (KIP-1228) would end the wrong transaction. From transaction version 2 on, a marker has a higher epoch than
+// the transaction that it ends. So if the open transaction has the marker's epoch, it is already the producer's next transaction.
 func (l *Log) checkTransactionLocked(producers *producer.StateManager, h *protocol.RecordBatch, opts *AppendOptions) error {
 	if v := opts.Verification; v != nil && v.log != l {
 		// The partition has moved to another data directory since the verification began.
