@@ -130,7 +130,7 @@ func (b *RecordBatch) DeleteHorizon() (ms int64, ok bool) {
 // HasProducerID reports whether the batch came from an idempotent producer.
 func (b *RecordBatch) HasProducerID() bool { return b.ProducerID >= 0 }
 
-// LastSequence is the sequence of the last record, wrapping as Kafka's does, or -1.
+// LastSequence returns the sequence number of the last record, or -1 if the batch has no sequence numbers.
 func (b *RecordBatch) LastSequence() int32 {
 	if b.BaseSequence < 0 {
 		return -1
@@ -157,8 +157,8 @@ func HasUnknownCodec(b []byte) bool {
 	return len(b) >= BatchOverhead && b[BatchMagicPos] == 2 && Codec(b[batchAttrPos+1]&attrCodecMask) > CodecZstd
 }
 
-// PeekBatch reads the base offset, magic and whole size of the batch or legacy message
-// at the start of b, of any magic; 17 bytes suffice. The size may exceed len(b).
+// PeekBatch reads the base offset, the magic and the total size of the batch or legacy message at the start of b. It needs only
+// the first 17 bytes, so the returned size may exceed len(b).
 func PeekBatch(b []byte) (baseOffset int64, magic int8, size int, err error) {
 	if len(b) < BatchMagicPos+1 {
 		return 0, 0, 0, ErrBatchTruncated
@@ -208,7 +208,7 @@ func ParseRecordBatch(b []byte) (RecordBatch, error) {
 	return h, nil
 }
 
-// AppendHeader appends the 61 header bytes of b to dst, its fields as they are.
+// AppendHeader appends the 61 header bytes of b to dst. It does not recompute the length or the CRC.
 func (b *RecordBatch) AppendHeader(dst []byte) []byte {
 	be := binary.BigEndian
 	dst = be.AppendUint64(dst, uint64(b.BaseOffset))

@@ -63,7 +63,7 @@ type ForgottenTopic struct {
 	count int
 }
 
-// Decode reads a request body into r, under the rules of ProduceRequest.Decode.
+// Decode reads a request body into r. The errors and memoryMax are as for [ProduceRequest.Decode].
 func (r *FetchRequest) Decode(version int16, body []byte, memoryMax int) (err error) {
 	defer fault.Recover(&err)
 	r.reset(version)
@@ -103,6 +103,7 @@ func (r *FetchRequest) Decode(version int16, body []byte, memoryMax int) (err er
 		r.reset(version)
 		return fmt.Errorf("decode Fetch v%d request at byte %d: %w", version, at, err)
 	}
+	// Give each topic its partitions only now, because the shared slices may have moved while they grew.
 	partitions := r.partitions
 	for i := range r.Topics {
 		t := &r.Topics[i]

@@ -169,11 +169,11 @@ func (p *FetchResponsePartition) sizeWithoutRecords(version int16) int {
 	return n
 }
 
-// AppendFrame appends the frame size, the response header and the body, without the records, to dst. The frame size includes
-// the records. For each partition with records it appends a RecordsGap to gaps, in ascending order. Positions are relative
-// to the start of dst.
+// AppendFrame appends the frame size, the response header and the body, without the records, to dst. The frame size includes the
+// records. For each partition with records it appends a RecordsGap to gaps, in ascending order. Positions are relative to the
+// start of dst.
 //
-// Records of more than 2 GiB in all cannot be framed, which is an error.
+// It returns an error if the response would exceed 2 GiB, the largest size of a frame.
 func (r *FetchResponse) AppendFrame(dst []byte, gaps []RecordsGap, version int16, correlationID int32) ([]byte, []RecordsGap, error) {
 	size, _ := r.Size(version)
 	size += responseHeaderSize(KeyFetch, version)

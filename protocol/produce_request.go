@@ -46,10 +46,12 @@ type ProducePartition struct {
 // Decode.
 const keepElements = 1024
 
-// Decode reads a request body into r. It rejects the same bodies as schema.Check, and the error includes the byte position.
-// It returns ErrRequestMemory if the topics and partitions need more than memoryMax bytes (0: no limit). Because slices grow
-// in steps, the actual allocation can be twice that limit. The limit is needed because the smallest topic has 3 bytes on the
-// wire and 72 in memory. Bytes after the last field are ignored, as in Apache Kafka.
+// Decode reads a request body into r. It rejects the same bodies as schema.Check, and the error includes the byte position. Bytes
+// after the last field are ignored, as in Apache Kafka.
+//
+// A small body can need much memory: the smallest topic takes 3 bytes on the wire, but 72 in memory. So Decode returns
+// ErrRequestMemory if the topics and partitions need more than memoryMax bytes (0: no limit). Because slices grow in steps, the
+// actual allocation can be twice that limit.
 func (r *ProduceRequest) Decode(version int16, body []byte, memoryMax int) (err error) {
 	defer fault.Recover(&err)
 	r.reset(version)
@@ -98,6 +100,7 @@ func (r *ProduceRequest) Decode(version int16, body []byte, memoryMax int) (err 
 		r.reset(version)
 		return fmt.Errorf("decode Produce v%d request at byte %d: %w", version, at, err)
 	}
+	// Give each topic its part of r.partitions only now, because the appends above may have moved that slice.
 	rest := r.partitions
 	for i := range r.Topics {
 		t := &r.Topics[i]
@@ -123,7 +126,7 @@ func (r *ProduceRequest) reset(version int16) {
 	*r = ProduceRequest{Version: version, Topics: topics[:0], partitions: partitions[:0]}
 }
 
-// decodeBudget counts down the memory that a decoder may still use for elements.
+// decodeBudget counts down the memory that a decoder may still use for topics and partitions.
 type decodeBudget struct {
 	limited bool
 	left    int

@@ -9,17 +9,16 @@ import (
 // ErrTruncated means that a length, a count or a value extends past the end of the input.
 var ErrTruncated = errors.New("bytes end before the value does")
 
-// ErrMalformed says that the bytes are there but cannot be what the schema wants: a null
-// where null is not allowed, a variable-length integer that is too long, a negative
-// length.
+// ErrMalformed means that the bytes are not a valid value of the expected type: for example, a null where null is not allowed, or
+// a variable-length integer that is too long.
 var ErrMalformed = errors.New("bytes are not a value of the wanted type")
 
-// Reader takes Kafka's primitive types off the front of a byte slice. It never reads past
-// the end and allocates nothing; what it returns are views into the slice.
+// Reader reads Kafka's primitive types from a byte slice, one after another. It never reads past the end and allocates nothing.
+// The slices that it returns point into the input.
 //
-// The first failure sticks: from then on every method returns zero values, and Err says
-// what went wrong. A caller may therefore read a whole struct and check Err once, but must check it inside every loop whose
-// count came from the bytes.
+// After the first failure, every method returns zero values, and Err returns that failure. So a caller may read a whole struct
+// and check Err once. But it must check Err inside every loop whose count came from the input, or a false count would keep the
+// loop running.
 type Reader struct {
 	b   []byte
 	pos int
@@ -197,8 +196,8 @@ func (r *Reader) nullableBytes(flexible bool) (b []byte, null bool) {
 	return r.take(n), false
 }
 
-// ArrayLength reads the element count of an array that must not be null and whose
-// elements take at least elementMinBytes each; a count that the bytes cannot hold fails.
+// ArrayLength reads the element count of an array that must not be null. Each element takes at least elementMinBytes, so
+// ArrayLength fails if the remaining bytes are too few for that many elements.
 func (r *Reader) ArrayLength(flexible bool, elementMinBytes int) int {
 	n := r.NullableArrayLength(flexible, elementMinBytes)
 	if n < 0 {

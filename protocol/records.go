@@ -90,25 +90,25 @@ type RecordsBuffer struct {
 	spare  [1]byte
 	reader recordReader
 
-	// For runBounded.
-	attemptBytes int  // if not 0, it takes the place of MaxDecompressedBytes
-	isCut        bool // the records have exceeded that limit
+	// These fields are used by runBounded, which first tries a walk with the memory for the likely size of the records.
+	attemptBytes int  // the limit of the current attempt; if not 0, it replaces MaxDecompressedBytes
+	isCut        bool // the decompressed records have exceeded the limit, so the walk was cut short
 }
 
-// firstWindowSize is the size of a window until a record needs more.
+// firstWindowSize is the initial size of RecordsBuffer.window. The window grows if a record does not fit.
 const firstWindowSize = 64 << 10
 
-// recordsBuffers has buffers without a window.
+// recordsBuffers is a pool of *RecordsBuffer. A buffer releases its window before it is put back.
 var recordsBuffers = sync.Pool{New: func() any { return new(RecordsBuffer) }}
 
-// WalkRecords calls fn for each record of the batch at the start of b, and decompresses the batch if necessary. h is
-// the batch's header, from ParseRecordBatch or, for any magic, from ParseBatch. fn gets the same Record each time. If
-// fn returns an error, the walk ends and returns that error unchanged. buf may be nil, and must not be in use by an
-// outer walk.
+// WalkRecords calls fn for each record of the batch at the start of b, and decompresses the batch if necessary. h is the batch's
+// header, from ParseRecordBatch or, for any magic, from ParseBatch. fn gets the same Record each time. If fn returns an error,
+// the walk ends and returns that error unchanged. buf may be nil, and must not be in use by an outer walk.
 //
-// Every length is checked before it is used. A compressed magic 2 batch is decompressed piece by piece, so the memory
-// needed depends on its largest record, not on the whole batch. A compressed legacy set is in memory as a whole, up to the
-// limit. CRCs are not checked. No pool counts that memory, so requests use [CodecUser.WalkRecords].
+// Every length is checked before it is used, but CRCs are not checked. A compressed magic 2 batch is decompressed piece by piece,
+// so the memory needed depends on its largest record, not on the whole batch. A compressed legacy message set is decompressed as
+// a whole, up to the limit of buf. This function does not count that memory in any pool, so code that serves a request must use
+// [CodecUser.WalkRecords] instead.
 func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) error) error {
 	if buf == nil {
 		buf = recordsBuffers.Get().(*RecordsBuffer)
@@ -171,8 +171,9 @@ type recordReader struct {
 	legacy legacyReader     // for magic 0 and 1
 }
 
-// beginWalk starts a walk. If skim is true, records have no value and no headers, and Key only shows whether the key is null.
-// Skimming never needs more memory than the window, however large a record is.
+// beginWalk starts a walk. If skim is true, the caller needs no keys, values or headers. A compressed record that is larger than
+// the window is then skipped instead of loaded, so the window never grows. Such a record has no value and no headers, and its Key
+// only shows whether the key is null.
 func (buf *RecordsBuffer) beginWalk(b []byte, h *RecordBatch, skim bool) error {
 	r := &buf.reader
 	*r = recordReader{header: *h, skim: skim}
@@ -196,6 +197,7 @@ func (buf *RecordsBuffer) beginWalk(b []byte, h *RecordBatch, skim bool) error {
 	if r.left == 0 || h.Codec() == CodecNone {
 		return nil
 	}
+	// The records of an encrypted batch cannot be read here. The exception is a control batch, whose records are not encrypted.
 	if h.Codec() == CodecSealed {
 		if !h.IsControl() || len(r.rest) < SealOverhead {
 			return buf.decompressError(ErrSealed)
@@ -225,7 +227,7 @@ func (buf *RecordsBuffer) maxDecompressed() int {
 	return DefaultMaxDecompressedBytes
 }
 
-// endWalk releases the decompressor and the references that begin set up.
+// endWalk releases the decompressor, and drops the references to the batch.
 func (buf *RecordsBuffer) endWalk() {
 	if buf.reader.source != nil {
 		buf.reader.source.Close()
@@ -234,8 +236,8 @@ func (buf *RecordsBuffer) endWalk() {
 	buf.record = Record{}
 }
 
-// next parses the next record into buf.record, or returns false after the last one. At
-// the last one it makes sure that nothing follows.
+// next parses the next record into buf.record, or returns false if there is none left. When it parses the last record, it also
+// checks that no bytes follow.
 func (buf *RecordsBuffer) next() (bool, error) {
 	r := &buf.reader
 	if r.header.Magic < 2 {
@@ -308,6 +310,8 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	} else {
 		size, n = multiByteUvarint(b)
 	}
+	// The varints are not zigzag-decoded here: the lowest bit is the sign, and the other bits are a non-negative value. So an odd
+	// size is negative, and an odd key or value length below means null.
 	if n == 0 || size&1 != 0 || size < 2 {
 		return 0, errRecordSize
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/compress"
 )
 
-// nextCompressed parses the next record out of the window, refilled and grown as needed.
+// nextCompressed parses the next record of a compressed batch. It refills the window of decompressed bytes, and grows it if
+// needed.
 func (buf *RecordsBuffer) nextCompressed() error {
 	if err := buf.ensureAvailable(maxVarintBytes); err != nil {
 		return err
@@ -46,7 +47,8 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 	have := copy(buf.window, r.rest)
 	for have < n {
 		if have == len(buf.window) {
-			// A record of many megabytes gets its memory in few steps, because each step leaves the former window as garbage.
+			// The record does not fit. Grow the window up to eightfold, because each step leaves the old window as garbage. Do
+			// not jump to n at once: n comes from the record's length field, which may be false.
 			size := min(max(n, 2*have), 8*have, max(buf.maxDecompressed(), have)+1)
 			larger := append(freelist.GetBytes(size), buf.window...)[:size]
 			freelist.PutBytes(buf.window)

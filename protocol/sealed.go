@@ -7,14 +7,15 @@ import (
 	"slices"
 )
 
-// CodecSealed marks a batch of an encrypted topic. It is not one of Kafka's codecs: a client can neither write it nor get it.
+// CodecSealed marks a sealed batch, which is the stored form of a batch in an encrypted topic. It is not one of Kafka's codecs: a
+// client can neither write nor receive such a batch. The layout, with sizes in bytes:
 //
-//	header            61   as the client's, but for the length, the CRC and this codec
-//	records                only of a control batch, in clear: recovery reads markers without a key
-//	the batch's codec  1   in bits 0-2; the other bits are the version of this format, 0
-//	box                    the records of any other batch, see package internal/base/keys
+//	header            61   the client's header, except for the length, the CRC and this codec
+//	records                only in a control batch, unencrypted, so that recovery can read markers without a key
+//	original codec     1   in bits 0-2; the other bits are the version of this format, 0
+//	box                    the encrypted records of any other batch, see package internal/base/keys
 //
-// The box authenticates all bytes before it, with the partition number in the place of the CRC.
+// The box also authenticates all bytes before it. For that purpose the CRC field is replaced by the partition number.
 const CodecSealed Codec = 7
 
 // SealOverhead is how many bytes a batch grows when it is sealed.
@@ -23,11 +24,12 @@ const SealOverhead = 41
 // ErrSealed says that the records of a sealed batch were asked for without a key.
 var ErrSealed = errors.New("the batch is encrypted")
 
-// Cipher encrypts and authenticates. Its boxes are SealOverhead-1 bytes larger than their content.
+// Cipher encrypts and authenticates. A box is the result of an encryption, and is SealOverhead-1 bytes larger than its content.
+// The context is authenticated with the content, but is not stored in the box.
 type Cipher interface {
 	// Seal appends a box to dst.
 	Seal(dst, content, context []byte) []byte
-	// Open returns the content, and overwrites the box.
+	// Open verifies and decrypts a box, and returns the content. It overwrites the box.
 	Open(box, context []byte) ([]byte, error)
 }
 
@@ -66,8 +68,8 @@ func SplitSealed(batch []byte) (context, box []byte) {
 	return batch[:at], batch[at:]
 }
 
-// AppendOpened appends to dst the batch that [AppendSealed] was given. It overwrites the sealed batch, which may lie in the free
-// capacity of dst. It does not check the CRC. After an error it has appended nothing.
+// AppendOpened decrypts a sealed batch, and appends the batch that [AppendSealed] was given to dst. It overwrites the sealed
+// batch, which may lie in the free capacity of dst. It does not check the CRC. After an error it has appended nothing.
 func AppendOpened(dst, sealed []byte, partition int32, c Cipher) ([]byte, error) {
 	context, box := SplitSealed(sealed)
 	if box == nil {

@@ -29,8 +29,8 @@ type ValidateSettings struct {
 	TargetCodec          Codec // CodecProducer keeps the producer's codec
 	CodecLevel           int   // 0 is the codec's default
 	TimestampType        TimestampType
-	TimestampBeforeMaxMs int64 // legacyMessage.timestamp.before.max.ms; math.MaxInt64 for no limit
-	TimestampAfterMaxMs  int64 // legacyMessage.timestamp.after.max.ms
+	TimestampBeforeMaxMs int64 // message.timestamp.before.max.ms; math.MaxInt64 for no limit
+	TimestampAfterMaxMs  int64 // message.timestamp.after.max.ms
 	MaxMessageBytes      int32 // max.message.bytes; 0 is no limit
 	MaxRecordBytes       int32 // max.decompressed.message.bytes, for compressed batches; 0 is no limit
 	CompactedTopic       bool  // every record needs a key
@@ -76,21 +76,23 @@ func (r *ValidateResult) Assign(firstOffset int64, leaderEpoch int32) {
 	}
 }
 
-// Validator checks records before they are appended. It makes the same checks as Apache Kafka's LogValidator and the
-// code that runs before that, in the same order:
+// Validator checks records before they are appended. It makes the same checks as Apache Kafka's LogValidator and the code that
+// runs before that, in the same order:
 //
-//  1. the request: there is exactly one batch, of magic 2, and it does not use zstd below v7
-//     (Produce v3 and later);
+//  1. the request: there is exactly one batch, of magic 2, and it does not use zstd below v7 (Produce v3 and later);
 //  2. every batch: the base offset is 0, and the size, CRC and codec are valid;
 //  3. a magic 2 batch: the offset range matches the record count, it is not a control batch, and its sequence is valid;
-//  4. every record: it parses, has a key on a compacted topic, and a timestamp in
-//     the topic's window.
+//  4. every record: it parses, has a key on a compacted topic, and has a timestamp in the range that the topic allows.
 //
-// Two things are stricter than in Apache Kafka. The decompressed size of a batch is limited. And an uncompressed batch
-// whose offset deltas are not 0, 1, 2, … is rewritten, as a compressed one would be; Apache Kafka stores it unchanged.
+// Usually the batch is then stored as it came, with a patched header. It is rewritten, that is, built anew from its records, if
+// the topic requires another codec, if the input is a legacy message set, or if its offset deltas are not 0, 1, 2, ….
 //
-// One goroutine at a time may use a Validator. A compressed batch that needs no rewriting is decompressed piece by piece. Other
-// batches are in memory with all their decompressed records, up to the limit. Both wait for the pool of ValidateSettings.Codecs.
+// Two things are stricter than in Apache Kafka. The decompressed size of a batch is limited. And a batch with wrong offset deltas
+// is rewritten even if it is uncompressed; Apache Kafka stores that batch unchanged.
+//
+// One goroutine at a time may use a Validator. A compressed batch that needs no rewriting is decompressed piece by piece. A batch
+// that is rewritten needs memory for all its decompressed records. In both cases Validate may wait until the pool of
+// ValidateSettings.Codecs has that memory.
 type Validator struct {
 	// MaxDecompressedBytes bounds what the records of a batch may decompress to; 0 means
 	// DefaultMaxDecompressedBytes.
@@ -104,10 +106,10 @@ type Validator struct {
 	builder  BatchBuilder
 	producer Producer // passed to the builder
 
-	// The last rewritten batch, until Release.
+	// out holds the last rewritten batch until Release. If the batch is large, its memory is counted in outPool.
 	out       []byte
 	outPool   *limit.WorkPool
-	keptBytes int64 // what outPool counts for it
+	keptBytes int64 // the bytes that are counted in outPool
 
 	// State of the current call.
 	targetCodec  Codec
@@ -134,8 +136,8 @@ func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateRes
 	return err
 }
 
-// Release gives back the memory of the last rewritten batch, whose result must not be used afterwards. Further rewrites can wait
-// for that memory, so the caller must release it as soon as the batch is written.
+// Release frees the memory of the last rewritten batch. Its ValidateResult must not be used afterwards. Other requests may be
+// waiting for that memory, so the caller must call Release as soon as the batch is written.
 func (v *Validator) Release() {
 	if v.out != nil {
 		freelist.PutBytes(v.out)
@@ -180,6 +182,8 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	if err := checkHeader(&set.first, s); err != nil {
 		return err
 	}
+	// If the batch can keep its codec, check it without copying it. That check may still find offset deltas that are not
+	// consecutive, and then the batch is read a second time to rewrite it.
 	inPlace := set.codec == v.targetCodec || (set.codec == CodecNone && set.first.IsControl())
 	if !inPlace {
 		return v.rewrite(records[:set.size], &set, s, r)
@@ -205,7 +209,7 @@ func (v *Validator) resetCounts() {
 	v.maxTimestamp, v.count, v.sequential, v.errs = -1, 0, true, nil
 }
 
-// checkInPlace checks the records of a batch that may need no rewriting.
+// checkInPlace checks the records of a batch without building a new batch. For a compressed batch it first waits for memory.
 func (v *Validator) checkInPlace(b []byte, h *RecordBatch, s *ValidateSettings) error {
 	check := func(int) error {
 		v.resetCounts()
@@ -222,13 +226,15 @@ func (v *Validator) checkInPlace(b []byte, h *RecordBatch, s *ValidateSettings) 
 func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *ValidateResult) error {
 	sizes := measureRecords(b, &set.first)
 	if set.codec == CodecNone {
-		sizes = compress.Measure(compress.None, b) // a message set has any number of messages
+		sizes = compress.Measure(compress.None, b) // measure all of b, because an uncompressed message set can have many messages
 	}
 	cost := func(size int) codecCost {
 		scratch, out := v.rewriteSizes(size)
 		bytes := windowCost(&set.first, false, size) + scratch + max(out, size) + compress.WriterBytes(int8(v.targetCodec), s.CodecLevel, size)
 		return codecCost{bytes: bytes, keepsResult: freelist.Capacity(out) > maxUncountedBytes}
 	}
+	// runBounded waits for the memory, and calls the function. If the records turn out to be larger than estimated, it calls the
+	// function again with a larger size, so each call starts from the beginning.
 	return v.buf.runBounded(s.Codecs, sizes, cost, func(size int) (err error) {
 		v.resetCounts()
 		scratch, out := v.rewriteSizes(size)
@@ -247,7 +253,9 @@ func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *Val
 			v.Release()
 			return err
 		}
-		// The batch now waits for the lock and the disk of its log. It can be far larger than its request, which another pool counts.
+		// When this function returns, the pool stops counting the memory of the work. But the new batch stays in memory until it
+		// is written, and can be far larger than the request, whose memory is counted elsewhere. So count a large batch until
+		// Release.
 		if freelist.Capacity(out) > maxUncountedBytes {
 			v.outPool, v.keptBytes = s.Codecs.Pool, int64(cap(v.out))
 			v.outPool.AddKept(v.keptBytes)
@@ -256,8 +264,9 @@ func (v *Validator) rewrite(b []byte, set *batchSet, s *ValidateSettings, r *Val
 	})
 }
 
-// rewriteSizes returns the sizes of the two buffers in which records of a size are rewritten. They are allocated in one step,
-// because a buffer that grows leaves several times its size as garbage. Only a very large compressed output has to grow.
+// rewriteSizes returns the sizes of the two buffers for rewriting size bytes of uncompressed records. scratch is for the records
+// before compression, and out is for the new batch. Each buffer is allocated at its full size, because a buffer that grows leaves
+// several times its size as garbage. Only a very large compressed batch makes out grow.
 func (v *Validator) rewriteSizes(size int) (scratch, out int) {
 	const slack = 4096
 	if v.targetCodec == CodecNone {
@@ -306,6 +315,7 @@ func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, 
 			v.addRecordError(index, code, message)
 			continue
 		}
+		// After the first invalid record the batch will be rejected. Continue only to list the other invalid records.
 		if v.errs != nil {
 			continue
 		}

@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// ShapeError reports that a partition's records have a form, such as the number of batches, the magic or the codec, that
-// this version of the Produce request does not allow. Such an error counts as found before the partition is looked up, so
-// the response has no log start offset.
+// ShapeError reports that a partition's records have a form that this version of the Produce request does not allow, for example
+// too many batches, or the wrong magic or codec. The broker responds as if it had found the error before it looked up the
+// partition, so the response has no log start offset.
 type ShapeError struct{ Err *Error }
 
 func (e *ShapeError) Error() string { return e.Err.Error() }
@@ -96,6 +96,7 @@ func checkBatches(records []byte, s *ValidateSettings, set *batchSet) error {
 		if err != nil {
 			return batchError(err)
 		}
+		// set.check expects the header of the current batch in set.first. Put the first batch's header back afterwards.
 		first := set.first
 		set.first = h
 		err = set.check(records[set.size:], s)

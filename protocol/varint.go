@@ -36,7 +36,7 @@ func multiByteUvarint(b []byte) (u uint32, size int) {
 
 func decodeZigzag(u uint32) int32 { return int32(u>>1) ^ -int32(u&1) }
 
-// uvarlong reads a 64-bit varint as uvarint does a 32-bit one.
+// uvarlong is like uvarint, for a 64-bit value.
 func uvarlong(b []byte) (u uint64, size int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint64(b[0]), 1

@@ -29,14 +29,14 @@ type Reader struct {
 	gzip   *gzip.Reader
 	stream *zstd.Decoder
 
-	// The decoders that an earlier use has left, or nil.
+	// Decoders that are kept from an earlier use of this Reader, or nil.
 	idleGzip *gzip.Reader
 	whole    *zstd.Decoder // for DecodeAll
 }
 
 var readers freelist.List[*Reader]
 
-// maxKeptBlock is the largest block memory that stays with an idle Reader. It is enough for small batches.
+// maxKeptBlock is the largest block buffer that a Reader keeps after Close. It is enough for small batches.
 const maxKeptBlock = 256 << 10
 
 // NewReader returns a Reader that decompresses src, which must not change until Close. The Reader produces at most maxSize
@@ -135,7 +135,7 @@ func (r *Reader) blockBuffer(size int) []byte {
 	return r.block[:size]
 }
 
-// Close gives the Reader back. It must not be used after.
+// Close releases the Reader for reuse by NewReader. The caller must not use it afterwards.
 func (r *Reader) Close() {
 	r.closeZstd()
 	block := r.block

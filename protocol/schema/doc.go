@@ -1,11 +1,12 @@
-// Package schema knows the wire layout of every Kafka message: there is one [API] for each API key, with one tree of [Field]
-// values for the request and one for the response. Each field records the versions in which it exists, may be null, or is
-// tagged. The tree comes from Apache's own message definitions (3.9 for the versions that 4.x dropped, 4.3 for the rest);
-// tables_gen.go is written by the program in schema/gen, whose doc says how to run it.
+// Package schema describes the wire layout of every Kafka message. There is one [API] for each API key, with one tree of [Field]
+// values for the request and one for the response. Each field records the versions in which it exists, may be null, or is tagged.
+// The trees come from Apache Kafka's own message definitions: 3.9 for the versions that 4.x dropped, and 4.3 for the rest. The
+// program in schema/gen writes them to tables_gen.go, and its documentation says how to run it.
 //
-// [Check] walks the bytes of a request by that tree before any decoder sees them. This is necessary because kmsg's
-// decoders trust counts: they loop as often as a tag count says, and allocate as many elements as an array count says.
-// Requests that Check accepts are decoded in time and memory proportional to the [Estimate] that it returns.
+// The broker decodes most requests with franz-go's package kmsg, whose decoders trust the counts in their input. They loop as
+// often as a tag count says, and allocate as many elements as an array count says, so a small request could cost much time or
+// memory. Therefore [Check] first walks the bytes of a request along its tree. If Check accepts the request, decoding takes time
+// and memory in proportion to the [Estimate] that Check returns.
 //
 // Everything here is constant and may be used by any number of goroutines.
 package schema

@@ -83,8 +83,8 @@ func Lookup(key int16) *API {
 // All returns every API of Apache Kafka in the order of its key.
 func All() []API { return apis[:] }
 
-// IsFlexible reports whether a version has compact lengths and tag sections. Versions above Max count as flexible if
-// Max is.
+// IsFlexible reports whether a version has compact lengths and tag sections. If version Max is flexible, all versions above Max
+// count as flexible too.
 func (a *API) IsFlexible(version int16) bool { return version >= a.Request.Flexible }
 
 // RequestHeaderVersion returns 0, 1 or 2.
