@@ -1,6 +1,6 @@
-// Package env is what a node takes from its machine: the network, the files and the boot id.
+// Package env holds what a node uses of its machine: the network, the file system, and the id of the current boot.
 //
-// A node gets them from one [Env], so that a simulation can run whole nodes without a socket or a real file. The linter rejects
-// direct calls of the operating system in the node's packages; .golangci.yml lists the exceptions. Time is not here, because
-// testing/synctest replaces it. Everything in this package is safe for concurrent use.
+// A node gets all of these from one [Env], so that a simulation can replace them and run whole nodes without a socket or a real
+// file. The linter rejects direct calls to the operating system in the node's packages; .golangci.yml lists the exceptions. Env
+// has no clock, because testing/synctest can already replace the time. Everything in this package is safe for concurrent use.
 package env

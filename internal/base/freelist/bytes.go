@@ -2,14 +2,14 @@ package freelist
 
 import "math/bits"
 
-// The buffers that are kept have from 64 KiB to 8 MiB.
+// Buffers are kept for reuse if their capacity is between 1<<minShift (64 KiB) and 1<<maxShift (8 MiB).
 const minShift, maxShift = 16, 23
 
-// buffers has a list for each power of two. With a single list, small work would take the large buffers, and large work would
-// allocate further ones.
+// buffers has one list for each capacity that is a power of two. With a single list, callers that need little would take the
+// large buffers, and callers that need much would have to allocate more of them.
 var buffers [maxShift - minShift + 1]List[[]byte]
 
-// Capacity returns the capacity of a new buffer of [GetBytes].
+// Capacity returns the capacity of the buffer that [GetBytes] allocates for size bytes.
 func Capacity(size int) int {
 	if size > 1<<maxShift {
 		return size
@@ -17,7 +17,8 @@ func Capacity(size int) int {
 	return 1 << max(bits.Len(uint(max(size, 1)-1)), minShift)
 }
 
-// GetBytes returns an empty buffer with room for size bytes. That room can have the data of an earlier user.
+// GetBytes returns an empty buffer with a capacity of at least size bytes. The buffer is not cleared, so it may contain the data
+// of an earlier user.
 func GetBytes(size int) []byte {
 	size = Capacity(size)
 	if size <= 1<<maxShift {

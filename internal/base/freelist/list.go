@@ -6,13 +6,13 @@ import (
 	"weak"
 )
 
-// List is a stack of idle objects. Like a sync.Pool, it loses those that stay idle for two garbage collections. The zero value is
-// ready, and must not be copied.
+// List is a stack of idle objects. As in a sync.Pool, an object that stays idle for two garbage collections is freed. The zero
+// value is ready for use. A List must not be copied.
 type List[T any] struct {
 	mu      sync.Mutex        // a leaf
-	recent  []T               // the objects that have come since the last collection
-	older   weak.Pointer[[]T] // those from before it, which the next collection frees
-	isAging bool              // age runs after the next collection
+	recent  []T               // the objects that were put since the last garbage collection
+	older   weak.Pointer[[]T] // the objects that were put before it; the next collection frees them
+	isAging bool              // a call of age is scheduled for after the next collection
 }
 
 // Get removes an object from the list. It returns the zero value if there is none.
@@ -44,6 +44,8 @@ func (l *List[T]) Put(object T) {
 	}
 }
 
+// age runs after a garbage collection. It leaves only a weak reference to the idle objects, so that the next collection frees
+// those that Get has not taken by then.
 func (l *List[T]) age() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,23 +5,24 @@ import "net/netip"
 // Client is the key under which the use of a shared resource is counted. The resource's owner chooses what distinguishes clients
 // with [ByPrincipal], [ByNetwork] or [ByPrincipalAndNetwork]. The other fields are zero.
 type Client struct {
-	Principal Principal // Invariant: it has no groups, so that all logins of a user count together
+	Principal Principal // Invariant: Groups is empty, so that all logins of a user count together
 	Listener  string
 	Network   netip.Addr // Invariant: it is a result of NetworkOf
 }
 
-// Principal is the underlying type of auth.Principal, so each is assignable to the other. Package auth imports this one.
+// Principal is the underlying type of auth.Principal, so each is assignable to the other. This package cannot use auth.Principal
+// itself, because package auth imports this package.
 type Principal = struct{ Type, Name, Groups string }
 
-// ByPrincipal counts all connections of a principal as one client. It suits clients that have logged in and may have the
-// address of one proxy.
+// ByPrincipal counts all connections of a principal as one client. It suits clients that have logged in, and whose addresses say
+// little because they may all come through one proxy.
 func ByPrincipal(principal Principal) Client {
 	principal.Groups = ""
 	return Client{Principal: principal}
 }
 
-// ByNetwork counts all connections from one network to a listener as one client. It suits clients that have not logged
-// in. The listener may be "" if the resource belongs to a single one.
+// ByNetwork counts all connections from one network to a listener as one client. It suits clients that have not logged in. The
+// listener may be "" if only one listener uses the resource.
 func ByNetwork(listener string, address netip.Addr) Client {
 	return Client{Listener: listener, Network: NetworkOf(address)}
 }

@@ -2,30 +2,33 @@ package limit
 
 import "github.com/barnabas-broker/barnabas/internal/base/mempool"
 
-// Priority says how much a rejection would hurt. Its value is the share in eighths.
+// Priority says how much harm a rejection would do, and so how much memory a client may take. Its value is the number of eighths
+// that [Share] grants.
 type Priority int64
 
 // The priorities. A client that has used up its share at one of them still has room at the next.
 const (
-	CanWait     Priority = 4 // the work waits, or does with less
-	CannotWait  Priority = 6 // a request fails
-	Established Priority = 7 // something fails that has worked so far, such as a group that grows
+	CanWait     Priority = 4 // after a rejection the work waits, or uses less memory
+	CannotWait  Priority = 6 // after a rejection a request fails
+	Established Priority = 7 // after a rejection something fails that has worked so far, such as an existing group that grows
 )
 
-// Share returns how many bytes of a pool one client may hold: a fixed part of what the other clients leave. So a client always
-// leaves something for the others, and the one that holds the most is the first to get nothing. The result is negative if
-// the others hold more than the pool has.
+// Share returns how many bytes of a pool one client may use: p eighths of what the other clients leave free. For example, if the
+// pool has 100 MB and the others use 20 MB, a client with priority CanWait may use 40 MB. So a client always leaves something for
+// the others, and the client that uses the most is the first to be rejected. The result is negative if the others use more than
+// poolBytes.
 func Share(poolBytes, othersBytes int64, p Priority) int64 {
 	left := poolBytes - othersBytes
 	return left/8*int64(p) + left%8*int64(p)/8 // in two steps, so that no size overflows
 }
 
-// Pool counts the memory of each client, and applies [Share]. The lock of its owner guards it.
+// Pool counts the memory of each client, and limits it by [Share]. It is not safe for concurrent use: the struct that contains it
+// must guard it with a lock.
 type Pool struct {
-	Memory *mempool.Account // has the limit, and counts all clients
+	Memory *mempool.Account // supplies the size of the pool, and counts the bytes of all clients together
 
 	totalBytes int64            // Invariant: the sum of held
-	held       map[Client]int64 // without zeros
+	held       map[Client]int64 // bytes per client; clients with none are removed
 }
 
 // HasRoom reports whether the client may hold that many more bytes.

@@ -23,10 +23,10 @@ type Budget struct {
 	onTick []func()
 }
 
-// area is memory for which accounts compete.
+// area is an amount of memory that several accounts share.
 type area struct {
 	sizeBytes int64
-	taken     atomic.Int64 // Invariant: the sum over its accounts of what each holds, but at least its reserve
+	taken     atomic.Int64 // Invariant: the sum, over its accounts, of the larger of the account's count and its reserve
 }
 
 // New returns the budget for a memory limit. 0 means the limit of the process.
@@ -41,7 +41,7 @@ func New(limitBytes int64) *Budget {
 		b.single[p] = b.Open(p)
 	}
 	for _, a := range b.single {
-		a.maxBytes = a.Limit() // without the reserves of the others
+		a.maxBytes = a.Limit() // nothing is in use yet, so only the other accounts' reserves lower this
 	}
 	return b
 }
@@ -53,10 +53,11 @@ func (b *Budget) orNew() *Budget {
 	return b
 }
 
-// Account returns the account of a pool that has only one.
+// Account returns the account of a pool that has only one: a pool from Metadata to Segments.
 func (b *Budget) Account(p Pool) *Account { return b.orNew().single[p] }
 
-// Open returns a new account in one of the other pools. Its reserve is set aside for the life of the budget.
+// Open returns a new account in a pool in which each user has its own. The account's reserve is set aside for the life of the
+// budget.
 func (b *Budget) Open(p Pool) *Account {
 	b = b.orNew()
 	row := table[p]
@@ -76,12 +77,13 @@ func (b *Budget) Accounts(p Pool) []*Account {
 	return b.opened[p]
 }
 
-// MaxOf returns the largest size of a pool by its row alone.
+// MaxOf returns the largest size that the table allows for a pool, regardless of what other pools use.
 func (b *Budget) MaxOf(p Pool) int64 {
 	return min(b.LimitBytes()/1000*cmp.Or(table[p].most, 1000), cmp.Or(table[p].maxMiB<<20, unlimited))
 }
 
-// OpenFixed returns a new account whose limit a setting has chosen. What it holds is not free for work and caches.
+// OpenFixed returns a new account with a constant limit, for memory whose size is given by a setting. The bytes that it counts
+// are not available to work pools and caches.
 func (b *Budget) OpenFixed(limitBytes int64) *Account {
 	return &Account{budget: b.orNew(), class: fixed, maxBytes: limitBytes}
 }
@@ -92,11 +94,13 @@ func Fixed(limitBytes int64) *Account { return new(Budget).OpenFixed(limitBytes)
 // LimitBytes returns the memory limit of the node.
 func (b *Budget) LimitBytes() int64 { return b.orNew().limitBytes }
 
-// MaxBatchBytes returns the size of the largest record batch that the node receives, however full it is.
+// MaxBatchBytes returns the size of the largest record batch that the node accepts. It does not depend on how much memory is in
+// use.
 func (b *Budget) MaxBatchBytes() int64 { return b.orNew().all.sizeBytes / 1000 * batchPerMille }
 
-// MaxNodeRequestBytes returns how much memory a single decoded request of another node may take. That is more than its pool
-// has, because a controller on ZooKeeper sends all partitions in one request, and the broker cannot work without it.
+// MaxNodeRequestBytes returns how much memory a single decoded request from another node may take. That is more than the size of
+// the pool for such requests. A controller on ZooKeeper sends all partitions in one request, and the broker cannot work if it
+// rejects that request.
 func (b *Budget) MaxNodeRequestBytes() int64 { return min(b.LimitBytes()/4, 512<<20) }
 
 // OnTick registers a function that shrinks a cache to its limit, or updates a count that is too costly to keep exact.
@@ -107,7 +111,8 @@ func (b *Budget) OnTick(f func()) {
 	b.onTick = append(b.onTick, f)
 }
 
-// Tick calls the functions of [Budget.OnTick]. The socket server calls it every second, so that an idle node has no further timer.
+// Tick calls the functions that were registered with [Budget.OnTick]. The socket server calls it every second, so the budget
+// needs no timer of its own that would wake an idle node.
 func (b *Budget) Tick() {
 	b.mu.Lock()
 	all := b.onTick
@@ -117,8 +122,9 @@ func (b *Budget) Tick() {
 	}
 }
 
-// Account counts what one user of a pool holds. It is safe for concurrent use, and takes no lock. Within its reserve it writes to
-// nothing that other accounts share. A nil Account counts nothing, and has no limit.
+// Account counts the memory of one user of a pool. It is safe for concurrent use, and takes no lock. As long as the count stays
+// within the account's reserve, a change touches no counter that is shared with other accounts. A nil Account counts nothing, and
+// has no limit.
 type Account struct {
 	budget                 *Budget
 	class                  class
@@ -177,7 +183,8 @@ func (a *Account) Max() int64 {
 	return a.maxBytes
 }
 
-// Limit returns how many bytes the account may hold now: what the others leave. That can be less than it holds.
+// Limit returns how many bytes the account may count now: its own bytes plus the free memory, but at least its reserve and at
+// most its maximum. If other pools have grown, the limit can be lower than the current count.
 func (a *Account) Limit() int64 {
 	if a == nil || a.class == fixed {
 		return a.Max()

@@ -1,15 +1,21 @@
-// Package mempool divides the memory limit of a node among its pools. Each user of a pool has an [Account] in the node's [Budget]. It
-// counts its live heap there, without a margin, and package limit has the rule for the share of one client.
+// Package mempool divides the memory limit of a node among pools, one for each purpose, such as incoming requests or producer
+// ids. table.go lists them. The code that uses a pool has an [Account] in the node's [Budget]. The account allocates nothing: its
+// user counts its live heap there, without a safety margin, and asks the account for its current limit. Package limit divides a
+// pool further among clients.
 //
-// The limit first loses a fixed base and the headroom of the garbage collector. The rest is given out in this order:
+// A fixed base and the headroom for the garbage collector are subtracted from the memory limit first. The rest goes to four
+// classes of pools, in this order:
 //
-//  1. Metadata and replicas have fixed limits, because the controller enforces them for the whole cluster.
-//  2. Lasting state shares a fixed part of what these limits leave. So the load of the moment never gets a group rejected.
-//  3. Work borrows all that the first two do not hold now. If they grow, it gets nothing new until it fits again.
-//  4. Caches borrow only while there is plenty, and shrink before work has to wait.
+//  1. Fixed pools, for metadata and replicas, have constant limits, because the controller enforces these for the whole cluster.
+//  2. Lasting pools, for stored state such as groups, share a fixed part of what those limits leave. So a peak of requests never
+//     causes a group to be rejected.
+//  3. Work pools, for requests and tasks, borrow all memory that the first two classes are not using. If those classes grow, a
+//     work pool gets no further memory until it is within its limit again.
+//  4. Caches borrow only while plenty of memory is free, and shrink before work has to wait.
 //
-// A reserve is never lent, because the holder of one pool often waits for another: a write waits for the fetch of a follower.
+// Most pools also have a reserve, which is never lent to another pool. Work in one pool often waits for work in another: for
+// example, a write waits for the fetch of a follower. Without reserves, the writes could take the memory that this fetch needs.
 //
-// The package reads no statistics of the runtime, so several nodes can run in one process. TestAllPoolsFull in tests/faults/budget
-// checks that a full node stays within its limit.
+// The package reads no statistics of the Go runtime, so several nodes can run in one process. TestAllPoolsFull in
+// tests/faults/budget checks that a node stays within its limit when all pools are full.
 package mempool

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Map holds pointers by key. The zero value is an empty map. Each method is safe for concurrent use; a caller that makes
-// several calls depend on each other needs a lock for its writers.
+// Map maps keys to pointers. The zero value is an empty map. Each method is safe for concurrent use. But a sequence of calls,
+// such as Get and then Set, is not atomic, so writers that need that must share a lock.
 type Map[K comparable, V any] struct {
 	entries sync.Map
 	count   atomic.Int64

@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// pollInterval is the time between two polls while all processors are busy. Each of them takes a part of the polls, so a slice
-	// is this long for each processor.
+	// pollInterval is the intended time between two polls of the network while all processors are busy. Every processor causes a
+	// poll at the end of its slice, so the length of a slice is pollInterval times the number of processors.
 	pollInterval = 200 * time.Microsecond
 	// maxLength is the time after which Go preempts a goroutine anyway.
 	maxLength = 10 * time.Millisecond
-	// maxCredit bounds the time without polls that a long wait earns. The wait may have been a pause of the process.
+	// maxCredit limits how long busy work may run without polls after a long wait, see Scheduler.wait. The wait may have been
+	// long only because the whole process was paused.
 	maxCredit = 100 * time.Millisecond
 )
 
@@ -29,8 +30,8 @@ type Scheduler struct {
 	processors atomic.Int64 // GOMAXPROCS, which follows the limit of a container
 	ended      atomic.Int64 // slices that were used up
 
-	queue       chan struct{} // holds one element while a goroutine is first. A channel serves its senders in order.
-	creditUntil time.Duration // no poll is made before; guarded by queue
+	queue       chan struct{} // a lock that is held by the first goroutine of the queue; a channel serves its senders in order
+	creditUntil time.Duration // until this time, wait returns without a poll; guarded by queue
 }
 
 // poller is a [platform.Poller].
@@ -58,7 +59,8 @@ func (s *Scheduler) Close() {
 	}
 }
 
-// wait returns after the goroutines that have queued earlier, and after the requests that are waiting.
+// wait queues the calling goroutine behind the other busy ones. When it is first, it waits once in Go's network poller, which
+// lets the requests run that have arrived in the meantime.
 func (s *Scheduler) wait() {
 	s.queue <- struct{}{}
 	defer func() { <-s.queue }()
@@ -68,7 +70,8 @@ func (s *Scheduler) wait() {
 	}
 	s.poller.Wait()
 	runtime.Gosched() // the poll has woken other goroutines too, and they come first
-	// Busy work gets as much time as the other requests have just had. Otherwise many light clients could starve replication.
+	// The other requests have just run for some time. Let busy work run equally long before the next poll. Otherwise many light
+	// clients could starve replication.
 	now := s.now()
 	s.creditUntil = now + min(now-began, maxCredit)
 	s.processors.Store(int64(runtime.GOMAXPROCS(0)))

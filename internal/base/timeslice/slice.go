@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// A call that reads counts as a wait if it takes longer than readTime, plus byteTime for each byte. TLS is faster than that.
+// Resume has to guess whether a read has waited for data or has only worked. The read counts as a wait if it took longer than
+// readTime, plus byteTime for each byte. Decrypting TLS takes less time than that.
 const (
 	readTime = 50 * time.Microsecond
 	byteTime = 2 * time.Nanosecond
@@ -16,7 +17,7 @@ const (
 type Slice struct {
 	scheduler   *Scheduler
 	began       time.Duration
-	endedBefore int64         // Scheduler.ended at that time
+	endedBefore int64         // the value of Scheduler.ended when the slice began
 	paused      time.Duration // the time of the last Pause
 }
 
@@ -51,7 +52,8 @@ func (s *Slice) yieldAt(now time.Duration) {
 	if now-s.began < min(time.Duration(processors)*pollInterval, maxLength) {
 		return
 	}
-	// Each busy processor has ended a slice during this one. A processor that has not polls the network by itself.
+	// Estimate how many processors are busy, by the number of slices that were used up during this one. If a processor is idle,
+	// Go polls the network on it, and this goroutine need not wait.
 	busy := s.scheduler.ended.Add(1) - s.endedBefore
 	if busy >= processors {
 		s.scheduler.wait()
@@ -66,8 +68,9 @@ func (s *Slice) Pause() {
 	}
 }
 
-// Resume ends a [Slice.Pause] in which the given number of bytes were read. If the operation has waited, a new slice begins. Otherwise
-// it was work, and Resume is like [Slice.Yield]. So a client that waits for its responses is never made to queue.
+// Resume ends a [Slice.Pause] in which size bytes were read. If the operation took so long that it must have waited, a new slice
+// begins. Otherwise its time counts as work, and Resume acts like [Slice.Yield]. So the connection of a client that waits for
+// each response before it sends the next request does not have to queue.
 func (s *Slice) Resume(size int) {
 	if s.scheduler == nil {
 		return
@@ -80,8 +83,8 @@ func (s *Slice) Resume(size int) {
 	s.yieldAt(now)
 }
 
-// Reader returns a reader of b that yields between its reads. It is for code that takes a reader, and works on all its bytes
-// without a wait, such as a hash.
+// Reader returns a reader of b that yields between its reads. It is for code that consumes a whole reader without ever waiting,
+// such as a hash function.
 func (s *Scheduler) Reader(b []byte) io.ReadSeeker {
 	return &reader{ReadSeeker: bytes.NewReader(b), slice: s.Begin()}
 }
