@@ -13,6 +13,8 @@ type recordedCoordinator []string
 
 func (c *recordedCoordinator) WaitLoaded(context.Context) error { return nil }
 
+func (c *recordedCoordinator) SetTakenOver(int32, bool) {}
+
 func (c *recordedCoordinator) BecomeLeader(partition, epoch int32) {
 	*c = append(*c, fmt.Sprintf("lead %d in %d", partition, epoch))
 }

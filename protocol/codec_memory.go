@@ -43,10 +43,8 @@ func measureRecords(b []byte, h *RecordBatch) compress.Sizes {
 func (buf *RecordsBuffer) runBounded(u CodecUser, sizes compress.Sizes, cost func(size int) codecCost, work func(size int) error) (err error) {
 	most := buf.maxDecompressed()
 	defer func() { buf.attemptBytes = 0 }()
-	for _, allowed := range [...]int{min(sizes.Likely, most), min(sizes.Most, most), most} {
-		if allowed <= buf.attemptBytes {
-			continue
-		}
+	for buf.attemptBytes < most {
+		allowed := min(sizes.NextLimit(buf.attemptBytes), most)
 		buf.attemptBytes, buf.isCut = allowed, false
 		size := min(allowed, sizes.Most)
 		c := cost(size)

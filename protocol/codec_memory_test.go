@@ -2,7 +2,10 @@ package protocol
 
 import (
 	"bytes"
+	"fmt"
+	"math/rand/v2"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
@@ -152,5 +155,44 @@ func TestRewrittenBatchCountsUntilItsRelease(t *testing.T) {
 	v.Release()
 	if memory.Held() != 0 {
 		t.Errorf("%d bytes are still counted", memory.Held())
+	}
+}
+
+// The framing of these valid batches allows for a content of many megabytes. The buffers must follow the real content.
+func TestOverestimatedBatchAllocatesLittle(t *testing.T) {
+	const count = 600
+	random := rand.New(rand.NewPCG(1, 2))
+	var builder BatchBuilder
+	builder.Reset(nil, BatchOptions{})
+	for range count {
+		if err := builder.Append(captureTime, nil, fmt.Appendf(make([]byte, 900), "%x%x%x", random.Uint64(), random.Uint64(), random.Uint64())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	plain, err := builder.Finish()
+	if err != nil {
+		t.Fatal(err)
+	}
+	records := plain[BatchOverhead:]
+	var flushed bytes.Buffer
+	l := lz4.NewWriter(&flushed)
+	for piece := range slices.Chunk(records, 4096) {
+		l.Write(piece)
+		l.Flush()
+	}
+	l.Close()
+	members := compressTo(t, compressTo(t, nil, CodecGzip, string(records[:len(records)-5])), CodecGzip, string(records[len(records)-5:]))
+	for codec, compressed := range map[Codec][]byte{CodecGzip: members, CodecLZ4: flushed.Bytes()} {
+		batch := append(bytes.Clone(plain[:BatchOverhead]), compressed...)
+		batch[batchAttrPos+1] = byte(codec)
+		for name, work := range codecWork(t, CodecUser{}, resealed(batch), count) {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			err := work()
+			runtime.ReadMemStats(&after)
+			if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || allocated > 12<<20 {
+				t.Errorf("%s, %s: %d MiB for %d KiB of records, %v", codecName(codec), name, allocated>>20, len(records)>>10, err)
+			}
+		}
 	}
 }

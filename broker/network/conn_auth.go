@@ -319,7 +319,41 @@ func (c *Conn) runSlowAuthWork(work func()) {
 		defer c.resumeLoginClock()
 	}
 	c.pauseLoginClock()
+	stopWatch := c.watchForDisconnect()
+	defer stopWatch()
 	work()
+}
+
+// watchForDisconnect closes the connection if its client disconnects during slow work for its login, until stop is called.
+//
+// Nothing reads the socket in that time, and the login's timer is stopped. Without this watch, the logins of clients that have left
+// would stay in the queue for password hashes, and the next client would wait until the broker had hashed for all of them.
+func (c *Conn) watchForDisconnect() (stop func()) {
+	began, ended, done := time.Now(), make(chan struct{}), make(chan struct{})
+	hasBufferedRequest := c.HasNextRequest()
+	watch := time.AfterFunc(disconnectCheckInterval, func() {
+		defer close(done)
+		for {
+			// A client may have sent a Produce request with acks=0 behind its login, and closed. Its login gets the usual time.
+			mayHaveRequest := hasBufferedRequest || c.tcp == nil || unreadBytes(c.tcp) > 0
+			isSpared := mayHaveRequest && time.Since(began) < time.Duration(c.server.authTimeout.Load())
+			if !isSpared && c.hasClientDisconnected() {
+				c.close()
+				return
+			}
+			select {
+			case <-ended:
+				return
+			case <-time.After(disconnectCheckInterval):
+			}
+		}
+	})
+	return func() {
+		close(ended)
+		if !watch.Stop() {
+			<-done
+		}
+	}
 }
 
 func (c *Conn) isClosed() bool {

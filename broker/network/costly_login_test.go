@@ -76,3 +76,26 @@ func TestCostlyLoginsDelayNoOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginOfADisconnectedClientLeavesTheQueueForHashes(t *testing.T) {
+	hash, err := auth.HashPlainPassword("secret", 10_000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	hashing := limit.NewFairSemaphore(1, 100)
+	hashed, err := auth.ParsePlainUsers(map[string]string{"user_careful": hash}, hashing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, addresses := serveLogins(t, &correlations{}, expiringSessions{users: hashed})
+	hashing.Acquire(limit.Client{})
+	defer hashing.Release()
+	conn, err := net.Dial("tcp", addresses[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Write(loginFrames("careful", "wrong"))
+	testkit.Eventually(t, "the login to queue for a hash", func() bool { return hashing.Waiting() == 1 })
+	conn.Close()
+	testkit.Eventually(t, "the login to leave the queue", func() bool { return hashing.Waiting() == 0 })
+}

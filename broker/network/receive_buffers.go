@@ -36,8 +36,8 @@ type receiveBuffers struct {
 	bulk, near atomic.Int64 // connections with receiveBuffer.isBulk, and with receiveBuffer.isNear
 }
 
-// share returns the size for the buffer of the nth near connection. Earlier connections keep their larger sizes, so it is only a quarter
-// of an equal part. The sizes then add up to about limitBytes by the time that they reach the minimum.
+// share returns the size for the buffer of the nth near connection. Earlier connections keep their larger sizes, so limitBytes/n would
+// be too much. With a quarter of that, the sizes add up to about limitBytes by the time that they reach the minimum.
 func (all *receiveBuffers) share(n int64) int64 { return max(minReceiveBuffer, all.limitBytes/(4*n)) }
 
 // receiveBuffer is what [receiveBuffers] knows of one connection. Only the reading goroutine changes it.

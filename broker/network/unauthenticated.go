@@ -67,9 +67,10 @@ func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthentica
 
 // loginList has the unauthenticated connections of a listener or of an IP network.
 type loginList struct {
-	list.List               // of *Conn, oldest first
-	searchAt  time.Time     // findStalled does not search before this time
-	waited    time.Duration // for places of a listener, less what its arrivals have earned; see admit
+	list.List           // of *Conn, oldest first
+	searchAt  time.Time // findStalled does not search before this time
+	// waited is how long a full listener has held up its backlog. Each new connection lowers it a little; see admit.
+	waited time.Duration
 }
 
 // unauthenticatedEntry holds a connection's elements in the lists of unauthenticatedClients. It is zero if the connection
@@ -87,8 +88,8 @@ type unauthenticatedEntry struct {
 // A listener first waits for a free place, so that a short burst fails no client.
 //
 // That wait also holds up all connections behind this one in the kernel's backlog. If the logins wait for the broker itself, none ever
-// stalls, and a flood of them could keep out every other client. So a listener waits at most stalledAge in all while it takes three
-// quarters of its limit from the backlog. After that, a network that has more places gives one up, or the new connection is refused.
+// stalls, and a flood of them could keep out every other client. So a listener has a budget of stalledAge for waiting, which refills
+// while about 1,500 connections arrive. Without that budget, it closes a login of a network that has more places, or refuses the new one.
 func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip netip.Addr) bool {
 	ip = limit.NetworkOf(ip)
 	u.addWait(l, -stalledAge*4/3/time.Duration(u.limits.connections)) // what one arrival earns
@@ -183,8 +184,8 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 	return nil
 }
 
-// findOfLargerNetwork returns the connection that gives its place to a network that has own places, or nil. It belongs to the network
-// that has the most. There it is the oldest unprotected login that has not begun, if there is one, so that no handshake is wasted.
+// findOfLargerNetwork returns the connection to close for a new one, or nil. The new connection's network has the number own of places.
+// The result belongs to the network that has the most. There it is the oldest unprotected login that has not begun, if there is one, so that no handshake is wasted.
 //
 // If that network has only one place more, the two networks merely swap roles. That is still needed, or a flood from thousands of
 // networks would keep out all others. But the connection then first gets stalledAge, or the next arrival would displace it at once.

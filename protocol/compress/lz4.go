@@ -95,7 +95,8 @@ func (r *Reader) fillLZ4() error {
 			return err
 		}
 		if room > r.left {
-			return ErrTooLarge // the caller has not reserved the memory that could tell the two apart
+			// The block is damaged, or needs a larger buffer than the caller's limit allows. A higher limit would show which.
+			return ErrTooLarge
 		}
 	}
 }

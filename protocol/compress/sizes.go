@@ -2,6 +2,7 @@ package compress
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -13,6 +14,7 @@ type Sizes struct {
 	Likely int // the content of ordinary producers is no larger
 	Most   int // no valid content is larger
 
+	inputBytes int
 	blockBytes int // how much of the content a Reader holds at a time
 	stateBytes int // the memory of the library's decoder
 }
@@ -35,7 +37,27 @@ func Measure(codec int8, src []byte) Sizes {
 	}
 	s.Likely = max(min(s.Likely, s.Most), minLikely)
 	s.Most = max(s.Most, s.Likely)
+	s.inputBytes = len(src)
 	return s
+}
+
+// NextLimit returns the limit for the next attempt to decompress the data. exceeded is the limit that the content has exceeded in the
+// previous attempt, or 0 before the first.
+//
+// Callers allocate buffers of the size of the limit, and both estimates can be far too high for valid data. For example, Most is
+// 1,032 times the input for gzip, and an lz4 producer that flushes often writes blocks that are far from full. If an attempt took
+// such an estimate, a batch of 100 KB could allocate 100 MB. So the first limit is a modest multiple of the input, and each later one
+// is a small multiple of what the content is known to exceed.
+func (s Sizes) NextLimit(exceeded int) int {
+	const firstRatio, minFirst, growth = 32, 1 << 20, 4
+	next := max(firstRatio*s.inputBytes, minFirst, growth*exceeded)
+	switch {
+	case exceeded < s.Likely:
+		return min(next, s.Likely)
+	case exceeded < s.Most:
+		return min(next, s.Most)
+	}
+	return math.MaxInt // the data is damaged; only an attempt without a limit tells the caller so
 }
 
 // ReaderBytes returns about how much memory a [Reader] of the data holds, if its limit is maxSize.
@@ -154,7 +176,8 @@ func skipZstdBlocks(src []byte) (most int, rest []byte) {
 	return most, src
 }
 
-// sizes doubts a very large content. A producer that flushes after each record writes many blocks that are far from full.
+// sizes returns a likely size that may be far below the bound. The bound counts each block as full, but a producer that flushes after
+// each record writes many blocks that are nearly empty.
 func (f zstdFrames) sizes(inputSize int) Sizes {
 	s := Sizes{Likely: max(zstdWindow, 32*inputSize), Most: f.most, blockBytes: f.most, stateBytes: 512 << 10}
 	if f.isStreamed(f.most) {

@@ -130,7 +130,8 @@ func (b *Budget) publishLocked() {
 	counted := b.countedTotalLocked()
 	room := counted / int64(Established)
 	if b.isInCluster() {
-		// A takeover uses the room that was kept for it. To keep that room again would take it from the other pools.
+		// State that was taken over already fills the room for a takeover. If we reserved all of that room again, the other pools
+		// would get less memory than before the takeover.
 		room += max(0, (counted+room)/2-(b.totalBytes-counted))
 	}
 	b.memory.SetWithRoom(b.totalBytes, room)

@@ -33,7 +33,7 @@ const (
 	mediumInputBytes = 4 << 20
 
 	classDivisor = 8 // gives the part of the pool that is set aside for each class
-	keptDivisor  = 4 // gives the part of the pool from which no further results are made
+	keptDivisor  = 4 // while kept results hold more than 1/keptDivisor of the pool, work that keeps a result waits
 )
 
 // WorkPool bounds the memory of all [Work] that runs at the same time. It is safe for concurrent use. A nil WorkPool has no bound.
