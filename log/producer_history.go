@@ -16,7 +16,7 @@ import (
 const (
 	// A log keeps at least minHistoryProducers of its latest old producers, and maxHistoryProducers if the memory allows that.
 	minHistoryProducers = 8
-	maxHistoryProducers = 1024
+	maxHistoryProducers = 4096
 
 	// historyDivisor gives the part of the limit that all logs together keep. crowdedHistoryDivisor applies while new producers need
 	// the memory.
@@ -25,7 +25,7 @@ const (
 
 	// Even if the limit is high, all logs together keep only so many expired producers. Otherwise a start would need many times the
 	// memory of the running broker, which had none of them.
-	expiredProducersPerNode = 16_000
+	expiredProducersPerNode = 40_000
 	expiredProducersPerLog  = 64
 )
 

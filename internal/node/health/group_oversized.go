@@ -27,7 +27,8 @@ func (w *Watch) checkOversizedGroups() (found []incident.Incident) {
 			Summary:  "has an assignment that exceeds " + setting,
 			Detail: fmt.Sprintf("the members and the assignment of group %.200q take up to %d bytes, and %s is %d. The members get UNKNOWN_SERVER_ERROR",
 				g.Group, g.Bytes, setting, g.LimitBytes),
-			Advice:   fmt.Sprintf("raise %s to at least %d, or give the group fewer members or topics", setting, g.Bytes),
+			Advice: fmt.Sprintf("raise %s to at least %d, or give the group fewer members or topics; then restart consumers that have ended",
+				setting, g.Bytes),
 			LastSeen: g.Last})
 	}
 	return found
