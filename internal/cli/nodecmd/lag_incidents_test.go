@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -338,19 +337,6 @@ func TestSkipIsNamedForAnyClientAndForItsGroupOnly(t *testing.T) {
 	n.wantGroupNotices("checks skipped", "late skipped")
 }
 
-// cuttableConn sends nothing more once it is cut off, like a process that was killed.
-type cuttableConn struct {
-	net.Conn
-	isCutOff *atomic.Bool
-}
-
-func (c cuttableConn) Write(b []byte) (int, error) {
-	if c.isCutOff.Load() {
-		return 0, net.ErrClosed
-	}
-	return c.Conn.Write(b)
-}
-
 func TestGroupThatLosesItsConsumersIsNamed(t *testing.T) {
 	t.Parallel()
 	n := startWithOrders(t, 0)
@@ -369,15 +355,20 @@ func TestGroupThatLosesItsConsumersIsNamed(t *testing.T) {
 			n.pass(20 * time.Second)
 		}
 	}
-	var isCutOff atomic.Bool
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		return cuttableConn{conn, &isCutOff}, err
+	// A crash closes all connections at once. If one of them stayed open, the member would look blocked instead of dead.
+	alive, crash := context.WithCancel(t.Context())
+	defer crash()
+	dial := func(_ context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(alive, network, address)
+		if err == nil {
+			context.AfterFunc(alive, func() { conn.Close() })
+		}
+		return conn, err
 	}
 	service, job := n.readOneOrder("billing", kgo.Dialer(dial)), n.readOneOrder("report")
 	pass(11*time.Minute, service, job)
 	job.Close()
-	isCutOff.Store(true)
+	crash()
 	testkit.Eventually(t, "the end of the session", func() bool {
 		n.clock.Advance(time.Minute, func() {})
 		return strings.Contains(n.command(0, "group describe billing"), "0 members")

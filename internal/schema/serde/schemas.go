@@ -3,6 +3,7 @@ package serde
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -55,6 +56,17 @@ func NewReadableSchemas(registry *sr.Client) *Schemas {
 	s := NewSchemas(registry)
 	s.style = avro.Readable
 	return s
+}
+
+// Decode returns a key or a value as JSON, and the codec of its schema; see [Codec.Decode] and [Schemas.Codec]. It returns
+// ErrNoSchema for data without an id.
+func (s *Schemas) Decode(ctx context.Context, part Part, maxBytes int) (json.RawMessage, *Codec, error) {
+	c, err := s.CodecOf(ctx, part)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := c.Decode(part, maxBytes)
+	return text, c, err
 }
 
 // Codec returns the codec for an id. If the registry rejects the request, the error wraps a [sr.ResponseError]. It fails when ctx has
