@@ -241,9 +241,9 @@ func (w *waiter) run(c *cluster) time.Duration {
 		c.t.Errorf("%s: the response comes after %v, want at most %v", api, took, deadline)
 	}
 	time.Sleep(time.Millisecond) // the time is charged after the response
-	other := c.dial(1)
-	other.Conn.Write(w.frame(&kmsg.ApiVersionsRequest{Version: 1}))
-	if ms := other.ResponseTo(&kmsg.ApiVersionsRequest{Version: 1}, 0).(*kmsg.ApiVersionsResponse).ThrottleMillis; ms > 0 {
+	other, probe := c.dial(1), &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}
+	other.Conn.Write(w.frame(probe))
+	if ms := other.ResponseTo(probe, 0).(*kmsg.MetadataResponse).ThrottleMillis; ms > 0 {
 		c.t.Errorf("%s: after a wait of %v, the client is throttled for %d ms", api, took, ms)
 	}
 	return took
