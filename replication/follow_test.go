@@ -525,7 +525,7 @@ func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 
 // Only the leader's high watermark distinguishes old history from a backfill that writes now.
 func TestOnlyAFollowerThatCatchesUpDropsExpiredProducers(t *testing.T) {
-	const count = 3000
+	const count = 10_000
 	var batches []byte
 	for i := range int64(count) {
 		batches, _ = protocol.AppendBatch(batches, protocol.BatchOptions{BaseOffset: i, Producer: &protocol.Producer{ID: i}}, protocol.Record{Timestamp: 1})

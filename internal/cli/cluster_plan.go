@@ -53,7 +53,7 @@ asks for a login only with --secure.
 Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
 administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
 ones unchanged. To correct a plan, delete its directory first.
-Several hosts with loopback addresses, such as 127.0.0.1,127.0.0.2, run on this machine for a trial. They keep their data in
+Several hosts in 127.0.0.x, such as 127.0.0.1,127.0.0.2, run on this machine for a trial. They keep their data in
 the output directory, and have the schema registry at PORT+3.
 With --zookeeper, an existing ensemble keeps the metadata. With --secure too, the brokers connect to it by TLS with their
 certificates, so it must trust certs/ca.pem of the output directory.`,

@@ -111,10 +111,11 @@ func (n *plannedNode) isLoopback() bool {
 	return err == nil && a.IsLoopback()
 }
 
-// runsInPlace reports whether the nodes are to run in the directory of the plan, as in the tutorial. Several nodes with loopback
-// addresses share one machine. They cannot all use the files, the data directory and the service of the package.
+// runsInPlace reports whether the nodes are to run in the directory of the plan, as in the tutorial. Several nodes with addresses
+// in 127.0.0.x share one machine. They cannot all use the files, the data directory and the service of the package. Other loopback
+// addresses are planned like real machines, so that the steps for the package can be tried on one host.
 func (p *nodePlan) runsInPlace(nodes []plannedNode) bool {
-	hasOtherMachine := slices.ContainsFunc(nodes, func(n plannedNode) bool { return !n.isLoopback() })
+	hasOtherMachine := slices.ContainsFunc(nodes, func(n plannedNode) bool { return !strings.HasPrefix(n.Host, "127.0.0.") })
 	return len(nodes) > 1 && !hasOtherMachine && p.logDirs == defaultLogDirs && p.ensemble.connect == ""
 }
 
