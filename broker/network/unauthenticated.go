@@ -185,7 +185,8 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 }
 
 // findOfLargerNetwork returns the connection to close for a new one, or nil. The new connection's network has the number own of places.
-// The result belongs to the network that has the most. There it is the oldest unprotected login that has not begun, if there is one, so that no handshake is wasted.
+// The result belongs to the network that has the most. There it is the oldest unprotected login that has not begun, if there is
+// one, so that no handshake is wasted.
 //
 // If that network has only one place more, the two networks merely swap roles. That is still needed, or a flood from thousands of
 // networks would keep out all others. But the connection then first gets stalledAge, or the next arrival would displace it at once.
