@@ -75,7 +75,8 @@ func (s scraper) Write(b []byte) (int, error) {
 
 // Each observer gets all offsets. While it stalls, it holds little memory, and groups can commit.
 func TestObserversHoldNeitherAllOffsetsNorALock(t *testing.T) {
-	const groups, partitions, offsets, maxHeldBytes = 500, 100, 500 * 100, 8 << 20
+	// One batch of the watch takes 4 MiB, and the node's own watch may hold another at the same time. All offsets would take over 20 MiB.
+	const groups, partitions, offsets, maxHeldBytes = 500, 100, 500 * 100, 12 << 20
 	started, commit := startWithOffsets(t, groups, partitions)
 	b := inspect.Broker(started)
 	liveHeap := func() int64 {

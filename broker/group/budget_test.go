@@ -148,11 +148,12 @@ func (b *budgeted) commit(o offsetsOf) (code protocol.ErrorCode) {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions,
 			kmsg.OffsetCommitRequestTopicPartition{Partition: o.first + p, Metadata: metadata()})
 	}
-	b.OffsetCommit(b.context(), req, b.lookUp, func(resp *kmsg.OffsetCommitResponse) {
-		for _, p := range resp.Topics[0].Partitions {
-			note(p.ErrorCode)
-		}
-	})
+	// If a timer of the coordinator is running, its goroutine handles the request, after OffsetCommit has returned.
+	responses := make(chan *kmsg.OffsetCommitResponse, 1)
+	b.OffsetCommit(b.context(), req, b.lookUp, func(resp *kmsg.OffsetCommitResponse) { responses <- resp })
+	for _, p := range (<-responses).Topics[0].Partitions {
+		note(p.ErrorCode)
+	}
 	return code
 }
 
