@@ -39,6 +39,12 @@ type busyWork struct {
 	run func(time.Duration) (rate float64, err error)
 }
 
+// lightResult is what the process of the light application has measured.
+type lightResult struct {
+	loadResult
+	echoP99 time.Duration // of the round trips to an echo server on the broker's core
+}
+
 const aloneScenario = "light-alone"
 
 var busyScenarios = []busyScenario{
@@ -106,13 +112,15 @@ func (b *busyBench) measureBeside(ctx context.Context, s busyScenario) error {
 	}
 	b.add(s.name+": p50", "ms", ms(light.p50))
 	b.add(s.name+": p99", "ms", ms(light.p99))
+	b.add(s.name+": p99 of an echo server", "ms", ms(light.echoP99))
+	b.add(s.name+": p99 above the echo server's", "ms", ms(light.p99-light.echoP99))
 	if s.name != aloneScenario {
 		b.add(s.name+": rate of the work", "MB/s", rate/1e6)
 	}
 	return nil
 }
 
-func (b *busyBench) runScenario(ctx context.Context, s busyScenario) (light loadResult, rate float64, err error) {
+func (b *busyBench) runScenario(ctx context.Context, s busyScenario) (light lightResult, rate float64, err error) {
 	work, err := s.prepare(ctx, b)
 	if err != nil {
 		return light, 0, err
@@ -143,8 +151,14 @@ func (b *busyBench) warmUp(ctx context.Context) (err error) {
 }
 
 // runBeside measures the light application for as long as the work runs. Then it deletes the topic of the work.
-func (b *busyBench) runBeside(ctx context.Context, work busyWork, duration time.Duration) (light loadResult, rate float64, err error) {
-	cmd, err := clientCommand(ctx, pinnedTo(b.cores.clients), clientJob{Light: &lightJob{Addr: b.brokers[0].Addr, Topic: b.lightTopic}})
+func (b *busyBench) runBeside(ctx context.Context, work busyWork, duration time.Duration) (light lightResult, rate float64, err error) {
+	echoAddr, stopEcho, err := startEchoServer(ctx, b.cores.broker)
+	if err != nil {
+		return light, 0, err
+	}
+	defer stopEcho()
+	job := clientJob{Light: &lightJob{Addr: b.brokers[0].Addr, Topic: b.lightTopic, EchoAddr: echoAddr}}
+	cmd, err := clientCommand(ctx, pinnedTo(b.cores.clients), job)
 	if err != nil {
 		return light, 0, err
 	}
@@ -158,7 +172,7 @@ func (b *busyBench) runBeside(ctx context.Context, work busyWork, duration time.
 		b.table.idle.begin()
 		rate, workErr = work.run(duration)
 	}
-	err = runMeasuringProgram(cmd, begin, b.table.idle.end, &light.read, &light.p50, &light.p99)
+	err = runMeasuringProgram(cmd, begin, b.table.idle.end, &light.read, &light.p50, &light.p99, &light.echoP99)
 	if err := errors.Join(err, workErr); err != nil {
 		return light, 0, err
 	}

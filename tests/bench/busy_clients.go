@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -53,19 +54,22 @@ func pinnedTo(core int) []string { return []string{"taskset", "-c", strconv.Itoa
 // inBackgroundOf is pinnedTo for a program that gives up the core as soon as another one needs it.
 func inBackgroundOf(core int) []string { return append(pinnedTo(core), "chrt", "--idle", "0") }
 
-// clientJob is what a client process of -busy does. It has one of Light, Produce and Fetch. The light application and the bulk clients are
-// separate processes, so that the former waits neither for Go's scheduler nor for the core behind the latter.
+// clientJob is what a client process of -busy does. It has one of Light, Produce, Fetch and IsEchoServer. The light application
+// and the bulk clients are separate processes, so that the light one waits behind them neither in Go's scheduler nor for the core.
 type clientJob struct {
 	Light     *lightJob         `json:"light,omitempty"`
 	Produce   *replay.Load      `json:"produce,omitempty"`
 	Fetch     *replay.FetchLoad `json:"fetch,omitempty"`
 	Authority []byte            `json:"authority,omitempty"` // for Fetch: certificate in PEM that has signed the broker's
+
+	IsEchoServer bool `json:"isEchoServer,omitempty"`
 }
 
 // lightJob is an application that sends lightRate records a second without lingering, and reads them.
 type lightJob struct {
-	Addr  string `json:"addr"`
-	Topic string `json:"topic"`
+	Addr     string `json:"addr"`
+	Topic    string `json:"topic"`
+	EchoAddr string `json:"echoAddr"`
 }
 
 const lightRate = 500
@@ -108,6 +112,8 @@ func runClientJob(ctx context.Context, encoded string) error {
 	switch {
 	case job.Light != nil:
 		return job.Light.run(ctx)
+	case job.IsEchoServer:
+		return serveEcho()
 	case job.Produce != nil:
 		stats, err = replay.Produce(ctx, *job.Produce)
 	case job.Fetch != nil:
@@ -131,14 +137,20 @@ func (j lightJob) run(ctx context.Context) error {
 		return err
 	}
 	input := os.NewFile(uintptr(unix.Stdin), "standard input")
-	begin := func() { // the measurement lasts until it returns
-		fmt.Println("begin")
-		io.Copy(io.Discard, input)
-	}
-	r, err := runFranzGo(ctx, l, begin, func() {})
+	echo, err := net.Dial("tcp", j.EchoAddr)
 	if err != nil {
 		return err
 	}
-	fmt.Println(r.read, r.p50.Nanoseconds(), r.p99.Nanoseconds())
+	var echoP99 time.Duration
+	var echoErr error
+	begin := func() { // the measurement lasts until it returns
+		fmt.Println("begin")
+		echoP99, echoErr = measureEcho(echo, func() { io.Copy(io.Discard, input) })
+	}
+	r, err := runFranzGo(ctx, l, begin, func() {})
+	if err := errors.Join(err, echoErr); err != nil {
+		return err
+	}
+	fmt.Println(r.read, r.p50.Nanoseconds(), r.p99.Nanoseconds(), echoP99.Nanoseconds())
 	return nil
 }
