@@ -18,7 +18,7 @@ type Represented struct {
 	// Endpoints is the name of the listener whose addresses are advertised to the client. It differs from the field
 	// Listener, because the client authenticated on an HTTP listener, which does not speak the Kafka protocol.
 	Endpoints string
-	// Certificate is the one that the client has sent to that listener.
+	// Certificate identifies the TLS certificate that the client has sent to the listener on which it authenticated.
 	Certificate auth.CertificateID
 }
 
@@ -52,7 +52,8 @@ func (c *Conn) Represent(r Represented) error {
 	return nil
 }
 
-// countAsRepresented counts a connection for a represented client. It holds s.mu, so that removeConn sees the address that is counted.
+// countAsRepresented makes a connection count against the address of a represented client. It holds s.mu, because the connection may be
+// closed at the same time. Otherwise removeConn could release the count of the wrong address.
 func (s *Server) countAsRepresented(c *Conn, client netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +70,7 @@ func (s *Server) countAsRepresented(c *Conn, client netip.Addr) error {
 // IsRepresented reports whether the client has authenticated elsewhere; see [Represented].
 func (s *Session) IsRepresented() bool { return s.Listener.attached }
 
-// IsInProcess reports whether the connection is one of [Server.Attach].
+// IsInProcess reports whether [Server.Attach] has created the connection.
 func (c *Conn) IsInProcess() bool { return c.listener.attached }
 
 // inProcessConn is the server's end of a connection inside the process.

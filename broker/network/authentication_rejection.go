@@ -17,9 +17,9 @@ const rejectionMemoryBytes = 64 << 10
 
 var errNoRejectionResponse = errors.New("the request cannot be decoded, or has a version that is not served")
 
-// rejectionResponse makes the response to a request that arrived where a SASL token was expected. As on Apache Kafka it is
-// a response of the request's own API, with v.Code for every resource that the request names. A request that cannot be
-// decoded gets no response: its connection is closed at once.
+// rejectionResponse builds the response to a request that arrived where a SASL token was expected, and stores it in v.Response. As in
+// Apache Kafka, the response belongs to the request's own API, and has v.Code for every resource that the request names. If the request
+// cannot be decoded, rejectionResponse returns an error, and the connection is closed at once without a response.
 func (c *Conn) rejectionResponse(frame []byte, v *auth.Verdict) error {
 	h := v.Header
 	a := c.handler.API(h.Key)
@@ -62,7 +62,8 @@ var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": 
 	"Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
 	"SessionID": true, "Type": true, "TransactionalID": true, "ProducerID": true, "Feature": true, "User": true}
 
-// leaderFields are the fields of a response that name a leader or a coordinator. Their default is often 0, which is a valid id.
+// leaderFields are the fields of a response that name a leader or a coordinator. fillRejection sets them to -1, because their default is
+// often 0, which a client would read as a valid id.
 var leaderFields = map[string]bool{"LeaderID": true, "LeaderEpoch": true, "NodeID": true}
 
 // fillRejection fills in a response, or a part of one, from the same part of the request: the error code, the message, and

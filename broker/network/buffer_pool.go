@@ -70,10 +70,10 @@ func (p *bufferPool) get(own int) *buffer {
 	}
 }
 
-// isExhausted reports whether no buffer is left. While the given shard has one, it reads no other shard.
+// isExhausted reports whether no buffer is left in any shard. It looks at the shard own first, so it usually reads only one counter.
 func (p *bufferPool) isExhausted(own int) bool { return p.shardWithRoom(own) == nil }
 
-// shardWithRoom returns the first shard from own on that has a buffer left, or nil.
+// shardWithRoom returns a shard that has a buffer left, or nil. The search begins at the index own.
 func (p *bufferPool) shardWithRoom(own int) *bufferShard {
 	for i := range shardCount {
 		if shard := &p.shards[(own+i)%shardCount]; shard.left.Load() > 0 {
@@ -107,7 +107,8 @@ func bufferCapacity(size int) int {
 	return size
 }
 
-// GetBuffer returns a buffer of at least size bytes, len(b) == cap(b).
+// GetBuffer returns a buffer of at least size bytes, whose length equals its capacity. The buffer may contain old data. GetBuffer does not
+// count against any memory limit. It is safe for concurrent use.
 func GetBuffer(size int) []byte {
 	class := max(bits.Len(uint(size-1)), minClassBits)
 	if class > maxClassBits {
@@ -119,7 +120,8 @@ func GetBuffer(size int) []byte {
 	return make([]byte, 1<<class)
 }
 
-// PutBuffer returns a buffer from GetBuffer to its pool.
+// PutBuffer returns a buffer to the pools of [GetBuffer]. The caller must not use the buffer afterwards. PutBuffer ignores a buffer whose
+// capacity is not one of the pooled sizes.
 func PutBuffer(b []byte) {
 	b = b[:cap(b)]
 	class := bits.Len(uint(len(b) - 1))

@@ -48,7 +48,7 @@ func (c *Conn) memoryAccount() *clientMemory {
 	return c.clientMemory
 }
 
-// releaseMemoryAccount removes the client's entry if this was its last connection. It is called once, when reading has ended.
+// releaseMemoryAccount removes the client's entry if this was its last connection. The reading goroutine calls it once, when it ends.
 func (c *Conn) releaseMemoryAccount() {
 	c.clientOnce.Do(func() {}) // a later call of Conn.memoryAccount must not create an entry
 	entry, all := c.clientMemory, &c.server.clients

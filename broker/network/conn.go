@@ -20,17 +20,18 @@ import (
 )
 
 const (
-	// maxInFlight bounds the requests of one connection that have no response yet. While a client is at this limit, its next
-	// request is not read. It must not be below maxCalls of package interbroker.
+	// maxInFlight limits how many requests of one connection may wait for their responses. While a connection is at this limit, its next
+	// request does not start. The limit must not be below maxCalls of package interbroker, which is how many calls another broker may have
+	// open on one connection.
 	maxInFlight = 1024
-	// maxUnsent bounds the bytes of one connection's responses that wait for its socket. Above it nothing more is read
-	// from the connection.
+	// maxUnsent limits the bytes of one connection's responses that wait for the socket, including regions of log files. While a connection
+	// is above this limit, its next request does not start.
 	maxUnsent = 1 << 20
 	// maxUnsentMemory limits the bytes of responses that one connection holds in memory. That includes responses waiting
 	// for the socket or for an earlier response, but not regions of log files. The limit is slightly less than bufferSize,
 	// so that these responses and the one that crosses the limit usually fit into a single buffer.
 	maxUnsentMemory = bufferSize - 8<<10
-	// scarceUnsentMemory replaces maxUnsentMemory while the pool of buffers is exhausted.
+	// scarceUnsentMemory replaces maxUnsentMemory while the bufferPool is exhausted.
 	scarceUnsentMemory = smallBufferSize / 2
 )
 
@@ -43,16 +44,16 @@ type Session struct {
 	TokenID       string // the id of the delegation token that the client authenticated with, or ""
 	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
 
-	// Certificate is the one that the client has sent. On a listener with SASL, it gives the principal only with
-	// [ListenerOptions.CertificateLogin].
+	// Certificate identifies the TLS certificate that the client has sent. On a listener with SASL, the principal comes from this
+	// certificate only if [ListenerOptions.CertificateLogin] is set.
 	Certificate auth.CertificateID
 
-	expiresAt time.Time // zero for never
+	expiresAt time.Time // when the SASL session expires; zero if it never does
 }
 
-// Client returns the key under which the session's use of a shared resource is counted. After a login that is the
-// principal, so that more addresses give no more. Without one, the principal does not distinguish clients, and their
-// networks do.
+// Client returns the key under which the session's use of a shared resource, such as memory, is counted. If the client has logged in, the
+// key is its principal alone, so that connecting from more addresses does not give it a larger share. Without a login, many clients have
+// the same principal, usually ANONYMOUS. The key then also includes the client's IP network.
 func (s *Session) Client() limit.Client {
 	isLoggedInElsewhere := s.IsRepresented() && s.Principal.WithoutGroups() != auth.Anonymous
 	if s.Authenticated || isLoggedInElsewhere {
@@ -63,31 +64,33 @@ func (s *Session) Client() limit.Client {
 
 // Conn is one client connection.
 //
-// One goroutine reads from the connection and starts the requests in the order in which they arrive. Handlers may respond
-// later, from other goroutines. A request sees the effects of all earlier ones, because it starts only when they have their
-// responses (Conn.awaitStart). Only requests of one [API.Pipelined] API overlap, and may finish in any order. Responses are
-// sent in request order, as Kafka clients expect: a response waits in the queue until all earlier ones are ready, is then
-// moved to the output buffer (Conn.out), and is sent by writeLoop. Another broker can waive that order with [Conn.Multiplex].
+// One goroutine, the reading goroutine, reads from the connection and starts the requests in the order in which they arrive. Handlers may
+// respond later, from other goroutines. A request sees the effects of all earlier requests, because it starts only when they have their
+// responses (Conn.awaitStart). Only requests of one [API.Pipelined] API overlap, and may finish in any order.
 //
-// Lock order: Conn.mu, then responseMemory.mu. No handler is called with it held, except those of [Observer].
+// Responses are sent in request order, as Kafka clients expect. A response waits in the request queue until all earlier responses are
+// ready. It then moves to the output buffer (Conn.out), from which writeLoop sends it. Another broker can turn this order off with
+// [Conn.Multiplex].
+//
+// Lock order: Conn.mu, then responseMemory.mu. No handler is called with Conn.mu held, except the methods of [Observer].
 type Conn struct {
 	// Constant after newConn.
 	server   *Server
 	handler  ConnHandler
-	observer Observer // the handler, if it is one
+	observer Observer // the handler if it implements Observer, and otherwise nil
 	listener *Listener
 	tcp      *net.TCPConn
 	peer     netip.AddrPort
 	id       uint64
-	gone     chan struct{} // closed when the connection is closed; nil if its listener has no logins
+	gone     chan struct{} // closed when the connection is closed; nil if its listener has neither TLS nor SASL
 
-	// represents is the address of the client for which the connection counts after Represent. Guarded by Server.mu.
+	// represents is the address of the represented client after a call of Represent. The connection counts against max.connections.per.ip
+	// of that address. Guarded by Server.mu.
 	represents netip.Addr
 
-	// The transport: tcp, or TLS over it. Changed once, with mu held, before the first byte is
-	// read or written.
+	// net is the transport: the TCP connection, or TLS on top of it. It changes only before the first request, with mu held.
 	net net.Conn
-	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
+	raw syscall.RawConn // for direct system calls; nil unless the transport is TCP without TLS, on Linux
 
 	gate *auth.Gate // the SASL state machine, nil without SASL; used by the reading goroutine alone
 	// hasCPUSlot is true while the connection holds a slot for CPU-heavy authentication work; see acquireCPUSlot. Only
@@ -98,15 +101,15 @@ type Conn struct {
 	failureReported atomic.Bool            // a failed authentication has been logged
 	loginID         atomic.Pointer[string] // the client id of SaslHandshake; nil before that request
 	lingers         atomic.Bool            // the client gets time to read the last response, see lingeringClose
-	waiting         unauthenticatedEntry   // guarded by Server.unauthenticated.mu
+	waiting         unauthenticatedEntry   // its place in the lists of unauthenticated clients; guarded by Server.unauthenticated.mu
 	charged         int                    // bytes of buf that count against the memory limit of unauthenticated clients
 
 	loginClock    loginClock
 	authDeadline  time.Duration // when authTimer fires, on the loginClock; used by the reading goroutine alone
-	loginSteps    int           // how often the present login has asked for a CPU slot; used by the reading goroutine alone
+	loginSteps    int           // how often the current login has asked for a CPU slot; used by the reading goroutine alone
 	hasLoginBegun atomic.Bool   // the broker has sent a TLS message, or handled a SASL frame
 	isReading     atomic.Bool   // the reading goroutine is in a read of the socket
-	awaitsProof   atomic.Bool   // the reading goroutine waits for a proof that this broker still leads
+	awaitsProof   atomic.Bool   // the reading goroutine waits for a proof that this broker still leads a partition; see ForProof
 
 	credentials watchedCredentials
 
@@ -120,30 +123,32 @@ type Conn struct {
 	buffer *buffer
 	// buf holds the bytes being parsed. It is normally the pooled buffer above, but is allocated separately for a large
 	// frame or when the pool is exhausted.
-	buf          []byte
-	start        int // buf[start:end] has been read and not been parsed
-	end          int
-	clientID     string // the client id of the last request; cached because it rarely changes
-	lastAPI      *API   // of the last request, or nil. Invariant: every request that waits for its response may overlap with it
-	largestFrame int    // largest complete frame so far; makeRoom allocates that much in one step
-	readFn       func(fd uintptr) bool
-	readN        int
+	buf      []byte
+	start    int // buf[start:end] has been read and not been parsed
+	end      int
+	clientID string // the client id of the last request; cached because it rarely changes
+	// lastAPI is the API of the last request, or nil before the first request. Invariant: all requests in flight may overlap with the last
+	// request. So mayOverlap needs to compare the next request only with lastAPI.
+	lastAPI      *API
+	largestFrame int                   // largest complete frame so far; makeRoom allocates that much in one step
+	readFn       func(fd uintptr) bool // tryRead, stored here so that a read does not allocate a closure
+	readN        int                   // the results of tryRead
 	readErr      error
 	partial      []byte        // the beginning of a frame, while the connection waits without a buffer
-	arrivedAt    time.Time     // Invariant: all bytes in buf were read before
-	proofWait    time.Duration // the last one; see longProofWait
-	readAt       time.Time
-	isHandling   bool      // the handler of the last request has not returned
-	resumedAt    time.Time // when the last wait for a quota, for memory or for the client ended
+	arrivedAt    time.Time     // becomes Request.Arrived. Invariant: all bytes in buf were read before this time
+	proofWait    time.Duration // the length of the last wait for a proof; see longProofWait
+	readAt       time.Time     // becomes Request.Received: the time of the last read, or the end of a wait for earlier requests
+	isHandling   bool          // the handler of the last request has not returned
+	resumedAt    time.Time     // when the last wait for a quota, for memory or for the client ended
 	slowRequest  receiveRateMeter
-	omitted      map[int]error   // nil unless the present frame is from readOversized
-	omittedBytes int             // by how much readOversized has shortened the present frame
+	omitted      map[int]error   // becomes Request.OmittedBatches; nil unless readOversized has returned the current frame
+	omittedBytes int             // by how much readOversized has shortened the current frame
 	frames       FrameHandler    // nil until Upgrade
-	slice        timeslice.Slice // a connection whose socket is always full never waits by itself
+	slice        timeslice.Slice // lets other connections run if this one never has to wait for its client
 
 	isClosedByClient bool // set by the reading goroutine at its end
 
-	// handlerMemory is released when the present handler returns; see ReserveElements and Park.
+	// handlerMemory is memory that dispatch releases when the current handler returns; see Request.ReserveElements and Request.Park.
 	handlerMemory WorkMemory
 
 	arrival      incomingRequest // the memory that is reserved for the frame in buf
@@ -152,7 +157,7 @@ type Conn struct {
 	clientMemory *clientMemory // see Conn.memoryAccount
 
 	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
-	convertedSince atomic.Int64 // Server.coarseNow when converted last rose from 0
+	convertedSince atomic.Int64 // the value of Server.coarseNow when the field converted last rose from 0
 
 	multiplexed atomic.Bool // see Multiplex
 	ending      atomic.Bool // a request is closing the connection, so no further request starts
@@ -163,17 +168,17 @@ type Conn struct {
 	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
 	head     *Request  // the head of the request queue: the oldest request whose response has not moved to Conn.out
 	tail     *Request
-	inFlight int
-	inline   *Request     // the request whose handler is running on the reading goroutine
+	inFlight int          // the length of the request queue
+	inline   *Request     // the last request that has started, if the reading goroutine will write its response; see markResponded
 	out      outputBuffer // responses in order, not yet taken by a writer
 	spare    outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
 	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64        // coarse time of the last write progress, or of the last start of a writer
+	sent     int64        // the value of Server.coarseNow when a write last began or made progress
 	unsent   int          // bytes in the output buffer or being written
 	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
 	closed   bool
-	alarm    *time.Timer // ends the waits of requests; nil until the first one
+	alarm    *time.Timer // fires when the wait of a request needs a check; nil until it is first set
 	alarmAt  time.Time   // zero while the alarm is not set
 }
 
@@ -204,7 +209,7 @@ func newConn(s *Server, l *Listener, nc net.Conn, id uint64) *Conn {
 	return c
 }
 
-// ID returns the connection's number, which no other connection of the server has.
+// ID returns a number that identifies the connection within its server.
 func (c *Conn) ID() uint64 { return c.id }
 
 // Peer returns the address and port of the client.
@@ -227,7 +232,7 @@ func (c *Conn) IsClosedByClient() bool { return c.isClosedByClient }
 // Handler returns what [Handler.Connect] has returned for the connection.
 func (c *Conn) Handler() ConnHandler { return c.handler }
 
-// address returns the client's address without a zone.
+// address returns the client's address without an IPv6 zone.
 func (c *Conn) address() netip.Addr { return c.peer.Addr().WithZone("") }
 
 func (c *Conn) markActive() { c.lastActive.Store(c.server.coarseNow.Load()) }
@@ -238,7 +243,8 @@ func (c *Conn) logger() *slog.Logger {
 	return c.listener.loggerFor(c.address(), s.Principal.Name+" "+s.TokenID).With("peer", c.peer.String(), "connection", c.id)
 }
 
-// serve reads and begins requests until the connection ends.
+// serve is the body of the reading goroutine. It authenticates the client, starts requests until the connection ends, and then releases the
+// resources that reading has used. Parked requests may still be in flight when it returns.
 func (c *Conn) serve() {
 	c.loginClock.start()
 	err := c.beginAuthentication()
@@ -255,6 +261,7 @@ func (c *Conn) serve() {
 			c.logger().Debug("connection ended", "err", err)
 		}
 	}
+	// After a failed login the connection must stay open for a delay, and authTimer closes it; see closeLater.
 	if !errors.Is(err, errClosingLater) {
 		c.close()
 		c.stopAuthTimer()
@@ -272,7 +279,7 @@ func (c *Conn) serve() {
 // badFrameError says why the bytes that have arrived are not a valid request.
 type badFrameError struct {
 	reason string
-	step   string // see Rejection.Step; empty if the bytes do not show one
+	step   string // see Rejection.Step; empty if the bytes do not show what the client tried to do
 	code   protocol.ErrorCode
 }
 
@@ -307,6 +314,7 @@ func (c *Conn) readLoop() error {
 			if frame == nil {
 				break
 			}
+			// After Request.Upgrade, frames are no longer Kafka requests.
 			if c.frames != nil {
 				if err := c.frames.Receive(frame); err != nil {
 					return badFrame("%v", err)
@@ -314,6 +322,8 @@ func (c *Conn) readLoop() error {
 				c.dropLargeBuffer()
 				continue
 			}
+			// Wait before the SASL gate sees the frame. If the frame begins a new login, the requests of the previous principal must finish
+			// first.
 			if err := c.awaitStart(keyOf(frame)); err != nil {
 				return err
 			}
@@ -326,6 +336,7 @@ func (c *Conn) readLoop() error {
 					_ = c.flush()
 					return err
 				}
+				// The gate has handled the frame as a step of a login, so there is no request to dispatch.
 				if !request {
 					if c.arrival.pool != nil || c.omitted != nil {
 						c.dropLargeBuffer()
@@ -347,8 +358,9 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// readAndMeasureRate reads more bytes with Conn.readAvailable, and measures how fast a partially received request is arriving. The
-// connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
+// readAndMeasureRate reads more bytes, and measures how fast a partially received request is arriving. The connection counts as active only
+// when a request is complete, or when enough of it has arrived to meet minRequestRate. Otherwise a client could avoid the idle timeout by
+// sending a single byte from time to time.
 func (c *Conn) readAndMeasureRate() error {
 	if c.start == c.end {
 		c.slowRequest.markComplete()
@@ -370,7 +382,8 @@ func (c *Conn) readAndMeasureRate() error {
 	return nil
 }
 
-// readRestOfRequest reads more bytes of a request that has begun, and counts them as its progress.
+// readRestOfRequest reads more bytes of a partially received request. It records them as progress, both for minRequestRate and for the
+// incomingPool.
 func (c *Conn) readRestOfRequest() error {
 	c.slowRequest.markWaiting(c.server.coarseNow.Load())
 	received, err := c.awaitBytes()
@@ -382,13 +395,15 @@ func (c *Conn) readRestOfRequest() error {
 	if c.slowRequest.countReceived(c.server.coarseNow.Load(), received, enough) {
 		c.markActive()
 	}
-	// On a busy broker, other connections may now run for more than slowRequestWindow. That must not count against this client.
+	// Resume may let other connections run first. On a busy broker that can take longer than slowRequestWindow. So we call it only after
+	// countReceived has stopped the measurement, or the delay would count against this client.
 	c.slice.Resume(received)
 	return nil
 }
 
-// closeOnBadFrame closes the connection because of bytes that are not a valid request. The requests before them get their responses
-// first, as by a broker that handles one request at a time.
+// closeOnBadFrame ends the read loop after err, and returns the error for Conn.serve. If err is a badFrameError and the client may send
+// requests, the earlier requests get their responses before the connection closes. The client then sees the same result as with a broker
+// that handles one request at a time.
 func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
 	c.handler.Flush()
@@ -397,6 +412,7 @@ func (c *Conn) closeOnBadFrame(err error) error {
 		return err
 	}
 	c.reportBadFrame(bad)
+	// Put a placeholder at the end of the request queue. The connection closes when the responses before the placeholder are sent.
 	r := requests.Get().(*Request)
 	r.Conn = c
 	r.Session = c.session.Load()
@@ -431,7 +447,8 @@ func (c *Conn) discardInput() error {
 	}
 }
 
-// close closes the connection. It ends the waits that have no purpose without the client. Later responses are dropped.
+// close closes the connection. Any goroutine may call it, also more than once. It ends the waits that are useless without the client, such
+// as a fetch's wait for records. Other requests continue, but their responses are dropped.
 func (c *Conn) close() {
 	c.mu.Lock()
 	if c.closed {
@@ -449,6 +466,7 @@ func (c *Conn) close() {
 	nc := c.net
 	c.mu.Unlock()
 
+	// Both calls need Conn.mu to be unlocked: closing TLS can block, and removeConn takes Server.mu, which comes first in the lock order.
 	nc.Close()
 	c.server.removeConn(c)
 }

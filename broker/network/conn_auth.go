@@ -34,6 +34,7 @@ func (c *Conn) beginAuthentication() error {
 	a := c.listener.auth
 	tlsConfig, gate := a.TLS(), a.Gate()
 	overTLS := tlsConfig != nil
+	// If the listener allows both TLS and plaintext, the client's first byte decides.
 	if overTLS && c.tcp != nil && a.PlaintextAllowed() {
 		var err error
 		if overTLS, err = c.beginsWithTLS(); err != nil {
@@ -81,14 +82,16 @@ func (c *Conn) newGate(gate *auth.GateOptions, overTLS bool) *auth.Gate {
 	return auth.NewGate(gate, auth.Peer{Listener: c.listener.name, Address: c.peer.Addr(), TLS: overTLS, Aside: c.runSlowAuthWork, Gone: c.gone})
 }
 
-// tryCertificateBeforeSASL lets a client skip SASL if its certificate gives a principal. A certificate without a principal is no
-// failure, because the client may be about to use SASL.
+// tryCertificateBeforeSASL lets a client skip SASL if its certificate maps to a principal. If isDecided is true, it has set up c.gate.
+// Otherwise the caller continues as if there were no certificate. A certificate without a principal does not count as a failed
+// authentication, because the client may be about to use SASL.
 func (c *Conn) tryCertificateBeforeSASL(state tls.ConnectionState, gate *auth.GateOptions) (isDecided bool, _ error) {
 	who, err := c.certificateIdentity(state)
 	options := *gate
 	options.Anonymous = err == nil
 	if err == nil {
-		// The gate serves requests at once. As for an anonymous client, a SASL login replaces the principal.
+		// With options.Anonymous, the gate allows requests without a SASL login. If the client logs in with SASL anyway, that login
+		// replaces the certificate's principal.
 		c.gate = c.newGate(&options, true)
 		return true, c.setAuthenticated(who, nil)
 	}
@@ -97,7 +100,8 @@ func (c *Conn) tryCertificateBeforeSASL(state tls.ConnectionState, gate *auth.Ga
 	if !auth.IsRetriable(err) {
 		return false, nil
 	}
-	// The directory is down. The client may use SASL or connect again, but must not become anonymous.
+	// The lookup has failed temporarily, for example because the LDAP directory is down. The client may use SASL, or connect again. It must
+	// not be served as an anonymous client, even if the listener allows that, so options.Anonymous is false here.
 	c.gate = c.newGate(&options, true)
 	c.startAuthTimer(time.Duration(c.server.authTimeout.Load()))
 	return true, nil
@@ -130,7 +134,8 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 	return t.ConnectionState(), err
 }
 
-// WireBytes estimates the TCP payload of a message of this size. It adds what TLS 1.3 adds to each of its records.
+// WireBytes estimates how many bytes of TCP payload a message of this size takes. On a TLS connection, that includes the overhead of each
+// TLS 1.3 record.
 func (c *Conn) WireBytes(size int) int {
 	const recordSize, overhead = 16 << 10, 22
 	if _, isTLS := c.net.(*tls.Conn); !isTLS {
@@ -139,9 +144,8 @@ func (c *Conn) WireBytes(size int) int {
 	return size + (size+recordSize-1)/recordSize*overhead
 }
 
-// serveAnonymously serves a client that has not authenticated. The client is reported to [Handler.Authenticated] in two
-// cases: the argument recorded is true, which callers pass on listeners that authenticate other clients, or the client's
-// address determines its principal.
+// serveAnonymously lets a client send requests without authentication. It reports the client to [Handler.Authenticated] if recorded is
+// true, or if the client's address determines its principal. Callers set recorded on listeners on which other clients do authenticate.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
 	c.server.unauthenticated.remove(c)
@@ -174,7 +178,7 @@ func (c *Conn) authenticateByCertificate(state tls.ConnectionState) error {
 
 func (c *Conn) certificateIdentity(state tls.ConnectionState) (who auth.Identity, err error) {
 	defer fault.Recover(&err)
-	c.pauseLoginClock() // the groups may come from a directory
+	c.pauseLoginClock() // the lookup of groups may wait for an LDAP directory, which is not the client's delay
 	defer c.resumeLoginClock()
 	who, err = c.listener.auth.CertificateIdentity(state, c.peer.Addr())
 	who.Mechanism = ByTLS
@@ -190,6 +194,7 @@ func (c *Conn) setAuthenticated(who auth.Identity, previous *auth.Identity) erro
 // handler.
 func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authenticated bool) error {
 	c.watchCredential(&c.credentials.password, who.Validity)
+	// From here on, the limits on unauthenticated clients no longer apply to the connection.
 	c.server.unauthenticated.remove(c)
 	c.loginSteps = 0 // a later re-authentication is a login of its own
 	c.server.Metrics.Authentications.Add(1)
@@ -289,8 +294,9 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	return false, errNotAuthenticated
 }
 
-// passFrameToGate passes a frame to the gate. For an unauthenticated client it holds a CPU slot (see acquireCPUSlot), but
-// only during this call, because the following steps may block on the client's socket.
+// passFrameToGate passes a frame to the gate. served is true if the client may already send requests. If it is false, the connection holds
+// a CPU slot (see acquireCPUSlot) during this call. It releases the slot before it returns, because the following steps may block on the
+// client's socket. A panic in the gate becomes a verdict that closes the connection.
 func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	var err error
 	defer func() {
@@ -324,17 +330,18 @@ func (c *Conn) runSlowAuthWork(work func()) {
 	work()
 }
 
-// watchForDisconnect closes the connection if its client disconnects during slow work for its login, until stop is called.
+// watchForDisconnect closes the connection if its client disconnects during slow work for its login. The watch lasts until stop is called.
 //
-// Nothing reads the socket in that time, and the login's timer is stopped. Without this watch, the logins of clients that have left
-// would stay in the queue for password hashes, and the next client would wait until the broker had hashed for all of them.
+// During that work no goroutine reads the socket, and the login's timer is stopped. Without this watch, the logins of disconnected clients
+// would stay in the queue for password hashing. A new client would then wait until the broker had hashed all their passwords.
 func (c *Conn) watchForDisconnect() (stop func()) {
 	began, ended, done := time.Now(), make(chan struct{}), make(chan struct{})
 	hasBufferedRequest := c.HasNextRequest()
 	watch := time.AfterFunc(disconnectCheckInterval, func() {
 		defer close(done)
 		for {
-			// A client may have sent a Produce request with acks=0 behind its login, and closed. Its login gets the usual time.
+			// A client may send its login, then a Produce request with acks=0, and disconnect at once. Closing the connection would lose
+			// these records. So if there may be unread bytes, the login continues until the authentication timeout.
 			mayHaveRequest := hasBufferedRequest || c.tcp == nil || unreadBytes(c.tcp) > 0
 			isSpared := mayHaveRequest && time.Since(began) < time.Duration(c.server.authTimeout.Load())
 			if !isSpared && c.hasClientDisconnected() {
@@ -362,7 +369,8 @@ func (c *Conn) isClosed() bool {
 	return c.closed
 }
 
-// replyToAuthentication sends the gate's response to a step of an authentication.
+// replyToAuthentication applies the gate's verdict on a step of a login, and sends the gate's response. served is true if the client was
+// allowed to send requests before this step.
 func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool) error {
 	switch {
 	case v.Authenticated != nil:
@@ -378,9 +386,12 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 		// Count this as a failure now, because some clients close the connection after this response without trying again.
 		c.authenticationFailed(auth.Principal{}, c.loginRejection(frame, v))
 	case v.IsFirstChallenge:
+		// The client may now have to hash its password, so it gets a longer timeout.
 		c.startAuthTimer(proofTimeout)
 	case served:
-		c.awaitQueueRoom() // the client cannot continue the login before it has read the earlier responses
+		// A client that could already send requests has begun a new login. It cannot continue the login before it has read the earlier
+		// responses, so we wait for room before we start the timer.
+		c.awaitQueueRoom()
 		c.startAuthTimer(time.Duration(c.server.authTimeout.Load()))
 	}
 	if v.Response == nil {

@@ -11,8 +11,9 @@ import (
 // return its pooled buffer during the wait.
 const maxPartial = 2 << 10
 
-// readAvailable reads what has arrived into buf. It waits for at least one byte. If at most maxPartial bytes are buffered, the
-// connection holds no buffer while it waits. If it has not had to wait for a whole time slice, other connections run first.
+// readAvailable waits for at least one byte, and reads the bytes that have arrived into buf. An idle connection holds no pooled buffer
+// during the wait; see tryRead and readFromTransport. If the connection has worked for a whole time slice without waiting, readAvailable
+// lets other connections run before it returns.
 func (c *Conn) readAvailable() error {
 	received, err := c.awaitBytes()
 	if err == nil {
@@ -21,7 +22,7 @@ func (c *Conn) readAvailable() error {
 	return err
 }
 
-// awaitBytes is the part of readAvailable that waits for the client. The caller must resume the time slice.
+// awaitBytes is like readAvailable, but leaves the time slice paused. After a success, the caller must call c.slice.Resume.
 func (c *Conn) awaitBytes() (received int, _ error) {
 	buffered := c.end - c.start
 	c.slice.Pause()
@@ -74,6 +75,8 @@ func (c *Conn) tryRead(fd uintptr) bool {
 		case syscall.EINTR:
 			continue
 		case syscall.EAGAIN:
+			// The socket is empty, and the wait may be long. Give the buffer back, because otherwise each idle connection would keep one.
+			// The next call copies the saved bytes into a new buffer.
 			if have := c.end - c.start; c.buffer != nil && have <= maxPartial {
 				c.partial = append(c.partial, c.buf[c.start:c.end]...)
 				c.releaseBuffers()
@@ -89,8 +92,9 @@ func (c *Conn) tryRead(fd uintptr) bool {
 	}
 }
 
-// readFromTransport is like Conn.readOnce, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
-// small buffer of its own.
+// readFromTransport is like Conn.readOnce, for a transport that is not a bare socket, such as TLS. Such a transport can wait only inside
+// Read, which needs a buffer. So between requests the connection waits with the small buffer c.partial, and takes a pooled buffer only when
+// bytes have arrived.
 func (c *Conn) readFromTransport() error {
 	if c.start == c.end && c.buf != nil {
 		c.releaseBuffers()
@@ -115,13 +119,15 @@ func (c *Conn) readFromTransport() error {
 	return err
 }
 
-// nextFrame returns the next complete request without its size, or nil if more must be read first. In that case it makes
-// room in buf for the rest of the frame.
+// nextFrame returns the next complete frame without its size field. The frame points into the connection's buffer. If more bytes must be
+// read first, nextFrame makes room for them and returns nil. Making room may move the buffered bytes, and may wait for memory.
 func (c *Conn) nextFrame() ([]byte, error) {
 	have := c.end - c.start
 	if have < 4 {
 		return nil, c.makeRoom(4)
 	}
+	// largestFrame is 0 until the first frame is complete. A misconfigured client may begin with a PROXY header or a TLS handshake. We name
+	// that mistake, because an error about the size of a request would not help the operator.
 	if c.largestFrame == 0 && beginsProxyHeader(c.buf[c.start:c.start+4]) {
 		return nil, &badFrameError{step: stepProxy, reason: "a PROXY header is accepted only once, and only from the listener's barnabas.proxy.protocol.networks"}
 	}
@@ -142,6 +148,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 		c.largestFrame = max(c.largestFrame, 4+size)
 		return frame, nil
 	}
+	// The frame is incomplete.
 	if c.isUnauthenticated() {
 		return nil, c.makeRoomUnauthenticated(4 + size)
 	}
@@ -163,8 +170,8 @@ func (c *Conn) hasFrame() bool {
 	return size >= 0 && have-4 >= size
 }
 
-// isUnauthenticated reports whether the client has not authenticated yet. Such a client gets no pooled buffer, but only as much
-// memory as the bytes that it sends need.
+// isUnauthenticated reports whether the client must complete a SASL login before it may send requests. Such a client gets no pooled buffer.
+// It gets a small buffer that grows only with the bytes that it has sent.
 func (c *Conn) isUnauthenticated() bool { return c.gate != nil && !c.gate.AllowsRequests() }
 
 // getBuffer gets a buffer for the connection to read into.
@@ -180,7 +187,8 @@ func (c *Conn) getBuffer() {
 	c.buf = c.buffer.bytes
 }
 
-// makeRoomUnauthenticated is makeRoom for a client that has not authenticated.
+// makeRoomUnauthenticated is like makeRoom, for a client that has not authenticated. It never waits for memory. If the unauthenticated
+// clients of this address have reached their limit, it returns an error.
 func (c *Conn) makeRoomUnauthenticated(size int) error {
 	have := c.end - c.start
 	if c.buf == nil || c.start+size <= len(c.buf) || c.end < len(c.buf) {
@@ -205,7 +213,7 @@ func (c *Conn) makeRoomUnauthenticated(size int) error {
 	return nil
 }
 
-// checkRequestSize returns an error if a request must not have this size.
+// checkRequestSize returns an error unless size is between 1 and socket.request.max.bytes.
 func (c *Conn) checkRequestSize(size int) error {
 	if size <= 0 || size > c.server.options.MaxRequestBytes {
 		step := c.identifyRejected(c.buf[c.start+4 : c.end])
@@ -226,6 +234,8 @@ func (c *Conn) makeRoom(size int) error {
 		c.markBulkSender()
 	}
 	have := c.end - c.start
+	// Move the incomplete frame to the front of the buffer if that frees enough room. Also do so if the API key has not arrived yet,
+	// because we need the key to choose the pool for a larger buffer.
 	if c.start > 0 && (have < keyEnd || have+min(size-have, bufferSize/2) <= len(c.buf)) {
 		copy(c.buf, c.buf[c.start:c.end])
 		c.start, c.end = 0, have
@@ -234,6 +244,7 @@ func (c *Conn) makeRoom(size int) error {
 	if c.end < len(c.buf) {
 		return nil // fill the existing buffer first
 	}
+	// The buffer is full, so the frame needs a larger one.
 	room := nextBufferSize(have, size)
 	isPooled := size > bufferSize && !c.server.buffers.isExhausted(c.shard())
 	if isPooled {
@@ -259,8 +270,9 @@ func (c *Conn) makeRoom(size int) error {
 	return nil
 }
 
-// nextBufferSize returns the size that follows a full buffer of have bytes, for a frame of size bytes. It doubles, except that no
-// buffer has more than half of the frame and less than all: the last two buffers exist at the same time.
+// nextBufferSize returns the size of the next buffer for a frame of size bytes, when a buffer of have bytes is full. The size normally
+// doubles. But if doubling would give more than half of the frame, the next buffer takes the whole frame. The old and the new buffer exist
+// together during the copy, so a buffer just below the frame's size would nearly double the memory in use.
 func nextBufferSize(have, size int) int {
 	if have > size/4 {
 		return size
@@ -268,8 +280,9 @@ func nextBufferSize(have, size int) int {
 	return min(size, max(2*have, smallBufferSize))
 }
 
-// dropLargeBuffer switches back to a pooled buffer after a frame that needed a larger one, or that arrived while the pool
-// was exhausted. If the pool is still exhausted, it switches to a smaller allocated buffer.
+// dropLargeBuffer is called when a frame has been handled. If the frame needed a large buffer, or arrived while the pool was exhausted,
+// dropLargeBuffer switches back to a pooled buffer, and releases the frame's memory in the incomingPool. If the pool is still exhausted, it
+// switches to a smaller allocated buffer.
 func (c *Conn) dropLargeBuffer() {
 	if c.omitted != nil {
 		c.omitted, c.omittedBytes = nil, 0
@@ -279,6 +292,7 @@ func (c *Conn) dropLargeBuffer() {
 		return
 	}
 	defer c.releaseIncomingMemory()
+	// The buffer may already contain the beginning of the next frames. Those bytes must move to the new buffer.
 	rest := c.buf[c.start:c.end]
 	if len(rest) > bufferSize/2 {
 		return
@@ -305,6 +319,7 @@ func (c *Conn) dropLargeBuffer() {
 	c.end = len(rest)
 }
 
+// releaseBuffers gives up the read buffer. Another connection may reuse it at once, so no request may still point into it.
 func (c *Conn) releaseBuffers() {
 	if c.buffer != nil {
 		c.buffer.put()

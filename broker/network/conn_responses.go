@@ -36,16 +36,20 @@ func (c *Conn) awaitQueueRoom() {
 	c.awaitQueueRoomLocked()
 }
 
-// awaitQueueRoomLocked waits while the connection has too many requests in flight or too many unsent bytes.
+// awaitQueueRoomLocked waits while the connection has too many requests in flight or too many unsent bytes. It unlocks c.mu during the
+// wait.
 func (c *Conn) awaitQueueRoomLocked() {
 	flushed := false
 	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeldResponseBytes()) && !c.closed {
+		// The handler may have held back requests in order to batch them. They count as in flight, and would never finish while we wait. So
+		// the handler must process them first.
 		if !flushed {
 			c.callUnlocked(c.handler.Flush)
 			flushed = true
 			continue
 		}
 		c.inline = nil
+		// If responses are ready and no goroutine is writing, this goroutine must write them. Otherwise nothing would make room.
 		if c.writing || c.out.empty() {
 			c.room.Wait()
 			continue
@@ -73,9 +77,11 @@ func (c *Conn) maxHeldResponseBytes() int {
 	return maxUnsentMemory
 }
 
-// markResponded records that r has its response. The response is sent after those of all earlier requests. If the handler responded in the
-// reading goroutine, that goroutine sends the response once it has parsed everything that has arrived. Otherwise markResponded
-// starts a goroutine that writes.
+// markResponded records that the response of r is ready. The response is sent after the responses to all earlier requests. Any goroutine
+// may call markResponded, and must not use r afterwards, because r may already have been reused.
+//
+// If r is c.inline, the reading goroutine writes the response later, together with the responses to the other requests that have arrived.
+// Otherwise markResponded starts a goroutine that writes, so the caller never blocks on the socket.
 func (c *Conn) markResponded(r *Request) {
 	if r.intercept != nil {
 		r.runInterceptor()
@@ -87,6 +93,7 @@ func (c *Conn) markResponded(r *Request) {
 		return
 	}
 	c.mu.Lock()
+	// Take the memory out of r now, because moveResponsesToOutputLocked resets r. We release the memory after unlocking.
 	admitted := r.admitted
 	r.admitted = WorkMemory{}
 	c.held += held
@@ -116,8 +123,10 @@ func (c *Conn) ReplyAll(requests []*Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// If other requests are in flight, these responses may have to wait in the queue. Only then do we need the time, for the phase
+	// ResponseQueue.
 	var responded time.Time
-	if c.inFlight > len(requests) { // they may have to wait for another
+	if c.inFlight > len(requests) {
 		responded = time.Now()
 	}
 	for _, r := range requests {
@@ -130,7 +139,7 @@ func (c *Conn) ReplyAll(requests []*Request) {
 	}
 }
 
-// closeAfterEarlierResponses closes the connection once the responses before r are sent.
+// closeAfterEarlierResponses completes r, and closes the connection when the responses up to r are sent. No further request starts.
 func (c *Conn) closeAfterEarlierResponses(r *Request) {
 	c.ending.Store(true)
 	c.mu.Lock()
@@ -141,13 +150,15 @@ func (c *Conn) closeAfterEarlierResponses(r *Request) {
 	c.markResponded(r)
 }
 
-// moveResponsesToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
+// moveResponsesToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response. It
+// counts each finished request in the metrics, and returns the request to the pool for reuse.
 func (c *Conn) moveResponsesToOutputLocked() {
 	now := time.Now()
 	sinceStart := now.Sub(c.server.started)
 	finished := finishedRequests{shard: c.shard()}
 	for r := c.head; r != nil && r.done; r = c.head {
 		if c.closed || c.out.hangUp {
+			// This response will never be sent, so release its memory and its regions of log files here.
 			c.held -= r.heldBytes()
 			c.addConvertedBytes(-r.converted)
 			r.releaseReservation()
@@ -179,7 +190,9 @@ func (c *Conn) moveResponsesToOutputLocked() {
 	}
 	finished.flushToMetrics(&c.server.Metrics)
 	if c.closed && c.head == nil {
-		c.checkWaitsLocked() // the alarm would keep the connection in memory until a deadline that the client has chosen
+		// No request waits any more, so this call stops the alarm. Otherwise the timer would keep the closed connection in memory until the
+		// deadline of a finished request, and the client chooses that deadline.
+		c.checkWaitsLocked()
 	}
 	c.room.Signal()
 }
@@ -240,7 +253,8 @@ func (c *Conn) beginWritingLocked() {
 	c.sent = c.server.coarseNow.Load()
 }
 
-// writeLoop writes until c.out is empty. The caller has set c.writing.
+// writeLoop writes until c.out is empty. The caller must have set c.writing, and must not hold c.mu. If a write fails, writeLoop closes the
+// connection.
 func (c *Conn) writeLoop() error {
 	for {
 		c.mu.Lock()
@@ -254,6 +268,7 @@ func (c *Conn) writeLoop() error {
 			}
 			return nil
 		}
+		// Swap the two output buffers. We can then write without the lock, while other goroutines add responses to c.out.
 		taken := c.out
 		c.out = c.spare
 		c.spare = outputBuffer{}

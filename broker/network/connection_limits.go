@@ -55,7 +55,7 @@ type connectionLimits struct {
 	listeners   map[string]*listenerLimit
 }
 
-// listenerLimit has the limits and counts of one listener.
+// listenerLimit holds the limits and counts of one listener.
 type listenerLimit struct {
 	max         int // max.connections
 	perSecond   int // max.connection.creation.rate
@@ -96,7 +96,7 @@ func (l *listenerLimit) configure(settings *Settings, listener string) {
 	}
 }
 
-// isExempt reports whether the limits for the whole broker do not apply to a listener.
+// isExempt reports whether a listener is exempt from the broker-wide limits.
 func (l *connectionLimits) isExempt(own *listenerLimit) bool {
 	return own.interBroker && len(l.listeners) > 1
 }
@@ -219,8 +219,8 @@ func (l *connectionLimits) awaitSlotLocked(listener string, own *listenerLimit) 
 	l.waiting--
 }
 
-// admitWithoutAddress is admit for a connection whose client is not known yet. It reports false if the server is closing.
-// The connection ends with releaseWithoutAddress, or with release once addAddress has succeeded.
+// admitWithoutAddress is like admit, for a connection from a proxy, whose client's address is not known yet. It returns false if the server
+// is closing. When the connection ends, the caller must call releaseWithoutAddress, or release if addAddress has succeeded.
 func (l *connectionLimits) admitWithoutAddress(listener string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -234,7 +234,7 @@ func (l *connectionLimits) admitWithoutAddress(listener string) bool {
 	return true
 }
 
-// addAddress counts a connection of admitWithoutAddress for its client. It reports false if the address is at its limit.
+// addAddress counts a connection from admitWithoutAddress against its client's address. It returns false if the address is at its limit.
 func (l *connectionLimits) addAddress(ip netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -274,7 +274,7 @@ func (l *connectionLimits) moveToClientAddress(listener string, broker, client n
 	return nil
 }
 
-// releaseRepresented is like release, for a connection that the method represent has moved.
+// releaseRepresented is like release, for a connection that moveToClientAddress has moved.
 func (l *connectionLimits) releaseRepresented(listener string, client netip.Addr) {
 	l.mu.Lock()
 	l.listeners[listener].represented--
@@ -342,6 +342,7 @@ func (l *connectionLimits) recordAndThrottle(r *connectionRate, perSecond int, n
 		return l.window
 	}
 	span := r.measuredSpan(now, l.window, l.windows)
+	// Choose the delay so that the same number of connections, spread over span plus the delay, gives the allowed rate.
 	over := (rate - float64(perSecond)) / float64(perSecond) * float64(span)
 	return time.Duration(min(over, float64(l.window)))
 }

@@ -9,28 +9,33 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/mempool"
 )
 
-// convertedMemory limits the memory of records that were decrypted, down-converted, read from the object store or
-// acquired for a share group, until they have been written to the socket. Small batches that a fetch copies count too. It
-// is separate from [Server.Memory], because a client that does not read its responses would hold that memory and block
-// other requests. No request waits for it: a request that gets less memory returns fewer records.
+// convertedMemory limits the memory of records that a response holds in memory, until they have been written to the socket. These are
+// called converted records here: records that were decrypted, down-converted, read from the object store or acquired for a share group.
+// Small batches that a fetch copies count too.
 //
-// A fetch returns whole batches, so a client can hold more than it was granted. What it holds above half of the limit
-// does not count against other clients. [Server.closeUnread] takes memory back from clients that do not read.
+// This pool is separate from [Server.Memory], because a client that does not read its responses would otherwise block other requests. No
+// request waits for this pool: a request that gets less memory returns fewer records. [Server.closeUnread] takes memory back from clients
+// that do not read.
+//
+// The limit is not exact:
+//
+//   - A fetch returns whole batches, so a client can hold more than it was granted. Memory that a client holds above half of the limit does
+//     not reduce the shares of other clients.
+//   - A client that holds nothing still gets one batch, until the limit is exceeded by a quarter.
+//   - A fetch of an encrypted topic can exceed the limit by 41 bytes for each batch.
+//   - The temporary buffers of a conversion are not counted.
 //
 // Lock order: mu is a leaf.
-//
-// Clients that hold nothing get one batch until the limit is exceeded by a quarter. A fetch of an encrypted topic can
-// exceed it by 41 bytes for each batch. The temporary buffers of a conversion are not counted.
 type convertedMemory struct {
-	memory *mempool.Account // has the limit, and counts all that clients hold
+	memory *mempool.Account // supplies the limit, and counts the memory of all clients
 
-	// Sums over all clients.
-	shared     atomic.Int64 // of what a client holds up to half of the highest limit
-	guaranteed atomic.Int64 // of what it holds up to the guarantee
+	// Two sums of the memory of all clients. In each sum, one client counts only up to a maximum.
+	shared     atomic.Int64 // the maximum is half of memory.Max()
+	guaranteed atomic.Int64 // the maximum is the result of guarantee()
 
 	mu sync.Mutex // makes the check and the reservation one step; not needed to release memory
-	// leastOfStarved is the least that a client held when one of its requests found almost no memory, since closeUnread
-	// last looked, or noneStarved.
+	// A client is starved if one of its requests got almost none of the memory that it asked for. leastOfStarved is the smallest amount
+	// that a starved client held at that moment. closeUnread reads the field every second, and resets it to noneStarved.
 	leastOfStarved int64
 }
 
@@ -42,9 +47,11 @@ const guaranteedClients = 8
 // guarantee returns how many bytes a client gets even if others hold the whole limit.
 func (m *convertedMemory) guarantee() int64 { return m.memory.Max() / 4 / guaranteedClients }
 
-// room returns how many more bytes a connection may take, given what it and its client hold. It may be negative.
+// room returns how many more bytes a connection may reserve. ofConn is the memory that the connection holds, and ofClient is the memory
+// that all connections of its client hold. The result may be negative.
 //
-// A client gets its [limit.Share], and a single connection two thirds of that.
+// A client gets its [limit.Share]. One connection gets two thirds of the part of that share which the client's other connections leave
+// free. If the client's guarantee allows more, the guarantee applies instead.
 func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
 	clientRoom := limit.Share(m.memory.Limit(), m.shared.Load()-ofClient, limit.CanWait) - ofClient
 	shared := (2*clientRoom - ofConn) / 3
@@ -59,9 +66,8 @@ func (m *convertedMemory) count(before, after int64) {
 	m.guaranteed.Add(min(after, m.guarantee()) - min(before, m.guarantee()))
 }
 
-// ReserveConverted reserves up to size more bytes for records in the response, and returns how many it has got, which may
-// be 0. It never waits. The request holds them until its response has been written, or until HoldConverted changes the
-// amount.
+// ReserveConverted reserves up to size more bytes for records in the response, and returns how many bytes were granted, which may be 0. It
+// never waits. The request holds the memory until its response has been written, or until HoldConverted changes the amount.
 func (r *Request) ReserveConverted(size int64) int64 {
 	c, all := r.Conn, &r.Conn.server.converted
 	client := c.memoryAccount()
@@ -88,8 +94,9 @@ func (r *Request) HoldConverted(size int64) {
 	r.converted = size
 }
 
-// ReserveInline reports whether size more bytes of records, which could also be sent from their file, may be copied to
-// Scratch. It reserves them if the response is no longer small. It takes no lock of the pool.
+// ReserveInline is for records that can either be sent from their file or be copied to Scratch. It reports whether size more bytes may be
+// copied. A small response needs no reservation. For a larger response, ReserveInline reserves the bytes if less than half of the pool is
+// in use. It takes no lock of the pool.
 func (r *Request) ReserveInline(size int) bool {
 	total := len(r.Scratch) + size
 	if int64(total) <= r.converted || r.Conn.fitsBuffer(total) {
@@ -98,7 +105,7 @@ func (r *Request) ReserveInline(size int) bool {
 	if all := &r.Conn.server.converted; all.memory.Held() >= all.memory.Limit()/2 {
 		return false
 	}
-	r.HoldConverted(int64(total + total/2)) // with room for the next partitions, so that few of them change shared counters
+	r.HoldConverted(int64(total + total/2)) // reserve ahead, so that most later partitions need not update the shared counters
 	return true
 }
 
@@ -136,7 +143,8 @@ func (c *Conn) addConvertedBytes(size int64) {
 	c.server.converted.count(after-size, after)
 }
 
-// DropConverted frees the converted records of a request that will read again.
+// DropConverted frees the converted records of a request and their reservation. A fetch calls it if it discards these records in order to
+// read again later.
 func (r *Request) DropConverted() {
 	if r.converted > 0 {
 		PutBuffer(r.Scratch)
@@ -145,7 +153,8 @@ func (r *Request) DropConverted() {
 	}
 }
 
-// GrowScratch makes room in Scratch for size more bytes. A large buffer comes from the pool, and returns there with the request.
+// GrowScratch prepares Scratch for appending size more bytes. If Scratch must grow beyond bufferSize, it gets a buffer from [GetBuffer],
+// which is returned when the request is reset. Smaller sizes are left to append.
 func (r *Request) GrowScratch(size int) {
 	if need := len(r.Scratch) + size; need > max(cap(r.Scratch), bufferSize) {
 		smaller := r.Scratch

@@ -11,8 +11,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
-// dispatch parses one frame, checks it and passes it to the handler. If it returns an error, the connection is closed after
-// the responses that are ready have been sent.
+// dispatch parses one frame, checks it and passes it to the handler. If the response to an [API.Repeatable] request is dropped for lack of
+// memory, dispatch waits for that memory and starts the request again. If dispatch returns an error, the connection is closed; see
+// closeOnBadFrame.
 func (c *Conn) dispatch(frame []byte) error {
 	missingBytes, err := c.startRequest(frame, 0)
 	for missingBytes > 0 {
@@ -24,8 +25,8 @@ func (c *Conn) dispatch(frame []byte) error {
 	return err
 }
 
-// startRequest is one attempt of dispatch. It first reserves responseBytes for the response. It returns the size of the
-// response if that was dropped for lack of memory and the request must be repeated, and else 0.
+// startRequest makes one attempt to handle a frame. If responseBytes is positive, it first waits for that much memory for the response. If
+// the response is dropped for lack of memory and the request must be repeated, it returns the size of the response. Otherwise it returns 0.
 func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, _ error) {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
@@ -35,6 +36,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 		c.clientID = string(h.ClientID)
 	}
 	a := c.handler.API(h.Key)
+	// ApiVersions reaches the handler in any version, because its error response tells the client which versions are supported.
 	if a == nil || (!a.Serves(h.Version) && h.Key != protocol.KeyAPIVersions) {
 		return 0, &badFrameError{step: protocol.APIName(h.Key), code: protocol.ErrUnsupportedVersion,
 			reason: fmt.Sprintf("%s version %d is not supported", protocol.APIName(h.Key), h.Version)}
@@ -60,6 +62,7 @@ func (c *Conn) startRequest(frame []byte, responseBytes int) (missingBytes int, 
 	c.lastAPI = a
 	c.isHandling = true
 	c.server.Metrics.countStart(r)
+	// The handler may respond at any time, and r is then reused. So we must not use r after the handler has been called.
 	if a.Repeatable {
 		return c.handleRepeatable(r), nil
 	}
@@ -90,7 +93,8 @@ func (r *Request) prepare(responseBytes int) error {
 	return r.Conn.enqueue(r)
 }
 
-// discardUnhandled returns a request that was never passed to the handler to the pool, and releases the memory that was reserved for it.
+// discardUnhandled is for a request that was never passed to the handler. It releases the request's memory, and returns the request to the
+// pool.
 func (r *Request) discardUnhandled() {
 	r.admitted.Release()
 	r.releaseReservation()
@@ -102,6 +106,8 @@ func (r *Request) discardUnhandled() {
 // with kmsg. Because it is a copy, the message does not refer to the connection's buffer.
 func (r *Request) decode() (err error) {
 	defer fault.Recover(&err)
+	// A few bytes of a request can decode into large structs. Check estimates that memory without decoding, so that we can reject the
+	// request, or wait for the memory, before anything is allocated.
 	estimate, err := schema.Check(r.Key, r.Version, r.Body, schema.Limits{MemoryBytes: r.Conn.server.Memory.DecodeLimit()})
 	if err != nil {
 		return err
@@ -139,7 +145,8 @@ func (r *Request) mayTake(bytes int64) bool {
 	return bytes <= s.maxWorkBytes || (bytes <= s.maxNodeWorkBytes && r.isBetweenNodes())
 }
 
-// workMemory returns how much memory a request takes until it has its response, or an error if that is too much.
+// workMemory estimates how much memory a request needs from decoding until its response. It returns an error if the estimate exceeds the
+// server's limit for one request, or is out of proportion to the size of the request; see maxWork.
 func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 	work := decodedBytes + elementMemory*int64(elements)
 	if !r.mayTake(work) {
@@ -151,15 +158,17 @@ func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 	return work, nil
 }
 
-// ReserveElements waits for the memory to process that many array elements with nameBytes of names, and to respond to them.
-// It is for an API with its own decoder. It reports whether it has reserved any of [Server.Memory], which it does not for a small
-// request. That memory is released when the handler returns: a request that waits for followers must not hold what
-// other requests need.
+// ReserveElements is for the handler of an [API.OwnDecoder] API. It waits for the memory to process a request and to build its response.
+// The request has the given number of array elements, and its names have nameBytes in total. ReserveElements returns an error if the
+// request needs too much memory, or if the connection ends.
+//
+// isReserved is false for a small request, which needs no reservation in [Server.Memory]. The reservation is released as soon as the
+// handler returns. Otherwise a request that waits for followers would keep memory that other requests need.
 func (r *Request) ReserveElements(elements, nameBytes int) (isReserved bool, _ error) {
 	if int64(nameBytes)+int64(elements)*elementResponseBytes <= bufferSize {
 		return false, nil
 	}
-	work, err := r.workMemory(2*int64(nameBytes), elements) // decoded, and in the response
+	work, err := r.workMemory(2*int64(nameBytes), elements) // each name is stored twice: decoded, and in the response
 	if err != nil {
 		return false, err
 	}
@@ -187,8 +196,8 @@ func (r *Request) CheckRepeated(bytes int) error {
 // that name a partition, a group or a resource become a struct, an entry of an index, and a part of the response.
 const elementMemory = 256
 
-// maxWork is how much memory the elements of a request of up to 1 MB may take until it has its response. The limit grows in
-// proportion for larger requests. Requests with names of three characters, or with partition numbers, stay below it.
+// maxWork limits the estimate of workMemory for a request of up to 1 MiB. For larger requests the limit grows in proportion to their size.
+// A request stays below the limit if each of its elements has at least a name of three characters, or a partition number.
 const maxWork = 64 << 20
 
 // FreeMemory is how much memory a request may use without reserving it from the pool. The amount is so small that the

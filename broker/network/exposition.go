@@ -6,7 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
-// WriteRequestMetrics writes the metrics of the APIs for which eachAPI calls its argument, and those of the memory of requests.
+// WriteRequestMetrics writes the metrics of each API, and the metrics of the memory for requests and responses. eachAPI must call its
+// argument once for each API that is to be included. WriteRequestMetrics calls eachAPI several times.
 func (s *Server) WriteRequestMetrics(w *exposition.Writer, eachAPI func(func(name string, a *APIMetrics))) {
 	w.Counter("kafka_network_requestmetrics_requests_total",
 		"Requests by API and version. Fetch requests are also counted under FetchConsumer and FetchFollower, here and in the other metrics by API.")
@@ -49,7 +50,7 @@ func (s *Server) WriteRequestMetrics(w *exposition.Writer, eachAPI func(func(nam
 	w.Gauge("barnabas_broker_response_memory_waiting_requests", "Requests that wait for memory for their responses.", int64(responses.Waiting))
 }
 
-// phaseMetrics has Apache Kafka's names of the phases.
+// phaseMetrics gives Apache Kafka's metric name and a help text for each phase.
 var phaseMetrics = [Phases]struct{ name, help string }{
 	RequestQueue:  {"requestqueuetimems", "Milliseconds that requests waited for memory, or for their turn to build a large response."},
 	Local:         {"localtimems", "Milliseconds in the handler. That includes appends, but no wait for another node."},

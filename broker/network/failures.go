@@ -8,37 +8,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxCodeFailures limits the failures of one request that have the same code.
+// maxCodeFailures limits how many failures with the same error code are recorded for one request.
 const maxCodeFailures = 8
 
-// Failure is an error code of a response, with what it is about.
+// Failure is an error code of a response, together with the resource that it concerns and its reason.
 type Failure struct {
 	Code protocol.ErrorCode
 	Names
 	Reason error // the broker's own reason, or the message of the response; may be nil
 }
 
-// Names are those that surround an error code in a response and in its request. Each may be empty.
+// Names identify the resource that an error code concerns. They come from the response and from its request. Each may be empty.
 type Names struct {
 	Topic, Group, InstanceID, TransactionalID string
 	TopicID                                   protocol.UUID
 }
 
-// Explain says what an error code of the response is about. [Request.Reply] finds names and messages itself. A handler calls
-// Explain before it responds, if it encodes the response or knows a better reason.
+// Explain records the resource and the reason for an error code of the response in Outcome.Failures. [Request.Reply] does that itself, with
+// the names and messages in the response. So a handler needs Explain only if it encodes the response itself, or knows a better reason. It
+// must call Explain before it responds.
 func (r *Request) Explain(code protocol.ErrorCode, names Names, reason error) {
 	if r.lacksFailure(code, names) {
 		r.Outcome.Failures = append(r.Outcome.Failures, Failure{code, names, reason})
 	}
 }
 
-// ExplainStatus is like Explain, for a response that has no error code although the client cannot work. code is the nearest in meaning.
+// ExplainStatus is like Explain, for a failure that the response reports without an error code, such as a status in the heartbeat of a
+// streams group. The argument code is the error code that is nearest in meaning.
 func (r *Request) ExplainStatus(code protocol.ErrorCode, names Names, reason error) {
 	r.Outcome.Status = code
 	r.Explain(code, names, reason)
 }
 
-// lacksFailure reports whether a failure is new, and has room.
+// lacksFailure reports whether a failure should be recorded: its code is not NONE, it is not recorded yet, and fewer than maxCodeFailures
+// failures have the same code.
 func (r *Request) lacksFailure(code protocol.ErrorCode, names Names) bool {
 	if code == protocol.None {
 		return false
@@ -55,7 +58,7 @@ func (r *Request) lacksFailure(code protocol.ErrorCode, names Names) bool {
 	return count < maxCodeFailures
 }
 
-// explain calls Explain for each error code in v and below it. names are those of the structs around v.
+// explain calls Explain for each error code in the struct v and in its nested lists. names holds the names from the enclosing structs.
 func (f *codeFields) explain(r *Request, v reflect.Value, names Names) {
 	names = f.withNames(r, v, names)
 	for _, field := range f.codes {
@@ -77,7 +80,7 @@ func (f *codeFields) explain(r *Request, v reflect.Value, names Names) {
 	}
 }
 
-// requestNames returns the names at the top of the request, which most responses do not repeat.
+// requestNames returns the names in the top-level fields of the request, such as the group id. Most responses do not repeat them.
 func (r *Request) requestNames() Names {
 	if r.names != nil {
 		return *r.names
@@ -92,7 +95,7 @@ func (r *Request) requestNames() Names {
 // nameFields are the fields of package kmsg that withNames reads.
 var nameFields = []string{"Topic", "TopicID", "Group", "GroupID", "InstanceID", "TransactionalID", "Key", "CoordinatorKey", "ResourceName"}
 
-// withNames adds the names in the struct v.
+// withNames returns names, updated with the names in the struct v.
 func (f *codeFields) withNames(r *Request, v reflect.Value, names Names) Names {
 	for i := range f.names {
 		value := v.FieldByIndex(f.names[i].Index)

@@ -5,12 +5,14 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // keyEnd is how many bytes of a frame must have arrived before its API key is known.
 const keyEnd = 6
 
-// reserveIncomingMemory waits until the connection may have a buffer of bytes for a frame of size bytes. The wait is reported to the
-// SASL state machine (c.gate), so that the frame is still served if the client's session expires during the wait.
+// reserveIncomingMemory waits until the connection may have a buffer of the given number of bytes, for a frame of the given size. It
+// reports the length of the wait to the SASL gate, so that the frame is still served if the client's session expires during the wait.
 func (c *Conn) reserveIncomingMemory(key int16, size, bytes int) error {
 	r := &c.arrival
 	if r.pool == nil {
-		if err := c.awaitStart(key); err != nil { // a request must not hold memory while it waits for earlier ones or for a quota
+		// This is the frame's first reservation. Wait for earlier requests and for quotas now, so that the request does not hold memory of
+		// the pool during those waits.
+		if err := c.awaitStart(key); err != nil {
 			return err
 		}
 		if err := c.flush(); err != nil {
@@ -49,18 +51,20 @@ func (c *Conn) releaseIncomingMemory() {
 	}
 }
 
-// closeStalledRequests makes stalled requests give way to those that wait for their memory. It runs every second.
+// closeStalledRequests closes connections whose stalled requests hold memory that other requests need; see incomingPool.sweep. It runs
+// every second.
 func (s *Server) closeStalledRequests() {
 	for id := range s.incoming {
 		waitsForClient := map[*Conn]bool{}
 		for _, c := range s.incoming[id].connections() {
-			// A wait for a proof counts too. It can last 25 s, in which requests for healthy partitions would get no memory. The close ends
-			// that wait before anything is appended, so the client's retry is no duplicate.
+			// A wait for a proof of leadership counts as a stall too. That wait can last 25 s, and requests for healthy partitions would
+			// get no memory in that time. Closing the connection ends the wait before anything is appended, so the client's retry does not
+			// create duplicates.
 			waitsForClient[c] = c.isWaitingForClient() || c.awaitsProof.Load()
 		}
 		for _, c := range s.incoming[id].sweep(waitsForClient) {
 			if c.isClosed() {
-				continue // its handler has yet to return
+				continue // closed earlier, but its handler has not returned yet
 			}
 			s.Metrics.SlowRequests.Add(1)
 			c.logger().Info("closing a connection: its request holds memory that other requests need, and waits for its client or for a proof of leadership",

@@ -12,40 +12,47 @@ import (
 )
 
 const (
-	// largeRequest is the size above which a request has a smaller share, so that it does not delay those of the usual size.
+	// largeRequest is the size above which a request counts as large. A large request may use a smaller share of the pool than other
+	// requests, so that it does not delay requests of the usual size.
 	largeRequest = 1 << 20
-	// maxStall is how long a request may wait for its client without progress while others need its memory. It is shorter than the 10
-	// seconds or more after which a client gives up on a request that the broker is not reading, and retries.
+	// maxStall is how long a request may wait for its client without progress before it counts as stalled. If other requests need its
+	// memory, its connection may then be closed. Clients give up and retry after 10 seconds or more if the broker does not read their
+	// request, so the memory must become free sooner.
 	maxStall = 5 * time.Second
-	// progressDivisor gives the part of a request whose arrival is progress. At that rate, the request takes a minute.
+	// progressDivisor defines progress: another 1/progressDivisor of the request has arrived. A request that makes progress once in each
+	// maxStall takes a minute to arrive.
 	progressDivisor = 12
-	// sparedDivisor gives the part of a pool that the stalled requests of one client may keep. All clients may keep twice as much.
+	// sparedDivisor sets how much memory stalled requests may keep. The stalled requests of one client may keep 1/sparedDivisor of the
+	// pool, and the stalled requests of all clients together may keep twice as much.
 	sparedDivisor = 6
 )
 
-// incomingPool limits the memory of requests that do not fit their connection's buffer, until their handlers return.
+// incomingPool limits the memory of requests that do not fit their connection's buffer. Such a request counts from the time at which it
+// needs a larger buffer until its handler returns.
 //
-// A request pays for its buffer, which grows with the bytes that arrive. It may grow only if the whole rest of it fits its client's
-// share. So the request that has grown last can finish, then the one before it, and half-read requests do not deadlock. A request that
-// had to wait for room gets all that it will need, so it waits only once.
+// The pool counts the request's buffer, which grows as bytes arrive. If half-read requests filled the pool, each would wait for the others
+// forever. So a buffer may grow only if all the rest of the request would fit its client's share too. The request that has grown last can
+// then finish, which frees the memory for the request before it, and so on. If a request has to wait for room in its share, it then gets
+// all the memory that it will need, so that it waits only once.
 //
-// A request may never fit, because it is very large or the pool has shrunk. It then needs an overflow slot, in which it grows without
-// waiting. There is one slot for large requests and one for the others, and clients get them in turn.
+// A request may never fit its share, because it is very large or because the pool has shrunk. It then needs an overflow slot, which is the
+// permission to grow beyond the limit without waiting. There is one slot for large requests and one for all other requests. Clients get the
+// slots in turn.
 type incomingPool struct {
-	memory *mempool.Account // counts the slots too
+	memory *mempool.Account // counts all requests, including those in the slots
 
-	mu          sync.Mutex // a leaf
-	requests    list.List  // of *incomingRequest, the oldest first
-	waiting     int
-	sharedBytes int64               // of the requests without a slot
-	slots       [2]*incomingRequest // by incomingRequest.slot
+	mu          sync.Mutex          // a leaf
+	requests    list.List           // of *incomingRequest, the oldest first
+	waiting     int                 // the number of requests that are blocked in grow
+	sharedBytes int64               // the memory of all requests that have no slot
+	slots       [2]*incomingRequest // the request in each slot, or nil; indexed by incomingRequest.slot
 	turns       int64               // how often a slot was given out
 }
 
-// incomingShare is what an [incomingPool] knows of one client. The lock of the pool guards it.
+// incomingShare is the state of one client in an [incomingPool]. The lock of the pool guards it.
 type incomingShare struct {
-	sharedBytes int64
-	lastTurn    [2]int64 // incomingPool.turns when the client last got each slot
+	sharedBytes int64    // the memory of the client's requests that have no slot
+	lastTurn    [2]int64 // for each slot, the value of incomingPool.turns when the client last got it
 }
 
 // incomingRequest is the request that a connection is receiving.
@@ -54,19 +61,20 @@ type incomingRequest struct {
 	pool      *incomingPool // nil if the connection holds nothing of a pool
 	conn      *Conn
 	client    *incomingShare
-	size      int64 // of the frame
-	fullBytes int64 // of its last buffer
+	size      int64 // the size of the frame
+	fullBytes int64 // the size of the buffer that will hold the whole frame
 
-	arrived atomic.Int64 // rises by the bytes that are read
+	arrived atomic.Int64 // counts the bytes that are read; only differences matter
 
 	// Guarded by pool.mu.
 	place                  *list.Element
 	heldBytes, wantedBytes int64
 	granted                chan struct{} // nil unless the request waits
-	progressBytes          int64         // arrived at its last progress
+	progressBytes          int64         // the value of arrived when the request last made progress
 	stalledFor             time.Duration // how long it has waited for its client since then
 }
 
+// slot returns the index of the overflow slot that the request can use.
 func (r *incomingRequest) slot() int {
 	if r.fullBytes > largeRequest {
 		return 1
@@ -74,7 +82,7 @@ func (r *incomingRequest) slot() int {
 	return 0
 }
 
-// grow waits until the request may hold bytes in all, and returns the time of that wait.
+// grow waits until the request may hold the given number of bytes in total, and returns how long it has waited.
 func (p *incomingPool) grow(r *incomingRequest, bytes int64) time.Duration {
 	p.mu.Lock()
 	if r.place == nil {
@@ -89,13 +97,14 @@ func (p *incomingPool) grow(r *incomingRequest, bytes int64) time.Duration {
 	granted, began := make(chan struct{}), time.Now()
 	r.granted = granted
 	p.waiting++
+	// If an overflow slot is free, this call may grant the request at once.
 	p.grantWaitingLocked()
 	p.mu.Unlock()
 	<-granted
 	return time.Since(began)
 }
 
-// release frees all that a request holds.
+// release removes a request from the pool, and gives its memory and its slot to waiting requests.
 func (p *incomingPool) release(r *incomingRequest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,20 +117,23 @@ func (p *incomingPool) release(r *incomingRequest) {
 	p.grantWaitingLocked()
 }
 
-// hasPlenty reports whether a request may take memory for bytes that have yet to arrive.
+// hasPlenty reports whether the pool would be at most a quarter full with that many more bytes. Only then may makeRoom allocate memory for
+// bytes that have not arrived yet.
 func (p *incomingPool) hasPlenty(bytes int) bool {
 	return p.memory.Held()+int64(bytes) <= p.memory.Limit()/4
 }
 
 func (p *incomingPool) hasSlotLocked(r *incomingRequest) bool { return p.slots[r.slot()] == r }
 
-// sharedLimitLocked returns the memory for requests without a slot. They keep half of the pool, however much the slots hold.
+// sharedLimitLocked returns how much memory all requests without a slot may use together. That is the pool's limit minus the memory in the
+// slots, but at least half of the limit, so that a huge request in a slot does not block all other requests.
 func (p *incomingPool) sharedLimitLocked() int64 {
 	all, inSlots := p.memory.Limit(), p.memory.Held()-p.sharedBytes
 	return max(all-inSlots, all/2)
 }
 
-// fitsLocked reports whether the rest of a request fits its client's share, and leaves room there for a smaller request.
+// fitsLocked reports whether the rest of a request fits its client's share. The share must also keep room for one more request of the same
+// size, or of largeRequest bytes if that is less.
 func (p *incomingPool) fitsLocked(r *incomingRequest) bool {
 	priority := limit.CannotWait
 	if r.fullBytes > largeRequest {
@@ -131,6 +143,7 @@ func (p *incomingPool) fitsLocked(r *incomingRequest) bool {
 	return own+rest+forSmaller <= limit.Share(p.sharedLimitLocked(), p.sharedBytes-own, priority)
 }
 
+// holdLocked sets the memory of a request to bytes, and updates the sums.
 func (p *incomingPool) holdLocked(r *incomingRequest, bytes int64) {
 	more := bytes - r.heldBytes
 	r.heldBytes = bytes
@@ -149,18 +162,22 @@ func (p *incomingPool) allLocked(yield func(*incomingRequest) bool) {
 	}
 }
 
+// grantWaitingLocked wakes the waiting requests that now fit their shares. It then gives the free slots to requests that still wait.
 func (p *incomingPool) grantWaitingLocked() {
 	if p.waiting == 0 {
 		return
 	}
 	for r := range p.allLocked {
 		if r.granted != nil && p.fitsLocked(r) {
-			r.wantedBytes = max(r.wantedBytes, r.fullBytes) // or other waiting requests take the room, and it waits at each step
+			// Grant the memory for the whole request. Otherwise other waiting requests would take the room, and this request would wait
+			// again each time that its buffer grows.
+			r.wantedBytes = max(r.wantedBytes, r.fullBytes)
 			p.grantLocked(r)
 		}
 	}
 	for slot, next := range p.nextForSlotsLocked() {
 		if next != nil && p.slots[slot] == nil {
+			// Remove the request's memory from its client's share before the request gets the slot. grantLocked counts it again.
 			p.holdLocked(next, 0)
 			p.turns++
 			p.slots[slot], next.client.lastTurn[slot] = next, p.turns
@@ -176,8 +193,9 @@ func (p *incomingPool) grantLocked(r *incomingRequest) {
 	p.waiting--
 }
 
-// nextForSlotsLocked returns the waiting requests whose turn it is. A request gets no slot while older ones of its client are being
-// read and hold much, because one client could otherwise occupy both its share and the slots.
+// nextForSlotsLocked returns, for each slot, the waiting request that gets the slot next, or nil. It prefers the client that has gone
+// longest without that slot. It skips a request if older requests of the same client are being read and hold more than 1/sparedDivisor of
+// the pool. Otherwise one client could occupy both its share and the slots.
 func (p *incomingPool) nextForSlotsLocked() (next [2]*incomingRequest) {
 	older, much := map[*incomingShare]int64{}, p.memory.Limit()/sparedDivisor
 	for r := range p.allLocked {
@@ -207,13 +225,15 @@ func (p *incomingPool) connections() (conns []*Conn) {
 	return conns
 }
 
-// sweep notes the progress of requests, and returns the connections whose stalled requests hold memory that is needed. The oldest ones
-// are spared, so that a few very slow clients always get through. It runs every second.
+// sweep records the progress of each request, and returns the connections to close, because their stalled requests hold memory that other
+// requests need. It runs every second. It spares the oldest stalled requests (see sparedDivisor), so that a few very slow clients can
+// always finish.
 //
-// That second counts only against the connections in waitsForClient. If a request waits for a slow handler or disk, a close would free
-// no memory. The request would still be appended, and its client would send it again.
+// The past second counts as a stall only for the connections in waitsForClient. If a request waits for a slow handler or disk instead,
+// closing its connection would free no memory. Its records would still be appended, and the client would then send them again.
 //
-// A client must not be able to displace others by using up its own share. So it displaces only clients that hold at least as much.
+// A client must not be able to get other clients disconnected by using up its own share. So a request without a slot is chosen only if its
+// client holds at least as much memory as one of the waiting clients, or if the pool has shrunk.
 func (p *incomingPool) sweep(waitsForClient map[*Conn]bool) (inTheWay []*Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -236,6 +256,7 @@ func (p *incomingPool) sweep(waitsForClient map[*Conn]bool) (inTheWay []*Conn) {
 	next, most := p.nextForSlotsLocked(), p.memory.Limit()/sparedDivisor
 	spared, allSpared := map[*incomingShare]int64{}, int64(0)
 	for r := range p.allLocked {
+		// The cases are: the request is not stalled; it is stalled in a slot; it is stalled but spared; it is stalled and must give way.
 		switch {
 		case r.stalledFor <= maxStall || !waitsForClient[r.conn]:
 		case p.hasSlotLocked(r):

@@ -7,9 +7,9 @@ import (
 
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
-// InterceptResponse arranges for f to be called when the handler responds, instead of the response being sent. The request
-// has already taken effect by then. f must not block. It must lead to a call of SendResponse, or of DropResponse followed by
-// another response. f is not called if the handler closes the connection.
+// InterceptResponse makes the server call f when the handler responds, instead of sending the response. The request has already taken
+// effect by then. f must not block. f, or work that it starts, must either call SendResponse, or call DropResponse and then give another
+// response. f is not called if the handler closes the connection.
 func (r *Request) InterceptResponse(f func()) { r.intercept = f }
 
 // Intercepted reports whether a function given to InterceptResponse is still to be called.
@@ -18,14 +18,15 @@ func (r *Request) Intercepted() bool { return r.intercept != nil }
 func (r *Request) runInterceptor() {
 	f := r.intercept
 	r.intercept = nil
-	r.Park(ForCoordinator, OwnDeadline, nil) // the handler's own wait is over, and only the test decides when this one is
+	r.Park(ForCoordinator, OwnDeadline, nil) // replaces the handler's wait by one without a deadline, which only the test ends
 	f()
 }
 
 // SendResponse sends the response that was intercepted.
 func (r *Request) SendResponse() { r.Conn.markResponded(r) }
 
-// DropResponse drops the response that was intercepted. The caller must then give the request another response.
+// DropResponse drops the response that was intercepted. The caller must then give the request another response. The server also uses it to
+// drop a response for which there is no memory.
 func (r *Request) DropResponse() {
 	r.forgetCodes()
 	r.releaseAttachments()

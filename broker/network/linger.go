@@ -9,15 +9,16 @@ import (
 // errClosingLater ends the read loop of a connection that a timer will close.
 var errClosingLater = errors.New("the connection is about to be closed")
 
-// lingerAt are the delays between the checks of a connection whose last response has been sent. It is closed when a check
-// finds that the client has closed its side, and at the latest after the last check.
+// lingerAt lists the delays between the checks of a connection whose last response has been sent; see lingeringClose. The connection is
+// closed when a check finds that the client has closed its side, and at the latest after the last delay.
 var lingerAt = [...]time.Duration{20 * time.Millisecond, 80 * time.Millisecond, 300 * time.Millisecond, 600 * time.Millisecond}
 
 // lingerMaxBytes is how much a client may still send between the last response and the close.
 const lingerMaxBytes = 256 << 10
 
-// closeLater closes the connection after the delay. If there is a response, it is sent just before closing. During the delay
-// the connection has a timer, but no goroutine and no buffer.
+// closeLater closes the connection after the delay. If response is not nil, it is sent just before closing, with r as its entry in the
+// request queue. closeLater returns an error that ends the read loop. So during the delay the connection has a timer, but no goroutine and
+// no buffer.
 func (c *Conn) closeLater(r *Request, response []byte, delay time.Duration) error {
 	c.handler.Flush() // held-back requests point into the buffer that is released below
 	c.start, c.end = 0, 0

@@ -38,14 +38,14 @@ type Listener struct {
 	server        *Server
 	name          string
 	auth          Authenticator
-	authenticates bool // clients have to authenticate, or to do a TLS handshake
+	authenticates bool // the listener has TLS or SASL
 	interBroker   bool
 	net           net.Listener
 	options       ListenerOptions
 	endpoints     string // see Listener.Endpoints; if empty, the listener's own name is used
 	attached      bool   // a pseudo-listener for a Represented client: it has no socket, and connection limits do not apply
 
-	certificate auth.CertificateID // of the Represented client
+	certificate auth.CertificateID // the certificate of the Represented client; set only for a pseudo-listener
 
 	pendingHeaders pendingHeaders
 }
@@ -94,10 +94,12 @@ func (l *Listener) bind(ctx context.Context, port int) error {
 	return nil
 }
 
-// RefuseDuring closes the listeners' sockets, calls wait, and binds them again. A client that connects in between is
-// refused and asks another broker at once; at a bound socket it would wait for a response. A socket whose port the system
-// chose stays open: no client knows it yet, and another process could get it. RefuseDuring must be called before
-// [Server.Serve], and not concurrently with other methods.
+// RefuseDuring closes the listeners' sockets, calls wait, and binds the sockets again if wait succeeds. A client that connects during the
+// wait is refused, and tries another broker at once. If the socket stayed bound, the kernel would accept the connection, and the client
+// would wait for a response.
+//
+// A socket stays open if the system has chosen its port, because no client knows that port yet, and another process could take it.
+// RefuseDuring must be called before [Server.Serve], and not concurrently with other methods.
 func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) error) error {
 	var closed []*Listener
 	for _, l := range s.listeners {
@@ -157,8 +159,8 @@ func (l *Listener) refuseAtAddressLimit(nc net.Conn) {
 	nc.Close()
 }
 
-// serveAdmitted serves a connection that connectionLimits has counted, unless a quota or a limit on unauthenticated clients
-// refuses it.
+// serveAdmitted serves a connection that connectionLimits has counted, and reports whether it is served. The connection can still be
+// refused by the connection creation quota of its address, or by a limit on unauthenticated clients.
 func (l *Listener) serveAdmitted(nc net.Conn) bool {
 	if l.server.exceedsConnectionQuota(nc) {
 		l.server.connections.release(l.name, peerAddr(nc))
@@ -227,7 +229,7 @@ func (s *Server) removeConn(c *Conn) {
 		return
 	}
 	s.unauthenticated.remove(c)
-	if c.represents.IsValid() { // constant, now that the connection is not in s.conns
+	if c.represents.IsValid() { // needs no lock: the field cannot change once the connection has left s.conns
 		s.connections.releaseRepresented(c.listener.name, c.represents)
 		return
 	}
@@ -275,6 +277,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 		s.closeUnread(s.coarseNow.Load())
 		s.closeBlockingResponses(s.coarseNow.Load())
 		s.closeInvalid()
+		// sweepConnections visits all connections, so it runs less often: four times per idle timeout, but every 1 to 10 seconds.
 		most := s.settings.Load().ConnectionsMaxIdle
 		if most < 0 {
 			most = time.Minute

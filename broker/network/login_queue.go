@@ -9,17 +9,19 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// maxLoginSteps is more CPU slots than a login with TLS and SASL needs. A client can ask for any number, for example by repeating
-// ApiVersions. Its further steps get no priority, and their waits count against it. It could otherwise keep its place forever.
+// maxLoginSteps is an upper bound on how often a normal login with TLS and SASL asks for a CPU slot. A client can cause any number of
+// steps, for example by repeating ApiVersions. Steps beyond this bound queue with the new logins, and the loginClock keeps running while
+// they wait. Otherwise such a client could stay unauthenticated forever without counting as stalled.
 const maxLoginSteps = 32
 
-// loginClock measures how long a login has waited for its client. It is stopped while the broker works for the login, or makes it wait
-// for a CPU slot, a password hash or a directory. The timeouts of a login and stalledAge use this time. With the real time, a busy
-// broker would close its clients for its own delay, and they would come back with more work.
+// loginClock measures how long a login has waited for its client. The clock is stopped while the broker works on the login, and while the
+// login waits for a CPU slot, a password hash or an LDAP directory. The timeouts of a login and stalledAge are measured with this clock. If
+// they used real time, a busy broker would close connections because of its own delay. The clients would connect again, and cause even more
+// work.
 type loginClock struct {
-	mu     sync.Mutex // a leaf
-	before time.Duration
-	since  time.Time // zero while the clock is stopped
+	mu     sync.Mutex    // a leaf
+	before time.Duration // the elapsed time up to the last stop
+	since  time.Time     // zero while the clock is stopped
 }
 
 // start starts the clock, and reports whether it was stopped.
@@ -69,11 +71,12 @@ func (c *Conn) resumeLoginClock() {
 	}
 }
 
-// acquireCPUSlot waits for one of the slots that limit CPU use by unauthenticated clients. It reports false if the connection has ended
-// instead. In both cases the caller must call releaseCPUSlot.
+// acquireCPUSlot waits for one of the slots that limit CPU use by unauthenticated clients. It returns false if the connection ends first.
+// It pauses the loginClock, so the caller must call releaseCPUSlot in both cases.
 //
-// A login takes several steps. If each of them waited behind all new logins of a storm, every client would time out halfway, and the
-// work would be wasted. So new logins wait in a queue of their own, and a login that has begun waits only for a few of them.
+// A login takes several steps, and each step needs a slot. If thousands of clients connect at once and each step waited behind all of them,
+// every client would time out halfway, and the work would be wasted. So a new login must first pass the queue newLogins, which lets only a
+// few through at a time. A login that has begun skips that queue.
 func (c *Conn) acquireCPUSlot() bool {
 	u, from := c.server.unauthenticated, limit.ByNetwork(c.listener.name, c.address())
 	c.loginSteps++
@@ -96,10 +99,11 @@ func (c *Conn) releaseCPUSlot() {
 	c.resumeLoginClock()
 }
 
-// awaitTurn waits until granted is closed. It reports false if the login is of no use any more.
+// awaitTurn waits until granted is closed. It returns false if the connection is closed, or if the client has abandoned the login.
 //
-// If a client disconnects before the broker's first TLS message, its handshake can never finish, and the broker saves the signature.
-// Any other client may have sent the rest of its login and a Produce request with acks=0 before it disconnected, so its login goes on.
+// A login counts as abandoned only if the client has disconnected before the broker's first TLS message. That handshake can never finish,
+// so the broker saves the cost of the signature. In all other cases the login continues after a disconnect, because the client may already
+// have sent the rest of its login and a Produce request with acks=0.
 func (c *Conn) awaitTurn(granted <-chan struct{}) bool {
 	isAbandoned := func() bool { return c.gate == nil && !c.hasLoginBegun.Load() && c.hasClientDisconnected() }
 	check := time.NewTicker(disconnectCheckInterval)
@@ -118,8 +122,8 @@ func (c *Conn) awaitTurn(granted <-chan struct{}) bool {
 	}
 }
 
-// handshakeConn is the socket underneath a TLS connection. During the handshake it holds a CPU slot from the end of each read to the
-// start of the next one, and applies the timeout.
+// handshakeConn wraps the socket underneath a TLS connection. During the handshake it applies the timeout. It also holds a CPU slot from
+// the end of each read to the start of the next read, because crypto/tls does its computations in that time.
 type handshakeConn struct {
 	net.Conn
 	conn     *Conn
@@ -149,7 +153,7 @@ func (h *handshakeConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write implements net.Conn. It blocks if the client does not read, so its time counts against the client.
+// Write implements net.Conn. A write blocks if the client does not read, so the loginClock runs during the write.
 func (h *handshakeConn) Write(b []byte) (int, error) {
 	if h.over.Load() {
 		return h.Conn.Write(b)

@@ -15,8 +15,8 @@ import (
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
 // field turn may acquire memory.
 type MemoryPool struct {
-	memory  *mempool.Account // has the limit
-	isShare bool             // the pool is a client's part of another one, which counts in memory
+	memory  *mempool.Account // supplies the limit
+	isShare bool             // this is one client's share of a parent pool; only the parent adds to the account
 	held    atomic.Int64
 
 	waiting atomic.Int32
@@ -33,8 +33,8 @@ func newMemoryPool(memory *mempool.Account) *MemoryPool {
 	return p
 }
 
-// newShare returns the pool from which one client reserves before it reserves from p. What others hold does not lower this share:
-// the client waits for them in the queue of p.
+// newShare returns a pool for one client's share of p. A request reserves from the share first, and then from p. The share is half of p's
+// limit, however much other clients hold. If they hold too much, the request waits in the queue of p.
 func (p *MemoryPool) newShare() *MemoryPool {
 	share := newMemoryPool(p.memory)
 	share.isShare = true
@@ -63,6 +63,7 @@ func (p *MemoryPool) acquire(size int64) {
 // tryAcquire reserves size bytes without waiting, if they fit and no other request is waiting.
 func (p *MemoryPool) tryAcquire(size int64) bool { return p.waiting.Load() == 0 && p.take(size) }
 
+// take reserves size bytes if they fit or if the pool is empty. It ignores the queue of waiting requests.
 func (p *MemoryPool) take(size int64) bool {
 	for {
 		held := p.held.Load()
@@ -110,7 +111,7 @@ func (p *MemoryPool) Release(size int64) {
 	}
 }
 
-// close admits all waiting requests.
+// close admits all requests that wait now or later, so that their goroutines can end when the server stops.
 func (p *MemoryPool) close() {
 	p.mu.Lock()
 	p.closed = true

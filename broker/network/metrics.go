@@ -21,8 +21,8 @@ const MaxAPIKey = 128
 // APISlots is the length of an array with an element for each API; see [Slot].
 const APISlots = MaxAPIKey + 2
 
-// Slot returns the index of an API key in such an array. Kafka's keys are their own index, and [protocol.KeyAdmin] has the
-// next one. All other keys share the last, whose element must stay empty.
+// Slot returns the index of an API key in an array of length [APISlots]. Each of Kafka's keys is its own index, and [protocol.KeyAdmin] has
+// the index MaxAPIKey. All other keys share the last index, whose element must stay empty.
 func Slot(key int16) int {
 	switch {
 	case key >= 0 && key < MaxAPIKey:
@@ -58,7 +58,7 @@ const versionSlots = 25
 type APIMetrics struct {
 	details  atomic.Pointer[apiDetails] // nil until the API is used
 	Versions [versionSlots]atomic.Int64 // requests by version
-	Micros   atomic.Int64               // the sum of their times; see apiDetails for the unit
+	Micros   atomic.Int64               // the total time of the finished requests, in microseconds
 	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
 }
 

@@ -2,7 +2,8 @@ package network
 
 import "time"
 
-// Mute stops the reading of requests from the connection for the duration d. Quotas use it to throttle clients.
+// Mute keeps new requests of the connection from starting for the duration d. Quotas use it to throttle clients. It never shortens an
+// earlier mute. It is safe for concurrent use.
 func (c *Conn) Mute(d time.Duration) {
 	until := int64(time.Since(c.server.started) + d)
 	for {
@@ -28,6 +29,7 @@ func (c *Conn) waitWhileMuted() error {
 			c.markActive()
 			return nil
 		}
+		// A muted connection is not idle, so the idle timeout should not close it.
 		c.markActive()
 		if _, err := c.waitUpTo(min(left, time.Minute), func() bool { return false }); err != nil {
 			return err

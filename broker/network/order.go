@@ -13,7 +13,7 @@ import (
 // disconnectCheckInterval is how often a connection checks for a disconnect while its next request waits for earlier ones.
 const disconnectCheckInterval = time.Second
 
-// keyOf returns the API key of a frame without its size, or -1 if the frame is too short.
+// keyOf returns the API key of a frame whose size field has been removed, or -1 if the frame is too short.
 func keyOf(frame []byte) int16 {
 	if len(frame) < 2 {
 		return -1
@@ -21,9 +21,9 @@ func keyOf(frame []byte) int16 {
 	return int16(binary.BigEndian.Uint16(frame))
 }
 
-// awaitStart waits until the connection's next request, which has the given API key, may start: all earlier requests have
-// their responses, unless it may overlap with them, and no quota mutes the connection. The quota comes second, because an
-// earlier request may still exceed it.
+// awaitStart waits until the connection's next request, which has the given API key, may start. First it waits until all earlier requests
+// have their responses, unless the request may overlap with them. Then it waits while a quota mutes the connection. This order matters,
+// because an earlier request can still exceed a quota and mute the connection when it finishes.
 func (c *Conn) awaitStart(key int16) error {
 	if !c.mayOverlap(key) && c.hasRequestsInFlight() {
 		if err := c.awaitEarlierRequests(key); err != nil {
@@ -50,14 +50,19 @@ func (c *Conn) mayOverlap(key int16) bool {
 // The caller must have checked that the peer is a broker.
 func (c *Conn) Multiplex() { c.multiplexed.Store(true) }
 
-// IsMultiplexed reports whether [Conn.Multiplex] has been called. A request that is held then delays no other.
+// IsMultiplexed reports whether [Conn.Multiplex] has been called. If so, a parked request of an [API.Multiplexed] API does not delay other
+// requests of such APIs.
 func (c *Conn) IsMultiplexed() bool { return c.multiplexed.Load() }
 
+// isUnordered reports whether responses of the API may be sent out of order on this connection. a may be nil.
 func (c *Conn) isUnordered(a *API) bool { return a != nil && a.Multiplexed && c.IsMultiplexed() }
 
-// maxMultiplexedStall is how long the reading goroutine of a multiplexed connection may block, for example on a disk. It is well
-// below the timeout after which the sender repeats its requests on another connection. The unread ones must then not start: in
-// the older transaction protocol, a late marker would end the producer's next transaction.
+// maxMultiplexedStall is how long the reading goroutine of a multiplexed connection may block, for example on a disk. After a longer stall
+// the connection is closed, and its remaining requests do not start.
+//
+// The reason is that the sending broker repeats its requests on another connection after a timeout, which is well above this limit. If the
+// original requests started after that, they would be applied late. In the older transaction protocol, a late transaction marker would end
+// the producer's next transaction.
 const maxMultiplexedStall = 10 * time.Second
 
 var errStalled = errors.New("the requests of a multiplexed connection have waited too long")
@@ -70,7 +75,7 @@ func (c *Conn) checkStall() error {
 	return nil
 }
 
-// moveToHeadLocked makes r the first request of the queue, so that its response waits for no other.
+// moveToHeadLocked makes r the first request of the queue, so that its response does not wait for other responses.
 func (c *Conn) moveToHeadLocked(r *Request) {
 	if c.head == r {
 		return
@@ -95,9 +100,9 @@ func (c *Conn) hasRequestsInFlight() bool {
 
 // awaitEarlierRequests sends the responses that are ready, and waits until no request is in flight.
 //
-// Nothing is read during the wait, so it has to check whether the client has disconnected. It returns io.EOF then, which
-// ends a waiting fetch and drops the requests that have not started. A Produce request goes on waiting: a producer with
-// acks=0 may disconnect as soon as it has sent its records.
+// No goroutine reads the socket during this wait, so awaitEarlierRequests checks regularly whether the client has disconnected. If so, it
+// returns io.EOF. The connection then closes, which ends a waiting fetch and drops the requests that have not started. If the next request
+// is a Produce, the wait continues, because a producer with acks=0 may disconnect as soon as it has sent its records.
 func (c *Conn) awaitEarlierRequests(nextKey int16) error {
 	if err := c.flush(); err != nil {
 		return err
@@ -113,8 +118,8 @@ func (c *Conn) awaitEarlierRequests(nextKey int16) error {
 	}
 }
 
-// waitUpTo waits until isDone returns true, but at most for d, and returns its last result. It calls isDone with mu held,
-// whenever Conn.room is signaled. It fails if the connection is closed.
+// waitUpTo waits until isDone returns true, but at most for d, and returns the last result of isDone. It calls isDone with c.mu held, each
+// time that c.room is signaled. It returns net.ErrClosed if the connection is closed.
 func (c *Conn) waitUpTo(d time.Duration, isDone func() bool) (bool, error) {
 	isOver := false // guarded by mu
 	timer := time.AfterFunc(d, func() {

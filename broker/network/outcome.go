@@ -14,31 +14,34 @@ import (
 
 // Observer is implemented by a [ConnHandler] that accounts for finished requests, and for waits.
 type Observer interface {
-	// Finished is called once for each request, when its response moves to the connection's output or is dropped. Any goroutine
-	// may call it, also after Close, with the connection's lock held. So the calls for one connection never overlap. It must not
-	// block, call a method of the connection that locks, read r.Body, or keep r. r.API is nil for a step of a login.
+	// Finished is called once for each request, when its response moves to the connection's output or is dropped. r.API is nil for a step
+	// of a login.
+	//
+	// The call can come from any goroutine, also after Close. The connection's lock is held, so the calls for one connection never overlap.
+	// Finished must not block, call a method of the connection that locks, read r.Body, or keep r.
 	Finished(r *Request, now time.Time)
-	// BeginHold and EndHold surround each wait whose time is added to the session of a group's member; see waitRules. Such
-	// waits can overlap. Both are called like Finished.
+	// BeginHold and EndHold are called at the start and at the end of a hold. A hold is a wait that extends the session of a group member
+	// on this connection, because the member's heartbeats may be queued behind the waiting request; see waitRules. Holds can overlap. The
+	// rules for Finished apply to both methods.
 	BeginHold()
 	EndHold()
 }
 
 // Outcome describes a finished request. Its throttle time is Request.Throttle.
 type Outcome struct {
-	RequestBytes  int          // with the header, without the size
-	ResponseBytes int          // with the size and the records; 0 if nothing is sent
+	RequestBytes  int          // includes the header, but not the size field
+	ResponseBytes int          // includes the size field and the records; 0 if nothing is sent
 	Errors        []ErrorCount // the error codes of the response other than NONE, each once
-	Successes     int          // how often the response has NONE
-	Failures      []Failure    // what is known about some of the errors; it may have codes that the response has not
-	// Status stands for a failure that the response reports without an error code. Metrics do not count it.
+	Successes     int          // how many error codes of the response are NONE
+	Failures      []Failure    // details of some errors; may include codes that are not in the response
+	// Status is set by [Request.ExplainStatus], for a failure that the response reports without an error code. Metrics do not count it.
 	Status protocol.ErrorCode
 
 	Total time.Duration               // the sum of Times
 	Times [ResponseSend]time.Duration // by Phase; the response has not been sent yet
 }
 
-// ErrorCount says how often a response has an error code.
+// ErrorCount says how often an error code occurs in a response.
 type ErrorCount struct {
 	Code  protocol.ErrorCode
 	Count int
@@ -71,6 +74,7 @@ func (r *Request) CountCodes(resp kmsg.Response) {
 	}
 }
 
+// cachedFields returns findCodeFields(t). It keeps the result in cache, because the search by reflection is slow.
 func cachedFields(cache *atomic.Pointer[codeFields], t reflect.Type) *codeFields {
 	fields := cache.Load()
 	if fields == nil || fields.of != t {
@@ -80,22 +84,23 @@ func cachedFields(cache *atomic.Pointer[codeFields], t reflect.Type) *codeFields
 	return fields
 }
 
-// forgetCodes is for a response that another one replaces.
+// forgetCodes resets the counted error codes. It is called when a response is dropped or replaced by another response.
 func (r *Request) forgetCodes() { r.Outcome.Errors, r.Outcome.Successes = r.Outcome.Errors[:0], 0 }
 
-// codeFields says where a struct of a response has error codes, and the names of what they are about.
+// codeFields describes one struct type of a kmsg message: which of its fields are error codes, which name a resource such as a topic, and
+// which are lists of further structs. CountCodes uses it to find the error codes of any response by reflection.
 type codeFields struct {
 	of    reflect.Type
-	index int // of the field of the parent that is a slice of these structs
+	index int // the index of the field in the parent struct that is a slice of this type
 	codes []codeField
-	names []reflect.StructField // those of nameFields
-	lists []*codeFields         // only those that lead to a code
+	names []reflect.StructField // the fields that are listed in nameFields
+	lists []*codeFields         // the slices of structs that contain an error code at any depth
 }
 
 type codeField struct {
 	index    int
 	message  []int // the index of the field with the code's message; nil if there is none
-	isSecond bool  // the struct has another code, which alone counts as a success
+	isSecond bool  // the struct has an earlier code field, and only that field counts as a success if it is NONE
 }
 
 func findCodeFields(t reflect.Type) *codeFields {
@@ -132,7 +137,8 @@ func (f *codeFields) count(r *Request, v reflect.Value) {
 	}
 }
 
-// countLoginCode counts the error code of the gate's response to SaslHandshake or SaslAuthenticate. Both bodies begin with it.
+// countLoginCode counts the error code of the gate's response to SaslHandshake or SaslAuthenticate. In both responses the error code is the
+// first field of the body.
 func (r *Request) countLoginCode(h *protocol.RequestHeader, response []byte) {
 	pos := 8 // after the size and the correlation id
 	if h.Key == protocol.KeySASLAuthenticate && h.Version >= 2 {

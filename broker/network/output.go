@@ -26,8 +26,8 @@ type outputBuffer struct {
 	converted int64        // memory reserved for down-converted records; see Request.ReserveConverted
 	hangUp    bool         // close the connection after this output has been sent
 
-	reserved  []*responseReservation // of the large responses
-	responses []unsentResponses      // at most one entry for each API, and three for Fetch
+	reserved  []*responseReservation // the memory of the large responses; reset releases it
+	responses []unsentResponses      // for the metrics; at most one entry for each API, and three for Fetch
 }
 
 func (o *outputBuffer) empty() bool { return o.size == 0 && !o.hangUp }
@@ -43,7 +43,9 @@ func (o *outputBuffer) add(r *Request) (size int) {
 		o.reserved = append(o.reserved, r.reserved)
 	}
 	if len(r.Encoded) > bufferSize && len(r.Attachments) == 0 && o.size == 0 {
-		o.bytes, o.size = r.Encoded, len(r.Encoded) // a copy would double the memory; Request.reset drops so large a buffer
+		// Take over the buffer of a large response, because a copy would double its memory. This is safe because Request.reset does not
+		// keep a buffer of this size.
+		o.bytes, o.size = r.Encoded, len(r.Encoded)
 		return o.size
 	}
 	o.makeRoom(r.heldBytes(), r.Conn)
@@ -82,7 +84,9 @@ func (o *outputBuffer) makeRoom(n int, c *Conn) {
 		}
 	default:
 		var bigger []byte
-		if len(o.reserved) > 0 || stock.isExhausted(c.shard()) { // a pooled buffer can have twice the size that is counted
+		// GetBuffer rounds up to a power of two, so its buffer can be twice as large as the memory that was reserved. Avoid that if the
+		// output has a reservation, or if buffers are scarce.
+		if len(o.reserved) > 0 || stock.isExhausted(c.shard()) {
 			bigger = append(make([]byte, 0, max(need, len(o.bytes)*3/2)), o.bytes...)
 		} else {
 			bigger = append(GetBuffer(need)[:0], o.bytes...)
@@ -172,7 +176,7 @@ type writerState struct {
 	pos      int64  // position in that file
 	left     int    // bytes of the region left to send
 	err      error
-	slice    timeslice.Slice // of the output that is being sent; the writer yields only between two parts of it
+	slice    timeslice.Slice // the time slice for the current output; the writer yields only between two writes
 }
 
 func (s *writerState) init(c *Conn) {
@@ -229,8 +233,8 @@ func (s *writerState) trySendBytes(fd uintptr) bool {
 	return true
 }
 
-// writeRegion sends a region of a log file: by sendfile where the transport is a bare
-// socket, so that its bytes never enter this process, else through a pooled buffer.
+// writeRegion sends a region of a log file. If the transport is a bare socket and the region has a file, it uses sendfile, so that the
+// bytes are not copied into this process. Otherwise it uses copyRegion.
 func (c *Conn) writeRegion(region *log.Region) error {
 	if c.raw == nil {
 		return c.copyRegion(region)
@@ -244,6 +248,7 @@ func (c *Conn) writeRegion(region *log.Region) error {
 	s.pos = region.Pos()
 	s.left = int(region.Size())
 	s.err = nil
+	// Each call sends at most sendfileSlice bytes, so that other connections can run between the calls.
 	err := c.raw.Write(s.regionFn)
 	for err == nil && s.err == nil && s.left > 0 {
 		s.slice.Yield()
@@ -280,6 +285,7 @@ func (s *writerState) trySendRegion(fd uintptr) bool {
 	return true
 }
 
+// copyRegion sends a region without sendfile, for example over TLS. Unless the region is in memory already, it is read through a buffer.
 func (c *Conn) copyRegion(region *log.Region) error {
 	if stored, _ := region.InMemory(); stored != nil {
 		return c.write(stored, false)

@@ -10,11 +10,11 @@ import (
 // The errors of [Request.OmittedBatches].
 var (
 	errBatchTooLarge = protocol.Errorf(protocol.ErrMessageTooLarge, "The record batch is larger than the memory limit of the broker allows.")
-	// All clients retry this code. Each attempt stores at least one batch.
+	// We use this code because all clients retry it. Each attempt stores at least one batch, so the retries make progress.
 	errRequestTooLarge = protocol.Errorf(protocol.ErrNotEnoughReplicas, "The batches of the request do not fit the memory of the broker together.")
 )
 
-// maxFrameBytes returns the size of the largest request of an API for which there is memory.
+// maxFrameBytes returns the size of the largest request with this API key that the broker's memory allows.
 func (s *Server) maxFrameBytes(key int16) int64 {
 	if key == protocol.KeyProduce {
 		return s.maxBatchBytes + s.maxBatchBytes/32
@@ -22,9 +22,12 @@ func (s *Server) maxFrameBytes(key int16) int64 {
 	return min(s.maxBatchBytes, s.maxWorkBytes)
 }
 
-// readOversized reads the frame at c.start, which has size bytes after its length and exceeds maxFrameBytes. It returns a Produce
-// request in which the batches that do not fit have only their headers, and notes them in c.omitted. If the connection were closed
-// instead, the producer would repeat the request until its timeout, and all records behind it would fail too.
+// readOversized reads the frame at c.start, which has size bytes after its size field and exceeds maxFrameBytes. It returns an error unless
+// the frame is a Produce request.
+//
+// For a Produce request it returns a shortened copy. Each batch that does not fit the memory is reduced to its header, and its error is
+// recorded in c.omitted. The handler can then reject these batches and store the others. If we closed the connection instead, the producer
+// would repeat the request until its timeout, and all records behind the request would fail too.
 func (c *Conn) readOversized(key int16, size int) ([]byte, error) {
 	most := int(c.server.maxFrameBytes(key))
 	tooLarge := badFrame("a request has %d bytes, and the broker's memory limit allows %d; give the broker more memory", size, most)
@@ -48,14 +51,14 @@ func (c *Conn) readOversized(key int16, size int) ([]byte, error) {
 // checks the copy like any other request.
 type shortener struct {
 	conn       *Conn
-	maxBytes   int   // of out
-	tooLarge   error // for a request that cannot be shortened
+	maxBytes   int   // the limit on the length of out
+	tooLarge   error // the error for a request that cannot be shortened
 	isFlexible bool
 
 	left      int // bytes of the frame that have not been read
 	out       []byte
-	batches   int
-	keptBytes int64 // of the batches that were copied whole
+	batches   int   // the number of batches so far
+	keptBytes int64 // the total size of the batches that were copied completely
 	omitted   map[int]error
 	err       error
 }
@@ -90,6 +93,7 @@ func (s *shortener) copyRequest() {
 	s.copyBytes(s.left)
 }
 
+// copyBatch copies the records of one partition. If they do not fit, it copies only the batch header, and skips the rest.
 func (s *shortener) copyBatch() {
 	number, lengthPos, most := s.batches, len(s.out), s.conn.server.maxBatchBytes
 	s.batches++
@@ -103,6 +107,7 @@ func (s *shortener) copyBatch() {
 	if int64(size) > most {
 		s.omitted[number] = errBatchTooLarge
 	}
+	// Replace the length that we have just copied by the length of a batch header.
 	if s.isFlexible {
 		s.out = append(s.out[:lengthPos], protocol.BatchOverhead+1)
 	} else {
@@ -177,7 +182,7 @@ func (s *shortener) grow() {
 	s.out = append(make([]byte, 0, room), s.out...)
 }
 
-// next waits for up to count bytes of the frame. They are valid until the next call.
+// next consumes and returns up to count bytes of the frame. It waits if none have arrived. The bytes are valid until the next call.
 func (s *shortener) next(count int) []byte {
 	c := s.conn
 	if count > s.left {

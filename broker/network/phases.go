@@ -10,22 +10,23 @@ import (
 // Phase is a part of the time of a request, as in Apache Kafka's RequestMetrics.
 type Phase int
 
-// The phases, in their order. A request that its own connection holds back has not begun: that is the wait for a quota, for the
-// responses to earlier requests, and for the client to read them.
+// The phases, in their order. The time of a request does not include waits that its own connection causes before the request starts: for a
+// quota, for the responses to earlier requests, or for the client to read those responses.
 const (
-	RequestQueue  Phase = iota // it waits for memory, or for a build permit
+	RequestQueue  Phase = iota // the request waits for memory, or for a build permit
 	Local                      // it is decoded, and its handler runs
 	Remote                     // it waits for followers, a sync, records, a coordinator or anything else; see [Reason]
-	ResponseQueue              // its response waits for those of earlier requests
-	ResponseSend               // the socket has not taken all of its response
+	ResponseQueue              // its response waits for the responses to earlier requests
+	ResponseSend               // its response is being written to the socket, or waits for the writer
 	Phases                     // the number of phases
 )
 
-// requestClock has the moments between the phases of a request. Only a request that waits reads the clock for them.
+// requestClock holds the times at which a request enters a new phase. To save calls of time.Now, waitBegan and responded are set only if
+// the request has to wait.
 type requestClock struct {
 	began     time.Time
 	waitBegan time.Time // zero unless the request was parked; written with conn.mu held
-	responded time.Time // zero if the response has waited for no other; guarded by conn.mu
+	responded time.Time // zero unless the response may have to wait for earlier responses; guarded by conn.mu
 }
 
 // noteQueued adds a wait that ends now to the phase [RequestQueue]. Only the reading goroutine calls it.
@@ -38,9 +39,11 @@ func (r *Request) noteQueued(since time.Time) {
 	}
 }
 
-// startClock is called when the request joins the queue of its connection.
+// startClock sets the time at which the request began. It is called when the request joins the queue of its connection.
 func (r *Request) startClock() {
 	r.clock.began = r.Received
+	// If the reading goroutine has waited since the request was received, the request begins at the end of the last wait. Waits for memory
+	// do belong to the request, so we move the beginning back by their length.
 	if resumed := r.Conn.resumedAt; !resumed.Before(r.Received) {
 		r.clock.began = resumed.Add(-r.Outcome.Times[RequestQueue])
 	}
@@ -62,14 +65,14 @@ func (r *Request) stopClock(now time.Time) {
 // codeSlots is the number of error codes that are counted, from UNKNOWN_SERVER_ERROR (-1) on.
 const codeSlots = 256
 
-// apiDetails has the sums of the finished requests of one API. Its times are in microseconds, because the nanoseconds of 10,000
-// waiting fetches would overflow in eleven days.
+// apiDetails holds sums over the finished requests of one API. Its times are in microseconds, because a sum in nanoseconds would overflow
+// after eleven days with 10,000 waiting fetches.
 type apiDetails struct {
 	shards [shardCount]detailShard
 	errors [codeSlots]atomic.Int64 // by code + 1; NONE is in the shards
 }
 
-// detailShard fills one cache line.
+// detailShard is one shard of the sums; see shardCount. Its fields fill exactly one cache line of 64 bytes.
 type detailShard struct {
 	times                             [Phases]atomic.Int64
 	throttle, requestBytes, successes atomic.Int64
@@ -104,7 +107,7 @@ type Totals struct {
 	Millis       [Phases]float64
 	ThrottleMs   float64
 	RequestBytes int64
-	Codes        map[protocol.ErrorCode]int64 // with NONE; empty for the metrics of [Request.CountIn], as in Apache Kafka
+	Codes        map[protocol.ErrorCode]int64 // includes NONE; empty for the metrics of [Request.CountIn], as in Apache Kafka
 }
 
 // TotalMs returns the sum of all phases.
@@ -115,7 +118,7 @@ func (t *Totals) TotalMs() (sum float64) {
 	return sum
 }
 
-// Totals returns the sums under a name.
+// Totals returns the current sums. The argument becomes Totals.Name.
 func (a *APIMetrics) Totals(name string) Totals {
 	t := Totals{Name: name, Codes: map[protocol.ErrorCode]int64{}}
 	for i := range a.Buckets {
@@ -142,11 +145,14 @@ func (a *APIMetrics) Totals(name string) Totals {
 	return t
 }
 
-// unsentResponses are the responses in an [outputBuffer] that count in the same metrics.
+// unsentResponses sums up the responses in an [outputBuffer] that count in the same metrics. Their requests have been reused already, so
+// this struct keeps what is needed to measure the phase [ResponseSend].
 type unsentResponses struct {
 	metrics [2]*APIMetrics // the second may be nil
 	count   int64
-	added   time.Duration // the sum of their times since Server.started; an overflow cancels out in countSent
+	// added is the sum of the times at which the responses were added, each measured from Server.started. An overflow does no harm, because
+	// it cancels out in the subtraction in countSent.
+	added time.Duration
 }
 
 // noteUnsent begins the phase [ResponseSend] of a request.
@@ -162,7 +168,7 @@ func (o *outputBuffer) noteUnsent(r *Request, sinceStart time.Duration) {
 	o.responses = append(o.responses, unsentResponses{metrics: metrics, count: 1, added: sinceStart})
 }
 
-// countSent ends that phase for all responses of the output.
+// countSent ends the phase [ResponseSend] for all responses of the output.
 func (o *outputBuffer) countSent(c *Conn) {
 	for _, u := range o.responses {
 		took := time.Duration(u.count)*time.Since(c.server.started) - u.added

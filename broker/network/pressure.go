@@ -8,9 +8,9 @@ import (
 // Pressure describes how much a server's limits are affecting connections.
 type Pressure struct {
 	Refused     int64      // connections that a limit has refused since the start
-	LastRefused netip.Addr // the address of the last of them
-	Unread      int64      // connections that were closed since the start for the memory of their unread responses
-	LastUnread  *Session   // of the last of them; nil if there is none
+	LastRefused netip.Addr // the address of the last refused connection
+	Unread      int64      // connections closed since the start because their unread responses held needed memory
+	LastUnread  *Session   // the session of the last such connection; nil if there is none
 	// Waiting is true if a limit is keeping a listener from accepting its next connection. The fields below are set only
 	// in that case.
 	Waiting           bool

@@ -30,11 +30,12 @@ const (
 	proxyV2MaxBytes   = 4096
 )
 
-// pendingHeaders are the connections of a listener whose PROXY header has not arrived. They count for max.connections,
-// but for no address.
+// pendingHeaders lists the connections of a listener whose PROXY header has not arrived. They count against max.connections, but not
+// against max.connections.per.ip, because the client's address is still unknown.
 //
-// mu is also held while a connection with a complete header is admitted. So the acceptor waits while the listener is at
-// its limit of unauthenticated clients, as it does without a proxy. It never waits for a header.
+// When a header is complete, the connection's goroutine holds mu while it admits the connection. If the listener is at its limit of
+// unauthenticated clients, that goroutine waits, and the goroutine that accepts connections blocks on mu. So accepting pauses, as it does
+// without a proxy. mu is never held during the wait for a header.
 //
 // Lock order: mu, then Server.mu.
 type pendingHeaders struct {
@@ -42,7 +43,8 @@ type pendingHeaders struct {
 	conns list.List // of *net.TCPConn, oldest first
 }
 
-// proxiedConn carries the client's address through the admission. newConn unwraps it, so that sendfile still works.
+// proxiedConn is a connection from a proxy that reports the client's address, so that the connection limits apply to the client. newConn
+// unwraps it, so that sendfile still works.
 type proxiedConn struct {
 	*net.TCPConn
 	client net.Addr
@@ -55,9 +57,9 @@ func (l *Listener) isProxy(address netip.Addr) bool {
 	return slices.ContainsFunc(l.options.ProxyNetworks, func(p netip.Prefix) bool { return p.Contains(address) })
 }
 
-// acceptProxied reads the header of a proxy's connection in a new goroutine, and then serves the client. If too many headers
-// are pending, it closes the oldest connection: some proxies send the header only with the client's first bytes, so silent
-// clients could keep all others out.
+// acceptProxied reads the header of a proxy's connection in a new goroutine, and then serves the client. If too many headers are pending,
+// it closes the oldest pending connection. Some proxies send the header only with the client's first bytes, so silent clients could
+// otherwise keep all other clients out.
 func (l *Listener) acceptProxied(tcp *net.TCPConn) {
 	s, pending := l.server, &l.pendingHeaders
 	if !s.connections.admitWithoutAddress(l.name) {
@@ -91,7 +93,7 @@ func (l *Listener) acceptProxied(tcp *net.TCPConn) {
 	})
 }
 
-// awaitProxyHeader reads the header within the time that a TLS handshake gets.
+// awaitProxyHeader reads the PROXY header, with the same timeout as a TLS handshake.
 func (l *Listener) awaitProxyHeader(tcp *net.TCPConn) (_ net.Conn, err error) {
 	defer fault.Recover(&err)
 	stop := context.AfterFunc(l.server.ctx, func() { _ = tcp.Close() })
@@ -114,7 +116,8 @@ func (l *Listener) reportBadProxyHeader(nc net.Conn, err error) {
 	}
 }
 
-// readProxyHeader returns the client's address. That is the argument proxy if the header names no client, as in a health check.
+// readProxyHeader reads a PROXY header, and returns the client's address. If the header names no client, as in a health check, it returns
+// the address of the proxy.
 func readProxyHeader(r io.Reader, proxy net.Addr) (net.Addr, error) {
 	data, err := readProxyHeaderBytes(r)
 	if err != nil {
@@ -134,7 +137,8 @@ func readProxyHeader(r io.Reader, proxy net.Addr) (net.Addr, error) {
 	return client, nil
 }
 
-// readProxyHeaderBytes reads a header, and no byte after it.
+// readProxyHeaderBytes reads exactly the bytes of a header. It must not read ahead, because the following bytes belong to the client's TLS
+// handshake or first request.
 func readProxyHeaderBytes(r io.Reader) (data []byte, err error) {
 	readMore := func(n int) {
 		data = append(data, make([]byte, n)...)

@@ -8,46 +8,53 @@ import (
 )
 
 const (
-	// receiveBuffersDivisor gives the part of the memory limit for receive buffers. It fits the tenth of a container that is outside
-	// that limit.
+	// receiveBuffersDivisor sets the allowance for receive buffers to 1/receiveBuffersDivisor of the memory limit. The memory limit leaves
+	// a tenth of a container's memory unused, and the allowance fits into that tenth.
 	receiveBuffersDivisor = 16
-	// minReceiveBuffer is the smallest share. It is a little more than each connection of Apache Kafka gets by default.
+	// minReceiveBuffer is the smallest result of receiveBuffers.share. It is a little more than each connection of Apache Kafka gets by
+	// default.
 	minReceiveBuffer = 256 << 10
-	// maxFixedReceiveBuffer is the share from which a buffer is left to the kernel.
+	// maxFixedReceiveBuffer is a threshold for receiveBuffers.share. If a connection's share is at least this large, the kernel continues
+	// to choose the size of its buffer.
 	maxFixedReceiveBuffer = 2 << 20
 	// nearRoundTrip is the round-trip time below which minReceiveBuffer is enough for more than 100 MB per second.
 	nearRoundTrip = time.Millisecond
 )
 
-// receiveBuffers limits the kernel's memory for bytes that have arrived and have not been read. Control groups of version 2 count it.
+// receiveBuffers limits the memory of the sockets' receive buffers, in which the kernel keeps bytes that the broker has not read yet. With
+// cgroups v2, that memory counts against the container's limit. Two terms are used here. A bulk sender is a connection that has sent many
+// bytes at once. A near connection is a bulk sender whose round-trip time is below nearRoundTrip.
 //
-// Linux lets the buffer of a fast sender grow to many megabytes. If the broker then falls behind, all these buffers fill up at once. So a
-// near connection gets a fixed size when it begins to send in bulk, unless there are only a few such connections.
+// Linux lets the buffer of a fast sender grow to many megabytes. If the broker then falls behind, all these buffers fill up at once. A near
+// connection does not need so large a buffer. So its buffer gets a fixed size, unless there are only a few near connections.
 //
-// A buffer is never made smaller. The kernel would drop bytes that the window has allowed already, and the sender would repeat them after
-// ever longer pauses, up to minutes.
+// A buffer is never made smaller. The kernel would then drop bytes that the TCP window has already allowed, and the sender would retransmit
+// them after ever longer pauses, up to minutes.
 //
-// A distant producer needs a large buffer, and a process can set only sizes up to net.core.rmem_max. So that buffer is left to the kernel.
-// Instead, the pools leave room for what all buffers hold beyond limitBytes.
+// A distant producer needs a large buffer, but a process can set only sizes up to net.core.rmem_max. So the kernel chooses the size of that
+// buffer. If all buffers together hold more than limitBytes, the excess is charged to the node's memory budget, which leaves less for the
+// other pools.
 type receiveBuffers struct {
 	limitBytes int64
 	excess     *mempool.Account
 
-	bulk, near atomic.Int64 // connections with receiveBuffer.isBulk, and with receiveBuffer.isNear
+	bulk, near atomic.Int64 // the numbers of bulk senders and of near connections
 }
 
 // share returns the size for the buffer of the nth near connection. Earlier connections keep their larger sizes, so limitBytes/n would
 // be too much. With a quarter of that, the sizes add up to about limitBytes by the time that they reach the minimum.
 func (all *receiveBuffers) share(n int64) int64 { return max(minReceiveBuffer, all.limitBytes/(4*n)) }
 
-// receiveBuffer is what [receiveBuffers] knows of one connection. Only the reading goroutine changes it.
+// receiveBuffer is the state of one connection in [receiveBuffers]. Only the reading goroutine changes it.
 type receiveBuffer struct {
 	uncheckedBytes int         // read since the last check
 	isBulk         atomic.Bool // the client has sent much at once
 	isNear         bool        // set only with isBulk
 }
 
-// noteReceived finds the bulk senders that send only small requests. With TLS no read is large, so it also looks at the buffer.
+// noteReceived is called after each read. It detects bulk senders that send many small requests; makeRoom detects those that send large
+// requests. A large read shows a bulk sender. With TLS no read is large, so noteReceived also checks whether the kernel has grown the
+// socket's buffer.
 func (c *Conn) noteReceived(bytes int) {
 	b := &c.receive
 	if c.tcp == nil || b.isBulk.Load() {
@@ -63,7 +70,8 @@ func (c *Conn) noteReceived(bytes int) {
 	}
 }
 
-// markBulkSender counts the connection, and fixes the size of its buffer if it is near. It leaves socket.receive.buffer.bytes in force.
+// markBulkSender counts the connection as a bulk sender, and gives its receive buffer a fixed size if the connection is near. If
+// socket.receive.buffer.bytes is set, the buffer keeps that size.
 func (c *Conn) markBulkSender() {
 	b, all := &c.receive, &c.server.receive
 	if c.tcp == nil || b.isBulk.Load() {
@@ -78,14 +86,16 @@ func (c *Conn) markBulkSender() {
 	place := all.near.Add(1)
 	switch share := all.share(place); {
 	case share >= maxFixedReceiveBuffer:
-	case receiveBufferBytes(c.tcp) > minReceiveBuffer: // setting the share could cut it, also through net.core.rmem_max
+	case receiveBufferBytes(c.tcp) > minReceiveBuffer:
+		// The kernel has grown the buffer already. Setting a size could shrink it, because the share or net.core.rmem_max may be smaller.
+		// So we only stop further growth.
 		freezeReceiveBuffer(c.tcp)
 	default:
-		_ = c.tcp.SetReadBuffer(int(share / 2)) // Linux doubles the number; a closed socket needs no limit
+		_ = c.tcp.SetReadBuffer(int(share / 2)) // Linux doubles the number; an error means that the socket is closed
 	}
 }
 
-// releaseReceiveShare is called by the reading goroutine when it ends.
+// releaseReceiveShare undoes the counting of markBulkSender. The reading goroutine calls it when it ends.
 func (c *Conn) releaseReceiveShare() {
 	if !c.receive.isBulk.Load() {
 		return
@@ -96,7 +106,8 @@ func (c *Conn) releaseReceiveShare() {
 	}
 }
 
-// sweepReceiveBuffers counts what the buffers of bulk senders hold. It runs every second.
+// sweepReceiveBuffers adds up the unread bytes in the sockets of bulk senders, and charges the part above limitBytes to the memory budget.
+// It runs every second.
 func (s *Server) sweepReceiveBuffers() {
 	var bulk []*Conn
 	if s.receive.bulk.Load() > 0 {

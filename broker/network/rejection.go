@@ -29,16 +29,16 @@ type RejectionObserver interface {
 
 // Rejection describes a connection that the server closes because of its client.
 type Rejection struct {
-	Conn           *Conn  // nil in a login, and before the first valid request
+	Conn           *Conn  // nil during a login, and before the first valid request
 	Principal      string // empty if the client has not logged in
 	Listener       string
 	Host           netip.Addr
 	ClientID       string
 	Step           string             // the name of an API, or a step before the first request; empty for a port probe
 	Code           protocol.ErrorCode // None if no code applies
-	Mechanism      string             // of a failed authentication
+	Mechanism      string             // set for a failed authentication
 	HasCredentials bool               // the client has sent a certificate or a SASL token
-	Reason         error              // it may quote an unknown user name, which may be a password
+	Reason         error              // may quote an unknown user name, which could be a password in the wrong field
 }
 
 // The steps before the first request.
@@ -68,12 +68,13 @@ func isSilence(err error) bool {
 	return isOfSocket || slices.ContainsFunc(silent, func(e error) bool { return errors.Is(err, e) })
 }
 
-// loggerFor returns the logger for all lines that a client of the listener can cause.
+// loggerFor returns a rate-limited logger. It is used for all lines that a client can cause, so that a client cannot flood the log.
 func (l *Listener) loggerFor(host netip.Addr, user string) *slog.Logger {
 	s := l.server
 	return loggers.Limited(s.logger, s.options.Repeats, limit.NetworkOf(host).String(), l.name+" "+host.String()+" "+user).With("listener", l.name)
 }
 
+// report passes a rejection to the handler, if the handler is a [RejectionObserver]. It skips port probes, which have an empty Step.
 func (l *Listener) report(r Rejection) {
 	if observer, ok := l.server.handler.(RejectionObserver); ok && r.Step != "" {
 		r.Listener = l.name
@@ -89,7 +90,7 @@ func (c *Conn) report(r Rejection) {
 	c.listener.report(r)
 }
 
-// reportBadFrame counts, logs and reports bytes that are no valid request. Only the reading goroutine may call it.
+// reportBadFrame counts, logs and reports bytes that are not a valid request. Only the reading goroutine may call it.
 func (c *Conn) reportBadFrame(bad *badFrameError) {
 	c.server.Metrics.BadFrames.Add(1)
 	c.logger().Warn("closing the connection", "clientId", fmt.Sprintf("%.200s", c.clientID), "reason", bad.reason)
@@ -100,7 +101,8 @@ func (c *Conn) reportBadFrame(bad *badFrameError) {
 	c.report(r)
 }
 
-// identifyRejected notes the client id in the beginning of a frame, and returns the name of its API, or "" if it is no request.
+// identifyRejected parses the header of a rejected frame, which may be incomplete. It stores the client id in c.clientID, and returns the
+// name of the API. It returns "" if the frame does not begin with a request header.
 func (c *Conn) identifyRejected(frame []byte) string {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
@@ -126,7 +128,8 @@ func handshakeRejection(err error) Rejection {
 		r.Step, r.Reason = stepProxy, errors.New("the address sends a PROXY header, but is not in barnabas.proxy.protocol.networks")
 	case isNotTLS, isSilence(err):
 		r.Step = ""
-	case isAlert && (alert.Op == "remote error" || strings.Contains(err.Error(), "bad record MAC")): // OpenSSL does not encrypt its alert
+	case isAlert && (alert.Op == "remote error" || strings.Contains(err.Error(), "bad record MAC")):
+		// The client has aborted the handshake with an alert. OpenSSL does not encrypt that alert, so Go reports it as a bad record MAC.
 		r.Reason = fmt.Errorf("%w; the client may not trust the broker's certificate, or expect another host name in it", err)
 	}
 	return r
@@ -149,7 +152,8 @@ func (c *Conn) loginRejection(frame []byte, v *auth.Verdict) Rejection {
 		case v.Do == auth.CloseDelayed:
 			r.Reason = fmt.Errorf("the listener requires SASL, but the client sends %s before authentication; check its security.protocol", api)
 		}
-	case c.loginID.Load() == nil: // any bytes count as a bare GSSAPI token
+	case c.loginID.Load() == nil:
+		// Without a SaslHandshake request, the gate treats any bytes as a GSSAPI token. So this may be just a port probe.
 		r.Step = ""
 	case !isFailure || !failure.Retriable:
 		r.Code, r.HasCredentials = protocol.ErrSASLAuthenticationFailed, true

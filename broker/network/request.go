@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Request is one request, from its first byte to the last byte of its response. It is also the request's entry in its
-// connection's queue. The struct is reused after the response has been handed to the socket writer.
+// Request is one request together with its response. It is also the entry in its connection's request queue. The struct is reused as soon
+// as the response has moved to the connection's output buffer.
 //
-// A handler calls exactly one of Reply, ReplyEncoded, ReplyNothing or HangUp, at once or
-// later, from any goroutine, and does not touch the request afterwards.
+// A handler calls exactly one of Reply, ReplyEncoded, ReplyNothing or HangUp. It may do so at once or later, from any goroutine. It must
+// not use the request after that call.
 type Request struct {
 	Conn          *Conn
 	API           *API
@@ -25,20 +25,21 @@ type Request struct {
 	Version       int16
 	CorrelationID int32
 	ClientID      string
-	Arrived       time.Time     // when its last byte had been read, at the latest
-	Received      time.Time     // like Arrived, but after a wait for earlier requests or for a quota
+	Arrived       time.Time     // a time by which the last byte of the request had been read
+	Received      time.Time     // like Arrived, but moved forward by some waits, such as a wait for earlier requests
 	Throttle      time.Duration // set by the handler: how long the client must wait because of its quotas
 	Exempt        bool          // set by the handler: the request does not count against the request-time quota
-	ByFollower    bool          // set by the handler: replication needs the response, so it reserves no memory; Exempt implies that
+	ByFollower    bool          // set by the handler: replication needs the response, so it needs no reservation (as with Exempt)
 	AuditedToken  string        // set by the handler: the id of the delegation token that the request changes
 
 	// Body is the request after its header. It lies in a buffer that is reused when the handler returns, so the handler
 	// must copy what it needs later.
 	Body []byte
-	// OmittedBatches is nil unless a Produce request was too large for the memory. It has the error for each partition of whose
-	// records Body has only the start, by the position of the partition in the request.
+	// OmittedBatches is nil unless a Produce request was too large for the broker's memory; see Conn.readOversized. Body then contains only
+	// the header of each batch that did not fit. The map gives the error for each such batch. Its key is the position of the partition in
+	// the request, counted from 0 across all topics.
 	OmittedBatches map[int]error
-	OmittedBytes   int          // what the client has sent beyond Body
+	OmittedBytes   int          // how many bytes of those batches were dropped
 	Msg            kmsg.Request // the decoded body, for APIs that kmsg decodes
 
 	// The response. Encoded holds the frame, starting with its size. Each attachment is inserted at its position At, and
@@ -50,9 +51,9 @@ type Request struct {
 	ResponseBudget // the cost of the response so far; see Charge
 
 	Outcome Outcome // complete when [Observer.Finished] is called
-	Summary string  // set by the handler: what the log of requests says about the body
+	Summary string  // set by the handler: a description of the body for the request log
 	clock   requestClock
-	names   *Names // of Msg, once Park has dropped it
+	names   *Names // the names from Msg, saved when Park drops Msg; otherwise nil
 
 	wait      waitState
 	workClock *time.Time // see StartWorkClock; nil while the request waits
@@ -89,11 +90,13 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 // Context returns the context for work done for the request. It ends when the server stops.
 func (r *Request) Context() context.Context { return r.Conn.server.ctx }
 
-// Reply responds with resp, whose version is set here. For strings that are too long, see [protocol.AppendResponse].
+// Reply sets the version of resp, encodes it, and responds with it. For strings that are too long, see [protocol.AppendResponse]. If there
+// is no memory for a large response, the request is repeated or the connection is closed; see dropResponse.
 func (r *Request) Reply(resp kmsg.Response) {
 	resp.SetVersion(r.Version)
 	r.Conn.handler.BeforeReply(r, resp)
 	const headerBytes = 9 // what BeginResponse appends
+	// Reserve the memory before encoding, so that a response that does not fit is never allocated.
 	size := headerBytes + encodedSizeBound(reflect.ValueOf(resp))
 	if !r.resizeReservation(size) {
 		r.dropResponse(size)
@@ -116,6 +119,7 @@ func (r *Request) Reply(resp kmsg.Response) {
 func (r *Request) BeginResponse(flexible bool) []byte {
 	b := append(r.Encoded[:0], 0, 0, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(r.CorrelationID))
+	// The response to ApiVersions always has the old header, because the client must be able to parse it before it knows our versions.
 	if flexible && r.Key != int16(kmsg.ApiVersions) {
 		b = append(b, 0) // no tagged fields
 	}
@@ -133,7 +137,7 @@ func (r *Request) ReplyEncoded() {
 	r.Conn.markResponded(r)
 }
 
-// ReplyNothing ends a request that has no response, a produce with acks=0.
+// ReplyNothing ends a request without sending a response, for example a Produce request with acks=0.
 func (r *Request) ReplyNothing() {
 	r.Encoded = r.Encoded[:0]
 	r.Conn.markResponded(r)
@@ -146,7 +150,7 @@ func (r *Request) HangUp(reason error) {
 	r.Encoded = r.Encoded[:0]
 	r.Conn.logger().Warn("closing the connection", "api", r.APIName(), "version", r.Version,
 		"correlationId", r.CorrelationID, "clientId", r.ClientID, "reason", reason)
-	if len(r.Outcome.Errors) == 0 { // else the error codes say more
+	if len(r.Outcome.Errors) == 0 { // otherwise the request's error codes describe the failure better
 		r.Conn.report(Rejection{Conn: r.Conn, ClientID: r.ClientID, Step: r.APIName(), Reason: reason})
 	}
 	r.Conn.closeAfterEarlierResponses(r)
@@ -184,8 +188,8 @@ func (r *Request) Charge(size int) bool {
 // ErrResponseTooLarge is the error for the remaining elements of a request once Charge has returned false.
 var ErrResponseTooLarge = protocol.Errorf(protocol.ErrInvalidRequest, "The response is too large: ask for less in one request.")
 
-// Origin returns a request that only says who has sent r, for authorization, quotas and the audit log. Work that outlasts the
-// response uses it, because r is reused. It counts as parked, and nothing may respond to it.
+// Origin returns a copy of r that only identifies the sender, for authorization, quotas and the audit log. Work that continues after the
+// response must use this copy, because r is then reused. The copy counts as parked, and must not be given a response.
 func (r *Request) Origin() *Request {
 	return &Request{Conn: r.Conn, API: r.API, Session: r.Session, Key: r.Key, Version: r.Version, CorrelationID: r.CorrelationID,
 		ClientID: r.ClientID, wait: waitState{reason: ForService}}
@@ -206,8 +210,9 @@ func (r *Request) reset() {
 	*r = Request{Encoded: encoded[:0], Scratch: scratch[:0], Attachments: attachments, Outcome: Outcome{Errors: r.Outcome.Errors[:0]}}
 }
 
-// WaitDeadline returns when a request stops waiting for records. That is no later than the end of its session, because the client
-// chooses maxWaitMs, and could otherwise read for weeks after its ticket or token has expired.
+// WaitDeadline returns the time at which a request must stop waiting for records. That is maxWaitMs after Received, but no later than the
+// expiry of the SASL session. The client chooses maxWaitMs, so it could otherwise receive records weeks after its Kerberos ticket or its
+// token has expired.
 func (r *Request) WaitDeadline(maxWaitMs int32) time.Time {
 	deadline := r.Received.Add(time.Duration(maxWaitMs) * time.Millisecond)
 	if end := r.Session.expiresAt; !end.IsZero() && end.Before(deadline) {

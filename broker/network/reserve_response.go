@@ -11,15 +11,16 @@ import (
 
 // A large response reserves [responseMemory] in two steps.
 //
-//  1. Before a request is decoded, it waits for the size that its own bytes and elements suggest.
-//  2. Before the response is encoded, the reservation changes to the response's size. This step cannot wait, because any
-//     goroutine may respond, and the response would stay in memory. Without room the response is dropped. A request of an
-//     [API.Repeatable] API then begins again at step 1, with the size known. Any other request loses its connection.
+//  1. Before the request is decoded, it waits for an estimated size, which depends on the request's size and number of elements.
+//  2. Before the response is encoded, the reservation changes to the real size. This step must not wait, because it can run in any
+//     goroutine, and because the data of the response is in memory already. If there is no room, the response is dropped. A request
+//     of an [API.Repeatable] API then begins again at step 1, with the real size. For any other request the connection is closed.
 //
-// A handler that encodes its response itself takes step 2 after that. A small response takes neither step, so unread
-// responses never delay heartbeats, commits, or ordinary produces and fetches.
+// If a handler encodes its response itself, step 2 comes after the encoding. A small response skips both steps, so unread responses
+// never delay heartbeats, commits, or ordinary produces and fetches.
 //
-// A request waits for response memory, then for [Server.Memory], then for a build permit, and never in another order.
+// A request always waits in this order: for response memory, then for [Server.Memory], then for a build permit. With different orders,
+// two requests could each hold the resource that the other one waits for.
 
 const (
 	// tinyResponse is the size up to which a response never reserves memory.
@@ -51,8 +52,9 @@ func (r *Request) newReservation() *responseReservation {
 	return &responseReservation{memory: r.Conn.server.responses, client: r.Session.Client(), conn: r.Conn}
 }
 
-// awaitEstimatedResponse is step 1 for a response that may repeat nameBytes of its request. Requests between nodes skip it,
-// because the requests that hold the memory may be waiting for them.
+// awaitEstimatedResponse performs step 1 above. It estimates the size of the response from the request's number of array elements, and from
+// nameBytes, the bytes of the request that the response may repeat. Requests between nodes skip this step, because the requests that hold
+// the memory may be waiting for them.
 func (r *Request) awaitEstimatedResponse(nameBytes, elements int) error {
 	size := nameBytes + elementResponseBytes*elements
 	if size <= bufferSize || r.reserved != nil {
@@ -69,7 +71,7 @@ func (r *Request) awaitEstimatedResponse(nameBytes, elements int) error {
 func (r *Request) awaitResponseMemory(size int) error {
 	c := r.Conn
 	c.awaitQueueRoom()
-	if err := c.flush(); err != nil { // earlier responses may hold the memory
+	if err := c.flush(); err != nil { // the memory that we wait for may be held by our own unsent responses
 		return net.ErrClosed
 	}
 	r.reserved = r.newReservation()
@@ -96,7 +98,7 @@ func (r *Request) awaitResponseMemory(size int) error {
 	return net.ErrClosed
 }
 
-// resizeReservation is step 2, for an encoded response of size bytes. If it reports false, the caller must call dropResponse.
+// resizeReservation performs step 2 above, for an encoded response of size bytes. If it returns false, the caller must call dropResponse.
 func (r *Request) resizeReservation(size int) bool {
 	if len(r.Attachments) == 0 {
 		size -= int(r.converted) // the records are part of the encoded bytes, and are counted already
@@ -108,6 +110,8 @@ func (r *Request) resizeReservation(size int) bool {
 	if r.reserved == nil {
 		r.reserved = r.newReservation()
 	}
+	// A repeatable request can wait and run again after a failure. Any other request would lose its connection, so it may use a larger
+	// share of the pool.
 	if r.build != nil {
 		return r.reserved.resize(int64(size), limit.CanWait)
 	}
@@ -119,7 +123,8 @@ func (r *Request) releaseReservation() {
 	r.reserved = nil
 }
 
-// dropResponse ends a request for whose response of size bytes there is no memory.
+// dropResponse ends a request because there is no memory for its response of size bytes. If the request is repeatable and its handler is
+// still running, nothing is sent, and dispatch starts the request again. Otherwise the connection is closed after the earlier responses.
 func (r *Request) dropResponse(size int) {
 	r.DropResponse()
 	r.Encoded, r.intercept = nil, nil
@@ -131,15 +136,15 @@ func (r *Request) dropResponse(size int) {
 	r.Conn.closeAfterEarlierResponses(r)
 }
 
-// countResponse counts the memory of a complete response, which has held bytes in memory. If it reports false, the caller
-// must call dropResponse.
+// countResponse reserves the memory of a complete response. held is the result of heldBytes. The encoded bytes count in responseMemory, and
+// large attachments in Scratch count in convertedMemory. If countResponse returns false, the caller must call dropResponse.
 func (r *Request) countResponse(held int) bool {
 	if held <= tinyResponse && r.reserved == nil {
 		return true
 	}
 	size := len(r.Encoded)
 	if size > bufferSize {
-		size = cap(r.Encoded) // the output takes this buffer over
+		size = cap(r.Encoded) // outputBuffer.add may keep this whole buffer instead of copying it
 	}
 	if !r.resizeReservation(size) {
 		return false
@@ -154,8 +159,8 @@ func (r *Request) countResponse(held int) bool {
 	return true
 }
 
-// encodedSizeBound returns a size that the encoding of a message does not exceed in any version, unless the message has
-// unknown tagged fields. It allocates nothing.
+// encodedSizeBound returns an upper bound on the encoded size of a message in any version. The bound does not hold if the message has
+// unknown tagged fields. encodedSizeBound allocates nothing.
 func encodedSizeBound(v reflect.Value) int {
 	const lengthBytes = 4
 	switch v.Kind() {
@@ -181,7 +186,9 @@ func encodedSizeBound(v reflect.Value) int {
 			size += encodedSizeBound(v.Index(i))
 		}
 		return size
-	case reflect.Map: // the unknown tagged fields; this leaves room for the tags and sizes of known ones
+	// The only map in a message holds its unknown tagged fields. The bytes that we count for it leave room for the tags and sizes of the
+	// known tagged fields.
+	case reflect.Map:
 		return lengthBytes
 	default:
 		return int(v.Type().Size())

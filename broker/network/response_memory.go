@@ -13,19 +13,20 @@ import (
 // overflowSlots is how many responses may be in memory outside the limit of [responseMemory].
 const overflowSlots = 2
 
-// responseMemory limits the memory of large responses, from before they are built until they have been written. Their
-// records count in [convertedMemory] instead. reserve_response.go says when a request reserves.
+// responseMemory limits the memory of large responses, from before they are built until they have been written. The records in a response
+// count in [convertedMemory] instead. reserve_response.go explains when a request reserves this memory.
 //
-// A reservation is granted if it fits the share of its client. Otherwise it needs an overflow slot, which takes a response
-// of any size. A client has at most one slot, and clients get the slots in turn, so every waiting reservation is granted
-// in the end. A slot does not count in the share, so one unread response, however large, does not block its client.
+// A reservation is granted if it fits the share of its client. Otherwise it needs an overflow slot, which is the permission to hold one
+// response of any size beyond the limit. A client has at most one slot, and clients get the slots in turn, so every waiting reservation is
+// eventually granted. A response in a slot does not count against the client's share. So one unread response, however large, does not block
+// the client's other responses.
 //
-// Invariant: while the limit stays the same, shared is within it, and no waiting reservation can be granted.
+// The limit does not cover the data that a handler collects before it reserves. The handlers of Produce, Fetch, DescribeConfigs and
+// BarnabasAdmin even encode their responses before they reserve the exact size.
+//
+// Invariant: as long as the limit does not change, the field shared is within the limit, and no waiting reservation could be granted.
 //
 // Lock order: Conn.mu, then mu.
-//
-// The limit does not cover what a handler collects before it reserves. Produce, Fetch, DescribeConfigs and
-// BarnabasAdmin also encode before they reserve the exact size.
 type responseMemory struct {
 	mu       sync.Mutex
 	shared   limit.Pool // the granted reservations that have no slot
@@ -35,12 +36,12 @@ type responseMemory struct {
 	rejected map[limit.Client]struct{} // clients for which resize has failed since the last call of blocking
 }
 
-// responseReservation is the memory of one response. It waits, is granted, or holds nothing.
+// responseReservation is the memory of one response. It is in one of three states: empty, waiting or granted.
 type responseReservation struct {
 	memory  *responseMemory
 	client  limit.Client
-	conn    *Conn        // nil for a response that the server does not send
-	builtAt atomic.Int64 // Server.coarseNow when the response was complete; 0 before
+	conn    *Conn        // nil for a reservation of Server.ReserveResponse
+	builtAt atomic.Int64 // the value of Server.coarseNow when the response was complete; 0 until then
 
 	// Guarded by memory.mu.
 	size  int64
@@ -52,8 +53,8 @@ func newResponseMemory(memory *mempool.Account) *responseMemory {
 		granted: map[*responseReservation]struct{}{}, rejected: map[limit.Client]struct{}{}}
 }
 
-// request asks for size bytes for a reservation that holds nothing. It returns nil if they are granted at once, and else a
-// channel that is closed when they are.
+// request asks for size bytes for an empty reservation. It returns nil if the bytes are granted at once. Otherwise it returns a channel
+// that is closed when they are granted.
 func (v *responseReservation) request(size int64) <-chan struct{} {
 	m := v.memory
 	m.mu.Lock()
@@ -67,8 +68,8 @@ func (v *responseReservation) request(size int64) <-chan struct{} {
 	return v.ready
 }
 
-// resize sets the size of a reservation without waiting. It never fails for a size that is granted already. After a failure
-// the reservation holds nothing.
+// resize sets the size of a reservation without waiting, and reports whether the new size was granted. Shrinking a granted reservation
+// never fails. After a failure the reservation is empty.
 func (v *responseReservation) resize(size int64, priority limit.Priority) bool {
 	m := v.memory
 	m.mu.Lock()
@@ -80,6 +81,8 @@ func (v *responseReservation) resize(size int64, priority limit.Priority) bool {
 		m.grantWaitingLocked()
 		return true
 	}
+	// Give up the old size, and ask again before any waiting reservation can take the memory. A reservation in an overflow slot moves to
+	// its client's share if it now fits there.
 	m.removeLocked(v)
 	v.size = size
 	ok := m.grantLocked(v, priority)
@@ -135,7 +138,8 @@ func (m *responseMemory) removeLocked(v *responseReservation) {
 	m.shared.Add(v.client, -v.size)
 }
 
-// moveToEndLocked puts the waiting reservations of a client behind those of all others.
+// moveToEndLocked moves the waiting reservations of a client to the end of the queue. It is called when the client gives up a slot, so that
+// other clients get the slot first.
 func (m *responseMemory) moveToEndLocked(client limit.Client) {
 	var own []*responseReservation
 	others := m.waiting[:0]
@@ -162,11 +166,13 @@ func (m *responseMemory) grantWaitingLocked() {
 	m.waiting = left
 }
 
-// blocking returns the reservations, with their sizes, whose memory a starved client needs. A client is starved if it
-// waits, or was rejected since the last call.
+// blocking returns the granted reservations whose memory a starved client needs, with their sizes. A client is starved if one of its
+// reservations is waiting, or was rejected since the last call. The caller closes the connections of these reservations if they do not
+// read.
 //
-// A client must not be able to displace others by using up its own share. So it displaces only its own responses, those of
-// clients that hold at least as much as it does, and those in the slots if it has no slot.
+// A client must not be able to get other clients disconnected by using up its own share. So the result contains a reservation only if its
+// client holds at least as much memory as a starved client, which includes the starved client itself. If a starved client has no slot, the
+// result also contains the reservations in the slots.
 func (m *responseMemory) blocking() map[*responseReservation]int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -215,8 +221,9 @@ func (s *Server) ResponseUsage() ResponseUsage {
 	return ResponseUsage{LimitBytes: m.shared.Memory.Limit(), HeldBytes: m.shared.Memory.Held(), Waiting: len(m.waiting)}
 }
 
-// ReserveResponse counts a response that another part of the node sends to a client, until release is called. It never
-// waits, and reports false if the client has no room. The caller must limit how long the client may take to read.
+// ReserveResponse reserves memory for a response that another part of the node sends to a client, for example over HTTP. The memory is
+// reserved until release is called. ReserveResponse never waits, and ok is false if there is no room for this client. The server cannot
+// close that client's connection, so the caller must limit how long the client may take to read.
 func (s *Server) ReserveResponse(client limit.Client, size int) (release func(), ok bool) {
 	if size <= bufferSize {
 		return func() {}, true

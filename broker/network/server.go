@@ -25,15 +25,15 @@ type Options struct {
 	Settings Settings
 	Logger   *slog.Logger    // nil: discards
 	Repeats  loggers.Limiter // rate-limits repeated log lines; if nil, every line is written
-	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such a request
-	// has pools of memory of its own. The key has not been validated yet. The function may be nil.
+	// IsBetweenNodes reports whether a request with this API key comes from another broker or a controller. Such requests use separate
+	// memory pools; see workPoolID. The key has not been validated yet. The function may be nil.
 	IsBetweenNodes func(s *Session, key int16) bool
 
-	// Network is where the listeners are bound; nil for the operating system's.
+	// Network is the network on which the listeners are bound. If it is nil, the operating system's network is used.
 	Network env.Network
-	// Memory is the budget of the node; nil for one of the server's own.
+	// Memory is the memory budget of the node. If it is nil, the server creates a budget of its own.
 	Memory *mempool.Budget
-	// Scheduler lets waiting requests in between the steps of busy work. It may be nil.
+	// Scheduler makes a busy connection pause between steps of its work, so that the requests of other connections can run. It may be nil.
 	Scheduler *timeslice.Scheduler
 
 	MaxRequestBytes    int   // socket.request.max.bytes; default 100 MiB
@@ -67,9 +67,9 @@ type ListenerSettings struct {
 //
 // Lock order: mu, then Conn.mu.
 type Server struct {
-	// Metrics count what the server does.
+	// Metrics holds the server's counters.
 	Metrics Metrics
-	// Memory limits what the decoded requests of all clients hold together.
+	// Memory limits the total memory of the decoded requests of all clients.
 	Memory *MemoryPool
 
 	// Constant after New, except listeners, which Listen adds to before Serve.
@@ -83,7 +83,7 @@ type Server struct {
 
 	maxBatchBytes    int64 // see Conn.readOversized
 	maxWorkBytes     int64 // the most memory that one request may take until it has its response
-	maxNodeWorkBytes int64 // the same for a request between nodes, if it is more
+	maxNodeWorkBytes int64 // replaces maxWorkBytes for a request between nodes, if it is larger
 
 	settings        atomic.Pointer[Settings]
 	connections     *connectionLimits
@@ -105,9 +105,9 @@ type Server struct {
 	codeFields, requestFields [APISlots]atomic.Pointer[codeFields] // caches; see Request.CountCodes
 
 	closedUnread atomic.Int64            // connections that reportUnread has counted
-	lastUnread   atomic.Pointer[Session] // of the last of them
+	lastUnread   atomic.Pointer[Session] // the session of the last such connection
 
-	watchesCredentials atomic.Bool // a connection has had a credential for closeInvalid to check
+	watchesCredentials atomic.Bool // true once any connection has had a credential that closeInvalid must check
 
 	writers [shardCount]writerGroup
 	wg      sync.WaitGroup // counts all other goroutines
@@ -150,9 +150,10 @@ func New(o Options) *Server {
 	return s
 }
 
+// openPools creates the server's memory pools in the node's budget, and derives the limits for a single request.
 func (s *Server) openPools() {
 	budget, setBytes := s.options.Memory, s.options.RequestMemoryBytes
-	// These pools follow queued.max.request.bytes, if that is set.
+	// If queued.max.request.bytes is set, the pools from open have fixed sizes in proportion to that setting.
 	open := func(p mempool.Pool) *mempool.Account {
 		if setBytes > 0 {
 			return budget.OpenFixed(p.InProportion(mempool.Decoded, setBytes))
@@ -240,7 +241,7 @@ func (s *Server) Close() {
 	s.cancel()
 }
 
-// Wait waits until no goroutine of a closed server runs any more.
+// Wait waits until the goroutines of a closed server have ended.
 func (s *Server) Wait() {
 	s.wg.Wait()
 	for i := range s.writers {

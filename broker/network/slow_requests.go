@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// slowRequestWindow is how long a partially received request may arrive at less than minRequestRate before its connection
-// is closed. It is longer than the request timeout of clients, which most of them start when they send the first byte.
+// slowRequestWindow is how long a partially received request may arrive at less than minRequestRate before its connection is closed. It is
+// longer than the request timeout of clients. Most clients start that timeout when they send the first byte, so they have given up by then.
 const slowRequestWindow = time.Minute
 
 // minRequestRate is the minimum rate, in bytes per second, at which a request must arrive during a slowRequestWindow.
@@ -24,7 +24,7 @@ type receiveRateMeter struct {
 	since atomic.Int64
 
 	// Used by the reading goroutine alone.
-	start int64 // start of the window, moved forward by the time in which the broker did not wait; 0: no window
+	start int64 // start of the window, moved forward by the time in which the broker did not wait; 0 if there is no window
 	left  int64 // when the broker last stopped waiting
 	bytes int   // bytes that have arrived in the window
 }
@@ -55,7 +55,7 @@ func (p *receiveRateMeter) countReceived(now int64, n, enough int) bool {
 // markComplete marks that the request has arrived completely.
 func (p *receiveRateMeter) markComplete() { p.start = 0 }
 
-// tooSlow reports whether a window has passed in which too little has arrived.
+// tooSlow reports whether the broker has waited for a whole slowRequestWindow without receiving enough bytes.
 func (p *receiveRateMeter) tooSlow(now int64) bool {
 	since := p.since.Load()
 	return since != 0 && now-since > int64(slowRequestWindow/time.Second)
@@ -95,8 +95,9 @@ func (s *Server) sweepConnections(now int64) {
 	}
 }
 
-// isBehindClient reports whether the connection is in a read although bytes have arrived. On a broker that is short of CPU time, a
-// goroutine can wait for seconds until it runs. Only the kernel knows that the client is not the cause.
+// isBehindClient reports whether the reading goroutine is still in a read although the socket has bytes for it. If the broker is short of
+// CPU time, a goroutine can wait for seconds before it runs again. The client then looks slow, but is not the cause of the delay. We can
+// see the difference only by asking the kernel.
 func (c *Conn) isBehindClient() bool { return c.isReading.Load() && c.tcp != nil && isReadable(c.tcp) }
 
 // isWaitingForClient reports whether the broker waits at this moment for the client to send more bytes, or to read its responses.

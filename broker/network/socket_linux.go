@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rawSocket returns the socket under a connection. The server reads and writes it by its own system calls. So an idle
-// connection needs no buffer, and records go from the file to the socket without a copy in this process.
+// rawSocket returns the socket under a connection, so that the server can make its own system calls on it. That has two benefits: an idle
+// connection can wait for bytes without a buffer, and sendfile can send records without copying them into this process.
 func rawSocket(tcp *net.TCPConn) syscall.RawConn {
 	raw, _ := tcp.SyscallConn()
 	return raw
@@ -114,7 +114,8 @@ func isReadable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLIN) }
 // isWritable reports whether a write would begin without waiting for the peer.
 func isWritable(tcp *net.TCPConn) bool { return hasEvent(tcp, unix.POLLOUT) }
 
-// hasEvent reports whether the socket has the event of poll(2), has failed, or is closed. It does not wait.
+// hasEvent reports whether poll(2) shows the given event for the socket. It also returns true if the socket has failed or is closed. It
+// does not wait.
 func hasEvent(tcp *net.TCPConn, event int16) bool {
 	polled := []unix.PollFd{{Events: event}}
 	err := rawSocket(tcp).Control(func(fd uintptr) {
@@ -138,7 +139,7 @@ func unreadBytes(tcp *net.TCPConn) int64 {
 	return int64(bytes)
 }
 
-// hasRoundTripBelow reports whether the kernel has measured a round trip to the peer that was shorter than most.
+// hasRoundTripBelow reports whether the shortest round-trip time that the kernel has measured to the peer is below the given limit.
 func hasRoundTripBelow(tcp *net.TCPConn, most time.Duration) (isBelow bool) {
 	_ = rawSocket(tcp).Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)

@@ -11,7 +11,7 @@ type timer struct {
 	running *time.Timer
 }
 
-// start replaces the deadline and the function.
+// start arranges for fire to be called at the given time. It cancels an earlier deadline that has not passed yet.
 func (t *timer) start(at time.Time, fire func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

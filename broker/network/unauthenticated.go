@@ -13,13 +13,15 @@ import (
 )
 
 const (
-	// stalledAge is how long the broker must have waited for a client, in all, before its unfinished login counts as stalled. A stalled
-	// client is closed to make room for another. Time in which the login waits for the broker does not count; see loginClock.
+	// stalledAge is how long the broker must have waited for a client, in total, before the client's unfinished login counts as stalled. If
+	// a limit is reached, a stalled connection is closed to make room for a new one. Time in which the login waits for the broker does not
+	// count; see loginClock.
 	stalledAge = time.Second
-	// protectedDivisor gives the oldest part of the unfinished logins, which is never closed to make room. If all clients of a storm are
-	// far away or hash slowly, each counts as stalled before it has finished. Without this protection, none of them would get in.
+	// protectedDivisor protects the oldest 1/protectedDivisor of the unfinished logins from being closed to make room. Many clients may
+	// connect at once, and all may be far away or slow at hashing. Each login then counts as stalled before it can finish. Without this
+	// protection, new connections would keep replacing older ones, and no login would finish.
 	protectedDivisor = 8
-	// admissionInterval is how often a full listener looks for a place.
+	// admissionInterval is how often a listener at its limit checks whether there is room for a new connection.
 	admissionInterval = 10 * time.Millisecond
 )
 
@@ -32,7 +34,7 @@ type unauthenticatedClients struct {
 	// cpuSlots is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
 	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
 	cpuSlots *limit.FairSemaphore
-	// newLogins is the queue of the logins that have not begun. It lets only a few at a time wait for cpuSlots; see acquireCPUSlot.
+	// newLogins is the queue of the logins that have not begun. It lets only a few of them at a time wait for cpuSlots; see acquireCPUSlot.
 	newLogins *limit.FairSemaphore
 
 	shed    atomic.Int64 // connections closed to make room for others
@@ -55,8 +57,9 @@ type unauthenticatedLimits struct {
 // proofTimeout, it is measured by the loginClock.
 const authTimeout = 10 * time.Second
 
-// proofTimeout is how long a client has for the rest of a SASL exchange. It hashes its password then, which can take a minute
-// under a CPU limit, and would have to begin again after a timeout. It still counts as stalled when others need its place.
+// proofTimeout is how long a client has for the rest of a SASL exchange, after the broker's first challenge. A SCRAM client hashes its
+// password in that time, which can take a minute if its CPU is limited. After a timeout it would have to begin again, so the timeout is
+// long. The login can still be closed earlier as stalled, if other connections need room.
 const proofTimeout = 2 * time.Minute
 
 func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthenticatedClients {
@@ -65,11 +68,12 @@ func newUnauthenticatedClients(concurrency int, memoryBytes int64) *unauthentica
 		listeners: map[*Listener]*loginList{}, addresses: map[netip.Addr]*loginList{}}
 }
 
-// loginList has the unauthenticated connections of a listener or of an IP network.
+// loginList lists the unauthenticated connections of a listener or of an IP network.
 type loginList struct {
 	list.List           // of *Conn, oldest first
 	searchAt  time.Time // findStalled does not search before this time
-	// waited is how long a full listener has held up its backlog. Each new connection lowers it a little; see admit.
+	// waited is the used part of the listener's waiting budget. It rises while admit waits for room, and each new connection lowers it a
+	// little.
 	waited time.Duration
 }
 
@@ -81,18 +85,20 @@ type unauthenticatedEntry struct {
 	network           *loginList // the list that address is in
 }
 
-// admit reports whether the listener may serve another connection from an address. Each limit is on connections that
-// have not authenticated.
+// admit reports whether the listener may serve another connection from an address. It limits the unauthenticated connections of each IP
+// network and of each listener.
 //
-// If the address or the listener is at its limit, a stalled connection is closed to make room. Without one, an address is refused at once.
-// A listener first waits for a free place, so that a short burst fails no client.
+// If either limit is reached, admit closes a stalled connection to make room. If there is no stalled connection and the network is at its
+// limit, the new connection is refused at once. If the listener is at its limit, admit first waits for room, so that no client fails
+// because of a short burst.
 //
-// That wait also holds up all connections behind this one in the kernel's backlog. If the logins wait for the broker itself, none ever
-// stalls, and a flood of them could keep out every other client. So a listener has a budget of stalledAge for waiting, which refills
-// while about 1,500 connections arrive. Without that budget, it closes a login of a network that has more places, or refuses the new one.
+// That wait also delays all connections behind this one in the kernel's backlog. Logins that wait for the broker itself never count as
+// stalled, so a flood of such logins could keep out every other client. A listener therefore has a budget for waiting. The budget is
+// stalledAge, and it refills while about 1,500 connections arrive. If the budget is used up, admit closes a login of a network that has
+// more unauthenticated connections than the new connection's network. If it finds none, it refuses the new connection.
 func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip netip.Addr) bool {
 	ip = limit.NetworkOf(ip)
-	u.addWait(l, -stalledAge*4/3/time.Duration(u.limits.connections)) // what one arrival earns
+	u.addWait(l, -stalledAge*4/3/time.Duration(u.limits.connections)) // each new connection refills a part of the budget
 	for ctx.Err() == nil {
 		switch step, other := u.nextAdmissionStep(l, ip); step {
 		case admitNow:
@@ -150,6 +156,7 @@ func (u *unauthenticatedClients) nextAdmissionStep(l *Listener, ip netip.Addr) (
 	return refuseNow, nil
 }
 
+// addWait adds d to the used part of the listener's waiting budget. A negative d refills the budget.
 func (u *unauthenticatedClients) addWait(l *Listener, d time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -169,8 +176,8 @@ func (ls *loginList) unprotected(yield func(*Conn) bool) {
 	}
 }
 
-// findStalled returns the oldest stalled connection that is not protected, or nil. After a search in vain it does not search for a
-// moment, because each connection of a storm would otherwise cost a walk through the whole list.
+// findStalled returns the oldest stalled connection that is not protected, or nil. If it finds none, it returns nil without searching for
+// the next admissionInterval. Otherwise each connection of a flood would cost a walk through the whole list.
 func (ls *loginList) findStalled(now time.Time) *Conn {
 	if now.Before(ls.searchAt) {
 		return nil
@@ -184,12 +191,13 @@ func (ls *loginList) findStalled(now time.Time) *Conn {
 	return nil
 }
 
-// findOfLargerNetwork returns the connection to close for a new one, or nil. The new connection's network has the number own of places.
-// The result belongs to the network that has the most. There it is the oldest unprotected login that has not begun, if there is
-// one, so that no handshake is wasted.
+// findOfLargerNetwork returns a connection to close in favor of a new one, or nil. own is the number of unauthenticated connections that
+// the new connection's network has already. The result belongs to the network with the most such connections, which must be more than own.
+// Within that network, the oldest unprotected login that has not begun is preferred, so that no work on a handshake is wasted.
 //
-// If that network has only one place more, the two networks merely swap roles. That is still needed, or a flood from thousands of
-// networks would keep out all others. But the connection then first gets stalledAge, or the next arrival would displace it at once.
+// If that network has only one connection more than own, closing it does not make the distribution more even. We must still allow that, or
+// a flood from thousands of networks, with one connection each, would keep out all other clients. But in this case the closed connection
+// must be at least stalledAge old. Otherwise each new connection could be replaced at once by the next.
 func (ls *loginList) findOfLargerNetwork(own int, now time.Time) (found *Conn) {
 	most := own
 	for c := range ls.unprotected {
@@ -203,6 +211,7 @@ func (ls *loginList) findOfLargerNetwork(own int, now time.Time) (found *Conn) {
 	return found
 }
 
+// close closes a connection to make room for a new one.
 func (u *unauthenticatedClients) close(c *Conn) {
 	u.shed.Add(1)
 	u.remove(c)

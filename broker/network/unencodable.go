@@ -25,7 +25,9 @@ func (r *Request) ReplyUnencodable(err error) {
 	r.ReplyEncoded()
 }
 
-// unencodableBody encodes the response that reports err for req. It reports false if a client would take it for a success.
+// unencodableBody encodes a response to req that reports err. It returns false if that is not possible. Some responses have no field for an
+// error code, and a client would read them as a success. To detect that, it also encodes the response with the code NONE, and compares the
+// two.
 func unencodableBody(req kmsg.Request, err error) ([]byte, bool) {
 	cause, ok := errors.AsType[*protocol.Error](err)
 	if !ok || req == nil {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// maxUnreadWhenShort is how long a connection may hold [convertedMemory] or [responseMemory] without any progress of its
-// responses while that memory is short. A client that goes on reading may take any time.
+// maxUnreadWhenShort applies while [convertedMemory] or [responseMemory] is scarce. A connection that holds such memory may be closed if
+// its responses have made no progress for this long. A client that keeps reading may take any time.
 const maxUnreadWhenShort = 10 * time.Second
 
 // unreadResponses describes a connection whose responses have made no progress for longer than maxUnreadWhenShort.
@@ -18,11 +18,11 @@ type unreadResponses struct {
 	seconds  int64 // since the last progress
 }
 
-// convertedUse has the figures of [convertedMemory] at one moment.
+// convertedUse is a snapshot of the counters of [convertedMemory].
 type convertedUse struct{ limit, held, shared, leastOfStarved int64 }
 
-// closeUnread closes connections that hold [convertedMemory] and do not read, if a request has found almost none of it
-// or the limit is exceeded. It runs every second.
+// closeUnread closes connections that hold [convertedMemory] and do not read their responses. It does so only if a client was starved since
+// the last call (see convertedMemory.leastOfStarved), or if the limit is exceeded. It runs every second.
 func (s *Server) closeUnread(now int64) {
 	all := &s.converted
 	all.mu.Lock()
@@ -51,7 +51,8 @@ func (s *Server) closeBlockingResponses(now int64) {
 	}
 }
 
-// unreadFor returns for how many seconds the reservation's open connection has had a response and made no progress.
+// unreadFor returns for how many seconds the reservation's connection has made no progress in writing. It returns 0 if the connection is
+// closed. It also returns 0 if the response is not complete yet and nothing is being written, because the client then has nothing to read.
 func (v *responseReservation) unreadFor(now int64) int64 {
 	c, builtAt := v.conn, v.builtAt.Load()
 	c.mu.Lock()
@@ -73,8 +74,9 @@ func (c *Conn) reportUnread(reason string, size int64) {
 		"principal", principal, "bytes", size)
 }
 
-// findUnread returns the connections that may be closed for their memory. A response that waits behind an earlier
-// pipelined request counts too: the client chooses the timeout of that request.
+// findUnread returns the connections that hold [convertedMemory] and have made no progress for longer than maxUnreadWhenShort. That
+// includes a connection whose response waits behind an earlier pipelined request. The client chooses the timeout of that earlier request,
+// so it could otherwise keep the memory for any time.
 func (s *Server) findUnread(now int64) (found []unreadResponses) {
 	ofClient := map[*clientMemory]int64{} // read once, so that the connections of a client sort together
 	s.mu.Lock()
@@ -99,12 +101,13 @@ func (s *Server) findUnread(now int64) (found []unreadResponses) {
 	return found
 }
 
-// pickUnread returns the connections to close: those of the clients that hold most, the longest without progress first.
-// It frees what is held beyond the limit, and a quarter of the limit if a client is starved.
+// pickUnread chooses which connections to close. It begins with the clients that hold the most memory, and with their connections that have
+// been without progress longest. It aims to free the memory beyond the limit. If a client is starved, it aims to free another quarter of
+// the limit.
 //
-// A client must not be able to end the connections of others by using up its own share. So a starved client displaces
-// only clients that hold at least as much as it does, and an excess that is due to clients above their half displaces
-// only those.
+// A client must not be able to get other clients disconnected by using up its own share. So for a starved client, pickUnread chooses only
+// clients that hold at least as much memory as that client. If the limit is exceeded only because some clients hold more than half of it,
+// only those clients are chosen.
 func pickUnread(unread []unreadResponses, use convertedUse) (picked []unreadResponses) {
 	slices.SortFunc(unread, func(a, b unreadResponses) int {
 		return cmp.Or(cmp.Compare(b.ofClient, a.ofClient), cmp.Compare(b.seconds, a.seconds))

@@ -18,10 +18,11 @@ type FrameHandler interface {
 
 var errCannotUpgrade = errors.New("the connection belongs to a client of another broker")
 
-// Upgrade makes r the last request of its connection. All later frames go to the handler that newHandler returns. Only the
-// handler of r may call it, before it returns, and it must then respond to r. Its API must not be pipelined.
+// Upgrade makes r the last Kafka request of its connection. All later frames go to the FrameHandler that newHandler returns. Only the
+// handler of r may call Upgrade, before it returns, and it must then respond to r. The API of r must not be pipelined. Upgrade returns an
+// error for a [Represented] client.
 //
-// The client cannot log in again, so the connection is closed when its session expires.
+// The client cannot re-authenticate after the upgrade, so the connection is closed when its session expires.
 func (r *Request) Upgrade(newHandler func() FrameHandler) error {
 	c := r.Conn
 	if r.Session.IsRepresented() {
@@ -41,8 +42,8 @@ func (r *Request) Upgrade(newHandler func() FrameHandler) error {
 	return nil
 }
 
-// Push sends a frame on an upgraded connection, and returns when the socket has taken it. It takes over the regions of the
-// attachments, also after an error. Only [FrameHandler.Run] may call it.
+// Push sends a frame on an upgraded connection, and returns when the frame has been written to the socket. The frame includes its size
+// field. Push releases the regions of the attachments, also after an error. Only [FrameHandler.Run] may call it.
 func (c *Conn) Push(frame []byte, attachments []Attachment) error {
 	r := Request{Conn: c, Encoded: frame, Attachments: attachments}
 	c.mu.Lock()
@@ -61,7 +62,8 @@ func (c *Conn) Push(frame []byte, attachments []Attachment) error {
 	return c.writeLoop()
 }
 
-// Abort closes the connection at once. TLS would wait for seconds to send its last alert to a client that does not read.
+// Abort closes the connection at once. It closes the TCP socket first, because closing TLS sends an alert, and that would block for seconds
+// if the client does not read.
 func (c *Conn) Abort() {
 	if c.tcp != nil {
 		_ = c.tcp.Close()

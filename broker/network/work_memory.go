@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// workPoolID identifies one of the pools for the memory that requests take from decoding to their response. A request of one
-// pool may wait for requests of a later pool, such as a write for the fetches of followers, so they cannot share a queue.
+// workPoolID identifies one of the pools for work memory, which is the memory that a request uses from decoding until its response. There
+// are several pools because requests wait for each other. For example, a write waits for the fetches of followers. If both used one pool,
+// waiting writes could fill it, and the fetches could never start. A request may wait only for requests of a later pool in the list below.
 //
-// One client may use half of a pool, or have a single larger request in it. A request first reserves
-// from its client's share, and only then from the pool. It waits at most once, and holds nothing of these pools before that.
+// One client may use half of a pool, or more if that is a single request. A request reserves from its client's share first, and then from
+// the pool. It waits for this memory at most once, and holds no memory of these pools before that.
 type workPoolID uint8
 
 const (
@@ -55,7 +56,8 @@ func (r *Request) acquireMemory(id workPoolID, bytes int64) WorkMemory {
 		if pool.tryAcquire(bytes) {
 			return memory
 		}
-		share.Release(bytes) // flush blocks if the client does not read
+		// Give the share back before the flush below, because the flush blocks if the client does not read.
+		share.Release(bytes)
 	}
 	defer r.noteQueued(time.Now())
 	_ = c.flush() // an error is reported again by the next write
@@ -78,9 +80,9 @@ func (r *Request) growMemory(bytes int64) {
 	}
 }
 
-// ReserveFetch waits for the memory of a Fetch request, or returns an error if no request may take that much. The request
-// holds the memory until it has its response. claimsFollower has an effect only with the
-// permission of a node. The handler may call ReserveFetch once, before it returns.
+// ReserveFetch waits for the memory of a Fetch request, or returns an error if that is more than a single request may use. The request
+// holds the memory until it has its response. claimsFollower means that the request says it comes from a follower. The request then uses
+// the followers' pool, but only if [Options.IsBetweenNodes] confirms the claim. The handler may call ReserveFetch once, before it returns.
 func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) error {
 	if bytes > r.Conn.server.maxWorkBytes {
 		return fmt.Errorf("its topics and partitions would take about %d MiB", bytes>>20)
@@ -99,8 +101,8 @@ func (r *Request) ReserveFetch(bytes int64, claimsFollower bool) error {
 // IsReserved reports whether m holds any memory.
 func (m WorkMemory) IsReserved() bool { return m.bytes > 0 }
 
-// isNeeded reports whether a request must not keep m during a long wait. It may keep m if its pool has room, and no other request
-// waits for its client's share.
+// isNeeded reports whether other requests need the memory m, so that its owner must end a long wait. That is the case if the pool has too
+// little room (see [MemoryPool.HasRoomToWait]), or if another request of the same client waits for the client's share.
 func (m WorkMemory) isNeeded() bool {
 	if !m.IsReserved() {
 		return false
