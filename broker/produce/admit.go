@@ -10,15 +10,15 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// adminClientID is the client id with which Apache allows Produce requests to internal topics.
+// adminClientID is the only client id with which Apache Kafka allows Produce requests to internal topics.
 const adminClientID = "__admin_client"
 
-// admit decides whether the records of one partition may be appended. It returns the partition and the options for the append,
-// or the error for the response. out is the partition's entry in the response, which is the last one so far.
+// admit decides whether the records of one partition may be appended. It returns the partition and the options for the append, or the
+// error for the response. out is the partition's entry in the response, and must be the entry that was added last.
 //
-// All records pass through this function, whether they are then appended alone or together with a run of pipelined requests. So
-// a new rule for writes belongs here, and nowhere else. The rules have the order in which Apache Kafka checks them, because records
-// that break two rules must get the same error from both brokers.
+// All records pass through this function, whether they are then appended alone or as part of a run. So a new rule for writes belongs
+// here, and nowhere else. The rules are checked in the same order as in Apache Kafka, because records that break two rules must get the
+// same error from both brokers.
 func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *protocol.ProducePartition,
 	out *protocol.ProduceResponsePartition, counts *appendCounts) (_ *replication.Partition, opts log.AppendOptions, _ error) {
 	switch {
@@ -30,12 +30,13 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 		return nil, opts, topic.rejection
 	}
 
-	// The client may write to the topic, so from here on an error may reveal what the topic is like.
+	// The client may write to the topic, so from here on an error may reveal details of the topic, such as its number of partitions.
 	partition := p.c.target.partitionOf(p.h, checked.image, topic.topic, asked.Index)
 	if partition == nil {
 		return nil, opts, p.h.WhyNotHosted(topic.name, asked.Index)
 	}
-	// The replica belongs to a newer topic with the same name, which the metadata image does not show yet.
+	// Replicas are looked up by name. If the topic was deleted and created again, the replica may belong to the new topic while the
+	// metadata image still shows the old one. Records for the old topic id must not go into the new topic.
 	if p.r.Version >= 13 && !partition.IsOf(topic.id) {
 		return nil, opts, protocol.ErrUnknownTopicID
 	}
@@ -48,6 +49,7 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	if metadata.IsInternal(topic.name) && p.r.ClientID != adminClientID {
 		return nil, opts, p.shapeErrorOr(asked.Records, protocol.ErrInvalidTopicException)
 	}
+	// If the request was too large for the broker's memory, the connection has kept only the start of some batches.
 	if err := p.r.OmittedBatches[len(p.resp.Partitions)-1]; err != nil {
 		explainInResponse(out, err)
 		return nil, opts, p.countAsFailedAppend(partition, err, out, counts)
@@ -55,7 +57,9 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	if err := p.unproven[partition]; err != nil {
 		return nil, opts, err
 	}
-	checks := p.c.target.checks // a wait for the audit log ends the connection's run, which can clear the cache
+	// Copy the checks before AuditAccess. If it has to wait for the audit log, the wait flushes the connection's run, and a failed append
+	// of the run clears p.c.target. The schema checks would then be skipped.
+	checks := p.c.target.checks
 	if p.c.target.isAudited {
 		if err := p.h.AuditAccess(p.r, checked.image, acl.Write, topic.name); err != nil {
 			return nil, opts, err
@@ -86,7 +90,8 @@ func (p *produce) admit(checked *checkedRequest, topic *checkedTopic, asked *pro
 	return partition, opts, nil
 }
 
-// shapeErrorOr returns the error for malformed records, or else code. Apache Kafka checks the shape of the records first.
+// shapeErrorOr returns the error for malformed records, or code if the records are well-formed. Apache Kafka checks the form of the
+// records first, so that error takes precedence.
 func (p *produce) shapeErrorOr(records []byte, code protocol.ErrorCode) error {
 	if err := protocol.CheckProduceShape(records, p.r.Version); err != nil {
 		return err
@@ -112,7 +117,7 @@ type checkedTopic struct {
 	topic     *metadata.Topic // nil if it does not exist
 	name      string          // empty if the request has an unknown id
 	id        protocol.UUID
-	rejection protocol.ErrorCode // if the topic does not exist, or the client may not write to it
+	rejection protocol.ErrorCode // not None if the topic does not exist, or if the client may not write to it
 }
 
 // checkTopic finds the topic that the request names, and authorizes the write. A client without the permission gets the same
@@ -136,12 +141,14 @@ func (p *produce) checkTopic(image *metadata.Image, asked *protocol.ProduceTopic
 // checkedRequest is the result of the checks that concern the whole request.
 type checkedRequest struct {
 	image *metadata.Image
-	// err fails every partition: a batch is malformed or has an unknown codec, or the transaction cannot be verified.
+	// If err is not nil, every partition fails with it. That happens if a batch is malformed or has an unknown codec, or if the
+	// transactional batches come from more than one producer.
 	err       error
 	deniedTxn bool // see produce.transactionDenied
 }
 
-// check checks the request as a whole, and starts the verification of its transaction. produce.appendAll must follow.
+// check checks the request as a whole, and starts the verification of its transaction. The caller must call produce.appendAll afterwards,
+// because that ends the verifications.
 func (p *produce) check() checkedRequest {
 	image := p.h.Image()
 	requestErr := p.checkBatchHeaders()
@@ -158,9 +165,8 @@ func (p *produce) check() checkedRequest {
 	return checkedRequest{image: image, err: requestErr, deniedTxn: deniedTxn}
 }
 
-// checkBatchHeaders returns the error for the whole request if the records of some partition do not begin with a batch. Apache
-// finds this error when it searches the request for transactional batches, before it looks at single partitions, and so
-// fails the whole request.
+// checkBatchHeaders returns an error if the records of some partition do not begin with a batch. That error fails the whole request, as
+// in Apache Kafka, which finds it while it searches the request for transactional batches.
 func (p *produce) checkBatchHeaders() error {
 	for t := range p.req.Topics {
 		for i := range p.req.Topics[t].Partitions {
@@ -213,6 +219,7 @@ func (p *produce) transactionDenied() (isInTransaction, denied bool) {
 	return false, false
 }
 
+// isTransactional reports whether records begin with a transactional batch.
 func isTransactional(records []byte) bool {
 	if !protocol.MayBeTransactional(records) {
 		return false

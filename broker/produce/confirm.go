@@ -8,9 +8,12 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// awaitProof is for acks=1 at a broker without a lease. If it reaches neither the controller nor a partition's followers, it could not
-// acknowledge the records, and would store each retry again. So the request waits before the append, up to its timeout. The partitions
-// that have no proof then are put into p.unproven.
+// awaitProof waits until this broker has a proof that it still leads the partitions of the request (see [replication.Confirmation]). It
+// is called for acks=1 if the broker has no lease, that is, if the controller has not accepted a heartbeat recently.
+//
+// Such a broker may be cut off from both the controller and the followers. If it appended the records, it could not acknowledge them. The
+// producer would retry, and each retry could be stored again. So the request waits before the append, at most until its timeout.
+// awaitProof puts the results into p.unproven, and produce.admit rejects the partitions that still have no proof.
 func (p *produce) awaitProof() {
 	doubtful := p.partitionsWithoutProof()
 	if len(doubtful) == 0 {
@@ -26,6 +29,8 @@ func (p *produce) awaitProof() {
 	}
 }
 
+// partitionsWithoutProof returns the partitions of the request that this broker leads without a lease or a recent confirmation. It skips
+// topics that do not exist or that the client may not write to, because produce.admit rejects them anyway.
 func (p *produce) partitionsWithoutProof() (doubtful []*replication.Partition) {
 	image := p.h.Image()
 	for t := range p.req.Topics {

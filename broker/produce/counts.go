@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// appendCounts collects what a request, or a run of requests, adds to the broker's counters. All connections share those,
-// so they are written once and not for each partition.
+// appendCounts collects what a request, or a run of requests, adds to the broker's counters. All connections share these counters, so we
+// update them once at the end, and not for each partition.
 type appendCounts struct{ produces, bytes, records int }
 
 // countProduces counts requests that had records for a partition.
@@ -25,7 +25,7 @@ func (c *appendCounts) countProduces(p *replication.Partition, requests int) {
 	p.Traffic.Produces.Add(int64(requests))
 }
 
-// countRecords counts the records of a successful append, unless the log had them already.
+// countRecords counts the records of a successful append, unless the batch was a duplicate.
 func (c *appendCounts) countRecords(info *log.AppendInfo) {
 	if !info.Duplicate {
 		c.bytes += info.Size
@@ -39,8 +39,8 @@ func (c *appendCounts) addTo(m *request.Metrics) {
 	m.MessagesIn.Add(int64(c.records))
 }
 
-// explain gives the reason of an error in the last topic of the response to the table of clients, and to the log. Most responses
-// have no place for it.
+// explain records why a partition has failed, for the table of clients (package activity) and for the broker's log. An operator needs
+// that because most responses carry only an error code. out must belong to the last topic of the response.
 func (p *produce) explain(out *protocol.ProduceResponsePartition, err error) {
 	topic := &p.resp.Topics[len(p.resp.Topics)-1]
 	if invalid, ok := errors.AsType[*protocol.InvalidRecordsError](err); ok && len(invalid.Records) > 0 {
@@ -50,6 +50,8 @@ func (p *produce) explain(out *protocol.ProduceResponsePartition, err error) {
 	if activity.RowOf(out.ErrorCode).About == acl.TransactionalIDResource {
 		names.TransactionalID = string(p.req.TransactionalID)
 	}
+	// Explain ignores a failure that the request has already recorded, and limits the failures with one code. We log only the failures
+	// that it records, so a request with many partitions does not write a line for each.
 	known := len(p.r.Outcome.Failures)
 	p.r.Explain(out.ErrorCode, names, err)
 	if len(p.r.Outcome.Failures) == known {
@@ -62,7 +64,8 @@ func (p *produce) explain(out *protocol.ProduceResponsePartition, err error) {
 	}
 }
 
-// warnOfFutureTimestamp logs accepted records whose timestamp is far ahead, if the topic has a retention by time.
+// warnOfFutureTimestamp logs that accepted records have a timestamp far in the future. It does so only if the topic deletes records by
+// age, because such a timestamp delays the deletion.
 func (p *produce) warnOfFutureTimestamp(partition *replication.Partition, timestampMs int64, out *protocol.ProduceResponsePartition) {
 	l, err := partition.Log()
 	if err != nil {
@@ -77,7 +80,9 @@ func (p *produce) warnOfFutureTimestamp(partition *replication.Partition, timest
 // logger returns the rate-limited logger for lines about a partition of the request.
 func (p *produce) logger(topic string, out *protocol.ProduceResponsePartition) *slog.Logger {
 	principal, detail := p.r.Session.Principal.String(), out.ErrorCode.Error()
-	if p.h.Image().Topic(topic) != nil { // invented names must not multiply the lines
+	// Each value of detail has its own rate limit. Only the name of an existing topic becomes part of it. Otherwise a client could bypass
+	// the limit by inventing names.
+	if p.h.Image().Topic(topic) != nil {
 		detail += topic
 	}
 	return p.h.LimitedLogger(principal, detail).With("topic", fmt.Sprintf("%.249s", topic), "partition", out.Index,

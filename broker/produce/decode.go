@@ -10,9 +10,11 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// decode decodes the request. A large request waits for its memory first. decode reports whether it has reserved any.
+// decode decodes the request into p.req, whose slices then point into the request's body. A large request first waits until memory has
+// been reserved for its topics and partitions. isLarge reports whether memory was reserved.
 func (p *produce) decode() (isLarge bool, _ error) {
 	r := p.r
+	// Most requests fit into the small amount that may be decoded without a reservation.
 	err := p.req.Decode(r.Version, r.Body, network.SmallDecodeBytes)
 	if err == nil {
 		return r.ReserveElements(p.countElements())
@@ -20,6 +22,7 @@ func (p *produce) decode() (isLarge bool, _ error) {
 	if !errors.Is(err, protocol.ErrRequestMemory) {
 		return false, err
 	}
+	// This request does not fit. We count its elements without allocating, reserve their memory, and then decode it again.
 	elements, nameBytes, err := countEncodedElements(r.Version, r.Body)
 	if err != nil {
 		return false, fmt.Errorf("decode Produce v%d request: %w", r.Version, err)
@@ -28,7 +31,7 @@ func (p *produce) decode() (isLarge bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	p.resp.Partitions = slices.Grow(p.resp.Partitions, elements) // growth in steps would allocate five times as much
+	p.resp.Partitions = slices.Grow(p.resp.Partitions, elements) // growing by append would allocate five times as much
 	const largestElement = int(unsafe.Sizeof(protocol.ProduceTopic{}))
 	return isLarge, p.req.Decode(r.Version, r.Body, elements*largestElement)
 }
@@ -42,7 +45,7 @@ func (p *produce) countElements() (elements, nameBytes int) {
 	return elements, nameBytes
 }
 
-// countEncodedElements is countElements for a body that has not been decoded. It allocates nothing.
+// countEncodedElements is like countElements, for a body that has not been decoded. It allocates nothing.
 func countEncodedElements(version int16, body []byte) (elements, nameBytes int, _ error) {
 	b, flexible := protocol.NewReader(body), version >= 9
 	if version >= 3 {

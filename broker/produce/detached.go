@@ -7,18 +7,20 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// A producer often sends the first batches of a transaction in several requests, and each has to wait for the coordinator. Such
-// a request is detached from the goroutine that reads the connection, so that the next verifications overlap with its own. At
-// one of the limits below, the request waits in the reading goroutine instead.
+// A producer often sends the first batches of a transaction in several requests, and each request has to wait for the transaction
+// coordinator. If they waited in the goroutine that reads the connection, these round trips would happen one after another. So such a
+// request is "detached": it continues in a goroutine of its own, and the connection reads the next request. If one of the limits below is
+// reached, the request waits in the reading goroutine instead.
 //
-// Invariant: the requests of a connection are appended in order, each after the one before.
+// Invariant: the requests of a connection are appended in the order in which they arrived.
 const (
-	maxDetachedRequests     = 4       // of a connection; a producer has at most five requests in flight
-	maxDetachedRequestBytes = 1 << 20 // of one request
-	maxDetachedBytes        = 8 << 20 // of the broker
+	maxDetachedRequests     = 4       // for one connection; an idempotent producer has at most five requests in flight
+	maxDetachedRequestBytes = 1 << 20 // for one request
+	maxDetachedBytes        = 8 << 20 // for all connections of the broker
 )
 
-// lastDetached returns a channel that is closed when all detached requests are appended, or nil if they are already.
+// lastDetached returns a channel that is closed when all detached requests have been appended. It returns nil if that has already
+// happened. It also removes the finished requests from c.detached.
 func (c *Connection) lastDetached() <-chan struct{} {
 	for len(c.detached) > 0 {
 		select {
@@ -31,22 +33,23 @@ func (c *Connection) lastDetached() <-chan struct{} {
 	return nil
 }
 
-// AwaitAppends returns when all detached requests are appended. It must be called before the connection is dropped.
+// AwaitAppends blocks until all detached requests have been appended. It does not wait for their replication. The owner of the Connection
+// must call it when the connection closes.
 func (c *Connection) AwaitAppends() {
 	if last := c.lastDetached(); last != nil {
 		<-last
 	}
 }
 
-// detach continues a checked request in a goroutine of its own, if it has to wait for the coordinator or for earlier requests.
-// It reports false if the caller has to continue the request.
+// detach continues a checked request in a goroutine of its own, if the request has to wait for the coordinator or for earlier detached
+// requests. If detach returns false, the caller has to continue the request itself.
 func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	earlier := c.lastDetached()
 	awaitsCoordinator := p.coordinatorResult != nil && len(p.coordinatorResult) == 0
 	if earlier == nil && !awaitsCoordinator {
 		return false
 	}
-	// An error with acks=0, and an exceeded quota, must take effect before the next request starts.
+	// With acks=0 an error closes the connection, and an exceeded quota pauses it. Both must happen before the next request starts.
 	if p.req.Acks == 0 || request.ThrottleMs(p.r) > 0 {
 		return false
 	}
@@ -73,17 +76,20 @@ func (c *Connection) detach(p *produce, checked checkedRequest) bool {
 	return true
 }
 
-// appendDetached is appendAll, and charges its time to the request-time quota, as the reading goroutine does for its own work.
+// appendDetached calls appendAll for a detached request. It charges the time of that work to the client's request-time quota, as the
+// reading goroutine does for other requests. The wait for the coordinator is not charged.
 func (p *produce) appendDetached(checked checkedRequest) {
 	p.awaitCoordinator()
-	client, session, clientID := request.ClientOf(p.r), p.r.Session, p.r.ClientID // the response releases p and p.r
+	// Copy these now, because p and p.r may be reused as soon as appendAll has responded.
+	client, session, clientID := request.ClientOf(p.r), p.r.Session, p.r.ClientID
 	began := &p.c.workBegan
 	p.r.StartWorkClock(began)
 	p.appendAll(checked)
 	client.UseTime(session, clientID, *began)
 }
 
-// copyViews makes the decoded request independent of the connection's buffer, which the next request will use.
+// copyViews copies the parts of the decoded request that point into the connection's read buffer, because the next request will overwrite
+// that buffer.
 func (p *produce) copyViews() {
 	p.req.TransactionalID = bytes.Clone(p.req.TransactionalID)
 	for t := range p.req.Topics {

@@ -17,12 +17,12 @@ import (
 
 // produce is one Produce request, from decoding to its response.
 //
-// Every request passes through [produce.appendAll], after the verification of its transaction (see detached.go). There
-// [produce.admit] decides about the records of each partition. Admitted records are appended at once, or they join the
-// connection's run of requests that are appended together (see [coalescedRequests]).
-// If a partition cannot be acknowledged yet, [produce.parkUntilAcked] parks the request. The response is then
-// sent by the last acknowledgement ([produce.onAck]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
-// value goes back to the pool only if its request was never parked.
+// Every request passes through [produce.appendAll], which calls [produce.admit] for each partition. Admitted records are appended at
+// once, or they join the connection's run of requests that are appended together (see [coalescedRequests]).
+//
+// If the records of a partition must first be replicated or synced, [produce.parkUntilAcked] parks the request: the handler returns, and
+// another goroutine responds later. The response is then sent by the last acknowledgement ([produce.onAck]) or by the timeout
+// ([produce.onTimeout]), whichever comes first. Such a produce value does not return to the pool, because callbacks may still use it.
 type produce struct {
 	h    *Handlers
 	c    *Connection
@@ -33,16 +33,18 @@ type produce struct {
 	mayJoinRun bool          // see Connection.fitsRun
 	failed     bool          // some partition got an error
 	waits      []produceWait // partitions whose acknowledgement has to wait
-	// The partitions that receive transactional batches, each with the result of its verification. Cleared after the last
-	// append.
+	// verified lists the partitions that receive transactional batches, in the order of the request, each with the result of its
+	// verification. It is cleared after the last append.
 	verified []verifiedPartition
-	passed   int          // number of entries in the slice above that verificationOf has moved past
+	passed   int          // the number of entries of verified that verificationOf has skipped
 	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
 	mu       sync.Mutex   // guards the fields resp and ended while acknowledgements arrive
-	ended    bool
-	gaveUp   atomic.Bool // the timeout has passed
+	ended    bool         // onAck or onTimeout has taken on the task of sending the response
+	gaveUp   atomic.Bool  // the timeout has passed
 
-	unproven map[*replication.Partition]error // nil unless the request has waited; see produce.awaitProof
+	// unproven is nil unless produce.awaitProof has found partitions without a proof of leadership. It holds the error for each of these
+	// partitions, or nil if the proof has arrived during the wait.
+	unproven map[*replication.Partition]error
 
 	coordinatorResult chan verifyResult // nil unless the coordinator has been asked
 	schemaDeadline    time.Time         // when to stop waiting for the schema registry; zero until the first lookup
@@ -78,7 +80,9 @@ func (c *Connection) HandleProduce(r *network.Request) {
 	if p.req.Acks == 1 && !h.Replicas.HasLease() {
 		p.awaitProof()
 	}
-	if p.unproven != nil && r.Conn.IsAbandoned() { // the client repeats this request, and those behind it, on a new connection
+	// The client may have closed the connection while we waited for the proof. It then sends this request and the following ones again on
+	// a new connection. If we appended them here too, the records could be stored twice.
+	if p.unproven != nil && r.Conn.IsAbandoned() {
 		p.release()
 		r.HangUp(replication.ErrUnproven)
 		return
@@ -87,21 +91,26 @@ func (c *Connection) HandleProduce(r *network.Request) {
 	if !p.mayJoinRun {
 		c.Flush()
 	}
+	// check sends the request to the transaction coordinator, if one is needed, and does not wait for the response.
 	checked := p.check()
+	// A large request cannot be detached, because its reserved memory is released when this handler returns.
 	if !isLarge && c.detach(p, checked) {
 		return
 	}
+	// This request stays in the reading goroutine. Earlier requests that were detached must be appended before it.
 	if c.lastDetached() != nil {
 		r.Wait(network.ForCoordinator, network.OwnDeadline, func(context.Context) { c.AwaitAppends() })
 	}
 	p.appendAll(checked)
 }
 
+// release returns p to the pool. The caller must not use p afterwards.
 func (p *produce) release() {
 	p.req.Reset()
 	p.resp.Reset()
+	// Drop a large buffer. Otherwise the next request would hold this memory without having reserved it.
 	if cap(p.resp.Partitions) > 4096 {
-		p.resp = protocol.ProduceResponse{} // the next request has reserved no memory for it
+		p.resp = protocol.ProduceResponse{}
 	}
 	clear(p.waits)
 	p.waits = p.waits[:0]
@@ -134,13 +143,15 @@ func (p *produce) appendAll(checked checkedRequest) {
 				return // such a request has only this one partition
 			}
 
-			// Earlier requests of the connection may still wait in a run. They go first, also if these records are rejected.
-			// Otherwise the log would see a producer's batches, and the rejections of them, in another order than they were sent.
+			// Earlier requests of the connection may still wait in a run. We append them first, even if these records are rejected.
+			// Otherwise the log would learn of a producer's batches and rejections in a different order than the producer sent them.
 			p.c.Flush()
 			if err == nil {
 				err = p.append(partition, records, opts, out, &counts)
 			}
-			if err != nil && checked.err == nil { // the retry of a malformed request fails too
+			// If the producer retries these records, the log must not store its later batches first. An error of the whole request is not
+			// reported to the log, because the retry of such a request would fail again.
+			if err != nil && checked.err == nil {
 				p.h.logs.NoteRejected(protocol.TopicPartition{Topic: topic.name, Partition: out.Index}, topic.id, records, err)
 			}
 			if err != nil {
@@ -173,8 +184,8 @@ func (p *produce) append(partition *replication.Partition, records []byte, opts 
 	return p.onAppended(partition, &info, err, out)
 }
 
-// onAppended fills in a partition's response after an append. If the append failed, it returns the error, which the caller
-// puts into the response.
+// onAppended fills in a partition's response after an append. If the records cannot be acknowledged yet, it adds the partition to
+// p.waits. If the append has failed, info is not used, and onAppended returns err, which the caller puts into the response.
 func (p *produce) onAppended(partition *replication.Partition, info *log.AppendInfo, err error, out *protocol.ProduceResponsePartition) error {
 	if err != nil {
 		p.h.Metrics.CountFailedProduce(partition, err)
@@ -203,6 +214,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 		Synced:         info.MustSync,
 		IsForLeaderAck: p.req.Acks == 1,
 	}
+	// With acks=1, the leadership may be moving to another broker just now. The request then has to wait for replication too.
 	if !ack.Replicated {
 		ack.Replicated = !partition.AcknowledgeUnreplicated(ack)
 	}
@@ -230,6 +242,7 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	if errors.As(err, &shape) && shape.Err.Code == protocol.ErrCorruptMessage {
 		out.ErrorMessage = shape.Err.Message
 	}
+	// Name the present leader (KIP-951). We skip that if the request lacked a proof, because this broker's metadata may be outdated.
 	if out.ErrorCode == protocol.ErrNotLeaderOrFollower && p.r.Version >= 10 && p.unproven == nil {
 		p.h.NameLeader(p.r, p.resp.Topics[len(p.resp.Topics)-1].Name, out.Index, &out.CurrentLeader, &p.resp.NodeEndpoints)
 	}
@@ -263,6 +276,7 @@ func (p *produce) encode() {
 	p.release()
 }
 
+// countCodes counts the error code of each partition for the request's metrics.
 func (p *produce) countCodes() {
 	for i := range p.resp.Partitions {
 		p.r.CountCode(p.resp.Partitions[i].ErrorCode)
@@ -287,17 +301,22 @@ func (p *produce) finishAcksZero() {
 
 // parkUntilAcked parks the request until every partition has its acknowledgement or the timeout has passed.
 func (p *produce) parkUntilAcked() {
-	// The next Produce request does not wait for this response, so an exceeded quota has to mute the connection now.
+	// If the client has exceeded a quota, ThrottleMs stops reading from the connection. That must happen now and not with the response,
+	// because the next Produce request does not wait for this response.
 	p.resp.ThrottleMs = request.ThrottleMs(p.r)
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
 	isIdempotent := p.isIdempotent()
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
+	// A callback can run at once, or in another goroutine. The extra 1 keeps it from sending the response while the loop below is still
+	// registering callbacks. The call of onAck after the loop removes the extra 1.
 	p.left.Store(int32(len(p.waits)) + 1)
 	p.r.Park(network.ForReplicas, time.Now().Add(timeout), p.onTimeout)
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp
 		w.partition.When(w.ack, func(err error) {
+			// This broker has lost the leadership, but the next leader may have the records. After an error the producer would retry, and
+			// without idempotence the records would then be stored twice. So we wait to see whether they are committed.
 			if err != nil && !isIdempotent && errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 				p.awaitSuccessor(&p.waits[i])
 				return
@@ -308,7 +327,7 @@ func (p *produce) parkUntilAcked() {
 	p.onAck(-1, nil)
 }
 
-// isIdempotent reports whether the first batch of the request has a producer id, so that a retry stores nothing twice.
+// isIdempotent reports whether the first batch of the request has a producer id. If so, the log recognizes a retry as a duplicate.
 func (p *produce) isIdempotent() bool {
 	for t := range p.req.Topics {
 		if partitions := p.req.Topics[t].Partitions; len(partitions) > 0 {
@@ -319,13 +338,14 @@ func (p *produce) isIdempotent() bool {
 	return false
 }
 
-// awaitSuccessor acknowledges a partition whose leadership has ended, if the next leader commits its records.
+// awaitSuccessor is called if this broker has lost the leadership of a partition while the request waited. It acknowledges the records if
+// the next leader commits them soon. Otherwise the partition gets NOT_LEADER_OR_FOLLOWER. It does not block.
 func (p *produce) awaitSuccessor(w *produceWait) {
 	w.partition.WhenKept(w.ack, func(err error) { p.onAck(w.index, err) })
 }
 
-// onAck is called once for each acknowledgement, and once more by produce.parkUntilAcked after it has registered all callbacks. The
-// last call sends the response, unless produce.onTimeout has already sent it.
+// onAck is called once for each entry of p.waits, with the partition's index in the response. produce.parkUntilAcked calls it once more,
+// with index -1, after it has registered all callbacks. The last call sends the response, unless produce.onTimeout has already sent it.
 func (p *produce) onAck(index int, err error) {
 	if err != nil {
 		p.mu.Lock()
@@ -362,6 +382,7 @@ func (p *produce) onTimeout() {
 		}
 	}
 	p.mu.Unlock()
+	// Let the partitions drop our callbacks. Otherwise these would stay in memory for as long as replication is stalled.
 	p.gaveUp.Store(true)
 	for _, w := range p.waits {
 		w.partition.NoteGaveUp()
@@ -374,6 +395,7 @@ func (p *produce) onTimeout() {
 func (p *produce) replyToParked() {
 	r := p.r
 	p.countCodes()
+	// Errors that arrived during the wait have not passed through produce.explain, so we record their topics here.
 	if len(r.Outcome.Errors) > 0 {
 		rest := p.resp.Partitions
 		for _, t := range p.resp.Topics {

@@ -11,28 +11,27 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// coalescedRequests is a series of Produce requests of one connection that arrived in one socket read and write to the same partition.
-// Their records are appended together as soon as the read buffer holds no further request for the run. So a client that
-// keeps several small requests in flight costs only one append. The responses are sent in order, like all others.
+// coalescedRequests is a "run": consecutive Produce requests of one connection that have arrived together, write to the same partition
+// and have the same acks. Their records are appended together as soon as the read buffer holds no further request for the run. So several
+// small requests cost only one append. Each request still gets its own response, in the usual order.
 //
-// Invariant: the request bodies point into the connection's read buffer, so the run must be flushed before that buffer
-// changes.
+// Invariant: the records point into the connection's read buffer, so the run must be flushed before that buffer changes.
 type coalescedRequests struct {
 	partition *replication.Partition
 	acks      int16
 	produces  []*produce
-	group     []log.GroupAppend
-	completed []*network.Request
+	group     []log.GroupAppend  // the records of each element of produces
+	completed []*network.Request // the requests whose responses Flush sends together
 }
 
-// maxRun bounds the requests of a run, and so the time until the first one gets its response.
+// maxRun limits the number of requests in a run, and thus the time until the first request gets its response.
 const maxRun = 64
 
 var runs = sync.Pool{New: func() any { return new(coalescedRequests) }}
 
-// cachedPartition caches the partition to which a connection last produced. Most connections use few partitions, and the metadata
-// rarely changes. The cache holds only the version of the metadata image: with a pointer, an idle connection would keep an
-// old image in memory.
+// cachedPartition caches the partition to which a connection last produced. Most connections use few partitions, and the metadata rarely
+// changes. The cache stores the version of the metadata image and not a pointer to it. Otherwise an idle connection would keep an old
+// image in memory.
 type cachedPartition struct {
 	version   int64 // the version of the metadata image in which the topic was found
 	topic     *metadata.Topic
@@ -78,8 +77,9 @@ func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic 
 	return partition
 }
 
-// fitsRun reports whether a request may be appended together with the requests around it. It decides only when the records are
-// appended, and never whether they are: that is for [produce.admit].
+// fitsRun reports whether a request may be appended as part of a run. It must write to a single partition, and there must be a run
+// already or a further request in the read buffer. fitsRun affects only the time of the append. Whether the records are accepted is
+// decided by [produce.admit].
 func (c *Connection) fitsRun(p *produce) bool {
 	if (c.run == nil && !c.conn.HasNextRequest()) || len(p.req.Topics) != 1 || len(p.req.Topics[0].Partitions) != 1 {
 		return false
@@ -94,11 +94,11 @@ func (c *Connection) fitsRun(p *produce) bool {
 		return false // the throttle time of one response may delay the next request
 	}
 	if p.unproven != nil || p.r.OmittedBatches != nil || c.lastDetached() != nil {
-		return false // the request has waited, was read in parts, or has to wait for earlier requests
+		return false // the request lacked a proof, has incomplete batches, or must wait for detached requests
 	}
 
-	// The admission of a transactional batch can wait for the coordinator, and that of a topic with schema validation for the
-	// registry. The responses of the run so far would wait too, so the run ends before such a request.
+	// A transactional batch may have to wait for the coordinator, and a batch for a topic with schema validation may have to wait for the
+	// schema registry. The earlier requests of the run should not wait with it, so the run ends before such a request.
 	asked := &p.req.Topics[0]
 	if protocol.MayBeTransactional(asked.Partitions[0].Records) {
 		return false
@@ -108,8 +108,9 @@ func (c *Connection) fitsRun(p *produce) bool {
 	return topic != nil && c.target.partitionOf(c.h, image, topic, asked.Partitions[0].Index) != nil && c.target.checks == (schemaChecks{})
 }
 
-// joinRun adds the admitted records of a request to the connection's run, which Flush appends later. It reports false if the
-// caller has to append them itself, because they would begin a new run and no further request has arrived.
+// joinRun adds the admitted records of a request to the connection's run, which Flush appends later. If the records do not match the
+// present run, or that run is full, joinRun flushes it and begins a new run. But if no further request has arrived, a new run would gain
+// nothing. joinRun then returns false, and the caller has to append the records itself.
 func (c *Connection) joinRun(p *produce, partition *replication.Partition, records log.GroupAppend) bool {
 	if run := c.run; run != nil && (run.partition != partition || run.acks != p.req.Acks || len(run.produces) == maxRun) {
 		c.Flush()
@@ -126,7 +127,9 @@ func (c *Connection) joinRun(p *produce, partition *replication.Partition, recor
 	return true
 }
 
-// Flush ends the connection's run, if there is one: it appends the records of all its requests together and responds to them.
+// Flush ends the connection's run, if there is one. It appends the records of all its requests together. It then responds to each
+// request, or parks it if the records must first be replicated or synced. Flush must be called before the read buffer changes, and before
+// a request of another API is handled.
 func (c *Connection) Flush() {
 	run := c.run
 	if run == nil {

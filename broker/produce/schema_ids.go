@@ -29,6 +29,7 @@ const (
 // confluent.key.schema.validation and confluent.value.schema.validation.
 type schemaChecks struct{ keys, values bool }
 
+// schemaChecksOf returns the checks that a topic's own settings ask for. The topic of the schema registry is never checked.
 func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schemaChecks) {
 	if own := image.Config(metadata.TopicResource, topic); len(own) > 0 && topic != metadata.SchemasTopic {
 		c.keys, c.values = h.Config().TopicSchemaValidation(own)
@@ -36,14 +37,14 @@ func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schema
 	return c
 }
 
-// maxHeaderBytes is the size of a record's headers up to which they are searched for a schema. Decoded, a header can take 24
-// times its size.
+// maxHeaderBytes limits the total size of a record's headers on a topic with schema validation. The headers must be decoded to find a
+// schema id in them, and a decoded header can take 24 times its encoded size.
 const maxHeaderBytes = 256 << 10
 
-// keysOrValues is the keys or the values of a batch.
+// keysOrValues is the state of the check for either the keys or the values of a batch.
 type keysOrValues struct {
 	name   string // "key" or "value"
-	header string // the header that can name the schema
+	header string // the key of the record header that can hold the schema id
 	of     func(*protocol.Record) []byte
 	// unknown starts as the set of all schema ids in this part of the batch. removeKnownSchemaIDs then deletes the ids that the
 	// registry knows, which leaves the unknown ones.
@@ -51,10 +52,13 @@ type keysOrValues struct {
 	headers []protocol.Header // reused for each record
 }
 
-// schemaID returns the schema of a key or value.
+// schemaID returns the schema id of a record's key or value, or the zero Name if it has none. An id in a header takes precedence over an
+// id at the start of the data.
 func (part *keysOrValues) schemaID(r *protocol.Record) (id schemaid.Name) {
+	// If the headers are too large to search, the record counts as having no id, and is rejected. We cannot fall back to the id at the
+	// start of the data, because a consumer would prefer an id in a header, which we have not checked.
 	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > maxHeaderBytes {
-		return schemaid.Name{} // a consumer would use a header that has not been checked
+		return schemaid.Name{}
 	}
 	var header []byte
 	part.headers = r.AppendHeaders(part.headers[:0])
@@ -70,9 +74,10 @@ func (part *keysOrValues) schemaID(r *protocol.Record) (id schemaid.Name) {
 	return id
 }
 
-// checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's
-// subject. It collects all ids first and queries the registry afterwards. Reading a compressed batch takes memory that all
-// requests of the broker share, and other producers would wait for the registry if it were held that long.
+// checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's subject.
+//
+// It collects all ids first, and queries the registry afterwards. Reading a compressed batch takes memory that all requests of the broker
+// share. If we held that memory during the query, a slow registry would delay other producers too.
 func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Partition, topic string, records []byte) error {
 	if err := protocol.CheckProduceShape(records, p.r.Version); err != nil {
 		return err
@@ -107,6 +112,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	}
 	for _, part := range parts {
 		subject := topic + "-" + part.name
+		// If some record has no id at all, the batch is rejected anyway, so we do not query the registry.
 		if len(part.unknown) > 0 && !part.unknown[schemaid.Name{}] {
 			if err := p.removeKnownSchemaIDs(subject, part.unknown); err != nil {
 				// Clients retry after this error without refreshing their metadata.
@@ -120,6 +126,8 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	return nil
 }
 
+// removeKnownSchemaIDs deletes from ids the schemas that are registered under the subject. All calls for one request together wait at
+// most schemaWait for the registry.
 func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) (err error) {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)

@@ -8,8 +8,9 @@ import (
 
 // checkStoredBytes returns POLICY_VIOLATION if the topic belongs to a tenant that has reached max.stored.bytes.
 //
-// A batch that the log has already is not rejected. Its producer has lost the first response. After a rejection it would report
-// stored records as failed, and could use their sequence numbers for other records, which the log would drop as duplicates.
+// A batch that is already in the log is not rejected. Such a batch is a retry by a producer that did not get the first response. After a
+// rejection, the producer would report stored records as failed. It could also use their sequence numbers for other records, which the
+// log would then drop as duplicates.
 func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []byte) error {
 	rejection := h.FullTenants.Load().Rejection(partition.Topic)
 	if rejection == nil {
@@ -25,7 +26,8 @@ func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []
 	return rejection
 }
 
-// countStoredBytes counts an append for the tenants of its topic, so that they are stopped before the next measurement.
+// countStoredBytes adds the size of an append, for all replicas, to the usage of the topic's tenants. The stored bytes are measured only
+// at intervals. Without this count, a tenant could go on writing beyond its limit until the next measurement.
 func (h *Handlers) countStoredBytes(partition *replication.Partition, info *log.AppendInfo) {
 	growth := h.TenantGrowth.Load()
 	if growth == nil || info.Duplicate {

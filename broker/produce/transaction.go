@@ -19,16 +19,18 @@ const firstOfTransactionVersion2 = 12
 // verifiedPartition is a partition of a Produce request that gets a transactional batch.
 type verifiedPartition struct {
 	asked        *protocol.ProducePartition
-	place        int // index among all partitions of the request, and so also in the response
+	place        int // the index among all partitions of the request, which is also the index in resp.Partitions
 	partition    protocol.TopicPartition
 	verification *log.Verification
-	isOpen       bool
-	err          error
+	isOpen       bool  // the log already has the producer's transaction open, so the coordinator need not be asked
+	err          error // if not nil, the batch is rejected with this error
 }
 
-// verifyTransaction checks, for all transactional batches of the request, whether their partitions are in the producer's
-// transaction (KIP-890). It asks the coordinator at most once. After awaitCoordinator, verificationOf returns the result for
-// each partition. The caller must call endVerifications after the last append. An error applies to the whole request.
+// verifyTransaction starts to verify that the partition of each transactional batch is part of the producer's transaction (KIP-890).
+// Without that check, a late batch could open a transaction in the log that the coordinator never ends. verifyTransaction sends at most
+// one request to the coordinator, and does not wait for the response. An error that it returns applies to the whole request.
+//
+// The caller must then call awaitCoordinator, verificationOf for each transactional batch, and endVerifications after the last append.
 func (p *produce) verifyTransaction(image *metadata.Image) error {
 	producer := txn.NoProducer
 	var unopened []protocol.TopicPartition
@@ -68,9 +70,9 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 	return nil
 }
 
-// startVerification starts the verification in the partition's log. If this broker does not lead the partition, begin records an error
-// so that the batch is rejected. Without that error, a broker that became leader just before the append would append the
-// batch unverified.
+// startVerification starts the verification in the partition's log. hosted is nil if this broker has no replica. If this broker does not
+// lead the partition, startVerification records an error, so that the batch is rejected. Otherwise a broker that became leader just
+// before the append would append the batch unverified.
 func (v *verifiedPartition) startVerification(hosted *replication.Partition, producer txn.Producer) {
 	if hosted == nil {
 		v.err = protocol.ErrNotLeaderOrFollower
@@ -88,6 +90,8 @@ func (v *verifiedPartition) startVerification(hosted *replication.Partition, pro
 // It does not wait for the response.
 func (p *produce) verifyWithCoordinator(producer txn.Producer, unopened []protocol.TopicPartition) {
 	w := txn.Write{ID: string(p.req.TransactionalID), Producer: producer}
+	// From v12 on, this request to the coordinator also adds the partitions to the transaction. So the setting that disables the
+	// verification applies only to older versions.
 	if p.r.Version >= firstOfTransactionVersion2 {
 		w.Version = 2
 	} else if !p.h.Config().Broker().Transaction.PartitionVerificationEnable {
@@ -106,8 +110,8 @@ type verifyResult struct {
 	missing []protocol.TopicPartition
 }
 
-// awaitCoordinator waits for the response to verifyWithCoordinator, if that was called. It notes an error for each partition
-// that the producer must not write to.
+// awaitCoordinator waits for the coordinator's response, if verifyWithCoordinator has sent a request. It records an error in p.verified
+// for each partition that the producer must not write to. A second call does nothing.
 func (p *produce) awaitCoordinator() {
 	if p.coordinatorResult == nil {
 		return
@@ -133,8 +137,9 @@ func (p *produce) awaitCoordinator() {
 	}
 }
 
-// verificationError returns the error for the producer. Some clients cannot handle a coordinator's errors in a Produce
-// response, so these become NOT_ENOUGH_REPLICAS. Clients retry after that without a metadata request.
+// verificationError converts the coordinator's result for one partition into the error for the producer, or nil. Some clients cannot
+// handle a coordinator's errors in a Produce response, so the retriable ones become NOT_ENOUGH_REPLICAS. Clients retry after that error
+// without a metadata request.
 func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) error {
 	switch code {
 	case protocol.None:
@@ -156,6 +161,7 @@ func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) err
 // verificationOf returns the verification with which a partition's transactional batch must be appended, or the error that
 // rejects the batch. It must be called for the partition that was most recently added to the response.
 func (p *produce) verificationOf(asked *protocol.ProducePartition) (*log.Verification, error) {
+	// p.verified has the same order as the response, so the search continues where the previous call stopped.
 	for p.passed < len(p.verified) && p.verified[p.passed].place < len(p.resp.Partitions)-1 {
 		p.passed++
 	}
