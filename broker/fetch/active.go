@@ -7,28 +7,29 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// A partition of a session is active or quiet, and a request reads only the active ones.
+// A session can have thousands of partitions, and most of them usually have nothing new. So each partition of a session is either
+// "active" or "quiet", and a request reads only the active partitions.
 //
-// Invariant: a read of a quiet partition would add nothing to a response. It would find no records, no error and the offsets
-// that the client knows. So a partition becomes active when anything changes on which that read depends:
+// Invariant: a read of a quiet partition would add nothing to a response. It would find no records, no error, and only offsets that the
+// client already knows. So a partition becomes active whenever the result of that read could change:
 //
-//   - The client names it in a request.
-//   - The session's feed reports it: it has other offsets or another role, or it has been deleted.
+//   - The client names the partition in a request.
+//   - The session's [replication.Feed] reports that the partition has new offsets or a new role, or has been deleted.
 //   - The session's [readView] changes. All partitions become active then.
 //
-// Only a read makes a partition quiet, see fetch.updateActive. A partition that has returned records or an error stays active, so
-// a client that does not move its fetch offset gets them again, as from Apache Kafka. Nothing is lost with a response that is
-// throttled. Records are never sent without a read, and each read checks the client's permissions.
+// Only a read makes a partition quiet; see fetch.updateActive. A partition that has returned records or an error stays active. So a
+// client that does not move its fetch offset gets the same result again, as from Apache Kafka. For the same reason, no records are lost
+// if a response is dropped because of a quota. Records are never sent without a read, and each read checks the client's permissions.
 
-// readView is all that a read depends on, apart from the partition and what the client has asked of it.
+// readView holds everything that the result of a read depends on, apart from the partition itself and the client's settings for it.
 type readView struct {
 	version      int16
 	access       request.AccessView
 	replicaID    int32
-	replicaEpoch int64 // the leader lets only the newest registration into the ISR, so each partition must see it
+	replicaEpoch int64 // a restarted follower can join an ISR only after the partition has seen its new broker epoch
 	upTo         log.UpTo
 	rack         string
-	logFailures  int64
+	logFailures  int64 // how often a log or a data directory has failed
 }
 
 func (f *fetch) currentView() readView {
@@ -38,10 +39,11 @@ func (f *fetch) currentView() readView {
 	}
 }
 
-// keepsAllActive reports whether the request is one of the odd kinds for which no partition may become quiet:
+// keepsAllActive reports whether no partition may become quiet during this request. That is so in two unusual cases:
 //
-//   - The feed reports what a follower sees, and the request is a consumer's, or the other way round.
-//   - The size limit is negative, which makes an error of the first partition of the session.
+//   - A consumer continues a follower's session, or a follower continues a consumer's session. The feed then reports the wrong changes,
+//     because followers and consumers read up to different offsets.
+//   - The size limit is negative. That can cause an error for the first partition of the session, so the first must always be read.
 func (f *fetch) keepsAllActive() bool {
 	return f.replica != f.session.isOfFollower() || f.maxBytes < 0
 }
@@ -60,14 +62,15 @@ func (f *session) activeCount() int {
 	return len(f.active)
 }
 
-// isSuperseded reports whether the session has ended or has got a later request. The feed no longer serves this one, which is
-// completed with what it has. The caller holds the session's lock.
+// isSuperseded reports whether the session has ended or has received a later request. The feed then no longer wakes this request, so the
+// request must respond with the results that it has. The caller holds the session's lock.
 func (f *fetch) isSuperseded() bool {
 	return f.number != f.session.requests || f.session.feed.IsClosed()
 }
 
-// selectPartitions comes before each read of a request with a session. It activates what has changed, and sets f.partitions to
-// the active partitions. A full fetch keeps its own list.
+// selectPartitions is called before each read. If the request has a session, it activates the partitions that have changed, and sets
+// f.partitions to the active partitions in the session's order. A full fetch keeps its own list, and so does a request that a later
+// request has superseded.
 func (f *fetch) selectPartitions() {
 	s := f.session
 	if s == nil {
@@ -78,7 +81,8 @@ func (f *fetch) selectPartitions() {
 	if f.number != s.requests {
 		return
 	}
-	// Take comes first: a change of the view after it interrupts the wait that follows this read.
+	// We call Take before we look at the view. If the view changes after Take, for example with the ACLs, the call of Feed.Interrupt for
+	// that change ends the wait that follows this read. In the opposite order, we could miss the change.
 	s.taken = s.feed.Take(s.taken[:0])
 	for _, entry := range s.taken {
 		s.activate(entry.Owner.(*sessionPartition))
@@ -102,11 +106,15 @@ func (f *fetch) selectPartitions() {
 	}
 }
 
-// updateActive comes after each read of a request with a session. It lets the feed watch the partitions that were found, and makes
-// those quiet that have nothing for the client. It reports whether the response must be sent now. A follower must learn
-// at once of a new log start, for which DeleteRecords waits, and of the first high watermark after an error or an election. It
-// must learn of each high watermark only if it serves consumers, as with Apache Kafka (KAFKA-9731), or if
-// [replication.Partition.IsAtMinISR].
+// updateActive is called after each read. If the request has a session, it adds the partitions that were found to the session's feed. It
+// makes a partition quiet if the read found nothing new for the client.
+//
+// It reports whether the response must be sent now, even without records. That is so if the request is superseded, or if a follower needs
+// one of these offsets at once:
+//
+//   - A new log start offset, because DeleteRecords waits until the followers have it.
+//   - The first high watermark after an error or an election.
+//   - Any new high watermark, if followers serve consumers (as in Apache Kafka, KAFKA-9731), or if [replication.Partition.IsAtMinISR].
 func (f *fetch) updateActive() (urgent bool) {
 	s := f.session
 	if s == nil {
@@ -143,7 +151,7 @@ func (f *fetch) updateActive() (urgent bool) {
 	return urgent
 }
 
-// notifyOfChanges makes the session's feed wake the request's waiter.
+// notifyOfChanges registers the request's waiter with the session's feed. If the request is superseded, it wakes the waiter at once.
 func (f *fetch) notifyOfChanges() {
 	f.session.mu.Lock()
 	defer f.session.mu.Unlock()

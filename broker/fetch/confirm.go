@@ -13,16 +13,20 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// A response that says where a partition ends needs a confirmation of the leadership; see docs/decisions/0018-confirmed-leadership.md.
+// A leader that was paused or cut off may have been replaced without knowing it. If it gave a client its old end offset, the client would
+// miss committed records. So a ListOffsets or OffsetForLeaderEpoch response that reports the end of a partition waits until the
+// leadership is confirmed. See [replication.Confirmation] and docs/decisions/0018-confirmed-leadership.md. For Fetch, see withhold.go.
 
-// errUnconfirmed makes clients of all versions look for the leader, and try again.
+// errUnconfirmed means that this broker cannot report the end of a partition. It wraps NOT_LEADER_OR_FOLLOWER, which makes clients of all
+// versions look for the leader and try again.
 var errUnconfirmed = fmt.Errorf("%w: this broker cannot prove where the partition ends", protocol.ErrNotLeaderOrFollower)
 
-// maxDetachedReplies bounds the ListOffsets requests of all connections that wait for a confirmation in a goroutine of their own. Further
-// ones hold up their connections.
+// maxDetachedReplies limits how many ListOffsets requests of all connections wait for a confirmation in a goroutine of their own. A
+// further request waits in the goroutine that reads its connection, and so delays the requests behind it.
 const maxDetachedReplies = 512
 
-// reportedEnds has the leaderships on which the results of one response depend.
+// reportedEnds lists the partitions whose end a response reports, each with the leader epoch in which the end was read. These leaderships
+// must be confirmed before the response is sent.
 type reportedEnds struct {
 	partitions   []*replication.Partition
 	leaderEpochs []int32
@@ -33,7 +37,7 @@ func (e *reportedEnds) add(p *replication.Partition, leaderEpoch int32) {
 	e.leaderEpochs = append(e.leaderEpochs, leaderEpoch)
 }
 
-// check returns the errors that must replace results.
+// check returns an error for each partition whose leadership c has not confirmed. The error must replace the partition's result.
 func (e *reportedEnds) check(c *replication.Confirmation) map[protocol.TopicPartition]error {
 	errs := map[protocol.TopicPartition]error{}
 	for i, p := range e.partitions {
@@ -44,8 +48,11 @@ func (e *reportedEnds) check(c *replication.Confirmation) map[protocol.TopicPart
 	return errs
 }
 
-// replyWhenConfirmed sends a response of ListOffsets. The next request of the connection starts during the wait, and shares a
-// confirmation: librdkafka sends one for each partition.
+// replyWhenConfirmed sends a ListOffsets response after the leaderships in ends have been confirmed. A partition that is not confirmed
+// gets an error instead of its result.
+//
+// If possible, the request waits in a goroutine of its own, so that the connection can start its next request. librdkafka sends one
+// request for each partition, and these requests would otherwise wait for their confirmations one after another.
 func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsetsResponse, ends *reportedEnds) {
 	reply := func(c *replication.Confirmation) {
 		errs := ends.check(c)
@@ -63,7 +70,7 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 		r.Reply(resp)
 	}
 	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
-	// An exceeded quota must take effect before the next request starts.
+	// If the client has exceeded a quota, the connection must be paused before its next request starts. So we do not detach then.
 	mayDetach := !confirmation.IsSettled() && request.ThrottleMs(r) == 0
 	if !mayDetach || !h.detachedReplies.TryAcquire(1) {
 		reply(request.WaitForProof(r, confirmation, replication.MaxProofWait))
@@ -78,7 +85,8 @@ func (h *Handlers) replyWhenConfirmed(r *network.Request, resp *kmsg.ListOffsets
 	}()
 }
 
-// confirmEpochEnds waits for a confirmation, and removes the results of OffsetForLeaderEpoch that lack it.
+// confirmEpochEnds blocks until the leaderships in ends are confirmed or refuted, at most for [replication.MaxProofWait]. In resp, it
+// replaces the result of each partition that is not confirmed with an error.
 func (h *Handlers) confirmEpochEnds(r *network.Request, resp *kmsg.OffsetForLeaderEpochResponse, ends *reportedEnds) {
 	confirmation := h.Replicas.BeginConfirmationFor(r.Arrived, ends.partitions...)
 	errs := ends.check(request.WaitForProof(r, confirmation, replication.MaxProofWait))

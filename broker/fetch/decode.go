@@ -31,7 +31,8 @@ func (f *fetch) decode() (*session, error) {
 	return continued, f.reserveMemory(partitions, continued, f.req.ReplicaID >= 0)
 }
 
-// decodeLarge is decode for a request that must have its memory first. Topics and forgotten partitions count as partitions.
+// decodeLarge decodes a request that is too large to decode without a reservation. It counts the elements without allocating, reserves
+// their memory, and only then decodes them. Each topic and each forgotten partition is counted like a partition.
 func (f *fetch) decodeLarge() (*session, error) {
 	r := f.r
 	estimate, err := schema.Check(r.Key, r.Version, r.Body, schema.Limits{})
@@ -56,7 +57,7 @@ func (f *fetch) findSession(id, epoch int32) *session {
 	return f.h.sessions.get(id, f.r.Session.Principal)
 }
 
-// peekSession returns the session fields of a valid request body.
+// peekSession returns the session id and epoch from a request body without decoding it. The body must have passed schema.Check.
 func peekSession(version int16, body []byte) (id, epoch int32) {
 	if version < 7 {
 		return 0, finalSessionEpoch
@@ -70,8 +71,9 @@ func peekSession(version int16, body []byte) (id, epoch int32) {
 	return id, b.Int32()
 }
 
-// peekFollower reports whether a valid request body appears to have a replica id. From v15 on, brokers put the id into the
-// last tagged field. An unusual encoding can give a wrong result, so the result may only choose a memory pool.
+// peekFollower reports whether a request body appears to have a replica id, without decoding it. The body must have passed schema.Check.
+// From v15 on, the id is in a tagged field, and peekFollower expects that field at the end, where brokers put it. An unusual encoding can
+// give a wrong result, so the caller may use the result only to choose a memory pool.
 func peekFollower(version int16, body []byte) bool {
 	const stateTag, stateBytes = 1, 13
 	if version <= 14 {
@@ -86,8 +88,8 @@ func peekFollower(version int16, body []byte) bool {
 // fetchPartitionMemory is about how much memory a partition of a fetch takes until the response is sent.
 const fetchPartitionMemory = 64 + int(unsafe.Sizeof(fetchPartition{})+unsafe.Sizeof(fetchResult{}))
 
-// reserveMemory waits for the memory of the request's partitions, and of the active ones of its session, which may be nil.
-// A small fetch needs no reservation.
+// reserveMemory waits until memory is reserved for the request's partitions, and for the active partitions of the session that it
+// continues. continued may be nil. A small fetch needs no reservation.
 func (f *fetch) reserveMemory(partitions int, continued *session, claimsFollower bool) error {
 	if continued != nil {
 		partitions += continued.activeCount()

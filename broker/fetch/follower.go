@@ -29,7 +29,8 @@ func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *re
 	return nil
 }
 
-// shouldDelayFollowerError reports whether a follower's fetch should wait instead of getting err. See earlyFollowerHold.
+// shouldDelayFollowerError reports whether a follower's fetch should wait instead of getting err now. If so, it sets f.held. See
+// earlyFollowerHold.
 func (f *fetch) shouldDelayFollowerError(err error) bool {
 	if !f.replica || f.late.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
 		return false
@@ -55,6 +56,8 @@ func (f *fetch) reportFollowerOffset(partition *replication.Partition, l *log.Lo
 	}
 }
 
+// setResponseOffsets puts the log's present offsets into a partition's response. A follower gets the local start offset as the log start
+// offset, because it copies only the records on the leader's disk.
 func (f *fetch) setResponseOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.HighWatermark(), l.LastStableOffset(), l.LocalStartOffset()
 	if !f.replica {

@@ -15,10 +15,10 @@ import (
 
 // fetch is one Fetch request, from decoding to its response.
 //
-// HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if
-// there is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have
-// arrived, the deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes
-// that read the final one. Its memory is reused, see fetch.release.
+// HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if there
+// is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have arrived, the
+// deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes that read the final one.
+// After the response, fetch.release passes the memory on to another request.
 //
 // Invariant: only the call of fetch.tryComplete that sets fetch.ended sends the response.
 type fetch struct {
@@ -28,15 +28,15 @@ type fetch struct {
 	*fetchBuffers
 
 	session *session // nil if the request has no session
-	number  int64    // of this request in its session, from 1
-	full    bool     // the response carries every partition
+	number  int64    // the position of this request in its session, starting at 1
+	full    bool     // a full fetch (KIP-227): the response lists every partition
 
-	replica      bool
+	replica      bool // the request has a replica id, so it claims to come from a follower
 	replicaID    int32
 	replicaEpoch int64 // the follower's broker epoch
 	// holdUntil is when a held fetch (see the field held) stops waiting. See earlyFollowerHold and starvedWait.
 	holdUntil time.Time
-	redirects bool   // the request is a consumer's, and redirect.go applies to it
+	redirects bool   // the request comes from a consumer that can be redirected; see redirect.go
 	rack      string // the consumer's rack, if it may be redirected to a follower in that rack (KIP-392); else ""
 	upTo      log.UpTo
 	minBytes  int64
@@ -46,31 +46,35 @@ type fetch struct {
 
 	mu     sync.Mutex // serializes calls of fetch.tryComplete
 	waiter *replication.Waiter
-	late   atomic.Bool // the deadline has passed, or the connection closed
-	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer
-	// leader epoch, or for memory to down-convert records.
+	late   atomic.Bool // the next read is the last, for example because the deadline has passed
+	// held is set while the fetch waits for something other than new records: for this broker to learn the follower's newer leader epoch,
+	// or for memory to copy records.
 	held    atomic.Bool
-	starved bool // the last read left out records, because there was no memory to down-convert them
+	starved bool // the last read left out records, because there was no memory to convert or copy them
 	ended   bool
 
-	lentBytes int64 // memory that the regions of the last read hold; see lendBlock
+	lentBytes int64 // memory reserved for the object store's blocks that the last read uses; see lendBlock
 
-	confirmation *replication.Confirmation // nil unless an offset is beyond the end; see checkRejection
-	confirming   <-chan struct{}           // not nil if the last read has found that confirmation under way
-	lacksProof   bool                      // the last read has withheld a partition whose leader is unproven
+	// If a consumer's position is beyond the end of a partition, the leadership must be confirmed first; see checkRejection. confirmation
+	// is the result, once it is known. If the last read found the confirmation still in progress, confirming is a channel that is closed
+	// at its end. Otherwise both are nil.
+	confirmation *replication.Confirmation
+	confirming   <-chan struct{}
+	// lacksProof is set if the last read withheld the end of a partition because the leadership is unproven; see withhold.
+	lacksProof bool
 }
 
-// fetchBuffers is the memory of a fetch that grows with its partitions.
+// fetchBuffers holds the parts of a fetch whose size grows with the number of partitions. Later requests reuse them.
 type fetchBuffers struct {
-	req        protocol.FetchRequest // valid while the handler runs
+	req        protocol.FetchRequest // valid only until HandleFetch returns
 	resp       protocol.FetchResponse
 	partitions []fetchPartition
-	results    []fetchResult
-	gaps       []protocol.RecordsGap
-	owner      []int // for the i-th partition in resp, its index in results
+	results    []fetchResult         // one for each element of partitions
+	gaps       []protocol.RecordsGap // the places in the encoded response where records are inserted
+	owner      []int                 // for the i-th partition in resp, its index in results
 }
 
-// fetchPartition is one partition that a client asks for. It owns its strings.
+// fetchPartition is one partition that a client asks for. Its strings do not point into the request's buffer.
 type fetchPartition struct {
 	key                fetchKey
 	name               string // the topic's name; also set if the key identifies the topic by id
@@ -86,21 +90,21 @@ type fetchPartition struct {
 // fetchResult is the result of reading one partition.
 type fetchResult struct {
 	out      protocol.FetchResponsePartition
-	region   log.Region
+	region   log.Region             // the records, as a byte range of a log file, unless they were copied
 	source   *replication.Partition // the partition that was read, or nil if it was not found
 	rejected bool                   // the partition is unknown or not authorized; such partitions come last in a response
 	isAtEnd  bool                   // the read has succeeded, and the client has all records that it may read
 	from     int                    // records that were copied or converted are at r.Scratch[from:to]
 	to       int
 
-	nextOffset int64 // after the records that were read
+	nextOffset int64 // the offset after the records that were read
 
 	followerEpoch int64 // the broker epoch of the follower in the client's rack, if there is one
-	hasComeBack   bool  // the client would be redirected, had it not come back from the last redirection
+	hasComeBack   bool  // the client was redirected for this partition before, and has returned to this broker
 
-	isRemote  bool            // the records are from the object store, so no wait would add to them
-	pending   <-chan struct{} // closed when such records or a confirmation have arrived; nil unless the read has to wait for them
-	isBlocked bool            // the bytes in the log are no reason to read again
+	isRemote  bool            // the records come from the object store, so waiting would not add to them
+	pending   <-chan struct{} // if not nil, the read needs a download or a confirmation; closed when that has ended
+	isBlocked bool            // the records in the log cannot be served now, so they must not end a wait
 }
 
 var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchBuffers)} }}
@@ -130,6 +134,8 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 		f.replyError(code)
 		return
 	}
+	// An unknown isolation level fails the whole request, as in Apache Kafka. If the request has just created a session, we remove it
+	// again, because the response does not tell the client its id.
 	if f.req.IsolationLevel < 0 || f.req.IsolationLevel > 1 {
 		if f.anyPartitionReadable() {
 			if f.session != nil && f.full {
@@ -144,8 +150,8 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 	f.tryComplete()
 }
 
-// release makes the memory of a completed request available to the next. Of a request that has waited it takes only the buffers,
-// because a timer or a wake-up call may still refer to the struct. They see that it has ended, and touch no buffer.
+// release returns the memory of a completed request to the pool. If the request has waited, only its buffers are reused, because a timer
+// or a waiter may still call a method of f. Such a call sees f.ended, and does not touch the buffers.
 func (f *fetch) release() {
 	b := f.fetchBuffers
 	b.req.Reset()
@@ -156,8 +162,9 @@ func (f *fetch) release() {
 	b.results = b.results[:0]
 	b.gaps = b.gaps[:0]
 	b.owner = b.owner[:0]
+	// Drop large buffers. Otherwise the next request would hold this memory without having reserved it.
 	if max(cap(b.partitions), cap(b.resp.Topics)) > 4096 {
-		*b = fetchBuffers{} // the next request has reserved no memory for them
+		*b = fetchBuffers{}
 	}
 	if f.waiter != nil {
 		f = new(fetch)
@@ -175,6 +182,7 @@ func (f *fetch) loadSettings() {
 		f.r.CountIn(&f.h.ByConsumers)
 		f.c.Rack.NoteStated(f.req.RackID)
 	}
+	// Any client can put a replica id into its request, so the exemption from quotas also requires the permission of a broker.
 	if f.replica && f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Allowed {
 		f.c.Rack.NoteBroker(f.replicaID)
 		request.ExemptFromQuota(f.r)
@@ -212,9 +220,11 @@ func (f *fetch) operation() acl.Operation {
 	return acl.Read
 }
 
-// openSession sets f.partitions. A full fetch reads the partitions that it names, and may begin a session. An incremental
-// fetch (KIP-227) names only what changes in its session: it updates the session, whose active partitions are read then.
-// The caller passes the session that findSession returned.
+// openSession applies the request's session fields (KIP-227), and returns the error code for the whole request. The argument is the
+// session that findSession returned, or nil.
+//
+// A full fetch reads the partitions that it names, and may create a session. An incremental fetch names only the partitions that it adds,
+// changes or removes. openSession applies these changes to the session, and fetch.selectPartitions later chooses what to read.
 func (f *fetch) openSession(session *session) protocol.ErrorCode {
 	f.full = true
 	usesIDs := f.r.Version >= 13
@@ -260,7 +270,9 @@ func (f *fetch) openSession(session *session) protocol.ErrorCode {
 	if len(session.partitions) == 0 {
 		// The session has no partitions left and ends. Partitions that the request names are served without a session.
 		f.h.sessions.remove(id, f.r.Session.Principal)
-		f.c.Follower.Store(0) // the connection may be closed as idle, while the follower fetches over another
+		// If this is a follower, it may now fetch over another connection, and this one may be closed as idle. That must not count as a
+		// disconnect of the follower.
+		f.c.Follower.Store(0)
 		return protocol.None
 	}
 	if session.memory != memory && !f.h.sessions.updateTotals(session) {
@@ -315,8 +327,8 @@ func (f *fetch) createSession(usesIDs bool) {
 	f.number = 1
 }
 
-// anyPartitionReadable reports whether at least one partition exists here and may be read. Only then does Apache fail a request with
-// an unknown isolation level.
+// anyPartitionReadable reports whether at least one partition exists on this broker and may be read by the client. Only then does Apache
+// Kafka fail a request with an unknown isolation level.
 func (f *fetch) anyPartitionReadable() bool {
 	if !f.full {
 		f.selectPartitions()

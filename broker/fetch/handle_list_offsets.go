@@ -30,17 +30,18 @@ func lowestSpecialTimestamp(version int16) int64 {
 	}
 }
 
-// HandleListOffsets serves API key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005). It returns the offset at a
-// timestamp, or the offset that a special timestamp selects, such as the earliest or the latest. Needs Describe on each
-// topic, or ClusterAction.
+// HandleListOffsets serves API key 2, v0-v11 (KIP-79, KIP-320, KIP-734, KIP-405, KIP-1005). It returns the offset at a timestamp, or the
+// offset that a special timestamp selects, such as the earliest or the latest. Needs Describe on each topic, or ClusterAction. A response
+// that reports the end of a partition waits until the leadership is confirmed.
 //
-// As on Apache 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request
-// names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets a result, up to
-// a limit on the work.
+// As in Apache Kafka 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request names twice
+// gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets a result, until the request has caused too
+// much work; see segmentLookBytes.
 func (h *Handlers) HandleListOffsets(r *network.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	r.ByFollower = req.ReplicaID >= 0 && h.IsBetweenNodes(r.Session, r.Key)
+	// seen counts how often the request names each partition. From v1 on, a duplicate's count is set to 0 once it is in the response.
 	seen := map[protocol.TopicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -49,7 +50,7 @@ func (h *Handlers) HandleListOffsets(r *network.Request) {
 	}
 	ends := new(reportedEnds)
 	var pending []pendingSearch
-	at := map[string]int{} // index in resp, by topic
+	at := map[string]int{} // the index of each topic in resp.Topics
 	for _, t := range req.Topics {
 		i, known := at[t.Topic]
 		if !known || r.Version == 0 {
@@ -94,7 +95,8 @@ type pendingSearch struct {
 	err              error
 }
 
-// setSearchError completes the response for a partition, and reports whether its search waits for the object store.
+// setSearchError puts err, which may be nil, into a partition's response. It reports whether err means that the search is waiting for the
+// object store, and should be repeated.
 func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isPending bool) {
 	out.ErrorCode = request.ErrorCode(err)
 	if err != nil {
@@ -105,7 +107,8 @@ func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isP
 	return isPending
 }
 
-// finishSearches repeats searches until the object store has responded, or the request's time is over (KIP-1075).
+// finishSearches blocks until the downloads for the pending searches have ended, and repeats each search. A search that needs a further
+// download is queued again. If the request's timeout passes (KIP-1075), the remaining searches keep their errors.
 func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, ends *reportedEnds,
 	resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
 	timeout := h.Config().Broker().RemoteListOffsetsTimeout
@@ -128,6 +131,8 @@ func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsReque
 // like bytes of the response, which limits the work that repeated partitions can cause.
 const segmentLookBytes = 256
 
+// listOffset looks up the offset for one partition, and puts it into out. If the result reveals the end of the partition and needs a
+// confirmation, listOffset adds the partition to ends. duplicate says that the request names the partition more than once.
 func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.ListOffsetsRequestTopicPartition, req *kmsg.ListOffsetsRequest,
 	ends *reportedEnds, duplicate bool, out *kmsg.ListOffsetsResponseTopicPartition) error {
 	// Other brokers request offsets to compute the lag of groups. ClusterAction already lets them copy the records, so it is
@@ -163,7 +168,10 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	case req.IsolationLevel == 1:
 		upTo = log.UpToLastStable
 	}
-	isCaughtUp := upTo == log.UpToLogEnd || partition.IsCaughtUp() // before the high watermark is read
+	// The high watermark of a new leader can be lower than what the previous leader has committed, and must not be reported then
+	// (KIP-207). We check that before we read the high watermark. Otherwise we could read a low value, and then find the leader caught
+	// up.
+	isCaughtUp := upTo == log.UpToLogEnd || partition.IsCaughtUp()
 	needsProof := !r.ByFollower && !protocol.HasTag(&asked.UnknownTags, protocol.TagUnconfirmed)
 	mayReportEnd := needsProof && (asked.Timestamp >= log.TimestampLatest || asked.Timestamp == log.TimestampMax)
 	if r.Version == 0 {
@@ -184,6 +192,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if err != nil {
 		return err
 	}
+	// A search by time that finds no record also depends on the end: it says that the partition has no later record.
 	atEnd := asked.Timestamp == log.TimestampLatest || asked.Timestamp == log.TimestampMax || found.Offset < 0
 	if atEnd && !isCaughtUp {
 		if r.Version < 5 {
@@ -198,15 +207,18 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if asked.Timestamp == log.TimestampLatest {
 		out.LeaderEpoch = role.LeaderEpoch
 	}
+	// A follower that starts its log at this offset also needs the state of the producers; see protocol.TagProducers.
 	if protocol.HasTag(&asked.UnknownTags, protocol.TagProducers) && !h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() {
 		return replication.AttachProducers(l, out)
 	}
 	return nil
 }
 
-// HandleOffsetForLeaderEpoch serves API key 23, v0-v4 (KIP-101, KIP-320). It returns the end offset of a leader epoch.
-// Followers and consumers compare it with their own position to find where their log differs from the leader's. Needs
-// ClusterAction, or Describe on the topic. Leaders also send it to the witnesses of their leadership.
+// HandleOffsetForLeaderEpoch serves API key 23, v0-v4 (KIP-101, KIP-320). It returns the end offset of a leader epoch. Followers and
+// consumers compare it with their own position to find where their log differs from the leader's. Needs ClusterAction, or Describe on the
+// topic.
+//
+// A leader also sends this request to other replicas, to confirm that they know no later leader epoch; see [replication.Confirmation].
 func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
@@ -239,6 +251,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	r.Reply(resp)
 }
 
+// leaderEpochEndOffset returns the leader epoch and the end offset for one partition of an OffsetForLeaderEpoch request.
 func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition,
 	ends *reportedEnds) (int32, int64, error) {
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Denied() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
@@ -256,6 +269,8 @@ func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked 
 	if err != nil {
 		return -1, -1, err
 	}
+	// The end of an earlier epoch is final. But a result for the present or a later epoch could be outdated if this broker has been
+	// replaced as leader, so a consumer gets it only after a confirmation.
 	if asked.LeaderEpoch >= role.LeaderEpoch && !r.ByFollower {
 		ends.add(partition, role.LeaderEpoch)
 	}

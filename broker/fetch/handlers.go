@@ -12,14 +12,14 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Options of the handlers.
+// Options configures the handlers.
 type Options struct {
 	SessionSlots int // max.incremental.fetch.session.cache.slots
 	// Sending limits the traffic to followers for replicas that an operator throttles (KIP-73).
 	Sending replication.Throttle
 }
 
-// Handlers serves the APIs of this package.
+// Handlers serves Fetch, ListOffsets, OffsetForLeaderEpoch and replica streams for all connections. It is safe for concurrent use.
 type Handlers struct {
 	*request.Context
 
@@ -36,7 +36,7 @@ type Handlers struct {
 	rejectionProofs *semaphore.Weighted // see maxRejectionProofs
 }
 
-// New returns handlers.
+// New returns the handlers of a broker. It opens their accounts in the memory budget c.Memory.
 func New(c *request.Context, opts Options) *Handlers {
 	sessions := newSessionCache(opts.SessionSlots, c.Memory.Open(mempool.Caches))
 	h := &Handlers{Context: c, sending: opts.Sending, sessions: sessions, detachedReplies: semaphore.NewWeighted(maxDetachedReplies),
@@ -53,15 +53,16 @@ func (h *Handlers) Sessions() (sessions, partitions int, evicted int64) {
 	return h.sessions.statistics()
 }
 
-// For hurriedPeriod after this broker becomes the leader of a partition, followers' fetches wait at most hurriedWait. A
-// fetch that is already waiting does not include the new partition, and the follower can add it only in its next request.
+// When this broker becomes the leader of a partition, a follower may have a fetch waiting here that does not include the partition. The
+// follower can add it only in its next request, so its replication would not begin until that wait ends. For hurriedPeriod after such a
+// change, followers' fetches therefore wait at most hurriedWait.
 const (
 	hurriedWait   = 20 * time.Millisecond
 	hurriedPeriod = time.Second
 )
 
-// HurryFollowers responds to waiting follower fetches now, so that their next request includes the
-// partitions that this broker has just begun to lead.
+// HurryFollowers shortens the waits of followers' fetches for the next second, including the fetches that are waiting now. It is called
+// when this broker has begun to lead partitions, so that the followers can soon add them to a request.
 func (h *Handlers) HurryFollowers() {
 	h.hurryUntil.Store(time.Now().Add(hurriedPeriod).UnixNano())
 	for _, feed := range h.sessions.feeds() {
@@ -71,7 +72,8 @@ func (h *Handlers) HurryFollowers() {
 	}
 }
 
-// WakeSessions makes the waiting fetches of all sessions look at their partitions again. It is called after a change of the ACLs.
+// WakeSessions makes the waiting fetches of all sessions read their partitions again. It is called after a change of the ACLs, so that a
+// client that has lost a permission gets its error without delay.
 func (h *Handlers) WakeSessions() {
 	for _, feed := range h.sessions.feeds() {
 		feed.Interrupt()

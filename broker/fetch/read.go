@@ -19,23 +19,26 @@ import (
 // by sendfile. For so few bytes, a single write of everything is cheaper.
 const inlineRegion = 8 << 10
 
-// maxInline bounds the bytes that are copied into one response for a consumer. The rest is sent by sendfile.
+// maxInline limits how many bytes of small regions are copied into one response for a consumer. Further regions are sent by sendfile.
 const maxInline = 1 << 20
 
-// readAllPartitions reads all partitions into f.results. It reports whether the response can be sent: there are enough bytes or an error,
-// or there is nothing to wait for.
+// readAllPartitions reads f.partitions into f.results, and discards the results of an earlier read. It reports whether the response
+// should be sent now, for example because there are enough bytes or a partition has an error.
 func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
 	f.r.Scratch, f.starved, f.lentBytes = f.r.Scratch[:0], false, 0
 	f.confirming, f.lacksProof = nil, false
 	image := f.h.Image()
+	// A request without partitions has nothing to wait for, with two exceptions. In an incremental fetch, the list is empty if all
+	// partitions of the session are quiet. And the request of a follower's session always waits.
 	enough := len(f.partitions) == 0 && (f.session == nil || (f.full && !f.hasFollowerSession()))
 	left, got, found := f.maxBytes, int64(0), int64(0)
 	isPending := false
 	for i := range f.partitions {
 		f.results = append(f.results, fetchResult{})
 		res := &f.results[i]
+		// The first partition that has records returns at least one batch, even if that exceeds the size limits (KIP-74).
 		err := f.readPartition(image, &f.partitions[i], res, left, got == 0 && !f.hardLimit)
 		if errors.Is(err, log.ErrClosed) {
 			// The log may have been moved to another data directory since it was found.
@@ -48,11 +51,12 @@ func (f *fetch) readAllPartitions() bool {
 		}
 		switch {
 		case errors.Is(err, log.ErrRemoteUnavailable):
-			// The error waits like an empty response. Consumers ask again at once, and the store needs time to come back.
+			// The object store is unavailable. We delay this error like an empty response. Otherwise the consumer would ask again at
+			// once, while the object store needs time to recover.
 			f.failPartition(&f.partitions[i], res, err)
 			isPending, res.isBlocked = true, true
 		case errors.Is(err, errUnconfirmed):
-			// This error waits too. The confirmation may arrive before the last read.
+			// We delay this error too, because the leadership may be confirmed before the wait ends.
 			f.failPartition(&f.partitions[i], res, err)
 		case err != nil:
 			f.failPartition(&f.partitions[i], res, err)
@@ -69,7 +73,8 @@ func (f *fetch) readAllPartitions() bool {
 		size := int64(max(0, res.out.RecordsSize))
 		got += size
 		isPending = isPending || res.pending != nil
-		// Skip rejected partitions: clamping to 0 here would hide a negative MaxBytes from the first partition that is read.
+		// A negative MaxBytes must reach the first partition that is really read; see handleNegativeSizeLimit. So a rejected partition
+		// must not raise left to 0.
 		if !res.rejected {
 			left = max(0, left-size)
 		}
@@ -81,20 +86,24 @@ func (f *fetch) readAllPartitions() bool {
 	if f.starved {
 		f.noteNoConversionMemory()
 	}
+	// If memory is short, we send the records that we have, even if they are fewer than the client's minimum.
 	return enough || got >= f.minBytes || (f.starved && got > 0)
 }
 
+// emptyResponse returns a partition's response without records, offsets or an error.
 func emptyResponse(p *fetchPartition) protocol.FetchResponsePartition {
 	return protocol.FetchResponsePartition{Partition: p.key.partition, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, PreferredReadReplica: -1}
 }
 
-// readPartition reads one partition. The result refers to a region of the log file, and only small or converted records
-// are copied.
+// readPartition reads one partition into res. left is how many bytes of records the response still has room for. If minOneBatch is true,
+// the first batch is returned even if it is larger. The result usually refers to a region of the log file. Records are copied only if
+// they are few, or if they cannot be sent as they are stored. After an error, the caller must release res.region.
 func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fetchResult, left int64, minOneBatch bool) error {
 	res.out = emptyResponse(p)
 	partition, err := f.authorizeAndFindPartition(image, p)
 	if err != nil {
-		// Apache checks its metadata before it reads, and puts the partitions that fail this check at the end of the response.
+		// Apache Kafka checks its metadata before the first read, and puts the partitions that fail this check at the end of the
+		// response. A partition that fails only after a wait keeps its place.
 		res.rejected = f.waiter == nil && err != protocol.ErrInconsistentTopicID //nolint:errorlint // the bare code is meant
 		return err
 	}
@@ -102,7 +111,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	partition.Traffic.Fetches.Add(1)
 	replicaOf := partition.Leader
 	if !f.replica && f.r.Version >= 11 {
-		replicaOf = partition.Replica // KIP-392
+		replicaOf = partition.Replica // from v11 on, a consumer may read from a follower (KIP-392)
 	}
 	l, role, err := replicaOf(max(p.currentLeaderEpoch, -1))
 	if err != nil {
@@ -116,9 +125,11 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 			left, minOneBatch = 0, false // throttled (KIP-73): send only offsets, no records
 		}
 	}
+	// Clients older than v10 cannot decompress zstd (KIP-110).
 	if f.r.Version < 10 && f.topicIsZstd(l) {
 		return protocol.ErrUnsupportedCompressionType
 	}
+	// A follower sends a consumer back to the leader if the follower may be outdated. A leader may send it to a nearer follower.
 	defersToLeader := f.redirects && role.Leader != f.h.NodeID
 	if defersToLeader && partition.SendsConsumersBack() {
 		return errAskLeader
@@ -126,6 +137,8 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.redirectToFollower(image, partition, l, p, res) {
 		return nil
 	}
+	// A position beyond our log may be valid at a newer leader that we do not know of. Before the code below reports a divergence or
+	// OFFSET_OUT_OF_RANGE, we must be sure that there is no such leader.
 	if !f.replica && p.isBeyond(l) {
 		if reason := f.checkRejection(partition, role, res); reason != nil {
 			res.isBlocked = true
@@ -146,7 +159,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if most < 0 {
 		return f.handleNegativeSizeLimit(l, p, res)
 	}
-	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is cut at the limit, and the cut
+	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is truncated at the limit, and the truncated
 	// message makes the client ask for more.
 	data, err := f.readLog(l, p, res, most, minOneBatch || (f.hardLimit && most > 0))
 	if err != nil {
@@ -167,11 +180,14 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	res.region = data.Region
 	res.out.RecordsSize = int(res.region.Size())
 	res.isAtEnd = res.out.RecordsSize == 0 && p.fetchOffset >= f.readLimit(l, &data)
+	// An empty response with a high watermark tells the consumer that it has read everything. A leader needs a proof for that.
 	if res.isAtEnd && !f.replica {
 		if reason := partition.CheckFetchedEnd(role, data.HighWatermark); reason != nil {
 			return f.withhold(p, res, reason)
 		}
 	}
+	// Finally, decide how the records are sent. They are converted for an old client, and copied if they are few or if they cannot be
+	// sent as they are stored. In all other cases the connection sends them directly from the region.
 	if f.r.Version <= 3 && res.region.Size() > 0 {
 		return f.readDownConverted(l, p, res, data.NextOffset, most, minOneBatch)
 	}
@@ -184,7 +200,8 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	return nil
 }
 
-// reserveInline reports whether a region of size bytes is copied into the response, and reserves the memory for that.
+// reserveInline reports whether a region of size bytes should be copied into the response; see inlineRegion. If so, and if the client is
+// a consumer, it has reserved the memory for the copy.
 func (f *fetch) reserveInline(size int) bool {
 	if size == 0 || size >= inlineRegion {
 		return false
@@ -203,8 +220,8 @@ func (f *fetch) readLimit(l *log.Log, data *log.FetchData) int64 {
 	return l.LogEndOffset()
 }
 
-// handleNegativeSizeLimit handles a negative size limit. As with Apache, the response is empty if there are no records to read, and an
-// error otherwise.
+// handleNegativeSizeLimit completes the read of a partition whose size limit is negative. As in Apache Kafka, the response is empty if
+// there are no records to read, and an error otherwise.
 func (f *fetch) handleNegativeSizeLimit(l *log.Log, p *fetchPartition, res *fetchResult) error {
 	data, err := f.readLog(l, p, res, 1, true)
 	if err != nil {
@@ -232,7 +249,8 @@ func (f *fetch) setAbortedTransactions(out *protocol.FetchResponsePartition, abo
 	}
 }
 
-// authorizeAndFindPartition authorizes and finds a partition, in that order.
+// authorizeAndFindPartition checks the client's permission, finds the partition's replica on this broker, and records the access in the
+// audit log if the topic requires that. The permission comes first, so that a client without it cannot find out which topic names exist.
 func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
 	name := p.name
 	if (f.session != nil && f.session.usesIDs) || f.r.Version >= 13 {
@@ -262,13 +280,15 @@ func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartiti
 	return partition, f.h.AuditAccess(f.r, image, f.operation(), name)
 }
 
+// topicIsZstd reports whether the topic has compression.type=zstd.
 func (f *fetch) topicIsZstd(l *log.Log) bool {
 	c := l.Config()
 	return !c.ProducerCodec && c.Compression == protocol.CodecZstd
 }
 
-// copyRegion reads a region into the request's scratch buffer. A consumer gets the batches opened. If one of them is damaged, it
-// gets the earlier ones, and the error with its next fetch.
+// copyRegion copies res.region into the request's scratch buffer, and releases the region. If the topic is encrypted, a consumer gets the
+// batches decrypted, and a follower gets them as they are stored. If a batch cannot be decrypted, the consumer gets the batches before it
+// now, and the error with its next fetch.
 func (f *fetch) copyRegion(res *fetchResult) (err error) {
 	res.from = len(f.r.Scratch)
 	if f.replica {
@@ -285,11 +305,13 @@ func (f *fetch) copyRegion(res *fetchResult) (err error) {
 	return err
 }
 
-// copyLargeRegion is copyRegion for a large region of an encrypted topic or of the object store, which sendfile cannot send.
+// copyLargeRegion is like copyRegion, for a large region that sendfile cannot send because it is encrypted or comes from the object
+// store. It reserves memory for the copy, and copies fewer batches if memory is short.
 //
-// A response without any records and without an error means to a client that there are none (KIP-74). So if no memory is left, the
-// first partition still gets as much as any fetch may copy. For a larger batch, or if such batches have used up the whole
-// limit, the fetch waits once for memory, and then gets an error that clients retry.
+// A client takes a response without records and without an error to mean that there are no records (KIP-74). So if minOneBatch is true,
+// the partition gets a small read of at least one batch even if the client has used up its share of the memory. If that batch is too
+// large, or the broker has no memory left at all, the fetch waits once for memory if it can. It then gets KAFKA_STORAGE_ERROR, which
+// clients retry.
 func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult, minOneBatch bool) error {
 	if _, err := f.reserveRegion(l, p, res, 0); err != nil {
 		return err
@@ -311,8 +333,9 @@ func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult,
 	return f.copyRegion(res)
 }
 
-// reserveRegion reserves the memory for a copy of res.region, which ends before the offset next. If there is too little, it
-// replaces the region with one of fewer batches, or none, and returns the offset at which that ends.
+// reserveRegion reserves the memory for a copy of res.region. next is the offset after the region's records. If there is too little
+// memory, reserveRegion sets f.starved, and replaces the region with a shorter or an empty one. It returns the offset after the shorter
+// region, and otherwise next.
 func (f *fetch) reserveRegion(l *log.Log, p *fetchPartition, res *fetchResult, next int64) (int64, error) {
 	size := res.region.Size()
 	granted := f.r.ReserveConverted(size)
@@ -329,7 +352,7 @@ func (f *fetch) reserveRegion(l *log.Log, p *fetchPartition, res *fetchResult, n
 	return next, err
 }
 
-// readFewer reads a partition again, with a lower limit, after its region has been released.
+// readFewer reads a partition again, with a limit of most bytes, but at least one batch. The caller must have released res.region.
 func (f *fetch) readFewer(l *log.Log, p *fetchPartition, res *fetchResult, most int) (next int64, err error) {
 	data, err := f.readLog(l, p, res, most, true)
 	res.region, res.nextOffset = data.Region, data.NextOffset
@@ -340,8 +363,8 @@ func (f *fetch) readFewer(l *log.Log, p *fetchPartition, res *fetchResult, most 
 // maxEmptyReads limits how often one fetch reads further batches because down-conversion left no records.
 const maxEmptyReads = 10_000
 
-// overflow is the header of a fake message that claims to be larger than any response. Apache sends it if conversion left
-// no records. The client then asks for more bytes next time.
+// overflow is the header of a fake message that claims to be larger than any response. Apache Kafka sends it if conversion left no
+// records, and we send it after maxEmptyReads. The client then asks for more bytes next time.
 var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 255}
 
 // readDownConverted down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
@@ -355,8 +378,8 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 		return protocol.ErrUnsupportedVersion
 	}
 	for range maxEmptyReads {
-		// A lack of memory does not lower the limit (the argument most) at which v0–v2 responses are truncated: a truncated
-		// first message would make the client conclude that the message exceeds its fetch size.
+		// If memory is short, reserveRegion shortens the region, but most stays the same. Responses of v0–v2 are truncated at most bytes.
+		// With a lower value the first message could be truncated, and the client would conclude that it exceeds its fetch size.
 		var err error
 		if next, err = f.reserveRegion(l, p, res, next); err != nil || res.region.Size() == 0 {
 			return err
@@ -382,12 +405,12 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 	return nil
 }
 
-// starvedWait is how long a fetch waits if it has found records but there is no memory to down-convert or decrypt them. It then reads
-// again and gets its response. Without the wait, the client would repeat its fetch as fast as it can.
+// starvedWait is how long a fetch waits if it has found records, but there is no memory to convert or copy them. The fetch then reads
+// once more and responds. Without the wait, the client would get an empty response at once, and repeat its fetch as fast as it can.
 const starvedWait = 100 * time.Millisecond
 
-// noteNoConversionMemory is called when there was no memory to down-convert records. If the fetch is then parked, it waits for
-// starvedWait or until its deadline, even though its partitions have records.
+// noteNoConversionMemory is called after a read that lacked the memory to convert or copy records. If the fetch is then parked, it waits
+// for starvedWait, or until its deadline if that is earlier. The records that its partitions already have do not end this wait.
 func (f *fetch) noteNoConversionMemory() {
 	f.held.Store(true)
 	if f.holdUntil = time.Now().Add(starvedWait); f.deadline.Before(f.holdUntil) {
@@ -412,6 +435,7 @@ func (f *fetch) downConvert(l *log.Log, p *fetchPartition, res *fetchResult, mos
 	if err != nil {
 		return err
 	}
+	// If a part of the region could be read and converted, the client gets that part now, and the error with its next fetch.
 	if readErr != nil && len(scratch) == from {
 		return readErr
 	}
@@ -471,14 +495,15 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 	res.region.Release()
 	f.reportFailure(p, res, err)
 	code := request.CodeOf(err)
+	// Clients up to v5 do not know KAFKA_STORAGE_ERROR. They get an error that makes them refresh their metadata and retry.
 	if code == protocol.ErrKafkaStorageError && f.r.Version <= 5 {
 		code = protocol.ErrNotLeaderOrFollower
 	}
 	f.r.Explain(code, network.Names{Topic: p.name, TopicID: p.key.id}, err)
 	aborted := res.out.AbortedTransactions
 	unread := code == protocol.ErrUnknownTopicOrPartition || code == protocol.ErrUnknownTopicID || code == protocol.ErrTopicAuthorizationFailed
-	// For a partition that is unknown or not authorized from the start, the list of aborted transactions is empty instead
-	// of null. This does not apply to a partition that was deleted while the request waited.
+	// As in Apache Kafka, the list of aborted transactions is empty instead of null if the partition is unknown or not authorized at the
+	// first read. This does not apply to a partition that was deleted while the request waited.
 	if unread && f.waiter == nil {
 		aborted = []protocol.AbortedTransaction{}
 	}
@@ -490,12 +515,14 @@ func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 		res.out.RecordsSize, res.out.AbortedTransactions = -1, []protocol.AbortedTransaction{}
 	}
 	res.from, res.to = 0, 0
+	// Name the present leader (KIP-951). We skip that if the leadership is unconfirmed, because this broker's metadata may be outdated.
 	isMisdirected := code == protocol.ErrNotLeaderOrFollower || code == protocol.ErrFencedLeaderEpoch
 	if f.r.Version >= 16 && isMisdirected && !errors.Is(err, errUnconfirmed) {
 		f.h.NameLeader(f.r, p.name, p.key.partition, &res.out.CurrentLeader, &f.resp.NodeEndpoints)
 	}
 }
 
+// dropRegions releases the regions of the last read. A region keeps its segment file open until it is released.
 func (f *fetch) dropRegions() {
 	for i := range f.results {
 		f.results[i].region.Release()

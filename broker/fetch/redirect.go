@@ -19,45 +19,53 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// A leader redirects a consumer to the follower in its rack (KIP-392), and a follower that cannot serve it redirects it to the leader.
+// A leader redirects a consumer to the follower in the consumer's rack (KIP-392). A follower that cannot serve a consumer redirects it to
+// the leader.
 //
-// Invariant: a connection is never redirected twice in a row for a partition, unless its offset has grown in between, or the second
-// time is to a process that has registered later. Any other client that comes back ignores redirections, cannot reach the other broker,
-// or has been sent back. So the leader serves it, and a follower returns an error.
+// A consumer may come back without having read anything, because it ignores redirections, cannot reach the other broker, or was sent
+// back. If we redirected it again each time, it would never get a record. So each connection remembers its last redirection for each
+// partition. If the consumer comes back, a leader serves it, and a follower returns an error.
+//
+// Invariant: a connection is never redirected twice in a row for a partition. There are two exceptions: the consumer's offset has grown
+// in between, or the second redirection goes to a follower that has registered later, for example after a restart.
 
 const (
-	// redirectPause is the least time between two redirections to the follower of a partition, if the client has not read there.
+	// redirectPause is the minimum time before a consumer is redirected again, if it has come back without reading from the follower.
 	redirectPause = 10 * time.Second
-	// If a client has waited for a follower in vain, the pause grows by a multiple of that wait, up to a limit.
+	// A consumer that cannot reach its follower may lose much time before it comes back. Its pause then grows by vainWaitFactor times the
+	// lost time, and at most by maxExtraPause.
 	vainWaitFactor = 10
 	maxExtraPause  = 30 * time.Minute
-	// redirectSlots bounds the memory of a connection. A partition that shares its slot may be redirected one pause later.
+	// redirectSlots limits the redirections that one connection remembers. Partitions are hashed to slots. If two partitions share a
+	// slot, the redirection of one of them may be delayed by one pause.
 	redirectSlots = 2048
 	// redirectionBytes is the memory of one slot that is in use.
 	redirectionBytes = 112
 )
 
 var (
+	// errAskLeader means that a follower cannot serve a consumer. fetch.redirectToLeader turns it into a redirection if it can.
 	errAskLeader = fmt.Errorf("%w: only the leader can serve this fetch now", protocol.ErrNotLeaderOrFollower)
 	redirectSeed = maphash.MakeSeed()
 )
 
-// redirections are those of one connection.
+// redirections remembers the recent redirections of one connection. It is safe for concurrent use.
 type redirections struct {
-	lacksMemory atomic.Bool // the client has used up its share, so leaders serve it themselves
+	lacksMemory atomic.Bool // the client exceeds its share of the memory for redirections, so the leader does not redirect it
 
-	mu      sync.Mutex             // a leaf
+	mu      sync.Mutex             // no other lock is taken while it is held
 	pending map[uint16]redirection // by slot
 }
 
-// redirection is the last one of a partition.
+// redirection is the last redirection of the partitions in one slot.
 type redirection struct {
-	pauseFrom time.Time
-	offset    int64 // at which the client was sent away; -1 once the pause has been extended
-	// brokerEpoch is that of the follower. It never falls, so partitions that share a slot cannot allow each other's redirections forever.
+	pauseFrom time.Time // when redirectPause begins; in the future if the pause has been extended
+	offset    int64     // the fetch offset at which the client was redirected; -1 once the pause has been extended
+	// brokerEpoch is the broker epoch of the follower. It never falls. Otherwise two partitions that share the slot and have different
+	// followers could allow each other's redirections forever.
 	brokerEpoch int64
-	key         redirectKey // of the partition, which may share its slot with others
-	isServed    bool        // this broker has served that partition since
+	key         redirectKey // the partition that was redirected; other partitions may share its slot
+	isServed    bool        // this broker has served that partition since the redirection
 }
 
 // redirectKey is a hash of a partition.
@@ -69,7 +77,7 @@ func (p *fetchPartition) redirectKey() redirectKey {
 
 func (k redirectKey) slot() uint16 { return uint16(k % redirectSlots) }
 
-// isPending reports whether the client has been redirected to the process with brokerEpoch, or to a later one.
+// isPending reports whether the slot remembers a redirection to a broker whose epoch is at least brokerEpoch.
 func (r *redirections) isPending(slot uint16, brokerEpoch int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,8 +85,8 @@ func (r *redirections) isPending(slot uint16, brokerEpoch int64) bool {
 	return ok && last.brokerEpoch >= brokerEpoch
 }
 
-// hasReadElsewhere reports whether a client that fetches at offset has got records from another broker since its last redirection.
-// The key has to match, because the offset of another partition in the same slot says nothing about this one.
+// hasReadElsewhere reports whether a client that now fetches at offset has received records from another broker since its last
+// redirection. The key has to match, because the offset of another partition in the same slot says nothing about this partition.
 func (r *redirections) hasReadElsewhere(key redirectKey, offset int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,6 +94,7 @@ func (r *redirections) hasReadElsewhere(key redirectKey, offset int64) bool {
 	return ok && last.key == key && !last.isServed && offset > last.offset
 }
 
+// noteSent records that the client was redirected at the given fetch offset, and begins the pause.
 func (r *redirections) noteSent(key redirectKey, offset, brokerEpoch int64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +102,8 @@ func (r *redirections) noteSent(key redirectKey, offset, brokerEpoch int64, now 
 	r.pending[slot] = redirection{pauseFrom: now, offset: offset, brokerEpoch: max(brokerEpoch, r.pending[slot].brokerEpoch), key: key}
 }
 
-// noteUnread extends the pause if the client has read nothing since its redirection, although there are records at its offset.
+// noteUnread is called if a client has come back and there are records at its fetch offset. If that offset is the same as at the
+// redirection, the client got nothing from the follower, and noteUnread extends the pause; see vainWaitFactor.
 func (r *redirections) noteUnread(slot uint16, offset int64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +119,8 @@ func (r *redirections) forget(slot uint16) {
 	delete(r.pending, slot)
 }
 
-// noteServed records that this broker has served a partition itself. It allows the next redirection, if the pause has ended.
+// noteServed records that this broker has served a partition itself. If the pause has ended, it forgets the last redirection, so that the
+// next fetch can be redirected again.
 func (r *redirections) noteServed(key redirectKey, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,17 +135,18 @@ func (r *redirections) noteServed(key redirectKey, now time.Time) {
 	}
 }
 
-// redirectedClients finds the last connection of a client, by a hash of its address and id. Without it, a client that ignores
-// redirections and connects anew for each fetch would never get a record.
+// redirectedClients passes the redirections of a client's closed connection on to its next connection. It recognizes the client by a hash
+// of its address and client id. Otherwise a client that ignores redirections and opens a new connection for each fetch would never get a
+// record. redirectedClients also counts the memory of the redirections of all open connections.
 type redirectedClients struct {
 	memory *mempool.Account
 
-	mu   sync.Mutex // before redirections.mu
-	last [64]*redirectedClient
-	open []*redirectedClient // as of the last count, and those that have begun since
+	mu   sync.Mutex            // lock order: this lock, then redirections.mu
+	last [64]*redirectedClient // the latest connection of each client, indexed by hash; a collision replaces the entry
+	open []*redirectedClient   // the connections that were open at the last call of count, and newer connections
 }
 
-// redirectedClient is immutable.
+// redirectedClient is one connection with its redirections. Its fields do not change.
 type redirectedClient struct {
 	hash  uint64
 	owner limit.Client
@@ -143,7 +155,8 @@ type redirectedClient struct {
 	sent  *redirections
 }
 
-// begin returns the redirections for a new connection. They are those of the client's last one, if that is recent and closed.
+// begin returns the redirections for a new connection. If the client's previous connection is closed and was registered here less than
+// redirectPause ago, the new connection takes over its redirections. Otherwise it starts with none.
 func (all *redirectedClients) begin(session *network.Session, clientID string, conn *reading.Conn, now time.Time) *redirections {
 	hash := maphash.Comparable(redirectSeed, session.Host) ^ maphash.String(redirectSeed, clientID)
 	next := &redirectedClient{hash: hash, owner: session.Client(), conn: conn, since: now, sent: &redirections{pending: map[uint16]redirection{}}}
@@ -157,7 +170,8 @@ func (all *redirectedClients) begin(session *network.Session, clientID string, c
 	return next.sent
 }
 
-// count updates the account, and marks the connections of the clients that hold more than their share of it.
+// count is called periodically. It updates the memory account, and sets lacksMemory for the connections of each client that uses more
+// than its share.
 func (all *redirectedClients) count() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -172,11 +186,14 @@ func (all *redirectedClients) count() {
 	most := all.memory.Limit()
 	for _, c := range all.open {
 		own := held.HeldBy(c.owner)
-		others := min(held.Held()-own, most/8*7) // they can exceed their shares between two counts, which must not lock this client out
+		// Other clients can exceed their shares between two calls of count. We cap their usage here, because it would otherwise leave no
+		// share for this client.
+		others := min(held.Held()-own, most/8*7)
 		c.sent.lacksMemory.Store(own > limit.Share(most, others, limit.CannotWait))
 	}
 }
 
+// redirections returns the redirections of the request's connection, and creates them at the first call.
 func (f *fetch) redirections() *redirections {
 	if f.c.Redirections.Load() == nil {
 		f.c.Redirections.CompareAndSwap(nil, f.h.redirected.begin(f.r.Session, f.r.ClientID, f.c.Reading, f.h.Clock.Now()))
@@ -187,7 +204,8 @@ func (f *fetch) redirections() *redirections {
 // redirectsToFollowers reports whether consumers may be sent to a follower in their rack.
 func (h *Handlers) redirectsToFollowers() bool { return h.Config().Broker().Replication.IsRackAware() }
 
-// redirectToFollower directs the consumer to a follower in its own rack. It reports false if this broker has to serve it.
+// redirectToFollower redirects the consumer to an in-sync follower in the consumer's rack, by setting the preferred read replica in res.
+// It returns false if this broker has to serve the consumer itself.
 func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication.Partition, l *log.Log, p *fetchPartition, res *fetchResult) bool {
 	if f.rack == "" || f.h.Config().Broker().Rack == f.rack || p.fetchOffset < l.LogStartOffset() {
 		return false
@@ -205,15 +223,19 @@ func (f *fetch) redirectToFollower(image *metadata.Image, partition *replication
 	if res.hasComeBack || f.redirections().lacksMemory.Load() {
 		return false
 	}
-	partition.SendHighWatermark(nearest) // the consumer must not find an earlier end there
+	// The follower may not know the present high watermark yet. Send it now, so that the consumer does not find an earlier end there.
+	partition.SendHighWatermark(nearest)
 	res.out.PreferredReadReplica = nearest
 	f.setResponseOffsets(&res.out, l)
 	return true
 }
 
-// redirectToLeader changes the result of a read that has failed on a broker that is not the leader. An error alone would not do:
-// franz-go and KafkaJS stay with their follower after it, and several clients reset their offset after OFFSET_OUT_OF_RANGE.
-// It returns the error that remains, and the leader or -1.
+// redirectToLeader is called after a consumer's read has failed with err. If this broker is not the leader, and the leader could do
+// better, the consumer is sent there. An error alone would not achieve that: franz-go and KafkaJS stay with their follower after an
+// error, and several clients reset their offset after OFFSET_OUT_OF_RANGE.
+//
+// It returns the leader to name as the preferred read replica, or -1, and the error for the response. The error is nil if the response is
+// only a redirection.
 func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *fetchResult, err error) (int32, error) {
 	state := image.Partition(protocol.TopicPartition{Topic: p.name, Partition: p.key.partition})
 	if state == nil || (res.source != nil && res.source.Role().Leader == f.h.NodeID) {
@@ -229,9 +251,12 @@ func (f *fetch) redirectToLeader(image *metadata.Image, p *fetchPartition, res *
 	if state.Leader == f.h.NodeID || !f.canReach(image, state.Leader) {
 		return -1, err
 	}
-	if f.rack == "" { // the client may never have been redirected, and just have old metadata
+	// We do not redirect a client without a rack to a follower, so it probably came here with old metadata. It needs the error to refresh
+	// its metadata.
+	if f.rack == "" {
 		return state.Leader, err
 	}
+	// If the client has ignored our last redirection, it gets the error this time.
 	res.hasComeBack = f.redirections().isPending(p.redirectKey().slot(), metadata.UnknownEpoch)
 	if res.hasComeBack {
 		return state.Leader, err
@@ -251,10 +276,12 @@ func (f *fetch) canReach(image *metadata.Image, id int32) bool {
 	return ok
 }
 
-// noteRedirections is called for a response that is sent. One that is throttled has no partitions, and does not count.
+// noteRedirections updates the connection's redirections from the results of the last read. It is called only for a response that reaches
+// the client with its partitions, and so not for a throttled response.
 func (f *fetch) noteRedirections() {
 	now := f.h.Clock.Now()
-	for i := range f.results { // first, because another partition of the same slot would end the pause
+	// Extend the pauses first. Otherwise another partition in the same slot could end the pause in the loop below.
+	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		if res.hasComeBack && !res.isAtEnd {
 			f.redirections().noteUnread(p.redirectKey().slot(), p.fetchOffset, now)
@@ -263,7 +290,7 @@ func (f *fetch) noteRedirections() {
 	for i := range f.results {
 		res, p := &f.results[i], &f.partitions[i]
 		switch {
-		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // a follower has no reason to pause
+		case res.hasComeBack && res.out.PreferredReadReplica >= 0: // a follower has sent an error, and may redirect again next time
 			f.redirections().forget(p.redirectKey().slot())
 		case res.out.PreferredReadReplica >= 0:
 			f.redirections().noteSent(p.redirectKey(), p.fetchOffset, res.followerEpoch, now)

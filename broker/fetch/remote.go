@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// readLog reads from the fetch offset. A follower gets only the local part of a tiered partition. If a consumer's records are on
-// their way from the object store, the result is empty and res.pending is set.
+// readLog reads up to most bytes, starting at the fetch offset. A follower gets only the local part of a tiered partition. If a
+// consumer's records are still being downloaded from the object store, the result has no records, and res.pending is set.
 func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most int, minOneBatch bool) (log.FetchData, error) {
 	if f.replica {
 		return l.ReadForFollower(p.fetchOffset, most, minOneBatch)
@@ -20,23 +20,26 @@ func (f *fetch) readLog(l *log.Log, p *fetchPartition, res *fetchResult, most in
 	return data, err
 }
 
-// lendBlock reserves the memory that a region from the object store holds, so that it can be sent without a copy. It reports false
-// if the region is a small part of its block, or the client has no room for the block.
+// lendBlock reports whether a region from the object store can be sent without a copy. Such a region is a part of a downloaded block, and
+// keeps the whole block in memory until the response is sent. So lendBlock reserves the size of the block. It returns false if the region
+// is less than half of the block, or if the client cannot get that much memory. The caller then copies the region.
 func (f *fetch) lendBlock(res *fetchResult) bool {
 	_, size := res.region.InMemory()
 	if res.region.Size() < size/2 {
 		return false
 	}
+	// If only a part of the size is granted, we give that part back, because the caller needs the memory for its copy.
 	if f.r.ReserveConverted(size) < size {
-		f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch))) // a part of a block is of no use, and a copy needs the memory
+		f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch)))
 		return false
 	}
 	f.lentBytes += size
 	return true
 }
 
-// waitForPending makes a fetch that has found nothing wait for its downloads or its confirmation. As with Apache Kafka, it waits
-// remote.fetch.max.wait.ms even if the client has asked for less.
+// waitForPending is called if a read has found no records, and a download or a confirmation is pending. Before the first wait, it extends
+// the deadline so that the download or confirmation can finish, even if the client has asked for a shorter wait. Apache Kafka does the
+// same with remote.fetch.max.wait.ms.
 func (f *fetch) waitForPending() {
 	wait := f.h.Config().Broker().RemoteFetchMaxWait
 	if f.confirming != nil {

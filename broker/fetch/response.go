@@ -38,6 +38,7 @@ func (f *fetch) addResponsePartition(i int) *protocol.FetchResponsePartition {
 
 // reply sends the response, with the results of the last read.
 func (f *fetch) reply() {
+	// Check the quota before anything records that the client has received these results.
 	if f.chargeOrThrottle() {
 		f.replyThrottled()
 		return
@@ -56,7 +57,7 @@ func (f *fetch) reply() {
 	f.encodeAndSend()
 }
 
-// noteReading records what a consumer gets, for the notices about its group.
+// noteReading records what the consumer gets from each partition, for the notices about its group; see package reading.
 func (f *fetch) noteReading() {
 	conn := request.ReadingOf(f.r)
 	if conn == nil {
@@ -64,7 +65,9 @@ func (f *fetch) noteReading() {
 	}
 	response := f.h.Readings.Begin(conn, f.r.Received)
 	defer response.End()
-	notesEnds := response.IsComplete || f.session != nil // a session does not read a quiet partition again
+	// To save work, a partition that is at its end is noted only once a second. A session must note it each time, because the partition
+	// now becomes quiet and is not read again.
+	notesEnds := response.IsComplete || f.session != nil
 	for i := range f.results {
 		res, result := &f.results[i], reading.AtEnd
 		switch {
@@ -91,6 +94,7 @@ func (f *fetch) addPartitionResponses() (bytes int64) {
 		defer f.session.mu.Unlock()
 		f.resp.SessionID = f.session.id
 	}
+	// As in Apache Kafka, partitions that are unknown or not authorized come after all other partitions.
 	rejected := false
 	for i := range f.results {
 		if f.results[i].rejected {
@@ -177,6 +181,7 @@ func (f *fetch) encodeAndSend() {
 	for i := range f.resp.Partitions {
 		r.CountCode(f.resp.Partitions[i].ErrorCode)
 	}
+	// Record the topic of each error for the table of clients. Explain ignores the errors that failPartition has already recorded.
 	if len(r.Outcome.Errors) > 0 {
 		rest := f.resp.Partitions
 		for _, t := range f.resp.Topics {
@@ -186,6 +191,8 @@ func (f *fetch) encodeAndSend() {
 			rest = rest[t.PartitionCount:]
 		}
 	}
+	// The encoded response does not contain the records, but has a gap for the records of each partition. The connection fills the gaps
+	// from the attachments while it writes. It takes over the regions, and releases them afterwards.
 	for _, g := range gaps {
 		res := &f.results[f.owner[g.Partition]]
 		r.Attachments = append(r.Attachments, network.Attachment{At: g.Pos, Region: res.region, From: res.from, To: res.to})

@@ -17,16 +17,17 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// Session epochs with a special meaning in a Fetch request (KIP-227): begin a session, end it.
+// Session epochs with a special meaning in a Fetch request (KIP-227). Both mean a full fetch and close the session that the request
+// names. The initial epoch also asks for a new session.
 const (
 	initialSessionEpoch = 0
 	finalSessionEpoch   = -1
 )
 
-// noFollower is the follower of a consumer's session.
+// noFollower is the value of [replication.Feed.Follower] in the session of a consumer.
 const noFollower = -1
 
-// fetchKey names a partition in a session: by topic name up to Fetch v12, by id after.
+// fetchKey identifies a partition in a session: by topic name up to Fetch v12, and by topic id from v13 on.
 type fetchKey struct {
 	name      string
 	id        protocol.UUID
@@ -55,15 +56,15 @@ type session struct {
 	requests   int64 // counts the requests; only the last one may take changes from the feed
 
 	active []*sessionPartition
-	view   readView                 // what the quiet partitions were read with
-	taken  []*replication.FeedEntry // memory for Feed.Take
+	view   readView                 // the view with which the quiet partitions were last read
+	taken  []*replication.FeedEntry // a buffer that is reused for Feed.Take
 
 	created   time.Time
 	usedAfter atomic.Int64 // nanoseconds from the creation to the last request; see lastUsed
 
 	// Guarded by sessionCache.mu.
-	size    int
-	held    int64 // this session's share of sessionCache.memory
+	size    int   // the number of partitions
+	held    int64 // the bytes that are charged to sessionCache.memory for this session
 	holders sessionHolders
 }
 
@@ -77,24 +78,24 @@ type sessionPartition struct {
 	highWatermark  int64
 	logStartOffset int64
 	entry          *replication.FeedEntry // in the session's feed; nil until the partition has been found on this broker
-	rank           request.Rank           // in session.order
-	notedBy        int64                  // the request whose fetch offset the leader knows, counted as in fetch.number
+	rank           request.Rank           // the partition's place in session.order
+	notedBy        int64                  // the last request (fetch.number) that has reported the follower's fetch offset
 	isActive       bool                   // Invariant: an active partition is in session.active
-	isRemoved      bool
+	isRemoved      bool                   // the client has removed the partition, but a request may still refer to it
 
 	hint reading.Hint
 }
 
-// isOfFollower reports whether a broker with the permission to replicate has begun the session.
+// isOfFollower reports whether the session was created by a follower, that is, with a replica id and the permission to replicate.
 func (f *session) isOfFollower() bool { return f.feed.Follower >= 0 }
 
 // lastUsed returns the time of the session's last request.
 func (f *session) lastUsed() time.Time { return f.created.Add(time.Duration(f.usedAfter.Load())) }
 
-// sessionCache holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
-// the field memory their approximate total size in bytes. When either is used up, sessionCache.evictLocked shares it fairly.
+// sessionCache holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and the field
+// memory limits their approximate total size in bytes. When a limit is reached, sessionCache.evictLocked chooses a session to remove.
 //
-// Lock order: session.mu, sessionCache.mu.
+// Lock order: session.mu, then sessionCache.mu.
 type sessionCache struct {
 	slots  int
 	memory *mempool.Account
@@ -102,7 +103,7 @@ type sessionCache struct {
 	byID syncmap.Map[int32, session] // read without mu, written with it held
 
 	mu      sync.Mutex
-	holders map[limit.Client]*holder // those that have a session
+	holders map[limit.Client]*holder // the principals and networks that have at least one session
 	evicted int64
 }
 
@@ -113,8 +114,8 @@ func newSessionCache(slots int, memory *mempool.Account) *sessionCache {
 	}
 }
 
-// get returns a session. It returns nil if the session does not exist or
-// belongs to another principal. Apache Kafka lets every client that knows the id continue the session.
+// get returns a session, and records that it was used now. It returns nil if the session does not exist or belongs to another principal.
+// That is stricter than Apache Kafka, which lets every client that knows the id continue the session.
 func (s *sessionCache) get(id int32, who auth.Principal) *session {
 	session := s.byID.Get(id)
 	if session == nil || session.owner.WithoutGroups() != who.WithoutGroups() {
@@ -124,8 +125,8 @@ func (s *sessionCache) get(id int32, who auth.Principal) *session {
 	return session
 }
 
-// updateTotals updates the totals after a request has changed a session. The session's lock is held. If the session has grown
-// and there is not enough memory, updateTotals deletes it and reports false.
+// updateTotals updates the cache's count of memory after a request has changed a session. The caller holds the session's lock. If the
+// session has grown and no memory can be freed for it, updateTotals deletes the session and returns false.
 func (s *sessionCache) updateTotals(session *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,6 +149,7 @@ func (s *sessionCache) deleteLocked(session *session) {
 	s.chargeLocked(session, -1, -session.held)
 }
 
+// remove deletes a session, if it exists and belongs to the given principal.
 func (s *sessionCache) remove(id int32, who auth.Principal) {
 	s.mu.Lock()
 	if session := s.byID.Get(id); session != nil && session.owner.WithoutGroups() == who.WithoutGroups() {
@@ -205,11 +207,12 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 	}
 	session.size = len(session.partitions)
 	s.chargeLocked(session, 1, session.memory)
-	s.byID.Set(session.id, session) // last, because get takes no lock
+	s.byID.Set(session.id, session) // last, because get takes no lock and must not see an incomplete session
 	return session
 }
 
-// freeMemoryLocked evicts other sessions until the claimant can have so many more bytes. It reports whether it could.
+// freeMemoryLocked evicts other sessions until the session claimant can grow by the given number of bytes. It reports whether it has
+// succeeded.
 func (s *sessionCache) freeMemoryLocked(now time.Time, claimant *session, bytes int64) bool {
 	for s.memory.Held()+bytes > s.memory.Limit() {
 		if !s.evictLocked(now, claimant, sessionBytes, bytes) {
@@ -227,8 +230,8 @@ func (s *sessionCache) freeSlotLocked(now time.Time, claimant *session) bool {
 	return claimant.isOfFollower() && s.byID.Len()-s.slots < followerReserve
 }
 
-// put adds a partition to the session, or replaces its settings, and makes it active. The caller holds the lock, or the
-// session is not in the table yet.
+// put adds a partition to the session, or replaces its settings, and makes it active. The caller holds the session's lock, unless the
+// session is not in the cache yet.
 func (f *session) put(p fetchPartition) *sessionPartition {
 	member := f.partitions[p.key]
 	if member == nil {
@@ -254,6 +257,7 @@ func (p *fetchPartition) sessionMemory() int64 {
 	return request.SessionPartitionMemory + int64(len(p.name))
 }
 
+// removePartition removes a partition from the session, if it is there. The caller holds the session's lock.
 func (f *session) removePartition(key fetchKey) {
 	if p := f.partitions[key]; p != nil {
 		f.memory -= p.sessionMemory()
@@ -265,8 +269,9 @@ func (f *session) removePartition(key fetchKey) {
 	}
 }
 
-// updateSentOffsets reports whether an incremental response must include the partition, and records the offsets that the client is
-// sent. Only incremental responses change the order of the partitions.
+// updateSentOffsets reports whether an incremental response must include the partition, and records the offsets that are sent to the
+// client. If an incremental response has records, the partition moves to the end of the session's order, so that the other partitions get
+// their turn. The caller holds the session's lock.
 func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, p *sessionPartition, full bool) bool {
 	if p.isRemoved {
 		return out.RecordsSize > 0 || out.ErrorCode != protocol.None
@@ -288,10 +293,10 @@ func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, p *ses
 		p.highWatermark = notReported // the follower truncates its log, and does not know yet which of its records are committed
 	}
 	if out.PreferredReadReplica >= 0 {
-		p.highWatermark = notReported // a client that stays may have dropped these offsets
+		p.highWatermark = notReported // a client that ignores the redirection may have discarded these offsets too
 	}
 	if must {
-		f.activate(p) // a later request may have made it quiet
+		f.activate(p) // a later request of the session may have made the partition quiet since our read
 	}
 	if !full && out.RecordsSize > 0 {
 		f.order.MoveToEnd(&p.rank)

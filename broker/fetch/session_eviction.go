@@ -9,13 +9,14 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// sessionEvictionAge is how long a session must have been unused before any other may take its place, as on Apache.
+// sessionEvictionAge is how long a session must have been unused before any other session may evict it, as in Apache Kafka.
 const sessionEvictionAge = 2 * time.Minute
 
-// followerReserve is how many sessions followers may have beyond the slots of the cache, when no consumer has one to give up.
+// followerReserve is how many sessions the cache may hold beyond its slots. Only followers get these places, and only if no session can
+// be evicted.
 const followerReserve = 1000
 
-// resource is what a cache can run out of.
+// resource is something that the session cache can run out of.
 type resource int
 
 const (
@@ -23,19 +24,21 @@ const (
 	sessionBytes
 )
 
-// usage is how much of each resource some sessions hold.
+// usage is how much of each resource a set of sessions uses. Its index is a resource.
 type usage [2]int64
 
-// holder is a principal, or the clients of a principal in one network.
+// holder is a set of clients whose sessions are counted together for fair eviction: either all clients of a principal, or the clients of
+// a principal in one network.
 type holder struct {
 	client limit.Client
 	usage  usage
 }
 
-// sessionHolders are those for whom a session counts. The network distinguishes clients of one principal, such as ANONYMOUS.
+// sessionHolders are the two holders to which a session is charged. The network tells apart clients that share a principal, such as
+// ANONYMOUS.
 type sessionHolders struct{ principal, network *holder }
 
-// holdersLocked returns the entries of a client in s.holders, or new ones that chargeLocked adds.
+// holdersLocked returns the holders of a client. If a holder is not in s.holders, it returns a new one, which chargeLocked adds later.
 func (s *sessionCache) holdersLocked(owner auth.Principal, from netip.Addr) sessionHolders {
 	find := func(client limit.Client) *holder {
 		if h := s.holders[client]; h != nil {
@@ -44,12 +47,12 @@ func (s *sessionCache) holdersLocked(owner auth.Principal, from netip.Addr) sess
 		return &holder{client: client}
 	}
 	if !from.IsValid() {
-		from = netip.IPv4Unspecified() // the two keys must differ
+		from = netip.IPv4Unspecified() // without an address, both holders would have the same key
 	}
 	return sessionHolders{find(limit.ByPrincipal(owner)), find(limit.ByPrincipalAndNetwork(owner, from))}
 }
 
-// chargeLocked counts slots and bytes for a session. They are negative when it gives them back.
+// chargeLocked charges slots and bytes to a session and its holders. Negative numbers release them.
 func (s *sessionCache) chargeLocked(session *session, slots, bytes int64) {
 	s.memory.Add(bytes)
 	session.held += bytes
@@ -63,12 +66,14 @@ func (s *sessionCache) chargeLocked(session *session, slots, bytes int64) {
 	}
 }
 
-// evictLocked removes one session, because the session claimant needs the given amount of a resource. It reports whether it
-// could. It removes the first of these:
+// evictLocked removes one session, because the session claimant needs the given amount of the resource r. It reports whether it has found
+// a session to remove. It takes the first of these that exists:
 //
-//   - The session that was unused for the longest time, if that is at least sessionEvictionAge.
-//   - A session of the consumer that holds the most, if the claimant is a follower or would still hold less.
-//   - For a slot, the smallest session that is older than sessionEvictionAge, if it is smaller than the claimant (KIP-227).
+//   - The session that has been unused for the longest time, if that time is at least sessionEvictionAge.
+//   - A consumer's session of the holder that uses the most. This applies if the claimant is a follower, or if the claimant's holder
+//     would still use less than that holder after it got the amount.
+//   - If a slot is needed, the smallest session that is older than sessionEvictionAge and has fewer partitions than the claimant
+//     (KIP-227).
 //
 // Apache Kafka lacks the second rule for consumers: there, a client that opens a session with each request takes all slots.
 func (s *sessionCache) evictLocked(now time.Time, claimant *session, r resource, amount int64) bool {
@@ -97,7 +102,8 @@ func (s *sessionCache) evictLocked(now time.Time, claimant *session, r resource,
 	return true
 }
 
-// shrink evicts sessions until they fit their limit: those of the greediest consumers first, and those of followers last.
+// shrink evicts sessions until they fit into their memory limit, which can fall while the broker runs. It begins with the consumers that
+// use the most, and evicts the sessions of followers last.
 func (s *sessionCache) shrink() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,8 +126,8 @@ func (f *session) shrinksBefore(other *session) bool {
 	return f.isGreedierThan(other, sessionBytes)
 }
 
-// competingHolders returns the holders that compete when one session claims the place of another: their principals, or their networks if
-// they have the same principal.
+// competingHolders returns the holders whose usage is compared when two sessions compete for a place. These are the principals of the
+// sessions, or their networks if both have the same principal.
 func competingHolders(a, b *session) (ofA, ofB *holder) {
 	if a.holders.principal != b.holders.principal {
 		return a.holders.principal, b.holders.principal
@@ -129,7 +135,8 @@ func competingHolders(a, b *session) (ofA, ofB *holder) {
 	return a.holders.network, b.holders.network
 }
 
-// yieldsShareTo reports whether the session, although it is in use, must give way to one that needs an amount of a resource.
+// yieldsShareTo reports whether f may be evicted, even if it is in use, for a claimant that needs an amount of the resource r. This is
+// the second rule of evictLocked.
 func (f *session) yieldsShareTo(claimant *session, r resource, amount int64) bool {
 	if f.isOfFollower() {
 		return false
@@ -138,8 +145,9 @@ func (f *session) yieldsShareTo(claimant *session, r resource, amount int64) boo
 	return claimant.isOfFollower() || own.usage[r] > other.usage[r]+amount
 }
 
-// yieldsToLarger reports whether the session gives its slot to a session of more partitions. A client cannot gain more slots than
-// another in this way, and a consumer none from a follower.
+// yieldsToLarger reports whether f must give its slot to a claimant with more partitions. A follower never gives its slot to a consumer.
+// Between different holders, the slot moves only to the holder with fewer slots. Otherwise a client could take all slots by opening large
+// sessions.
 func (f *session) yieldsToLarger(claimant *session) bool {
 	if f.size >= claimant.size || (f.isOfFollower() && !claimant.isOfFollower()) {
 		return false
@@ -148,7 +156,8 @@ func (f *session) yieldsToLarger(claimant *session) bool {
 	return own == other || own.usage[sessionSlots] > other.usage[sessionSlots]
 }
 
-// isGreedierThan reports whether the session is evicted before another: its holder has more, or it was unused for longer.
+// isGreedierThan reports whether f should be evicted before other, because its holder uses more of the resource r. If both holders use
+// the same amount, the session that has been unused for longer is evicted first.
 func (f *session) isGreedierThan(other *session, r resource) bool {
 	own, others := competingHolders(f, other)
 	if own.usage[r] != others.usage[r] {

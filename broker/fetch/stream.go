@@ -13,14 +13,15 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// stream connects a [replication.StreamSender] to a follower's connection. It adds what a follower's Fetch has beside its
-// records: the authorization, the audit log, the throttle's count and the metrics.
+// stream is the leader's end of a replica stream: a connection on which the leader sends records to a follower without Fetch requests
+// (docs/decisions/0010-replica-stream.md). The [replication.StreamSender] builds the frames. stream adds the work that the Fetch handler
+// would otherwise do: authorization, the audit log, the count for the replication throttle, and the metrics.
 type stream struct {
 	h      *Handlers
-	opened *network.Request // what authorization and the audit log need of the request that has opened the stream
+	opened *network.Request // identifies the sender of the opening request, for authorization and the audit log
 	sender *replication.StreamSender
 	rack   *request.RackMeter
-	ctx    context.Context // ends when nothing more is read
+	ctx    context.Context // ends when the connection is closed and no more frames are read
 	cancel context.CancelFunc
 
 	attachments []network.Attachment // used only by Run
@@ -28,7 +29,8 @@ type stream struct {
 
 var errStreamNotAllowed = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "A replica stream needs ClusterAction on the cluster.")
 
-// OpenStream turns the connection of r into a replica stream; see [adminapi.OpenReplicaStream]. The caller responds to r.
+// OpenStream turns the connection of r into a replica stream; see [adminapi.OpenReplicaStream]. It returns an error if the client lacks
+// ClusterAction, if the request is invalid, or if this broker does not use streams. The caller responds to r in either case.
 func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) error {
 	s := &stream{h: h, rack: request.ClientOf(r).Rack, opened: r.Origin()}
 	switch {
@@ -54,8 +56,9 @@ func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) err
 	return nil
 }
 
-// isAllowed reports whether the principal may replicate now. It is asked for each frame in both directions. A dry run of the
-// ACLs does not count: the follower then uses Fetch, where each denial is recorded.
+// isAllowed reports whether the principal may replicate now. It is called for each frame in both directions, because the ACLs can change
+// while the stream is open. If only a dry run of the ACLs would let the principal pass, isAllowed returns false. The follower then uses
+// Fetch, where each denial is recorded.
 func (s *stream) isAllowed() bool {
 	if s.h.Decide(s.opened, acl.ClusterAction, acl.Cluster()).Denied() {
 		s.h.Authorize(s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial
@@ -77,6 +80,7 @@ func (s *stream) Receive(frame []byte) error {
 // Run implements [network.FrameHandler].
 func (s *stream) Run() {
 	_ = s.sender.Run(s.ctx, s.send) // its error is a denial, which has been logged, or the end of the connection
+	// Close the connection, and wait until the reading goroutine has called Close. Until then, Receive may still use the sender.
 	s.opened.Conn.Abort()
 	<-s.ctx.Done()
 	s.sender.Close()
@@ -85,6 +89,7 @@ func (s *stream) Run() {
 // Close implements [network.FrameHandler].
 func (s *stream) Close() { s.cancel() }
 
+// send writes one frame to the follower, and returns when the socket has taken it. The regions of the frame are released in any case.
 func (s *stream) send(frame *replication.StreamFrame) error {
 	if !s.isAllowed() {
 		for i := range frame.Records {

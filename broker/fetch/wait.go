@@ -14,11 +14,12 @@ import (
 // parks the request.
 func (f *fetch) tryComplete() {
 	if f.tryCompleteLocked() {
-		f.reply() // safe without the lock: any later call sees f.ended
+		f.reply() // safe without f.mu, because any later call sees f.ended and does nothing
 	}
 }
 
-// tryCompleteLocked is the part of tryComplete that runs under f.mu, which it locks itself. It reports whether to send the response.
+// tryCompleteLocked reads the partitions, and then either parks the request or returns true, in which case the caller must send the
+// response. Despite its name, it locks f.mu itself.
 func (f *fetch) tryCompleteLocked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -31,22 +32,24 @@ func (f *fetch) tryCompleteLocked() bool {
 			f.ended = true
 			return true
 		}
+		// The request will read again after the wait. Release the results, so that it holds no files or copied records while it waits.
 		f.dropRegions()
 		f.r.DropConverted()
 		if f.park() {
 			break
 		}
-		// The file positions show enough bytes, but the read returned fewer because it stops at a batch or segment
-		// boundary. Waiting longer would not change that, so make the next read the last.
+		// park has found that the logs hold enough bytes. Either they have just arrived, or the read returned fewer because it stops at
+		// the end of a batch or a segment. Waiting would not help in either case, so we read once more and then respond.
 		f.late.Store(true)
 	}
 	return false
 }
 
-// park parks the request until enough bytes have arrived, and then calls fetch.tryComplete again. It returns false, without
-// parking, if the bytes arrived while the waiter was being registered.
+// park parks the request until enough bytes have arrived or its wait ends. fetch.tryComplete is then called again in a new goroutine. If
+// the logs already hold enough bytes, park returns false, and the caller must read again itself. The caller holds f.mu.
 func (f *fetch) park() bool {
-	var partitions []*replication.Partition // a session has its feed instead
+	// Without a session, the waiter watches the partitions directly. With a session, the session's feed wakes the waiter.
+	var partitions []*replication.Partition
 	if f.session == nil {
 		partitions = make([]*replication.Partition, 0, len(f.results))
 		for i := range f.results {
@@ -56,9 +59,13 @@ func (f *fetch) park() bool {
 		}
 	}
 	missing, available := f.minBytes, int64(0)
+	// A follower's session wakes at the first new byte, because the leader must look at each change. It does not count the bytes that are
+	// already in the logs, because a throttled follower may not get them.
 	if f.hasFollowerSession() {
-		missing = 1 // the leader must see each change, and the records of a throttled follower are no reason to respond
+		missing = 1
 	}
+	// Register the waiter first, and count the available bytes afterwards. In the opposite order, we would miss records that are appended
+	// between the two steps.
 	waiter := replication.Wait(partitions, f.upTo, missing, func() { go f.tryComplete() })
 	f.waiter = waiter
 	f.r.Park(network.ForRecords, f.waitEnd(), func() { f.expire(waiter) })
@@ -75,6 +82,7 @@ func (f *fetch) park() bool {
 	if f.confirming != nil {
 		f.proofWaits().waiter.Store(f.waiter)
 	}
+	// A download or a confirmation may have ended before the waiter was registered, and then has not woken it.
 	if f.hasPendingEnded() {
 		f.waiter.Fire()
 	}
@@ -95,27 +103,30 @@ func (f *fetch) waitEnd() time.Time {
 // availableBytes estimates how many bytes could be read from the partitions now.
 func (f *fetch) availableBytes() int64 {
 	if f.held.Load() {
-		// Existing records do not count: the fetch is waiting for this broker to learn the leader epoch, or for memory to
-		// down-convert them.
+		// Existing records do not count, because the fetch is waiting for something else: for this broker to learn a leader epoch, or for
+		// memory.
 		return 0
 	}
 	var sum int64
 	for i := range f.partitions {
 		p, hosted := &f.partitions[i], f.results[i].source
-		if hosted == nil || f.results[i].isBlocked || (f.session != nil && f.results[i].isAtEnd) { // the feed counts what has come since
+		// If a session's partition was read to its end, the feed counts the bytes that have arrived since. We must not count them twice.
+		if hosted == nil || f.results[i].isBlocked || (f.session != nil && f.results[i].isAtEnd) {
 			continue
 		}
+		// If the log has been closed since a successful read, that may have happened before the waiter was registered, and nothing would
+		// wake the waiter. We then report enough bytes, so that the request reads again.
 		if l, err := hosted.Log(); err == nil {
 			sum = request.AddReadableBytes(sum, l, p.fetchOffset, f.upTo, int64(p.partitionMaxBytes))
 		} else if f.results[i].out.ErrorCode == protocol.None {
-			return log.EnoughBytes // the replica has closed since the read, perhaps before it had this waiter to wake
+			return log.EnoughBytes
 		}
 	}
 	return sum
 }
 
-// expire makes the request respond with whatever is available. It does not lock mu, so that a read that is under
-// way, for example on a slow disk, is the last one.
+// expire ends the wait, so that the request responds with whatever is available. It sets f.late without locking f.mu. So if a read is in
+// progress, for example on a slow disk, that read sees the flag and becomes the last one.
 func (f *fetch) expire(waiter *replication.Waiter) {
 	f.late.Store(true)
 	waiter.Fire()

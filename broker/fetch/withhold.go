@@ -13,29 +13,37 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// A Fetch response withholds the end of a partition while the leader has no proof for it. The partition then has no records, no offsets
-// and no error, and the others are served as usual. It is not left out, because the Java client would discard the whole response.
+// An empty Fetch response tells a consumer that it has reached the end of a partition. That could be false if the leader has been
+// replaced without knowing it. So a leader without a proof of its leadership "withholds" the end: the partition's response has no
+// records, no offsets and no error. The other partitions are served as usual. We cannot leave the partition out, because the Java client
+// would then discard the whole response. See docs/decisions/0018-confirmed-leadership.md.
 
-// searchInterval is how often a connection gets errUnconfirmed in place of that. A broker that reaches no other node cannot tell a lost
-// quorum from its own isolation, and only this error makes every client look for a successor. The first comes when the broker's session
-// has ended. A closed connection would do too, but programs such as kcat exit when they lose their last one.
+// searchInterval is how long responses withhold an end before the connection gets errUnconfirmed once. The interval then starts again.
+//
+// If a broker reaches no other node, either the other nodes are down, or the broker is cut off and has been replaced. It cannot tell
+// which. So its consumers must look for a new leader from time to time, and this is the only error that makes every client do so. With
+// the default settings, the first error comes after the broker's session with the controller has expired. Closing the connection would
+// work too, but programs such as kcat exit when they lose their last connection.
 const searchInterval = 5 * time.Second
 
-// rejectionWait is the least time that a fetch without records waits for the proof that an offset is out of range.
+// rejectionWait is how long a fetch without records may wait for a rejectionProof, even if the client has asked for a shorter wait.
 const rejectionWait = 2 * time.Second
 
-// maxRejectionProofs bounds those proofs that are under way. Each connection has one, but it can outlive its connection by seconds.
+// maxRejectionProofs limits how many rejectionProofs are in progress on the broker. Each connection has at most one. That alone is no
+// limit, because a proof can continue for seconds after its connection has closed.
 const maxRejectionProofs = 1024
 
 // proofWaits is the state of one connection whose fetches have lacked a proof.
 type proofWaits struct {
 	mu sync.Mutex
-	// withheldSince is when the responses began to withhold a partition with an unproven leader. It is zero if the last one has not.
+	// withheldSince is when the responses began to withhold an end because a leadership is unproven. It is zero if the last response has
+	// withheld no end for that reason.
 	withheldSince time.Time
-	// rejection outlives a request that has ended early, because other partitions had records. It may be nil.
+	// rejection is the proof that is in progress or has not been used yet, or nil. It belongs to the connection because a request can end
+	// before its proof, for example if other partitions have records. The next request then uses the proof.
 	rejection *rejectionProof
 
-	waiter atomic.Pointer[replication.Waiter] // of the last fetch that has waited for that proof
+	waiter atomic.Pointer[replication.Waiter] // wakes the last fetch that has waited for rejection
 }
 
 func (w *proofWaits) wake() {
@@ -44,9 +52,11 @@ func (w *proofWaits) wake() {
 	}
 }
 
-// rejectionProof is a confirmation that has begun after a client had positions beyond the end.
+// rejectionProof is a confirmation that this broker still leads the partitions in which a consumer's positions are beyond the end. The
+// broker needs it before it rejects these positions. It is valid only for the positions that the consumer had before the confirmation
+// began, because a later position could come from a leader that was elected afterwards.
 type rejectionProof struct {
-	positions    uint64 // a hash of them
+	positions    uint64 // a hash of these positions; see positionsBeyondEnd
 	done         chan struct{}
 	confirmation *replication.Confirmation // set before done is closed
 }
@@ -60,6 +70,7 @@ func (r *rejectionProof) isDone() bool {
 	}
 }
 
+// proofWaits returns the state of the request's connection, and creates it at the first call.
 func (f *fetch) proofWaits() *proofWaits {
 	if f.c.ProofWaits.Load() == nil {
 		f.c.ProofWaits.CompareAndSwap(nil, new(proofWaits))
@@ -67,8 +78,9 @@ func (f *fetch) proofWaits() *proofWaits {
 	return f.c.ProofWaits.Load().(*proofWaits)
 }
 
-// withhold removes all that a result says about the end of its partition, for a reason of [replication.Partition.CheckFetchedEnd].
-// It returns an error if the client should look for another leader.
+// withhold removes the offsets from a result, so that it says nothing about the end of the partition. reason is the error from
+// [replication.Partition.CheckFetchedEnd] or from checkRejection. withhold returns errUnconfirmed if the client should look for another
+// leader: there is a sign of a successor, or the leadership has been unproven for searchInterval. Otherwise it returns nil.
 func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) error {
 	res.out, res.isAtEnd = emptyResponse(p), false
 	f.setAbortedTransactions(&res.out, nil)
@@ -91,7 +103,8 @@ func (f *fetch) withhold(p *fetchPartition, res *fetchResult, reason error) erro
 	return nil
 }
 
-// noteWithheld is called for a response that is sent.
+// noteWithheld is called for each response to a consumer, unless it is throttled. It resets withheldSince unless the response withholds
+// an end for lack of a proof. A response that carries errUnconfirmed instead thus restarts searchInterval.
 func (f *fetch) noteWithheld() {
 	w, hasWaited := f.c.ProofWaits.Load().(*proofWaits)
 	if !hasWaited {
@@ -104,13 +117,18 @@ func (f *fetch) noteWithheld() {
 	}
 }
 
-// isBeyond reports whether a consumer's position may come from a later leader than that of the log l.
+// isBeyond reports whether a consumer's offset or last fetched epoch is beyond the log l. The consumer may then have read from a newer
+// leader.
 func (p *fetchPartition) isBeyond(l *log.Log) bool {
 	return p.fetchOffset > l.LogEndOffset() || p.lastFetchedEpoch > l.LeaderEpoch()
 }
 
-// checkRejection returns nil if a consumer may learn that its position is beyond the end, and else a reason for withhold. If it has that
-// position from the next leader, it would repeat or skip records. While the confirmation is under way, res.pending is set.
+// checkRejection is called if a consumer's position is beyond the end of the log. It returns nil if the broker may reject that position,
+// and otherwise the reason to pass to withhold.
+//
+// The position may be valid at a newer leader that this broker does not know of. After a rejection, the consumer would reset its
+// position, and repeat or skip records. So a leader must first confirm its leadership, and a follower needs a lease. While the
+// confirmation is in progress, checkRejection sets res.pending.
 func (f *fetch) checkRejection(partition *replication.Partition, role *replication.Role, res *fetchResult) error {
 	if role.Leader != f.h.NodeID {
 		if !partition.HasLease(role.LeaderEpoch) {
@@ -131,19 +149,22 @@ func (f *fetch) checkRejection(partition *replication.Partition, role *replicati
 	return f.confirmation.Check(partition, role.LeaderEpoch)
 }
 
-// confirmPositions sets f.confirmation for all partitions that are beyond their end, or else f.confirming. A connection has one
-// confirmation under way at a time.
+// confirmPositions gets one confirmation for all partitions of the request whose positions are beyond the end. It does not block. If the
+// result is ready, it sets f.confirmation, and otherwise f.confirming. A connection has only one confirmation in progress at a time.
 func (f *fetch) confirmPositions() {
 	partitions, positions := f.positionsBeyondEnd()
 	w := f.proofWaits()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// Start a confirmation if the connection has none, or only a finished one for other positions.
 	if w.rejection == nil || (w.rejection.positions != positions && w.rejection.isDone()) {
 		next := &rejectionProof{positions: positions, done: make(chan struct{})}
 		w.rejection = next
 		first := f.h.Replicas.BeginConfirmationFor(f.r.Arrived, partitions...)
 		next.confirmation = first
-		if first.IsSettled() || !f.h.rejectionProofs.TryAcquire(1) { // the next fetch tries again
+		// If too many proofs are in progress, we use the unfinished confirmation as the result. The end is then withheld, and the next
+		// fetch tries again.
+		if first.IsSettled() || !f.h.rejectionProofs.TryAcquire(1) {
 			close(next.done)
 		} else {
 			slots := f.h.rejectionProofs
@@ -162,7 +183,8 @@ func (f *fetch) confirmPositions() {
 	f.confirmation, w.rejection = w.rejection.confirmation, nil
 }
 
-// positionsBeyondEnd returns those partitions, and a hash of their positions that does not depend on their order.
+// positionsBeyondEnd returns the partitions that the client may read and in which its position is beyond the end. It also returns a hash
+// of these positions, which does not depend on the order of the partitions.
 func (f *fetch) positionsBeyondEnd() (partitions []*replication.Partition, hash uint64) {
 	type position struct {
 		partition protocol.TopicPartition
