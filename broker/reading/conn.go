@@ -13,18 +13,20 @@ import (
 )
 
 const (
+	// maxNameBytes is the length to which a client id or a principal is truncated.
 	maxNameBytes = 200
-	// maxOffsetFetches is how many OffsetFetch requests a consumer needs to start. A monitor sends more.
+	// maxOffsetFetches is how many OffsetFetch requests a consumer may need to start. A connection that sends more probably belongs to a
+	// monitoring tool.
 	maxOffsetFetches = 4
 )
 
-// Client says who uses a connection. The names are truncated, and not escaped.
+// Client identifies the user of a connection. Long names are truncated. The names come from the client and are not escaped.
 type Client struct {
 	Principal, ClientID, Host string
-	Key                       uint64 // stands for client id and host on all brokers; never 0
+	Key                       uint64 // a hash of ClientID and Host that is the same on all brokers; never 0
 }
 
-// NewClient returns a client whose principal is not known.
+// NewClient returns a client whose principal is not known. host may begin with a slash, as it does in the description of a group.
 func NewClient(clientID, host string) Client {
 	c := Client{ClientID: clip(clientID), Host: strings.TrimPrefix(host, "/")}
 	hash := fnv.New64a()
@@ -33,19 +35,21 @@ func NewClient(clientID, host string) Client {
 	return c
 }
 
+// clip truncates s to maxNameBytes. It returns a copy, so that a long original does not stay in memory.
 func clip(s string) string { return strings.Clone(s[:min(len(s), maxNameBytes)]) }
 
-// Membership is what a connection has done in groups.
+// Membership says whether a connection has been used by a member of a group.
 type Membership int32
 
 // The values of [Membership].
 const (
-	NeverJoined Membership = iota
-	Joined
-	Left
+	NeverJoined Membership = iota // no member has used the connection
+	Joined                        // a group has accepted a member's request on the connection
+	Left                          // the member has left its group, or was removed from it
 )
 
-// Conn is one connection. The zero value is open, and needs Identify.
+// Conn is what the broker has observed about one connection. The zero value is an open connection whose client is not known yet; see
+// [Conn.Identify].
 type Conn struct {
 	Client     // constant after Identify
 	identified sync.Once
@@ -59,11 +63,11 @@ type Conn struct {
 
 	mu         sync.Mutex
 	cursors    map[protocol.TopicPartition]*cursor // nil unless the connection is in a Table
-	fetchedMs  int64                               // the last fetch
-	completeMs int64                               // the last fetch of which all partitions were noted
+	fetchedMs  int64                               // when the last fetch was received, in Unix milliseconds
+	completeMs int64                               // the same, for the last fetch with Response.IsComplete
 }
 
-// Identify sets the client at its first call, and returns c.
+// Identify sets c.Client, and returns c. Only the first call has an effect. c may be nil.
 func (c *Conn) Identify(principal auth.Principal, clientID string, host netip.Addr) *Conn {
 	if c != nil {
 		c.identified.Do(func() {
@@ -74,37 +78,39 @@ func (c *Conn) Identify(principal auth.Principal, clientID string, host netip.Ad
 	return c
 }
 
-// Close notes the end of the connection.
+// Close records that the connection has been closed.
 func (c *Conn) Close() { c.isClosed.Store(true) }
 
-// IsOpen is false for nil.
+// IsOpen reports whether the connection is open. It returns false if c is nil.
 func (c *Conn) IsOpen() bool { return c != nil && !c.isClosed.Load() }
 
-// IsOpenAs reports whether the connection is open and has that membership.
+// IsOpenAs reports whether the connection is open and its membership is m. It returns false if c is nil.
 func (c *Conn) IsOpenAs(m Membership) bool { return c.IsOpen() && c.membership.Load() == int32(m) }
 
-// SetMembership does nothing for nil.
+// SetMembership records that a member has joined or left a group on this connection. It does nothing if c is nil.
 func (c *Conn) SetMembership(m Membership) {
 	if c != nil {
 		c.membership.Store(int32(m))
 	}
 }
 
-// SetExpired notes whether the last member of the connection was removed from its group because it did not respond. It does
-// nothing for nil.
+// SetExpired records whether the last member that used the connection was removed from its group because it did not respond in time. It
+// does nothing if c is nil.
 func (c *Conn) SetExpired(hasExpired bool) {
 	if c != nil {
 		c.hasExpired.Store(hasExpired)
 	}
 }
 
-// HasExpired is false for nil.
+// HasExpired returns the value of the last [Conn.SetExpired]. It returns false if c is nil.
 func (c *Conn) HasExpired() bool { return c != nil && c.hasExpired.Load() }
 
-// CountOffsetFetch counts a request, and reports whether it can be that of a consumer that starts.
+// CountOffsetFetch counts an OffsetFetch request. It reports whether this is one of the first few on the connection, and so may come from
+// a consumer that is starting. It returns false if c is nil.
 func (c *Conn) CountOffsetFetch() bool { return c != nil && c.offsetFetches.Add(1) <= maxOffsetFetches }
 
-// CountCommit counts a request, and reports whether it can be that of a consumer. A tool that sets offsets sends a single one.
+// CountCommit counts an OffsetCommit request, and reports whether it may come from a consumer. A tool that sets offsets sends a single
+// commit, so the result is true only if the connection has committed or fetched offsets before. It returns false if c is nil.
 func (c *Conn) CountCommit() bool { return c != nil && c.commits.Add(1)+c.offsetFetches.Load() > 1 }
 
 // Result is what a fetch has returned for a partition.
@@ -112,27 +118,32 @@ type Result int8
 
 // The values of [Result].
 const (
-	AtEnd Result = iota
-	Records
-	Redirected // to a follower (KIP-392)
+	AtEnd      Result = iota // no records, because the consumer has reached the end
+	Records                  // at least one record
+	Redirected               // the consumer was sent to another replica (KIP-392)
 )
 
-// cursor follows the fetches of one connection in one partition. A run is a series of fetches of records at rising offsets.
+// cursor tracks the fetches of one connection in one partition. It is guarded by conn.mu.
+//
+// A "run" is a series of fetches that return records at rising offsets. If the consumer gets records at the same or an earlier offset
+// again, for example because it failed to process them, a new run begins.
 type cursor struct {
-	conn       *Conn // constant
-	isRemoved  bool
-	last       Result
-	next       int64 // the offset of the next fetch, if the consumer goes on
-	from       int64 // the connection has fetched all records from this offset to next
-	advancedMs int64 // when next last grew
-	passed     int64 // the offsets that its fetches have left out
+	conn       *Conn  // constant
+	isRemoved  bool   // Table.Sweep has removed the cursor, but a Hint may still point to it
+	last       Result // the result of the last fetch
+	next       int64  // the offset of the next fetch, if the consumer continues without a seek
+	from       int64  // the connection has fetched all records from this offset to next
+	advancedMs int64  // when next last grew
+	passed     int64  // how many offsets the consumer has skipped between its fetches
 
-	startedMs     int64 // when the run began; 0 before the first
-	start, served int64 // the offsets of its first and last fetch
+	startedMs     int64 // when the present run began; 0 before the first run
+	start, served int64 // the fetch offsets of the first and the last fetch of the run
 }
 
+// note updates the cursor after a fetch at offset. next is the offset after the returned records, and is ignored if there are none.
 func (c *cursor) note(result Result, offset, next, nowMs int64) {
-	// The first fetch may begin anywhere, and a consumer that returns from a follower has read on there.
+	// A jump forward counts as skipped offsets, with two exceptions. The first fetch may begin anywhere. And a consumer that was
+	// redirected has read the offsets in between from the other replica.
 	if offset > c.next && c.next > 0 && c.last != Redirected {
 		c.passed += offset - c.next
 	}
@@ -153,16 +164,17 @@ func (c *cursor) note(result Result, offset, next, nowMs int64) {
 	c.last, c.next = result, next
 }
 
-// Response notes the partitions of one response to a fetch. It holds the lock of its connection until End.
+// Response records the results of one Fetch response. It holds the lock of its connection from [Table.Begin] until [Response.End].
 type Response struct {
 	table *Table
 	conn  *Conn
 	nowMs int64
-	// IsComplete is true once a second. Other responses need not note a partition that is at its end, if the next fetch reads it again.
+	// IsComplete is true for the connection's first response in each second. The caller must then note all partitions. In other responses
+	// it may save work, and skip a partition that is at its end if the next fetch will read that partition again.
 	IsComplete bool
 }
 
-// Begin starts a response on a connection.
+// Begin starts to record the response to a fetch that arrived on c at the time received. The caller must call [Response.End].
 func (t *Table) Begin(c *Conn, received time.Time) Response {
 	c.mu.Lock()
 	r := Response{table: t, conn: c, nowMs: received.UnixMilli()}
@@ -173,7 +185,8 @@ func (t *Table) Begin(c *Conn, received time.Time) Response {
 	return r
 }
 
-// Note takes the result of a fetch at an offset. Records end before next. The partition must exist.
+// Note records the result of a fetch at offset. next is the offset after the returned records. The partition must exist. If the table has
+// no room for a new partition, Note records nothing.
 func (r Response) Note(tp protocol.TopicPartition, result Result, offset, next int64) {
 	at := r.conn.cursors[tp]
 	if at == nil {
@@ -187,8 +200,11 @@ func (r Response) Note(tp protocol.TopicPartition, result Result, offset, next i
 // Hint remembers the cursor of one partition of a fetch session. The zero value is empty.
 type Hint struct{ at atomic.Pointer[cursor] }
 
-// NoteWith is Note without its lookup, which costs some percent of a broker's CPU time if consumers read many partitions.
+// NoteWith is like [Response.Note], but takes the cursor from hint if it can. That saves a map lookup, which costs several percent of a
+// broker's CPU time if consumers read many partitions. hint must always be used for the same partition.
 func (r Response) NoteWith(hint *Hint, tp protocol.TopicPartition, result Result, offset, next int64) {
+	// A fetch session can move to another connection. We compare the connection first, because isRemoved is guarded by the lock of the
+	// cursor's own connection.
 	if at := hint.at.Load(); at != nil && at.conn == r.conn && !at.isRemoved {
 		at.note(result, offset, next, r.nowMs)
 		return
@@ -197,5 +213,5 @@ func (r Response) NoteWith(hint *Hint, tp protocol.TopicPartition, result Result
 	hint.at.Store(r.conn.cursors[tp])
 }
 
-// End ends the response.
+// End releases the lock of the connection. The Response must not be used afterwards.
 func (r Response) End() { r.conn.mu.Unlock() }

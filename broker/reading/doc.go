@@ -1,10 +1,14 @@
-// Package reading observes what consumers fetch, for the notices about groups.
+// Package reading records what consumers fetch. The broker uses that for its notices about consumer groups, for example to report that a
+// consumer fetches the same records again and again.
 //
-// Responses depend on it too. A [Conn] measures how long the broker has made its connection wait, and that time extends the session
-// of a group's member. Package fetch asks it whether a consumer that was redirected to a follower is still connected.
+// A Fetch request names no group, and a group's coordinator does not see the fetches, which go to other brokers. So each broker records
+// the fetches of its connections in a [Table]. The coordinator remembers the [Conn] of each consumer, and asks the brokers of a partition
+// for the fetches of the client with the same client id and host ([Table.Find]).
 //
-// A fetch names no group, and a group's coordinator sees no fetch. So the coordinator remembers the [Conn] of each consumer, and
-// asks the replicas for the fetches of the client with the same id and address. Each broker has them in its [Table].
+// Two things that clients can see also depend on this package. A [Conn] measures how long the broker has made the connection wait, and
+// the session of a group's member is extended by that time. Package fetch uses a Conn to find out whether a consumer that it has
+// redirected is still connected.
 //
-// All methods are safe for concurrent use. A fetch takes only the lock of its own connection.
+// [Conn] and [Table] are safe for concurrent use. A fetch takes the lock of its own connection. It takes the lock of the table only for a
+// partition that has no entry for that connection yet.
 package reading

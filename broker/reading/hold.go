@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-// holds measures for how long the broker has made a connection wait. Holds that overlap count once.
+// holds measures how long the broker has made a connection wait. A "hold" is the time in which a request waits for the broker itself, for
+// example for the metadata store. The heartbeats of a group's member may be queued behind that request, so the member's session is
+// extended by this time. If holds overlap, the time counts only once.
 type holds struct {
-	mu    sync.Mutex // a leaf
-	count int
+	mu    sync.Mutex    // no other lock is taken while it is held
+	count int           // the number of holds in progress
 	since time.Time     // when count last rose from 0
-	total time.Duration // before that
+	total time.Duration // the time of all holds up to the moment when count last fell to 0
 }
 
-// BeginHold notes that a request waits for the broker, and so delays the heartbeats behind it.
+// BeginHold records that a request has begun to wait for the broker, and so delays the heartbeats behind it.
 func (c *Conn) BeginHold() {
 	h := &c.holds
 	h.mu.Lock()
@@ -24,7 +26,7 @@ func (c *Conn) BeginHold() {
 	h.count++
 }
 
-// EndHold follows each BeginHold.
+// EndHold records the end of such a wait. It must be called once for each call of [Conn.BeginHold].
 func (c *Conn) EndHold() {
 	h := &c.holds
 	h.mu.Lock()
@@ -35,7 +37,7 @@ func (c *Conn) EndHold() {
 	}
 }
 
-// Held returns the length of all holds until now, or 0 for nil.
+// Held returns the total time in which the connection has had a hold, including a hold in progress. It returns 0 if c is nil.
 func (c *Conn) Held() time.Duration {
 	if c == nil {
 		return 0

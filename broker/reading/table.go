@@ -13,32 +13,36 @@ import (
 )
 
 const (
-	// The table counts its memory in cursors.
+	// The table counts its memory in units of one cursor. A connection itself counts as cursorsOfConn cursors.
 	cursorBytes   = 128
 	maxCursors    = 64_000
 	cursorsOfConn = 6
-	// maxTwins limits the connections with one Client.Key, which each call of Find visits.
+	// maxTwins limits the number of connections with the same Client.Key, because Find visits all of them.
 	maxTwins = 128
 
-	// recentMs covers several samples of a coordinator. A closed connection stays for that long after its last fetch.
+	// recentMs is how long a fetch counts as recent. A closed connection stays in the table for that long after its last fetch.
+	// Coordinators call Find only at intervals, and this time covers several of their calls.
 	recentMs = 120_000
 )
 
-// Table has the cursors of a broker's connections. The zero value is empty. Lock order: Conn.mu, then Table.mu.
+// Table records the fetch position (a cursor) of each connection in each partition that it reads from this broker. Its size is limited,
+// and further cursors are not recorded. The zero value is an empty table. Lock order: Conn.mu, then Table.mu.
 type Table struct {
-	Memory *mempool.Account // constant; may be nil
+	Memory *mempool.Account // is charged for the cursors; set before the first use, or nil
 
-	fullAtMs atomic.Int64 // when a cursor last found no room
+	fullAtMs atomic.Int64 // when a cursor was last rejected or removed for lack of room
 
 	mu         sync.Mutex
-	conns      map[uint64][]*Conn // by Client.Key; the elements of a slice are never modified
-	cursors    int
-	principals map[string]int // their parts of cursors
+	conns      map[uint64][]*Conn // by Client.Key; Find reads a slice without mu, so its elements are never modified
+	cursors    int                // the memory in use, counted in cursors
+	principals map[string]int     // the same, for each principal
 }
 
-// addCursor returns nil if there is no room. The caller holds c.mu.
+// addCursor creates the cursor of a connection for a partition. It returns nil if there is no room. One principal may use only three
+// quarters of the table, so that room is left for others. The caller holds c.mu.
 func (t *Table) addCursor(c *Conn, tp protocol.TopicPartition, nowMs int64) *cursor {
-	if t.fullAtMs.Load() == nowMs { // spares the other partitions of the response the lock
+	// If the table is full, each further partition of the same response would take the shared lock only to fail again.
+	if t.fullAtMs.Load() == nowMs {
 		return nil
 	}
 	t.mu.Lock()
@@ -62,6 +66,7 @@ func (t *Table) addCursor(c *Conn, tp protocol.TopicPartition, nowMs int64) *cur
 	return c.cursors[tp]
 }
 
+// chargeLocked counts memory, in cursors, for the table and for the principal of c. A negative number releases memory.
 func (t *Table) chargeLocked(c *Conn, cursors int) {
 	t.cursors += cursors
 	t.Memory.Add(int64(cursors) * cursorBytes)
@@ -71,9 +76,10 @@ func (t *Table) chargeLocked(c *Conn, cursors int) {
 	}
 }
 
-// Sweep removes connections that have ended, and partitions that this broker no longer has. If the node needs the memory, it
-// removes open connections too.
+// Sweep removes the cursors of closed connections that have not fetched recently, and the cursors of partitions for which isHosted
+// returns false. If the table is above its memory limit, which can shrink, Sweep also removes the cursors of open connections.
 func (t *Table) Sweep(now time.Time, isHosted func(protocol.TopicPartition) bool) {
+	// Copy the list and unlock, because sweepConn must take Conn.mu before Table.mu.
 	t.mu.Lock()
 	all := slices.Concat(slices.Collect(maps.Values(t.conns))...)
 	t.mu.Unlock()
@@ -97,7 +103,7 @@ func (t *Table) sweepConn(c *Conn, nowMs int64, isHosted func(protocol.TopicPart
 	if len(c.cursors) == before {
 		return
 	}
-	c.cursors = maps.Collect(maps.All(c.cursors)) // a map does not shrink
+	c.cursors = maps.Collect(maps.All(c.cursors)) // a Go map keeps its memory after deletions, so we copy it
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.chargeLocked(c, len(c.cursors)-before)
@@ -112,10 +118,11 @@ func (t *Table) sweepConn(c *Conn, nowMs int64, isHosted func(protocol.TopicPart
 	}
 }
 
-// Find returns what the client o.Reader has fetched from a partition whose readable records begin at start, and end before end.
+// Find returns what the client with the key o.Reader has fetched from the partition of o. start and end are the first readable offset of
+// the partition and the offset after its last readable record. o.Offset is the offset of the client's group.
 //
-// Consumers of several groups can have the same client id and host. The progress of each then counts for all, and a run counts only
-// if it has begun at the group's offset.
+// Consumers of several groups can have the same client id and host, and the table cannot tell them apart. Find then combines the progress
+// of all their connections. But it reports the run (see [cursor]) of only one connection, and prefers a run that began at o.Offset.
 func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (found adminapi.Fetches) {
 	t.mu.Lock()
 	conns := t.conns[o.Reader]
@@ -148,9 +155,13 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 			from = at.from
 		}
 	}
-	if from < 0 && len(open) == 1 { // retention has overtaken the consumer again since its last jump
+	// No connection has reached the log start offset, for example because retention deletes records faster than the consumer reads them.
+	// If there is only one open connection, we still report where its fetches began.
+	if from < 0 && len(open) == 1 {
 		from = open[0].from
 	}
+	// Choose the run to report. If no run began at the group's offset and several connections are open, we report none, because the run
+	// could belong to a consumer of another group.
 	run := atOffset
 	switch {
 	case atOffset.startedMs != 0:
@@ -163,6 +174,7 @@ func (t *Table) Find(o adminapi.LogOffset, start, end int64, now time.Time) (fou
 	if run.startedMs != 0 {
 		found.RanMs = run.conn.lastFetchMs() - run.startedMs
 	}
+	// If the table was full recently, the client may be fetching without a cursor. The caller must not conclude that it has stopped.
 	if len(open) == 0 && now.UnixMilli()-t.fullAtMs.Load() < recentMs {
 		found.IsHidden = true
 	}
